@@ -103,6 +103,7 @@ export type {
 } from './common/records.ts'
 export type { ClientTls } from './common/tls-option.ts'
 export type { TopicPartition } from './common/topic-partition.ts'
+export type { BatchCursor } from './consumer/batch-cursor.ts'
 export type { Consumer } from './consumer/consumer.ts'
 export type { ConsumerBatch } from './consumer/consumer-batch.ts'
 export type { ConsumerHealth, PartitionHealth } from './consumer/consumer-health.ts'

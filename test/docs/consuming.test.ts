@@ -13,7 +13,7 @@ const TIMEOUT_MS = 120_000
 it(
   'the guide to consuming: the worker retries and stops in order, and the loop goes on where it ended',
   async ({ signal, onTestFinished }) => {
-    const [worker, loop] = codeBlocks(readDocument('docs/consuming.md')).map(({ text }) => text)
+    const [worker, loop, cursor] = codeBlocks(readDocument('docs/consuming.md')).map(({ text }) => text)
     expect(worker!.split('\n').length).toBeLessThanOrEqual(WORKER_LINES_MAX)
     const cluster = await startCluster({ brokers: 1, sockets: true })
     onTestFinished(() => cluster.stop())
@@ -43,6 +43,7 @@ it(
     expect((await start(loop!)).stdout).toBe('archived 1 from offset 0\narchived 1 from offset 1\n')
     await producer.send({ topic: 'orders', value: '{"id":3}' })
     expect((await start(loop!)).stdout).toBe('archived 1 from offset 2\n')
+    expect((await start(cursor!)).stdout).toBe('offset 1 is no JSON object\n')
   },
   TIMEOUT_MS,
 )

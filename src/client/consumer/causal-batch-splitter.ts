@@ -4,8 +4,8 @@ import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import { BatchCursor, type BatchSlice, nextRecord } from './batch-cursor.ts'
 import { CausalOrder, type CausalOrderOptions } from './causal-order.ts'
-import { BatchRecordCursor, type BatchSlice } from './consumer-batch.ts'
 import type { ConsumerProblem, FetchOptions } from './consumer-options.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { DequeuedBatch, SubscriptionState } from './subscription-state.ts'
@@ -19,7 +19,7 @@ export interface DeliverableRecords {
 /** Where to resume decoding a batch once the record that waits for a causal dependency can be delivered. */
 interface SavedBatchCursor {
   readonly slice: BatchSlice
-  readonly cursor: BatchRecordCursor
+  readonly cursor: BatchCursor
   readonly record: ConsumerRecord | null
   /** The offset at which delivery of the batch resumes. */
   readonly offset: Offset
@@ -78,7 +78,7 @@ export class CausalBatchSplitter {
       order.admitOrBlockPartition(state, record, this.#environment.clock.monotonicMs())
     while (isDeliverable) {
       records.push(record!)
-      record = cursor.next()
+      record = nextRecord(cursor)
       isDeliverable = record !== null && order.areDependenciesMet(state, record)
     }
     const nextOffset = record?.offset ?? batch.nextOffset
@@ -121,8 +121,8 @@ export class CausalBatchSplitter {
   }
 
   #openCursor(slice: BatchSlice): SavedBatchCursor {
-    const cursor = new BatchRecordCursor(slice, this.#environment.cpu)
-    return { slice, cursor, record: cursor.next(), offset: slice.firstOffset }
+    const cursor = new BatchCursor(slice, this.#environment.cpu)
+    return { slice, cursor, record: nextRecord(cursor), offset: slice.firstOffset }
   }
 
   #takeSavedCursor(state: PartitionState): SavedBatchCursor | undefined {

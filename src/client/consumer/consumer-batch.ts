@@ -1,47 +1,8 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import { baseOffsetOf, lastOffsetDeltaOf, maxTimestampOf, recordsCountOf } from '../../record/batch-format.ts'
-import { RecordCursor } from '../../record/record-cursor.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { FetchedBatch } from './fetched-batches.ts'
-
-/** The part of a fetched batch that has not been delivered yet. */
-export interface BatchSlice extends Omit<FetchedBatch, 'isControlOrEmpty' | 'responseBuffer'> {
-  readonly topic: string
-  readonly partition: PartitionIndex
-  readonly decompressed: Uint8Array | undefined
-  readonly highWatermark: Offset
-}
-
-export class BatchRecordCursor {
-  readonly #slice: BatchSlice
-  readonly #cpu: ChecksumsAndCodecs
-  readonly #cursor: RecordCursor
-
-  constructor(slice: BatchSlice, cpu: ChecksumsAndCodecs) {
-    this.#slice = slice
-    this.#cpu = cpu
-    this.#cursor = new RecordCursor(slice.bytes, slice.decompressed)
-  }
-
-  /** Returns null after the last record. Throws INVALID_RECORD. */
-  next(): ConsumerRecord | null {
-    const cursor = this.#cursor
-    do if (!cursor.next()) return null
-    while (cursor.offset < this.#slice.firstOffset)
-    const { topic, partition, leaderEpoch } = this.#slice
-    return {
-      topic,
-      partition,
-      offset: cursor.offset,
-      leaderEpoch,
-      timestampMs: cursor.timestampMs,
-      key: cursor.key(),
-      value: cursor.value(),
-      headers: cursor.headers(this.#cpu),
-    }
-  }
-}
+import { BatchCursor, type BatchSlice } from './batch-cursor.ts'
 
 /** The records of one batch in offset order: the batch as it was produced, minus any records already consumed. */
 export class ConsumerBatch {
@@ -105,11 +66,19 @@ export class ConsumerBatch {
    */
   get records(): readonly ConsumerRecord[] {
     if (this.#records !== null) return this.#records
-    const cursor = new BatchRecordCursor(this.#slice, this.#cpu)
+    const cursor = this.cursor()
     const records: ConsumerRecord[] = []
-    for (let record = cursor.next(); record !== null; record = cursor.next()) records.push(record)
+    while (cursor.next()) records.push(cursor.record())
     this.#records = records
     return records
+  }
+
+  /**
+   * A new cursor before the first of `records`. It is the fastest way to read them, because it allocates nothing per record.
+   * @throws VltavaError INVALID_RECORD if the batch is malformed
+   */
+  cursor(): BatchCursor {
+    return new BatchCursor(this.#slice, this.#cpu)
   }
 
   get #hasNoOffsetGaps(): boolean {

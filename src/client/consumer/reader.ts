@@ -5,9 +5,10 @@ import { decompressRecords } from '../../record/batch-compression.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TokenPosition } from '../common/token.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'
+import { BatchCursor, type BatchSlice, nextRecord, type RecordSource } from './batch-cursor.ts'
 import { CausalBatchSplitter } from './causal-batch-splitter.ts'
 import type { DependencyPartition } from './causal-order.ts'
-import { BatchRecordCursor, type BatchSlice, ConsumerBatch } from './consumer-batch.ts'
+import { ConsumerBatch } from './consumer-batch.ts'
 import type { Fetcher } from './fetcher.ts'
 import { withPartitionContext } from './partition-error-handler.ts'
 import type { PartitionState } from './partition-state.ts'
@@ -25,7 +26,7 @@ interface CurrentBatch {
   readonly topic: TopicFetch
   readonly dequeued: DequeuedBatch
   /** Iterates over the batch's records; null before decoding starts, and if the batch is delivered whole. */
-  recordCursor: Pick<BatchRecordCursor, 'next'> | null
+  recordCursor: RecordSource | null
   nextOffset: Offset
 }
 
@@ -60,7 +61,7 @@ export class Reader {
     const { state, positionRevision } = current.dequeued
     if (state.position.revision !== positionRevision || state.isPaused) return null
     try {
-      const record = current.recordCursor.next()
+      const record = nextRecord(current.recordCursor)
       // Compaction may have removed the batch's last records; the position still moves past them.
       if (record !== null) this.#advancePosition(current, record.offset + 1)
       else if (state.position.offset < current.nextOffset) this.#advancePosition(current, current.nextOffset)
@@ -81,7 +82,7 @@ export class Reader {
       try {
         const { slice, records } = this.#decodeBatch(current)
         const { cpu } = this.#options.context.environment
-        current.recordCursor = records === null ? new BatchRecordCursor(slice, cpu) : cursorOver(records)
+        current.recordCursor = records === null ? new BatchCursor(slice, cpu) : cursorOver(records)
         current.nextOffset = slice.nextOffset
       } catch (thrown) {
         this.#failPartition(current, thrown)
@@ -227,9 +228,9 @@ export class Reader {
   }
 }
 
-function cursorOver(records: readonly ConsumerRecord[]): CurrentBatch['recordCursor'] {
-  let index = 0
-  return { next: () => records[index++] ?? null }
+function cursorOver(records: readonly ConsumerRecord[]): RecordSource {
+  let index = -1
+  return { next: () => ++index < records.length, record: () => records[index]! }
 }
 
 export interface IteratorSource<T> {

@@ -4,7 +4,7 @@ import type { NodeId, Offset } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { BatchRecordCursor } from '../consumer/consumer-batch.ts'
+import { BatchCursor } from '../consumer/batch-cursor.ts'
 import { RefCountedResponseBuffer, readFetchedBatches } from '../consumer/fetched-batches.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
 import { ReadCall, type ReadResponse } from './read-call.ts'
@@ -75,9 +75,9 @@ function decodePage(
       const decompressed = decompressRecords(batch.bytes, cpu)
       bytes += (decompressed ?? batch.bytes).length
       if (bytes > maxBytes && records.length > 0) break
-      const cursor = new BatchRecordCursor({ ...batch, topic, partition, decompressed, highWatermark }, cpu)
-      for (let record = cursor.next(); record !== null; record = cursor.next()) {
-        if (records.push(record) === limit) return { records, nextOffset: record.offset + 1 }
+      const cursor = new BatchCursor({ ...batch, topic, partition, decompressed, highWatermark }, cpu)
+      while (cursor.next()) {
+        if (records.push(cursor.record()) === limit) return { records, nextOffset: cursor.offset + 1 }
       }
     }
     nextOffset = batch.nextOffset
