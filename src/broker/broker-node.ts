@@ -288,7 +288,7 @@ export class BrokerNode {
       }),
       produce: new ProduceHandler({ environment, registry, counters }),
       producerIds: new ProducerIdAllocator({ lifecycle: this.#lifecycle, controllerChannel, settings }),
-      fetch: new ConsumerFetch(fetchOptions),
+      fetch: new ConsumerFetch({ ...fetchOptions, readBuffers: directory.readBuffers }),
       listOffsets: new ListOffsetsHandler({ registry }),
       describeReplicas: new DescribeReplicasHandler({ registry }),
       deleteRecords: new DeleteRecordsHandler({ environment, registry }),

@@ -51,6 +51,7 @@ import { JOURNAL_SETTINGS_DEFAULT, type JournalSettings, type JournalStats } fro
 import { type OpenLogOptions, openLog } from './partition-log/log-loader.ts'
 import type { LogEnvironment, PartitionLog } from './partition-log/partition-log.ts'
 import { FilePool } from './segment/pooled-files.ts'
+import { ReadBuffers } from './segment/read-buffers.ts'
 import { SegmentCache } from './segment/segment-cache.ts'
 import { TailCacheBudget } from './segment/tail-cache.ts'
 
@@ -195,6 +196,7 @@ export class LogDirectory {
         settings: settings.disk,
         onFull,
       })
+      const tailCacheBudget = new TailCacheBudget(settings.tailCacheBytes)
       const environment: LogEnvironment = {
         fileSystem,
         cpu,
@@ -203,7 +205,8 @@ export class LogDirectory {
         failure,
         removals,
         cache: new SegmentCache(settings.openSegmentsMax, log, settings.indexMaxBytes),
-        tailCacheBudget: new TailCacheBudget(settings.tailCacheBytes),
+        tailCacheBudget,
+        readBuffers: new ReadBuffers(tailCacheBudget),
         producerBudget: new ProducerBudget(settings.producerStateBytes),
       }
       const parts = { options, environment, topics, lock, files, diskSpace, logs, found }
@@ -220,6 +223,10 @@ export class LogDirectory {
 
   get path(): string {
     return this.#options.path
+  }
+
+  get readBuffers(): ReadBuffers {
+    return this.#environment.readBuffers
   }
 
   get memory(): {

@@ -21,6 +21,7 @@ import { StorageFailure } from '../../src/storage/files/storage-failure.ts'
 import { openLog } from '../../src/storage/partition-log/log-loader.ts'
 import type { LogEnvironment, PartitionLog } from '../../src/storage/partition-log/partition-log.ts'
 import { FilePool } from '../../src/storage/segment/pooled-files.ts'
+import { ReadBuffers } from '../../src/storage/segment/read-buffers.ts'
 import { SegmentCache } from '../../src/storage/segment/segment-cache.ts'
 import { TailCacheBudget } from '../../src/storage/segment/tail-cache.ts'
 import type { LogStartCheckpoint } from '../../src/storage/upkeep/log-start-trimmer.ts'
@@ -161,6 +162,7 @@ export async function openTestLog(fileSystem: FileSystem, options: TestLogOption
   const clock = options.clock ?? new ManualClock()
   const limiter = new FlushLimiter(options.flushesMax ?? 3)
   const guarded = guardFileSystemFsyncs(fileSystem, { failure, limiter })
+  const tailCacheBudget = new TailCacheBudget(options.tailCacheBytes ?? 1024 * 1024)
   const environment: LogEnvironment = {
     clock,
     removals: new DelayedRemovals({ clock, log, isDiskFull: () => false }),
@@ -169,7 +171,8 @@ export async function openTestLog(fileSystem: FileSystem, options: TestLogOption
     log,
     failure,
     cache: new SegmentCache(options.openSegmentsMax ?? 4, log, options.indexMaxBytes),
-    tailCacheBudget: new TailCacheBudget(options.tailCacheBytes ?? 1024 * 1024),
+    tailCacheBudget,
+    readBuffers: new ReadBuffers(tailCacheBudget),
     producerBudget: options.producerBudget ?? new ProducerBudget(Number.POSITIVE_INFINITY),
   }
   const opened = await openLog(environment, {

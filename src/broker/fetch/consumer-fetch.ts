@@ -5,7 +5,8 @@ import { budgetBytes } from '../../model/memory-budgets.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { fetch } from '../../protocol/fetch.ts'
-import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
+import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
+import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
@@ -39,6 +40,8 @@ export interface ConsumerFetchOptions {
   readonly registry: PartitionRegistry
   readonly counters: BrokerCounters
   readonly budget: ResponseMemoryBudget
+  /** Gets back the buffers of file reads once their response is sent. */
+  readonly readBuffers?: ReadBuffers
 }
 
 /** Serves committed records to consumers: from the leader, or from a follower if the consumer asks for that. */
@@ -46,8 +49,10 @@ export class ConsumerFetch {
   readonly sessions: FetchSessions<ConsumerPosition>
   readonly waitingFetches: WaitingFetches
   readonly #handler: FetchHandler<Request, ConsumerPosition>
+  readonly #readBuffers: ReadBuffers | undefined
 
-  constructor({ environment, registry, counters, budget }: ConsumerFetchOptions) {
+  constructor({ environment, registry, counters, budget, readBuffers }: ConsumerFetchOptions) {
+    this.#readBuffers = readBuffers
     this.waitingFetches = new WaitingFetches(environment)
     this.#handler = new FetchHandler({
       clock: environment.clock,
@@ -64,9 +69,23 @@ export class ConsumerFetch {
     connection: FetchConnection,
     response?: PendingResponse,
   ): FetchResult | Promise<FetchResult> {
-    return this.waitingFetches.serve(request, connection, (bounded) =>
+    const result = this.waitingFetches.serve(request, connection, (bounded) =>
       this.#handler.handle(bounded, connection, response),
     )
+    // Only a socket copies the bytes and reports when it is done; other channels may pass the views on. A fetch that completes
+    // synchronously has read no file.
+    if (result instanceof Promise && response?.output.sendQueue)
+      result.then(
+        ({ payload }) => this.#recycleWhenSent(payload, response),
+        () => {},
+      )
+    return result
+  }
+
+  #recycleWhenSent(payload: readonly Uint8Array[], response: PendingResponse): void {
+    const buffers = this.#readBuffers
+    if (buffers !== undefined && payload.some((view) => buffers.isLent(view)))
+      response.whenSent(() => buffers.recycle(payload))
   }
 }
 
@@ -124,10 +143,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   }
 
   hasMoreAfter({ batches, bounds }: PartitionData): boolean {
-    const last = batches.at(-1)!
-    let at = 0
-    while (at + batchSizeOf(last, at) < last.length) at += batchSizeOf(last, at)
-    return nextOffsetOf(last, at) < bounds.highWatermark
+    return offsetAfter(batches) < bounds.highWatermark
   }
 
   onResponse(

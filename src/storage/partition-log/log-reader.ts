@@ -5,12 +5,14 @@ import type { Offset, TopicPartition } from '../../model/ids.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { findTimestamp, type TimestampAndOffset, type TimestampSearch } from '../append/timestamp-lookup.ts'
 import { storageError } from '../files/storage-failure.ts'
-import type { LogSegments } from '../segment/log-segment.ts'
+import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 import { SegmentRemovedError } from '../segment/pooled-file.ts'
+import { LARGE_READ_BYTES, type ReadBuffers } from '../segment/read-buffers.ts'
 import { readFromSegment } from '../segment/segment-reader.ts'
 import type { ReadRange, TailCache } from '../segment/tail-cache.ts'
 import type { LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
 import type { LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
+import { offsetAfter, type PrefetchedRead, ReadAhead } from './read-ahead.ts'
 
 /** A read that hits corruption records it and retries; each attempt can find one more corrupt range. */
 const READ_ATTEMPTS_MAX = 3
@@ -18,6 +20,7 @@ const READ_ATTEMPTS_MAX = 3
 interface LogReaderOptions extends TopicPartition {
   readonly segments: LogSegments
   readonly tailCache: TailCache
+  readonly readBuffers: ReadBuffers
   readonly writer: LogWriter
   readonly trimmer: LogStartTrimmer
   readonly corruptionTracker: LogCorruptionTracker
@@ -25,13 +28,17 @@ interface LogReaderOptions extends TopicPartition {
 
 export class LogReader {
   readonly #options: LogReaderOptions
+  /** Created by the first large file read, which most logs never have. */
+  #readAhead: ReadAhead | null = null
 
   constructor(options: LogReaderOptions) {
     this.#options = options
   }
 
   read(range: ReadRange): Uint8Array[] | Promise<Uint8Array[]> {
-    return this.#options.tailCache.read(range) ?? this.#readFiles(range)
+    const cached = this.#options.tailCache.read(range)
+    if (cached !== null) return cached
+    return range.maxBytes < LARGE_READ_BYTES ? this.#readFiles(range, null) : this.#readFilesAndAhead(range)
   }
 
   offsetForTimestamp(search: TimestampSearch): Promise<TimestampAndOffset | null> {
@@ -51,34 +58,81 @@ export class LogReader {
     throw new VltavaError('OFFSET_OUT_OF_RANGE', `Offset ${offset} is outside of the log, which ${holds}.`)
   }
 
-  #readFiles(range: ReadRange): Promise<Uint8Array[]> {
-    return this.#retryIfSegmentsChange(range.endOffset, (endOffset) => {
-      this.checkOffset(range.offset)
-      return range.offset >= endOffset ? Promise.resolve([]) : this.#readSegment({ ...range, endOffset })
+  close(): void {
+    this.#readAhead?.close()
+  }
+
+  async #readFilesAndAhead(range: ReadRange): Promise<Uint8Array[]> {
+    const { tailCache, writer } = this.#options
+    this.#readAhead ??= this.#createReadAhead()
+    const expected = this.#readAhead.claim(range)
+    const batches = await this.#readFiles(range, expected?.prefetched ?? null)
+    if (batches.length === 0) return batches
+    const endOffset = Math.min(range.endOffset, writer.endOffset)
+    const next = { offset: offsetAfter(batches), endOffset, maxBytes: range.maxBytes, atLeastOneBatch: false }
+    if (next.offset < endOffset && tailCache.read({ ...next, maxBytes: 0 }) === null)
+      this.#readAhead.expect(next, expected !== null)
+    return batches
+  }
+
+  #createReadAhead(): ReadAhead {
+    const { segments, corruptionTracker, readBuffers } = this.#options
+    return new ReadAhead({
+      buffers: readBuffers,
+      revision: () => segments.generation + corruptionTracker.corruptRangeChangeCount,
+      read: async (range, buffer) =>
+        await this.#readOnce(this.#segmentOf(range), range, (sizeBytes) => buffer.subarray(0, sizeBytes)),
     })
   }
 
-  /** Reads up to the end of the segment or the next corrupt range. */
+  #readFiles(range: ReadRange, prefetched: PrefetchedRead | null): Promise<Uint8Array[]> {
+    return this.#retryIfSegmentsChange(range.endOffset, (endOffset) => {
+      this.checkOffset(range.offset)
+      if (range.offset >= endOffset) return Promise.resolve([])
+      const read = (): Promise<Uint8Array[]> => this.#readSegment({ ...range, endOffset })
+      if (prefetched === null) return read()
+      return this.#readAhead!.batchesOf(prefetched, endOffset).then((batches) => batches ?? read())
+    })
+  }
+
+  /** Records the corruption that it finds, and reads again. */
   async #readSegment(range: ReadRange): Promise<Uint8Array[]> {
-    const { segments, corruptionTracker } = this.#options
+    const { corruptionTracker, readBuffers } = this.#options
     for (let attempt = 1; ; attempt++) {
-      const segment = segments.floor(range.offset)
-      if (segment === undefined) throw new VltavaError('OFFSET_OUT_OF_RANGE')
-      const segmentEndOffset = segments.next(segment)?.baseOffset ?? Number.POSITIVE_INFINITY
-      const nextCorruptOffset = corruptionTracker.nextCorruptOffset(range.offset)
+      const segment = this.#segmentOf(range)
+      const read = this.#readOnce(segment, range, (sizeBytes) => readBuffers.take(sizeBytes))
       try {
-        return await readFromSegment(segment, {
-          range: { ...range, endOffset: Math.min(range.endOffset, segmentEndOffset, nextCorruptOffset) },
-          segmentEndOffset,
-          validation: corruptionTracker.validationContext,
-          startAfterCorruption: corruptionTracker.positionAfterCorruption(segment, range.offset),
-        })
+        return await read
       } catch (error) {
         const isCorruption = error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE'
         if (!isCorruption || attempt === READ_ATTEMPTS_MAX) throw error
         await corruptionTracker.verifySegment(segment)
       }
     }
+  }
+
+  #segmentOf({ offset }: ReadRange): LogSegment {
+    const segment = this.#options.segments.floor(offset)
+    if (segment === undefined) throw new VltavaError('OFFSET_OUT_OF_RANGE')
+    return segment
+  }
+
+  /** Reads up to the end of the segment or the next corrupt range. Throws synchronously if the range starts in a known one. */
+  #readOnce(
+    segment: LogSegment,
+    range: ReadRange,
+    allocate: (sizeBytes: number) => Uint8Array,
+  ): Promise<Uint8Array[]> {
+    const { segments, corruptionTracker } = this.#options
+    const segmentEndOffset = segments.next(segment)?.baseOffset ?? Number.POSITIVE_INFINITY
+    const nextCorruptOffset = corruptionTracker.nextCorruptOffset(range.offset)
+    return readFromSegment(segment, {
+      range: { ...range, endOffset: Math.min(range.endOffset, segmentEndOffset, nextCorruptOffset) },
+      segmentEndOffset,
+      validation: corruptionTracker.validationContext,
+      startAfterCorruption: corruptionTracker.positionAfterCorruption(segment, range.offset),
+      allocate,
+    })
   }
 
   async #retryIfSegmentsChange<T>(endOffset: Offset, read: (endOffset: Offset) => Promise<T>): Promise<T> {

@@ -33,6 +33,7 @@ import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { LocalLog, LocalLogContext } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
+import type { ReadBuffers } from '../segment/read-buffers.ts'
 import type { RecoveryTruncation } from '../segment/segment-recovery.ts'
 import { type ReadRange, TailCache, type TailCacheBudget } from '../segment/tail-cache.ts'
 import type { CompactionState } from '../upkeep/compaction-state.ts'
@@ -49,6 +50,7 @@ export interface LogEnvironment
   extends Omit<LocalLogContext, 'directory' | 'indexIntervalBytes' | 'writeBuffers'> {
   readonly clock: Clock
   readonly tailCacheBudget: TailCacheBudget
+  readonly readBuffers: ReadBuffers
   readonly producerBudget: ProducerBudget
 }
 
@@ -147,6 +149,7 @@ export class PartitionLog {
       derived,
       compactionState,
       tailCache,
+      readBuffers: environment.readBuffers,
       writer,
       flusher,
       trimmer,
@@ -396,6 +399,7 @@ export class PartitionLog {
   async close(options: { readonly flush: boolean } = { flush: true }): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#reader.close()
     await this.#writer.runBetweenWrites(async () => {
       this.#flusher.stopTimer()
       try {

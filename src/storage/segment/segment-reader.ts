@@ -26,6 +26,8 @@ interface SegmentReadOptions {
   readonly validation: ValidationContext
   /** Where valid batches resume after the last corruption that precedes the requested range; null if there is none. */
   readonly startAfterCorruption: OffsetPosition | null
+  /** Returns a buffer of this size with arbitrary contents. A read uses only the latest one. */
+  readonly allocate: (sizeBytes: number) => Uint8Array
 }
 
 /** @throws VltavaError CORRUPT_MESSAGE if the first batch of the range is corrupt or missing. */
@@ -58,7 +60,7 @@ class SegmentRead {
   readonly #options: SegmentReadOptions
   #nextBatchFilePosition: number
   #nextBatchOffset: Offset
-  #readBuffer = new Uint8Array(0)
+  #readBuffer: Uint8Array = new Uint8Array(0)
   #readBufferFilePosition = 0
 
   constructor(segment: SegmentView, start: ReadStartPosition, options: SegmentReadOptions) {
@@ -116,8 +118,10 @@ class SegmentRead {
 
   /** Verifies the next batch, which must be entirely in the buffer. */
   #validateBatch(batch: ScannedBatch): string | null {
+    const { sizeBytes, baseOffset, nextOffset, leaderEpoch } = batch
+    const at = this.#nextBatchFilePosition - this.#readBufferFilePosition
     return validateStoredBatch(
-      { ...batch, bytes: this.#readBuffer, at: this.#nextBatchFilePosition - this.#readBufferFilePosition },
+      { bytes: this.#readBuffer, at, sizeBytes, baseOffset, nextOffset, leaderEpoch },
       this.#options.validation,
     )
   }
@@ -128,7 +132,7 @@ class SegmentRead {
 
   async #fillReadBuffer(wantedBytes: number): Promise<void> {
     const fileBytes = this.#segment.sizeBytes - this.#nextBatchFilePosition
-    const bytes = new Uint8Array(Math.max(0, Math.min(wantedBytes, fileBytes)))
+    const bytes = this.#options.allocate(Math.max(0, Math.min(wantedBytes, fileBytes)))
     const filled =
       bytes.length === 0 ? 0 : await readFully(this.#segment.handle, bytes, this.#nextBatchFilePosition)
     this.#readBuffer = bytes.subarray(0, filled)

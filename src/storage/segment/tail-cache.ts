@@ -15,18 +15,22 @@ export const ENTRY_OVERHEAD_BYTES = 512
 
 const NO_BYTES = new Uint8Array(0)
 
-/** The batches of one large append, or of consecutive small ones. */
-interface TailCacheEntry {
-  readonly ownerCache: TailCache
+/** A buffer that counts against the tail cache budget. */
+export interface BudgetEntry {
+  readonly ownerCache: { dropFirst(entry: BudgetEntry): void }
   /** Empty once the entry is evicted. */
   bytes: Uint8Array
+  /** The neighbours in a doubly linked list of the cache entries of all logs, in creation order. */
+  olderEntry: BudgetEntry | null
+  newerEntry: BudgetEntry | null
+}
+
+/** The batches of one large append, or of consecutive small ones. */
+interface TailCacheEntry extends BudgetEntry {
   /** Free bytes in the chunk after `bytes`. Used bytes never change, because responses may still reference them. */
   freeChunkBytes: number
   readonly baseOffset: Offset
   endOffset: Offset
-  /** The neighbours in a doubly linked list of the cache entries of all logs, in creation order. */
-  olderEntry: TailCacheEntry | null
-  newerEntry: TailCacheEntry | null
 }
 
 export interface ReadRange {
@@ -42,8 +46,8 @@ export interface ReadRange {
 export class TailCacheBudget {
   readonly limitBytes: number
   /** A linked list, so that any entry can be removed in constant time. */
-  #oldestEntry: TailCacheEntry | null = null
-  #newestEntry: TailCacheEntry | null = null
+  #oldestEntry: BudgetEntry | null = null
+  #newestEntry: BudgetEntry | null = null
   #usedBytes = 0
   readonly #bufferRefCounts = new Map<ArrayBufferLike, number>()
 
@@ -56,7 +60,7 @@ export class TailCacheBudget {
     return this.#usedBytes
   }
 
-  add(entry: TailCacheEntry): void {
+  add(entry: BudgetEntry): void {
     entry.olderEntry = this.#newestEntry
     if (this.#newestEntry === null) this.#oldestEntry = entry
     else this.#newestEntry.newerEntry = entry
@@ -71,7 +75,7 @@ export class TailCacheBudget {
     }
   }
 
-  release(entry: TailCacheEntry): void {
+  release(entry: BudgetEntry): void {
     const { olderEntry, newerEntry } = entry
     if (olderEntry === null) this.#oldestEntry = newerEntry
     else olderEntry.newerEntry = newerEntry

@@ -33,6 +33,7 @@ describe('LogSegment', () => {
       segmentEndOffset: 13,
       validation: { cpu, epochs: null },
       startAfterCorruption: null,
+      allocate: (sizeBytes) => new Uint8Array(sizeBytes),
     })
     expect(baseOffsetsOf(batches)).toEqual([11, 12])
   })
