@@ -28,21 +28,23 @@ export interface FetchPlan {
 
 const REQUEST_KIND_BY_PHASE = { locating: 'locate', fetching: 'fetch' } as const
 
+/** @param busyBrokers the brokers that have requests of partitions other than `partitions`. */
 export function planFetches(
   partitions: Iterable<PartitionState>,
   context: ReplicaSelectionContext,
   awaitsToken: (state: PartitionState) => boolean = () => false,
+  busyBrokers: Iterable<NodeId> = [],
 ): FetchPlan {
   const { view, topic, nowMs, random } = context
   const byBroker = new Map<NodeId, BrokerFetchPlan>()
-  const brokers = new Set<NodeId>()
+  const brokers = new Set(busyBrokers)
   const leaderlessPartitions: PartitionState[] = []
   const withStaleLeaderEpoch: PartitionState[] = []
   let lacksPreferredReplica = false
   let earliestRetryAtMs = Number.POSITIVE_INFINITY
   for (const state of partitions) {
     const { partition, phase, position, fetch, replicaSelector } = state
-    if (phase === 'failed' || (phase === 'fetching' && state.isPaused)) continue
+    if (phase === 'failed' || !state.needsRequests) continue
     const leaderEpoch = topic.partitions[partition]?.leaderEpoch ?? -1
     fetch.retry.endBackoffIfNewLeader(leaderEpoch, nowMs)
     if (isInFlightFetchObsolete(state, leaderEpoch, context)) fetch.endRequest()

@@ -43,6 +43,10 @@ export class FetchSessionHandler {
   readonly #sessionReader: FetchSessionReader<PendingFetch>
   readonly #pendingFetches = new Map<PartitionKey, PendingFetch>()
   readonly #pendingCountByTopic = new Map<TopicId, number>()
+  /** The partitions whose request may have been invalidated or paused since the last fetch. */
+  readonly #changedKeys = new Set<PartitionKey>()
+  /** For each topic, a lower bound of the byte limits of its pending requests. */
+  readonly #lowestLimitByTopic = new Map<TopicId, number>()
   readonly #sessionId: number | null
   /** The earliest monotonic time for the next fetch, unless it adds partitions to the fetch session. */
   nextFetchNotBeforeMs = 0
@@ -118,6 +122,9 @@ export class FetchSessionHandler {
     this.#pendingFetches.set(key, { state, request, body })
     this.#pendingCountByTopic.set(topicId, (this.#pendingCountByTopic.get(topicId) ?? 0) + 1)
     this.#sessionReader.add(key)
+    this.#trackLimit(body)
+    state.sessionWatch = { changed: this.#changedKeys, key }
+    this.#changedKeys.add(key)
   }
 
   /**
@@ -126,25 +133,32 @@ export class FetchSessionHandler {
    */
   raisePartitionByteLimits(partitionLimits: ReadonlyMap<TopicId, number>): void {
     if (this.connection.transferMonitor === null) return
+    const isFarBelow = (topicId: TopicId, bytes: number): boolean =>
+      2 * bytes <= (partitionLimits.get(topicId) ?? 0)
+    if (![...this.#lowestLimitByTopic].some(([topicId, bytes]) => isFarBelow(topicId, bytes))) return
+    this.#lowestLimitByTopic.clear()
     for (const [key, fetchState] of this.#pendingFetches) {
-      const maxPartitionBytes = partitionLimits.get(fetchState.body.topicId) ?? 0
-      if (2 * fetchState.body.maxBytes > maxPartitionBytes) continue
-      this.#pendingFetches.set(key, {
-        ...fetchState,
-        body: { ...fetchState.body, maxBytes: maxPartitionBytes },
-      })
-      this.#sessionReader.markForSending(key)
+      let { body } = fetchState
+      if (isFarBelow(body.topicId, body.maxBytes)) {
+        body = { ...body, maxBytes: partitionLimits.get(body.topicId)! }
+        this.#pendingFetches.set(key, { ...fetchState, body })
+        this.#sessionReader.markForSending(key)
+      }
+      this.#trackLimit(body)
     }
   }
 
   /** Builds the next fetch. Invalidated requests, paused partitions and excluded topics leave the session. */
   nextRequest(isExcluded: (topicId: TopicId) => boolean = () => false): SessionRequest<PendingFetch> {
-    for (const [key, fetchState] of this.#pendingFetches) {
+    for (const key of this.topicIds().some(isExcluded) ? this.#pendingFetches.keys() : this.#changedKeys) {
+      const fetchState = this.#pendingFetches.get(key)
+      if (fetchState === undefined) continue
       const { state } = fetchState
       if (isRequestStillValid(fetchState) && !state.isPaused && !isExcluded(fetchState.body.topicId)) continue
       if (isRequestStillValid(fetchState)) state.fetch.endRequest()
       this.#forget(key)
     }
+    this.#changedKeys.clear()
     return this.#sessionReader.nextRequest((key) => this.#pendingFetches.get(key) ?? null)
   }
 
@@ -204,14 +218,25 @@ export class FetchSessionHandler {
     })
   }
 
+  #trackLimit({ topicId, maxBytes }: PendingFetch['body']): void {
+    this.#lowestLimitByTopic.set(
+      topicId,
+      Math.min(maxBytes, this.#lowestLimitByTopic.get(topicId) ?? maxBytes),
+    )
+  }
+
   #forget(key: PartitionKey): void {
     this.#sessionReader.remove(key)
     const topicId = this.#pendingFetches.get(key)?.body.topicId
     if (topicId === undefined) return
     this.#pendingFetches.delete(key)
     const count = this.#pendingCountByTopic.get(topicId)! - 1
-    if (count === 0) this.#pendingCountByTopic.delete(topicId)
-    else this.#pendingCountByTopic.set(topicId, count)
+    if (count > 0) {
+      this.#pendingCountByTopic.set(topicId, count)
+      return
+    }
+    this.#pendingCountByTopic.delete(topicId)
+    this.#lowestLimitByTopic.delete(topicId)
   }
 }
 

@@ -119,7 +119,7 @@ export class Fetcher {
       clock: environment.clock,
       connections,
       metadata,
-      run: (nowMs) => this.#run(nowMs),
+      run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
       onDialFailed: ({ brokerId }, error) => {
         for (const topic of this.#topics) topic.dialFailed(brokerId, error)
         this.#options.onProgress()
@@ -127,11 +127,11 @@ export class Fetcher {
     })
   }
 
-  #run(nowMs: number): void {
+  #run(nowMs: number, metadataUpdated: boolean): void {
     const byBroker = new Map<NodeId, Map<TopicFetch, BrokerFetchPlan>>()
     let dueMs = Number.POSITIVE_INFINITY
     for (const topic of this.#topics) {
-      const plan = topic.plan(nowMs)
+      const plan = topic.plan(nowMs, metadataUpdated)
       if (plan === null) continue
       this.#topicsById.set(topic.topicId!, topic)
       dueMs = Math.min(dueMs, plan.earliestRetryAtMs)

@@ -1,7 +1,7 @@
 // A consumer's state for one partition: its position, its request and retry state, and the replica that it reads from.
 import type { Random } from '../../base/random.ts'
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
+import type { LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey } from '../../model/ids.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import { LeaderRetryState } from '../cluster/retry.ts'
 import { type StartPosition, toEpochPosition } from '../cluster/start-position.ts'
@@ -78,6 +78,11 @@ class PartitionFetchStatus {
   /** When the leader first returned OFFSET_OUT_OF_RANGE; null after a success or a seek. */
   outOfRangeSinceMs: number | null = null
   highWatermark: Offset | null = null
+  readonly #onRequestEnded: () => void
+
+  constructor(onRequestEnded: () => void) {
+    this.#onRequestEnded = onRequestEnded
+  }
 
   beginRequest(request: PartitionRequest): void {
     this.inFlightRequest = request
@@ -86,6 +91,7 @@ class PartitionFetchStatus {
 
   endRequest(): void {
     this.inFlightRequest = null
+    this.#onRequestEnded()
   }
 
   clearErrors(): void {
@@ -119,12 +125,11 @@ export interface CausalDependencyWait {
 export class PartitionState {
   readonly partition: PartitionIndex
   readonly position: PartitionPosition
-  readonly fetch = new PartitionFetchStatus()
+  readonly fetch = new PartitionFetchStatus(() => this.markChanged())
   readonly replicaSelector: FetchReplicaSelector
   /** Buffered batches in offset order. Only SubscriptionState changes `batches` and `failure`. */
   readonly batches: FetchedBatch[] = []
   failure: { readonly error: VltavaError; readonly isReported: boolean } | null = null
-  isPaused = false
   /**
    * Whether the partition is paused only because the application's record handlers are behind. Records with a causal dependency
    * on this partition then keep waiting.
@@ -133,10 +138,48 @@ export class PartitionState {
   /** The causal dependency that the next record is waiting for; cleared by a seek. */
   blockedOn: CausalDependencyWait | null = null
 
-  constructor(partition: PartitionIndex, start: StartPosition) {
+  /** Partitions are requested in this order, so that those with records cannot starve the others. */
+  fetchOrder = 0
+  /** Where the fetch session that has the partition's request learns that it must check the request again. */
+  sessionWatch: { readonly changed: Set<PartitionKey>; readonly key: PartitionKey } | null = null
+  #planQueue: { add(state: PartitionState): void } | null
+  #isPaused = false
+
+  constructor(
+    partition: PartitionIndex,
+    start: StartPosition,
+    planQueue: { add(state: PartitionState): void } | null = null,
+  ) {
     this.partition = partition
+    this.#planQueue = planQueue
     this.position = new PartitionPosition(start)
     this.replicaSelector = new FetchReplicaSelector(partition)
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  set isPaused(isPaused: boolean) {
+    this.#isPaused = isPaused
+    this.markChanged()
+  }
+
+  /** A paused partition still looks up its start offset. */
+  get needsRequests(): boolean {
+    const { phase } = this
+    return phase === 'locating' || (phase === 'fetching' && !this.#isPaused)
+  }
+
+  /** Makes the next plan and the next fetch look at this partition. Neither scans all partitions. */
+  markChanged(): void {
+    this.#planQueue?.add(this)
+    this.sessionWatch?.changed.add(this.sessionWatch.key)
+  }
+
+  /** Call when the partition is no longer read, so that a late change cannot queue it again. */
+  detach(): void {
+    this.#planQueue = null
   }
 
   get phase(): PartitionPhase {

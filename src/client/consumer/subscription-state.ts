@@ -5,6 +5,7 @@ import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { StartPosition } from '../cluster/start-position.ts'
 import type { FetchedBatch } from './fetched-batches.ts'
 import { PartitionState } from './partition-state.ts'
+import { PlanQueue } from './plan-queue.ts'
 
 export interface DequeuedBatch {
   readonly state: PartitionState
@@ -15,10 +16,13 @@ export interface DequeuedBatch {
 const isDeliverable = ({ isPaused, blockedOn }: PartitionState): boolean => !isPaused && blockedOn === null
 
 export class SubscriptionState {
+  readonly planQueue: PlanQueue = new PlanQueue()
   /** In fetch order: a partition that receives records moves to the end. */
   readonly #partitions = new Map<PartitionIndex, PartitionState>()
   /** The partitions that have buffered batches, in round-robin delivery order. */
   readonly #partitionsWithBatches: PartitionState[] = []
+  readonly #failedPartitions = new Set<PartitionState>()
+  #nextFetchOrder = 0
   #bufferedBytes = 0
   #decompressedBytes = 0
   /** Whether partitions added later start paused. Set by `pause()` without arguments. */
@@ -26,7 +30,9 @@ export class SubscriptionState {
 
   add(partition: PartitionIndex, start: StartPosition): PartitionState {
     assert(!this.#partitions.has(partition), `partition ${partition} is read already`)
-    const state = new PartitionState(partition, start)
+    const state = new PartitionState(partition, start, this.planQueue)
+    state.fetchOrder = this.#nextFetchOrder++
+    this.planQueue.add(state)
     state.isPaused = this.pausesNewPartitions
     this.#partitions.set(partition, state)
     return state
@@ -35,6 +41,8 @@ export class SubscriptionState {
   remove(state: PartitionState): void {
     this.seek(state, state.position)
     this.#partitions.delete(state.partition)
+    this.planQueue.remove(state)
+    state.detach()
   }
 
   get size(): number {
@@ -75,10 +83,12 @@ export class SubscriptionState {
   }
 
   /** Makes the partition look up its start offset again. It must have no buffered records. */
-  requestOffsetReset({ position }: PartitionState, pendingStartPosition: StartPosition): void {
+  requestOffsetReset(state: PartitionState, pendingStartPosition: StartPosition): void {
+    const { position } = state
     assert(!position.hasBufferedRecords, 'fetched records are handed out before a reset')
     position.revision++
     position.pendingStartPosition = pendingStartPosition
+    state.markChanged()
   }
 
   addFetchedBatches(state: PartitionState, batches: readonly FetchedBatch[]): void {
@@ -93,6 +103,7 @@ export class SubscriptionState {
     const last = batches[batches.length - 1]!
     position.fetchOffset = last.nextOffset
     position.lastFetchedEpoch = last.leaderEpoch
+    state.fetchOrder = this.#nextFetchOrder++
     this.#partitions.delete(state.partition)
     this.#partitions.set(state.partition, state)
   }
@@ -161,6 +172,7 @@ export class SubscriptionState {
     state.position.revision++
     state.position.moveTo(position)
     state.failure = null
+    this.#failedPartitions.delete(state)
     state.blockedOn = null
     state.fetch.endRequest()
     state.fetch.clearErrors()
@@ -168,6 +180,8 @@ export class SubscriptionState {
 
   fail(state: PartitionState, error: VltavaError): void {
     state.failure = { error, isReported: false }
+    this.#failedPartitions.add(state)
+    state.markChanged()
   }
 
   /**
@@ -176,6 +190,7 @@ export class SubscriptionState {
    * @param readsOtherTopic whether the consumer is still reading another topic.
    */
   takeFailure(readsOtherTopic: () => boolean = () => false): VltavaError | null {
+    if (this.#failedPartitions.size === 0) return null
     let first: PartitionState | null = null
     for (const state of this.#partitions.values()) {
       if (state.isPaused || state.failure === null || state.batches.length > 0) continue

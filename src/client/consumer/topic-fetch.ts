@@ -92,7 +92,8 @@ export class TopicFetch {
     return this.#topicView !== null
   }
 
-  plan(nowMs: number): Pick<FetchPlan, 'byBroker' | 'earliestRetryAtMs'> | null {
+  plan(nowMs: number, metadataUpdated: boolean): Pick<FetchPlan, 'byBroker' | 'earliestRetryAtMs'> | null {
+    const previousView = this.#topicView
     this.#topicView = this.#resolveTopic(nowMs)
     const topic = this.#topicView
     if (topic === null) return null
@@ -101,10 +102,15 @@ export class TopicFetch {
     const { readFrom } = options
     if (readFrom !== 'leader')
       this.#replicaLagPoller ??= new ReplicaLagPoller(context, this.name, this.subscription)
+    const { planQueue } = this.subscription
+    // New metadata can make any request in flight obsolete.
+    const plansAll = metadataUpdated || topic !== previousView
+    const partitions = plansAll ? this.subscription.partitions() : planQueue.due()
     const plan = planFetches(
-      this.subscription.partitions(),
+      partitions,
       { view: metadata.view, topic, nowMs, readFrom, rack: settings.rack, random: environment.random },
       (state) => !this.#consistencyTokenWaiter.mayFetchPartition(state, topic),
+      plansAll ? [] : planQueue.busyBrokers,
     )
     this.brokersCount = plan.brokersCount
     if (plan.lacksPreferredReplica) metadata.requestRefresh()

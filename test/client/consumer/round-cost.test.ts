@@ -1,0 +1,35 @@
+import { expect, it, vi } from 'vitest'
+import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
+import { staged } from '../group/stage.ts'
+
+const PARTITIONS = 100
+const ROUNDS = 4
+
+it.each(['alone', 'in a group'])(
+  'a consumer %s tails many partitions, and one gets records -> no round looks at the others',
+  (how) =>
+    staged({ partitions: PARTITIONS }, async (stage, sim) => {
+      const consumer =
+        how === 'alone'
+          ? stage.client.consumer({ topic: 'orders', from: 'beginning' })
+          : stage.member({ autoCommit: false })
+      const records = consumer[Symbol.asyncIterator]()
+      const round = async (): Promise<void> => {
+        const [next] = await Promise.all([records.next(), stage.fill(1, { partition: 7 })])
+        expect(next.value.partition).toBe(7)
+        await sim.sleep(10)
+      }
+      for (let i = 0; i < ROUNDS; i++) await round()
+      const looks = [
+        vi.spyOn(PartitionState.prototype, 'isPaused', 'get'),
+        vi.spyOn(PartitionState.prototype, 'phase', 'get'),
+      ]
+      try {
+        for (let i = 0; i < ROUNDS; i++) await round()
+        const seen = looks.flatMap(({ mock }) => mock.contexts as PartitionState[])
+        expect(new Set(seen.map(({ partition }) => partition))).toEqual(new Set([7]))
+      } finally {
+        for (const spy of looks) spy.mockRestore()
+      }
+    })(),
+)
