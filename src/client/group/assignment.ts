@@ -210,6 +210,20 @@ export class Assignment {
     return null
   }
 
+  /**
+   * The fast path of the record loop: ends the delivery as processed and starts it again with the next record of its batch.
+   * Returns false, with the delivery unchanged, at the end of the batch and after a seek, pause, commit or rebalance.
+   */
+  advanceToNextRecord(delivery: RecordDelivery<ConsumerRecord>, nowMs: number): boolean {
+    const { owned, pending } = delivery
+    const record = owned.mayAdvanceDelivery(pending) ? this.#reader.nextRecordInBatch() : null
+    if (record === null) return false
+    owned.advanceDelivery(delivery, record)
+    this.#markStarted(delivery, nowMs)
+    this.#onProgress()
+    return true
+  }
+
   takeBatch(): RecordDelivery<ConsumerBatch> | null {
     const batch = this.#reader.pollBatch()
     if (batch === null) return null
@@ -220,12 +234,18 @@ export class Assignment {
   }
 
   startDelivery(delivery: RecordDelivery, nowMs: number): void {
-    const { clock, changeNotifier } = this.#context
-    const { owned, pending } = delivery
-    pending.startedAtMs = nowMs
-    owned.highestStartedOffset = Math.max(owned.highestStartedOffset, pending.offset)
     this.#inFlightDeliveries.add(delivery)
-    if (this.#nextEventLoopYield !== null) return
+    this.#markStarted(delivery, nowMs)
+  }
+
+  #markStarted({ owned, pending }: RecordDelivery, nowMs: number): void {
+    pending.startedAtMs = nowMs
+    if (pending.offset > owned.highestStartedOffset) owned.highestStartedOffset = pending.offset
+    if (this.#nextEventLoopYield === null) this.#scheduleEventLoopYield(nowMs)
+  }
+
+  #scheduleEventLoopYield(nowMs: number): void {
+    const { clock, changeNotifier } = this.#context
     const timer = clock.afterPendingIo(() => {
       this.#nextEventLoopYield = null
       changeNotifier.notify()

@@ -21,8 +21,8 @@ import type { GroupContext } from './group-context.ts'
 import type { GroupConsumerHealth } from './group-health.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
 import { HandlerScheduler } from './handler-scheduler.ts'
-import { describePartition, type RecordDelivery, type TopicPosition } from './owned-partition.ts'
-import { PollLoop } from './poll-loop.ts'
+import { describePartition, type TopicPosition } from './owned-partition.ts'
+import { PollLoop, type PollLoopOptions } from './poll-loop.ts'
 import { type RecordHandler, type RunOptions, resolveRunOptions } from './run-options.ts'
 
 const invalidArgumentError = (detail: string): VltavaError => new VltavaError('INVALID_ARGUMENT', detail)
@@ -37,7 +37,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #coordinator: ConsumerCoordinator
-  #loop: PollLoop<unknown> | null = null
+  #loop: Pick<PollLoop<unknown>, 'current'> | null = null
   #removeAbortListener: (() => void) | null = null
 
   /** Internal; use `client.consumer()`. */
@@ -78,12 +78,15 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    * `requestTimeoutMs`.
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord> {
-    return this.#startPollLoop(() => this.#assignment.takeRecord())
+    return this.#startPollLoop<ConsumerRecord>({
+      take: () => this.#assignment.takeRecord(),
+      advance: (delivery, nowMs) => this.#assignment.advanceToNextRecord(delivery, nowMs),
+    })
   }
 
   /** Reads batch by batch; a batch counts as processed when the loop requests the next. Throws as the record loop does. */
   batches(): AsyncIterableIterator<ConsumerBatch> {
-    return this.#startPollLoop(() => this.#assignment.takeBatch())
+    return this.#startPollLoop({ take: () => this.#assignment.takeBatch(), advance: () => false })
   }
 
   /**
@@ -239,10 +242,14 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     return this.#coordinator.close()
   }
 
-  #startPollLoop<T>(take: () => RecordDelivery<T> | null): AsyncIterableIterator<T> {
+  #startPollLoop<T>({
+    take,
+    advance,
+  }: Pick<PollLoopOptions<T>, 'take' | 'advance'>): AsyncIterableIterator<T> {
     this.#coordinator.beginReading()
     const loop = new PollLoop(this.#context, this.#assignment, {
       take,
+      advance,
       hasEnded: () => this.#coordinator.hasConsumptionEnded(),
       onEnded: () => {
         this.#loop = null

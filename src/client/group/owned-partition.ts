@@ -7,6 +7,7 @@ import {
   partitionKey,
   type TopicId,
 } from '../../model/ids.ts'
+import type { ConsumerRecord } from '../common/records.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import type { PartitionState } from '../consumer/partition-state.ts'
 
@@ -20,14 +21,15 @@ export interface AssignedPartition extends TopicPartition {
 
 /** A record or batch on its way to the application, or being processed by it. */
 export interface RecordDelivery<T = unknown> {
-  readonly value: T
+  value: T
   readonly owned: OwnedPartition
   readonly pending: PendingOffset
 }
 
 /** The first offset and timestamp of a delivered record or batch. It holds no reference to the data, which can be freed. */
 export interface PendingOffset extends EpochPosition {
-  readonly timestampMs: number
+  offset: Offset
+  timestampMs: number
   /** The order in which records or batches were read, across all partitions. */
   readonly readOrder: number
   /** `dropped`: finishing the record no longer advances the offset to commit. It is read again unless a seek skipped it. */
@@ -141,6 +143,24 @@ export class OwnedPartition implements AssignedPartition {
     this.#pendingOffsets.push(pending)
     this.newestTimestampMs = timestampMs
     return { value, owned: this, pending }
+  }
+
+  /** Whether `advanceDelivery` may be called: nothing has happened to the partition while its only delivery was processed. */
+  mayAdvanceDelivery(pending: PendingOffset): boolean {
+    return (
+      pending.status === 'open' &&
+      this.#pendingOffsets.length === 1 &&
+      this.phase === 'reading' &&
+      this.deferredSeek === null
+    )
+  }
+
+  /** Finishes a record and begins the next one of its batch, reusing the delivery. Call it synchronously after reading. */
+  advanceDelivery(delivery: RecordDelivery<ConsumerRecord>, record: ConsumerRecord): void {
+    delivery.value = record
+    delivery.pending.offset = record.offset
+    delivery.pending.timestampMs = record.timestampMs
+    this.newestTimestampMs = record.timestampMs
   }
 
   finishDelivery(pending: PendingOffset): void {

@@ -6,6 +6,8 @@ import type { RecordDelivery } from './owned-partition.ts'
 
 export interface PollLoopOptions<T> {
   readonly take: () => RecordDelivery<T> | null
+  /** Tries to finish the delivery and to reuse it for the next record, which is cheaper than `take`. */
+  readonly advance: (delivery: RecordDelivery<T>, nowMs: number) => boolean
   /** Whether the consumer has finished closing. If the consumer failed, throws its error, which ends the `for await` loop. */
   readonly hasEnded: () => boolean
   readonly onEnded: () => void
@@ -32,18 +34,17 @@ export class PollLoop<T> implements IteratorSource<T> {
   }
 
   nextIfReady(): T | null {
-    const { clock } = this.#context
-    this.#endCurrentDelivery(true)
-    const nowMs = clock.monotonicMs()
+    // Read the clock for every record: any one of them may be the first that blocks the event loop for long.
+    const nowMs = this.#context.clock.monotonicMs()
+    const current = this.#currentDelivery
     try {
-      if (
-        this.#failure !== null ||
-        this.#options.hasEnded() ||
-        !this.#assignment.mayDeliverBeforeYield(nowMs)
-      )
-        return null
-      this.#currentDelivery = this.#options.take()
+      const mayDeliver =
+        this.#failure === null && !this.#options.hasEnded() && this.#assignment.mayDeliverBeforeYield(nowMs)
+      if (mayDeliver && current !== null && this.#options.advance(current, nowMs)) return current.value
+      this.#endCurrentDelivery(true)
+      if (mayDeliver) this.#currentDelivery = this.#options.take()
     } catch (error) {
+      this.#endCurrentDelivery(true)
       this.#failure = { error }
     }
     if (this.#currentDelivery === null) return null

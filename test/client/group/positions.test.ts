@@ -16,6 +16,26 @@ describe('GroupConsumer: positions', () => {
   )
 
   it(
+    'a loop inside one batch -> commits, positions and stalls follow each record',
+    staged({}, async (stage, sim) => {
+      await stage.fill(6)
+      const consumer = stage.member({ problemAfterMs: 1_000 })
+      const seen: unknown[] = []
+      for await (const { offset } of consumer) {
+        await sim.sleep(offset === 4 ? 1_200 : 600)
+        const [position] = await consumer.positions()
+        seen.push([
+          position!.offset,
+          stage.committed['orders/0'] ?? 0,
+          consumer.health().stalled?.record?.offset,
+        ])
+        if (offset === 5) break
+      }
+      expect(seen).toEqual([0, 1, 2, 3, 4, 5].map((offset) => [offset, offset, offset === 4 ? 4 : undefined]))
+    }),
+  )
+
+  it(
     'a loop is left -> its record comes again, unless the body has committed',
     staged({}, async (stage) => {
       await stage.fill(5)
