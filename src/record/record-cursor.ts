@@ -15,7 +15,7 @@ import {
   maxTimestampOf,
   recordsCountOf,
 } from './batch-format.ts'
-import { PEEK_VARINT_FAILED, peekVarint, readVarint, readVarlong, type VarintCursor } from './varint.ts'
+import { readVarint, readVarlong, type VarintCursor } from './varint.ts'
 
 /** One byte each for length, attributes, timestamp delta, offset delta, null key, null value and header count. */
 const RECORD_MIN_BYTES = 7
@@ -121,40 +121,56 @@ export class RecordCursor {
   #tryReadRecordFastPath(index: number): boolean {
     const bytes = this.bytes
     const start = this.#varintCursor.position
+    // Each varint has one or two bytes; a third would leave bit 14 set. They are decoded in place, because a helper cannot
+    // return both value and size without making every position depend on the previous value, which costs a fifth more.
+    let position = start
+    let body = bytes[position++]!
+    if (body >= 0x80) body = (body & 0x7f) | (bytes[position++]! << 7)
+    const end = position + (body >> 1)
+    position++
+    let time = bytes[position++]!
+    if (time >= 0x80) time = (time & 0x7f) | (bytes[position++]! << 7)
+    let delta = bytes[position++]!
+    if (delta >= 0x80) delta = (delta & 0x7f) | (bytes[position++]! << 7)
+    let key = bytes[position++]!
+    if (key >= 0x80) key = (key & 0x7f) | (bytes[position++]! << 7)
+    const keyPosition = position
+    position += key >> 1
+    let value = bytes[position++]!
+    if (value >= 0x80) value = (value & 0x7f) | (bytes[position++]! << 7)
+    const valuePosition = position
+    position += value >> 1
     // Positions only grow, so one comparison with the end of the record bounds all fields.
-    const body = peekVarint(bytes, start)
-    let position = start + (body & 3)
-    const end = position + (body >> 2)
-    const time = peekVarint(bytes, position + 1)
-    position += 1 + (time & 3)
-    const delta = peekVarint(bytes, position)
-    position += delta & 3
-    const key = peekVarint(bytes, position)
-    const keyPosition = position + (key & 3)
-    position = keyPosition + Math.max(0, key >> 2)
-    const value = peekVarint(bytes, position)
-    const valuePosition = position + (value & 3)
-    position = valuePosition + Math.max(0, value >> 2)
-    if (position >= end || end > this.#recordsEndPosition || key >> 2 < -1 || value >> 2 < -1) return false
-    if (time === PEEK_VARINT_FAILED || delta >> 2 !== index || index <= this.#offsetDelta) return false
+    if (position >= end || end > this.#recordsEndPosition || (body | time | delta | key | value) >> 14 !== 0)
+      return false
+    const keyBytes = (key >> 1) ^ -(key & 1)
+    const valueBytes = (value >> 1) ^ -(value & 1)
+    if (
+      (body & 1) !== 0 ||
+      keyBytes < -1 ||
+      valueBytes < -1 ||
+      delta !== index << 1 ||
+      index <= this.#offsetDelta
+    )
+      return false
     const timestampMs =
-      this.#logAppendTimeMs >= 0 ? this.#logAppendTimeMs : this.#baseTimestampMs + (time >> 2)
+      this.#logAppendTimeMs >= 0 ? this.#logAppendTimeMs : this.#baseTimestampMs + ((time >> 1) ^ -(time & 1))
     if (!(timestampMs >= 0 && timestampMs <= Number.MAX_SAFE_INTEGER)) return false
     this.recordPosition = start
     this.recordEnd = end
     this.timestampMs = timestampMs
     this.#offsetDelta = index
     this.offset = this.#baseOffset + index
-    this.keyBytes = key >> 2
+    this.keyBytes = keyBytes
     this.keyPosition = keyPosition
-    this.valueBytes = value >> 2
+    this.valueBytes = valueBytes
     this.valuePosition = valuePosition
     if (bytes[position] === 0 && position + 1 === end) {
       this.headersCount = 0
       this.#varintCursor.position = end
     } else {
       this.#varintCursor.position = position
-      this.#readHeaders(end, body >> 2)
+      this.#readHeaders(end, body >> 1)
     }
     return true
   }

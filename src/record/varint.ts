@@ -74,19 +74,6 @@ function writeOver32BitVarlong(target: Uint8Array, start: number, value: number)
   return position
 }
 
-/** The result of `peekVarint` on failure. It unpacks to a size of 0 and a value below any valid length or delta. */
-export const PEEK_VARINT_FAILED = -(2 ** 30)
-
-/** Reads a varint of 1 or 2 bytes as `value << 2 | sizeInBytes`. Returns PEEK_VARINT_FAILED if it is longer or cut off. */
-export function peekVarint(bytes: Uint8Array, position: number): number {
-  // An out-of-bounds read yields undefined, for which both comparisons below are false.
-  const first = bytes[position]!
-  const sign = -(first & 1)
-  if (first < 0x80) return (((first >> 1) ^ sign) << 2) | 1
-  const second = bytes[position + 1]!
-  return second < 0x80 ? (((((first & 0x7f) >> 1) | (second << 6)) ^ sign) << 2) | 2 : PEEK_VARINT_FAILED
-}
-
 /** Reads an int32 and advances the cursor. Returns false, with the cursor unchanged, if it overruns `end` or 32 bits. */
 export function readVarint(bytes: Uint8Array, cursor: VarintCursor, end: number): boolean {
   let position = cursor.position

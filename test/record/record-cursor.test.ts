@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest'
 import { VltavaError } from '../../src/model/errors.ts'
 import { HEADER_BYTES } from '../../src/record/batch-format.ts'
 import { RecordCursor } from '../../src/record/record-cursor.ts'
-import { PEEK_VARINT_FAILED, peekVarint, writeVarint } from '../../src/record/varint.ts'
 import { batchOf, cpu, rawBatch, record, utf8 } from './batches.ts'
 
 /** The fields of the only record, or the fault. */
@@ -44,14 +43,24 @@ describe('record cursor', () => {
     },
   )
 
-  it('each varint of one or two bytes -> peeked; longer and cut ones are not', () => {
-    const bytes = new Uint8Array(3)
-    for (let value = -8_200; value <= 8_200; value++) {
-      const length = writeVarint(bytes, 0, value)
-      expect(peekVarint(bytes, 0)).toBe(length > 2 ? PEEK_VARINT_FAILED : (value << 2) | length)
-      expect(peekVarint(bytes.subarray(0, length - 1), 0)).toBe(PEEK_VARINT_FAILED)
-    }
+  it('timestamp and offset deltas of one, two and three bytes -> read as written', () => {
+    const times = [0, ...Array.from({ length: 16_401 }, (_, i) => i - 8_200)].map((delta) => 10_000 + delta)
+    const cursor = new RecordCursor(batchOf(times.map((timestampMs) => record(null, { timestampMs }))))
+    const read: number[] = []
+    while (cursor.next()) read[cursor.offset] = cursor.timestampMs
+    expect(read).toEqual(times)
   })
+
+  it.each([0, 57, 63, 64, 8_180, 8_191, 8_192])(
+    'a key or a value of %i bytes -> read as written',
+    (length) => {
+      const text = 'x'.repeat(length)
+      const cursor = new RecordCursor(batchOf([record(text), record(null, { key: utf8(text) })]))
+      const read: number[] = []
+      while (cursor.next()) read.push(cursor.keyBytes, cursor.valueBytes)
+      expect(read).toEqual([-1, length, length, -1])
+    },
+  )
 
   it('a batch within a Buffer -> its values are Buffers on the same memory', () => {
     const message = Buffer.concat([utf8('head'), batchOf([record('value')])])
