@@ -1,3 +1,4 @@
+import { deepStrictEqual } from 'node:assert'
 import { describe, expect, it } from 'vitest'
 import type { ConsumerBatch } from '../../../src/index.ts'
 import { filterRecords } from '../../../src/record/batch-compaction.ts'
@@ -54,8 +55,9 @@ describe('BatchCursor', () => {
           at(cursor.valuePosition, cursor.valueLength),
         ]
         expect(inPlace.map(hexOf)).toEqual([key, value].map(hexOf))
-        expect([cursor.key(), cursor.value(), cursor.headers().length]).toEqual([...inPlace, headers.length])
-        expect(cursor.record()).toStrictEqual(batch.records[i])
+        expect([cursor.key(), cursor.value()].map(hexOf)).toEqual([key, value].map(hexOf))
+        expect(cursor.headers().map((header) => header.key)).toEqual(headers.map((header) => header.key))
+        deepStrictEqual(cursor.record(), batch.records[i])
       }
       expect([cursor.next(), cursor.next()]).toEqual([false, false])
       expect(offsetsOf(batch)).toEqual(expected)
