@@ -172,6 +172,11 @@ export class Connection {
     return this.#channel.bufferedBytes
   }
 
+  /** Lets the channel overwrite the message of this payload. The caller must be its last user. */
+  recycle(payload: Uint8Array): void {
+    this.#channel.recycle?.(payload)
+  }
+
   get requestsInFlight(): number {
     return this.#requests.size
   }

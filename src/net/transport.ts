@@ -78,6 +78,8 @@ export interface Channel {
   admit?(caller: 'client' | 'peer'): boolean
   /** Stops or resumes reading without triggering keepalive timeouts. Messages that were already read are still delivered. */
   setPaused?(isPaused: boolean): void
+  /** Lets the channel overwrite a received message with a later one. The caller must be the last user of all its views. */
+  recycle?(message: Uint8Array): void
   /** Starts delivering messages, including any that arrived earlier. Call once, right after obtaining the channel. */
   start(handlers: ChannelHandlers): void
   /** Sends the parts as one message; the caller must not modify them afterwards. Does nothing once closing or closed. */

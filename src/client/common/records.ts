@@ -61,7 +61,7 @@ export type OnSettled = (error: VltavaError | null, receipt: Receipt | null) => 
 /**
  * A consumed record. `key`, `value` and header values are views into the fetch response: they stay valid and unchanged, but keep
  * the whole response (up to 16 MiB) in memory. To retain a few of them for long, copy them with `new Uint8Array(value)`; in Node
- * they are Buffers, whose `slice()` does not copy.
+ * they are Buffers, whose `slice()` does not copy. With the option `reuseBuffers`, they are valid only until the loop requests the next record or batch.
  */
 export interface ConsumerRecord {
   readonly topic: string

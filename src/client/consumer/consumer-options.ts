@@ -108,6 +108,11 @@ export const CONSUMER_OPTIONS = {
    * size. 65,536 to 1,073,741,824, default 16,777,216.
    */
   maxBufferedBytes: integerOption({ min: 65_536, max: 1024 * MIB, fallback: 16 * MIB }),
+  /**
+   * Lets a `for await` loop read new responses into the memory of earlier ones, which saves most garbage collection. Keys, values
+   * and header values are then valid only until the loop requests the next record or batch. Ignored by `run`. Default false.
+   */
+  reuseBuffers: booleanOption(false),
   /** Maximum bytes per fetch; lowered on a slow link. Kafka's `fetch.max.bytes`. 1,024 to 16,777,216, default 16,777,216. */
   maxBytes: integerOption({ min: 1024, max: FETCH_RESPONSE_MAX_BYTES, fallback: FETCH_RESPONSE_MAX_BYTES }),
   /**

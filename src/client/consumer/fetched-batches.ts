@@ -12,9 +12,23 @@ import { isEmptyBatch } from '../../record/empty-batch.ts'
 export class RefCountedResponseBuffer {
   readonly sizeBytes: number
   #references = 0
+  #recycle: (() => void) | null
 
-  constructor(sizeBytes: number) {
+  /** @param recycle lets the connection overwrite the response. */
+  constructor(sizeBytes: number, recycle: (() => void) | null = null) {
     this.sizeBytes = sizeBytes
+    this.#recycle = recycle
+  }
+
+  /** Call when the application gets a batch that it may keep. */
+  preventRecycling(): void {
+    this.#recycle = null
+  }
+
+  recycleIfReleased(): void {
+    if (this.#references > 0) return
+    this.#recycle?.()
+    this.#recycle = null
   }
 
   retain(): boolean {

@@ -371,7 +371,10 @@ export class Fetcher {
       bytesByTopic.size > 1
         ? new Map([...bytesByTopic].map(([topicId, bytes]) => [topicId, new RefCountedResponseBuffer(bytes)]))
         : null
-    const wholeFrame = new RefCountedResponseBuffer(payload.length)
+    const wholeFrame = new RefCountedResponseBuffer(
+      payload.length,
+      this.#options.options.reuseBuffers ? () => session.connection.recycle(payload) : null,
+    )
     let position = 0
     for (const [i, one] of matched.entries()) {
       const result = partitions[i]!

@@ -36,6 +36,8 @@ export class Reader {
   readonly #causalSplitter: CausalBatchSplitter | null
   /** The batch being delivered. It counts as buffered until the reader moves on to the next. */
   #currentBatch: CurrentBatch | null = null
+  /** Whether the application may still use a record after the next is read, as the handlers of `run` do. */
+  readsAhead = false
 
   constructor(fetcher: Fetcher, readerOptions: ReaderOptions) {
     const { context, options, onDue } = readerOptions
@@ -123,13 +125,17 @@ export class Reader {
   }
 
   #nextBatch(): CurrentBatch | null {
+    const previous = this.#currentBatch?.dequeued.batch.responseBuffer
     this.returnBatchToBuffer()
+    // Only here is the application known to be done with the batch: after a seek, a close or a `break` it may still use it.
+    previous?.recycleIfReleased()
     const { topics } = this.#fetcher
     do {
       for (const topic of topics) {
         const dequeued = this.#dequeueBatch(topic)
         if (dequeued !== null) {
           this.#fetcher.moveTopicToBackOfQueue(topic)
+          if (this.readsAhead) dequeued.batch.responseBuffer.preventRecycling()
           this.#currentBatch = {
             topic,
             dequeued,

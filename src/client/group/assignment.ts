@@ -177,6 +177,7 @@ export class Assignment {
   beginReading(isConcurrent: boolean, readAheadMemory: ReadAheadMemory | null): void {
     this.#isConcurrent = isConcurrent
     this.#readAheadMemory = readAheadMemory
+    this.#reader.readsAhead = readAheadMemory !== null
   }
 
   /** Rewinds each partition to its oldest unfinished record, so that the next reading loop starts there. */

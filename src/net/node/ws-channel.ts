@@ -14,6 +14,7 @@ import type {
   RequestMemoryTracker,
 } from '../transport.ts'
 import { FrameHeaderParser } from './frame-header-parser.ts'
+import type { FrameReadBuffers } from './frame-reads.ts'
 import { Keepalive } from './keepalive.ts'
 import type { OutputBuffers } from './output-buffers.ts'
 import {
@@ -42,6 +43,8 @@ export interface WsChannelOptions {
   /** The limit on request memory, shared by all connections. Set only on the server side. */
   readonly memoryPool?: RequestMemoryPool
   readonly outputBuffers?: OutputBuffers
+  /** Set if the socket reads into these buffers. */
+  readonly readBuffers?: FrameReadBuffers | null
   /** Reserves a connection slot; returns false if none is free. */
   readonly admit?: (caller: 'client' | 'peer') => boolean
   readonly onClosed?: (channel: WsChannel) => void
@@ -69,6 +72,7 @@ export class WsChannel implements Channel, LivenessSignals {
   readonly #onClosed: ((channel: WsChannel) => void) | undefined
   readonly #memoryPool: RequestMemoryPool | undefined
   readonly #outputBuffers: OutputBuffers | undefined
+  readonly #readBuffers: FrameReadBuffers | null
   readonly #frameHeaderParser = new FrameHeaderParser()
   /** This connection's use of the request memory pool. Set only on the server side of client connections. */
   #memoryAccount: ConnectionMemoryAccount | null = null
@@ -99,6 +103,7 @@ export class WsChannel implements Channel, LivenessSignals {
     this.#onClosed = options.onClosed
     this.#memoryPool = options.memoryPool
     this.#outputBuffers = options.outputBuffers
+    this.#readBuffers = options.readBuffers ?? null
     this.#writer = new WsFrameWriter(socket, masking === 'zero-key', options.corkMode)
     this.#keepalive = new Keepalive({
       clock,
@@ -167,6 +172,10 @@ export class WsChannel implements Channel, LivenessSignals {
       })
     }
     return true
+  }
+
+  recycle(message: Uint8Array): void {
+    this.#readBuffers?.recycle(message)
   }
 
   start(handlers: ChannelHandlers): void {

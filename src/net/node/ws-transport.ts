@@ -78,7 +78,17 @@ export class WsTransport implements Transport {
         if (sockets.socket.readableLength === 0) readBuffers?.startParsingFrames()
         const remoteAddress = formatHostPort(address)
         const corkMode = options.isPeer ? 'turn' : 'microtask'
-        resolve(new WsChannel({ ws, ...sockets, masking, corkMode, remoteAddress, clock: this.#clock }))
+        resolve(
+          new WsChannel({
+            ws,
+            ...sockets,
+            masking,
+            corkMode,
+            remoteAddress,
+            readBuffers,
+            clock: this.#clock,
+          }),
+        )
       })
       signal?.addEventListener('abort', onAbort)
       if (signal?.aborted === true) onAbort()

@@ -86,6 +86,7 @@ describe('consumer options', () => {
       after: null,
       causal: false,
       causalWaitMs: 10_000,
+      reuseBuffers: false,
       readFrom: 'leader',
       from: 'end',
       autoOffsetReset: 'none',

@@ -45,6 +45,32 @@ describe('frame reads', () => {
     expect(read(reads, frame.subarray(-1)).map(({ buffer }) => buffer.byteLength)).toEqual([1_000_000])
   })
 
+  it.each([
+    ['of the same size', 100_000, 0, true],
+    ['slightly smaller', 90_000, 0, true],
+    ['much smaller', 50_000, 0, false],
+    ['larger', 100_001, 0, false],
+    ['after many small ones', 100_000, 32, false],
+  ])(
+    'a recycled payload, then two frames %s -> it is used at most once',
+    (_name, bytes, smallFrames, isUsed) => {
+      const reads = framed()
+      const receive = (length: number, fill: number): Buffer =>
+        read(reads, clientFrame(0x82, new Uint8Array(length).fill(fill))).at(-1)!
+      const first = receive(100_000, 1)
+      reads.recycle(first.subarray(10))
+      reads.recycle(first)
+      reads.recycle(new Uint8Array(bytes))
+      for (let i = 0; i < smallFrames; i++) receive(10, 0)
+      const later = [receive(bytes, 2), receive(bytes, 3)]
+      expect(later.map(({ buffer }) => buffer === first.buffer)).toEqual([isUsed, false])
+      expect(later.map((payload) => [payload.length, new Set(payload).size])).toEqual([
+        [bytes, 1],
+        [bytes, 1],
+      ])
+    },
+  )
+
   it('a head that announces more than a message may have -> passed on for ws to refuse, without an allocation', () => {
     const reads = framed()
     const { nextReadBuffer: target } = reads
