@@ -266,6 +266,11 @@ export class ConsumerIterator<T> implements AsyncIterableIterator<T> {
       const value = this.#source.nextIfReady()
       if (value !== null) return Promise.resolve({ value, done: false })
     }
+    return this.#enqueueNext()
+  }
+
+  /** Separate from `next`, which would otherwise allocate the context of these closures for every record. */
+  #enqueueNext(): Promise<IteratorResult<T>> {
     const before = this.#pendingNext ?? Promise.resolve()
     // Wait for the previous `next` call, but ignore its error, which its own caller gets.
     const result = before.then(
