@@ -76,19 +76,10 @@ export class WsTransport implements Transport {
         ws.pause()
         // Bytes that arrived with the HTTP response may end mid-frame; in that case leave reassembly to ws.
         if (sockets.socket.readableLength === 0) readBuffers?.startParsingFrames()
-        const remoteAddress = formatHostPort(address)
         const corkMode = options.isPeer ? 'turn' : 'microtask'
-        resolve(
-          new WsChannel({
-            ws,
-            ...sockets,
-            masking,
-            corkMode,
-            remoteAddress,
-            readBuffers,
-            clock: this.#clock,
-          }),
-        )
+        const framing = { masking, corkMode, readBuffers } as const
+        const remoteAddress = formatHostPort(address)
+        resolve(new WsChannel({ ws, ...sockets, ...framing, remoteAddress, clock: this.#clock }))
       })
       signal?.addEventListener('abort', onAbort)
       if (signal?.aborted === true) onAbort()
