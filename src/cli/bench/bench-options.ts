@@ -24,6 +24,7 @@ export interface BenchOptions extends CommonOptions {
 
 export interface WriteOptions extends BenchOptions {
   readonly size: string
+  readonly keys?: string
   readonly rate?: string
   readonly producers: string
   readonly acks: string
@@ -40,6 +41,8 @@ export type BenchLimits = Pick<LoadSpec, 'records' | 'durationMs'>
 
 export interface WriteBenchmarkConfig {
   readonly load: LoadSpec
+  /** The number of distinct keys; null for records without a key. */
+  readonly keyCount: number | null
   readonly producerCount: number
   readonly producerOptions: ProducerOptions
   readonly topic: TopicSpec
@@ -68,6 +71,7 @@ export function parseWriteBenchmarkConfig(
       sizeBytes: parseInteger(options.size, { option: '--size', min, max: BATCH_ABSOLUTE_MAX_BYTES }),
       rate: parseCount(options.rate, '--rate', 100_000_000),
     },
+    keyCount: parseCount(options.keys, '--keys', 1_000_000_000),
     producerCount: parseInteger(options.producers, { option: '--producers', min: 1, max: PRODUCERS_MAX }),
     producerOptions: {
       acks: parseAcks(options.acks),

@@ -6,6 +6,7 @@ import type { Producer } from '../../client/producer/producer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { readTopics } from '../records/topic-reader.ts'
 import { plural } from '../terminal/output.ts'
+import type { BenchKeys } from './bench-keys.ts'
 import type { BenchLimits } from './bench-options.ts'
 import type { BenchStats } from './bench-stats.ts'
 import type { BenchValues } from './bench-values.ts'
@@ -17,6 +18,7 @@ const IDLE_TIMEOUT_MS = 30_000
 export interface WriteBenchmarkRun {
   readonly topic: string
   readonly load: LoadSpec
+  readonly keys: BenchKeys
   readonly values: BenchValues
   readonly producers: readonly Pick<Producer, 'enqueue' | 'writable' | 'flush'>[]
 }
@@ -26,7 +28,7 @@ export function runProduce(run: WriteBenchmarkRun, stats: BenchStats): Promise<v
   return sendLoad(run, {
     stats,
     valueAt: () => run.values.next(),
-    onAcknowledged: (dueMs) => stats.record(run.load.sizeBytes, dueMs),
+    onAcknowledged: (dueMs) => stats.record(run.keys.sizeBytes + run.load.sizeBytes, dueMs),
     shouldStop: () => false,
   })
 }
@@ -42,7 +44,7 @@ export async function runLatency(
   run: WriteBenchmarkRun,
   { consumer, stats, idleTimeoutMs = IDLE_TIMEOUT_MS }: LatencyOptions,
 ): Promise<void> {
-  const { values, load } = run
+  const { keys, values, load } = run
   let acknowledged = 0
   let activeMs = 0
   const receive = async (): Promise<void> => {
@@ -50,7 +52,7 @@ export async function runLatency(
       for (const { value } of batch.records) {
         const dueMs = values.scheduledSendTimeMsOf(value)
         if (dueMs === null) continue
-        stats.record(load.sizeBytes, dueMs)
+        stats.record(keys.sizeBytes + load.sizeBytes, dueMs)
         activeMs = performance.now()
       }
     }
@@ -106,7 +108,10 @@ interface SendHooks {
 }
 
 /** Sends round-robin across the producers. Ctrl-C closes them, which fails the next record and ends the loop. */
-async function sendLoad({ topic, load, producers }: WriteBenchmarkRun, hooks: SendHooks): Promise<void> {
+async function sendLoad(
+  { topic, load, keys, producers }: WriteBenchmarkRun,
+  hooks: SendHooks,
+): Promise<void> {
   let firstError: VltavaError | null = null
   let nextProducer = 0
   const onSettledFor =
@@ -123,7 +128,7 @@ async function sendLoad({ topic, load, producers }: WriteBenchmarkRun, hooks: Se
       const shared = recordIntervalMs === 0 ? onSettledFor(firstDueMs) : null
       for (let i = 0; i < count; i++) {
         const dueMs = firstDueMs + i * recordIntervalMs
-        const record = { topic, value: hooks.valueAt(dueMs) }
+        const record = { topic, key: keys.next(), value: hooks.valueAt(dueMs) }
         const onSettled = shared ?? onSettledFor(dueMs)
         while (!producer.enqueue(record, onSettled)) await producer.writable()
       }

@@ -31,7 +31,7 @@ export async function prepareTopic(admin: Admin, spec: TopicSpec): Promise<Topic
   const topic = await admin.describeTopic(name)
   for (const { partition, logStartOffset, logEndOffset } of spec.allowNonEmpty ? [] : topic.partitions) {
     if (logStartOffset === null || logEndOffset === null) {
-      const detail = `${name}/${partition} may hold records: no leader answers for it. See "vltava topic describe ${name}".`
+      const detail = `${name}/${partition} may hold records: its leader does not respond. See "vltava topic describe ${name}".`
       throw new VltavaError('LEADER_NOT_AVAILABLE', detail)
     }
     if (logEndOffset > logStartOffset) {

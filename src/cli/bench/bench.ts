@@ -17,6 +17,7 @@ import {
   write,
 } from '../terminal/terminal.ts'
 import { COMPRESSION_OPTION, collectRepeatedOption } from '../terminal/text-options.ts'
+import { BenchKeys } from './bench-keys.ts'
 import {
   type BenchOptions,
   DEFAULT_DURATION,
@@ -71,12 +72,13 @@ function withWriteOptions(command: Command): Command {
     )
     .option(
       '-c, --config <name=value>',
-      'a setting of a new topic; may be repeated',
+      'a config of a new topic; may be repeated',
       collectRepeatedOption,
       [],
     )
     .option('--append', 'write to the topic although it holds records')
     .option('-s, --size <bytes>', 'the size of each value', '100')
+    .option('--keys <count>', 'cycle through this many distinct keys (default: no keys)')
     .option('--producers <count>', 'how many producers, each with its own connections', '1')
     .option('--acks <level>', 'all, 1 or 0', 'all')
     .option(...COMPRESSION_OPTION)
@@ -87,6 +89,7 @@ function benchWrite(kind: WriteBenchmarkKind, call: BenchCommand<WriteOptions>):
   const { topic, options, terminal } = call
   const plan = parseWriteBenchmarkConfig(kind, topic, options)
   const { sizeBytes, rate } = plan.load
+  const keysText = plan.keyCount === null ? '' : `${plural(plan.keyCount, 'key')}, `
   const codec = options.compression === 'none' ? '' : ` in ${options.compression}`
   // Raise the listener limit: each client listens for Ctrl-C, and Node warns above ten listeners.
   setMaxListeners(2 * PRODUCERS_MAX, terminal.interrupted)
@@ -96,11 +99,12 @@ function benchWrite(kind: WriteBenchmarkKind, call: BenchCommand<WriteOptions>):
     // Connect to the leaders before timing starts.
     await Promise.all(writers.map(({ admin }) => admin.describeTopic(topic)))
     const consumer = kind === 'latency' ? await openConsumer(reader!, 'end', call) : null
-    const writeRun = { topic, producers, load: plan.load, values: new BenchValues(sizeBytes) }
+    const keys = new BenchKeys(plan.keyCount)
+    const writeRun = { topic, producers, load: plan.load, keys, values: new BenchValues(sizeBytes) }
     printToStderr(
       terminal,
       `${topic}: ${plural(shape.partitions, 'partition')}, ${plural(shape.replicationFactor, 'replica')}, ${plural(plan.producerCount, 'producer')}, ` +
-        `acks ${plan.producerOptions.acks}, values of ${formatByteSize(sizeBytes)}${codec}, ${rate === null ? 'full speed' : `${formatCount(rate)}/s`}`,
+        `acks ${plan.producerOptions.acks}, ${keysText}values of ${formatByteSize(sizeBytes)}${codec}, ${rate === null ? 'full speed' : `${formatCount(rate)}/s`}`,
     )
     return runBenchmark(call, {
       settings: {
@@ -108,6 +112,7 @@ function benchWrite(kind: WriteBenchmarkKind, call: BenchCommand<WriteOptions>):
         topic,
         ...shape,
         sizeBytes,
+        keys: plan.keyCount,
         rate,
         producers: plan.producerCount,
         ...plan.producerOptions,

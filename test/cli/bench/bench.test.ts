@@ -1,5 +1,6 @@
 import { Readable, Writable } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { BenchKeys } from '../../../src/cli/bench/bench-keys.ts'
 import { runLatency } from '../../../src/cli/bench/bench-runs.ts'
 import { BenchStats } from '../../../src/cli/bench/bench-stats.ts'
 import { BenchValues } from '../../../src/cli/bench/bench-values.ts'
@@ -77,6 +78,43 @@ describe('vltava bench', () => {
     expect(value.sizeBytes).toBeLessThan(25_000)
   })
 
+  it.each([
+    ['produce', '--producers 3'],
+    ['latency', '-z gzip'],
+  ])(
+    '%s --keys %s -> each key equally often and in one partition, and counted in the bytes',
+    async (kind, options) => {
+      const topic = `keyed-${kind}`
+      const counted = { records: 120, bytes: 120 * (2 + 30) }
+      expect(
+        await figures(`${kind} ${topic} -n 120 -s 30 -p 4 --rate 2000 --keys 12 ${options}`),
+      ).toMatchObject({ ...counted, keys: 12 })
+      expect(await figures(`consume ${topic}`)).toMatchObject(counted)
+      const placements: string[] = []
+      for await (const { key, partition } of client.consumer({ topic, from: 'beginning' }))
+        if (placements.push(`${Buffer.from(key!)} ${partition}`) === 120) break
+      const distinct = [...new Set(placements)].sort()
+      expect(distinct.map((placement) => placement.slice(0, 2)).join(' ')).toBe(
+        '00 01 02 03 04 05 06 07 08 09 10 11',
+      )
+      expect(placements.sort()).toEqual(distinct.flatMap((placement) => Array(10).fill(placement)))
+    },
+  )
+
+  it('no --keys -> records without a key', async () => {
+    expect(await figures('produce unkeyed -n 1')).toMatchObject({ keys: null, bytes: 100 })
+    expect(
+      (await client.consumer({ topic: 'unkeyed', from: 'beginning' })[Symbol.asyncIterator]().next()).value
+        .key,
+    ).toBeNull()
+  })
+
+  it('--keys -> named in the heading', async () => {
+    expect((await bench('produce heading -n 1 --keys 1000')).stderr).toContain(
+      'acks all, 1,000 keys, values of',
+    )
+  })
+
   it('records larger than a batch, and more than the buffer holds -> all sent', async () => {
     expect(await figures('produce large -n 50 -s 1000000 -p 1')).toMatchObject({ records: 50 })
   })
@@ -134,20 +172,33 @@ describe('vltava bench', () => {
     expect(await bench(line)).toEqual(refusal(text))
   })
 
-  it.each(['--size 15', '--rate 0', '--records 1e6', '--duration 10', '--producers 33', '--acks 2'])(
-    'latency %s -> refused, and no topic made',
-    async (option) => {
-      expect(await bench(`latency never ${option}`)).toEqual(refusal(`${option.split(' ')[0]}: must be`))
-      expect((await client.admin.listTopics()).map(({ name }) => name)).not.toContain('never')
-    },
-  )
+  it.each([
+    '--size 15',
+    '--rate 0',
+    '--records 1e6',
+    '--duration 10',
+    '--producers 33',
+    '--acks 2',
+    '--keys 0',
+    '--keys many',
+    '--keys 1000000001',
+  ])('latency %s -> refused, and no topic made', async (option) => {
+    expect(await bench(`latency never ${option}`)).toEqual(refusal(`${option.split(' ')[0]}: must be`))
+    expect((await client.admin.listTopics()).map(({ name }) => name)).not.toContain('never')
+  })
 
   it('latency: acknowledged records that never arrive -> an error that counts them', async () => {
     await client.admin.createTopic({ name: 'silent', partitions: 1 })
     const consumer = client.consumer({ topic: 'silent' })
     consumer.pause()
     const load = { records: 3, durationMs: Infinity, sizeBytes: 16, rate: null }
-    const writing = { topic: 'silent', load, values: new BenchValues(16), producers: [client.producer()] }
+    const writing = {
+      topic: 'silent',
+      load,
+      keys: new BenchKeys(null),
+      values: new BenchValues(16),
+      producers: [client.producer()],
+    }
     await expect(
       runLatency(writing, { consumer, stats: new BenchStats(), idleTimeoutMs: 0 }),
     ).rejects.toThrow('3 records did not reach')
