@@ -1,4 +1,4 @@
-// The time without progress of producers with default settings, when a broker is killed that leads some of their partitions.
+// The time without progress of producers with the default config, when a broker is killed that leads some of their partitions.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Figures } from './figures.js'
 import type { JavaTools } from './java-tools.js'

@@ -45,7 +45,7 @@ export async function startVltava(processes: Processes): Promise<Vltava> {
 
 export async function startApacheKafka(processes: Processes): Promise<System> {
   // The session has Kafka's default, because it decides the time of a failover.
-  const settings = [
+  const config = [
     'broker.session.timeout.ms=9000',
     'group.initial.rebalance.delay.ms=0',
     'offsets.topic.num.partitions=16',
@@ -54,7 +54,7 @@ export async function startApacheKafka(processes: Processes): Promise<System> {
     ports,
     pids,
     version = '',
-  } = await startKafka({ processes, fsync: true, mayDownload: true }, settings)
+  } = await startKafka({ processes, fsync: true, mayDownload: true }, config)
   return { name: 'kafka', version, brokers: addresses(ports), pids: () => pids }
 }
 

@@ -1,20 +1,23 @@
-// Gives orders to a client. Each client is a process of its own, so it stays warm, has its own processor time and fails alone.
+// Sends requests to a client. Each client is a process of its own, so it stays warm, has its own processor time and fails alone.
 import type { ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Answer, Order } from './clients/order.js'
+import type { ClientRequest, ClientResponse } from './clients/protocol.js'
 import type { CommandLine, Processes } from './processes.js'
 
-export class ClientProcess<Asked extends { readonly verb: string } = Order, Answered = Answer> {
+export class ClientProcess<
+  Request extends { readonly verb: string } = ClientRequest,
+  Response = ClientResponse,
+> {
   readonly #processes: Processes
   readonly #child: ChildProcess
-  readonly #answers: AsyncIterator<string>
+  readonly #responses: AsyncIterator<string>
   readonly #closed: Promise<unknown>
 
   constructor(processes: Processes, command: CommandLine) {
     this.#processes = processes
-    this.#child = processes.start(command, { talks: true })
-    this.#answers = createInterface(this.#child.stdout!)[Symbol.asyncIterator]()
+    this.#child = processes.start(command, { pipes: true })
+    this.#responses = createInterface(this.#child.stdout!)[Symbol.asyncIterator]()
     this.#closed = new Promise((resolve) => this.#child.on('close', resolve))
   }
 
@@ -27,12 +30,12 @@ export class ClientProcess<Asked extends { readonly verb: string } = Order, Answ
   }
 
   /** @throws Error when the client ends or the time is up. The client is of no use afterwards. */
-  async ask(order: Asked, timeoutMs: number): Promise<Answered> {
-    this.#child.stdin!.write(`${JSON.stringify(order)}\n`)
-    const line = await Promise.race([this.#answers.next(), delay(timeoutMs, null, { ref: false })])
+  async send(request: Request, timeoutMs: number): Promise<Response> {
+    this.#child.stdin!.write(`${JSON.stringify(request)}\n`)
+    const line = await Promise.race([this.#responses.next(), delay(timeoutMs, null, { ref: false })])
     if (line === null) {
       this.#processes.end()
-      throw new Error(`the client did not answer "${order.verb}" within ${timeoutMs / 1_000} s`)
+      throw new Error(`the client did not respond to "${request.verb}" within ${timeoutMs / 1_000} s`)
     }
     if (line.done === true) {
       await this.#closed

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { jvmCompilerSeconds, processCpuSeconds } from '../cpu-time.js'
 import type { Arena, Setup } from './arena.js'
 import type { ClientProcess } from './client-process.js'
-import type { Answer, Order } from './clients/order.js'
+import type { ClientRequest, ClientResponse } from './clients/protocol.js'
 import {
   CONTENDERS,
   type ContenderName,
@@ -19,7 +19,7 @@ import type { Result, Sample } from './results.js'
 const TURN_MAX_BYTES = 2e9
 const CONSUMED_RECORDS_MAX = 3_000_000
 const SMALL_RECORDS = 2_000
-/** Beyond its duration, an order may take this long. */
+/** Beyond its duration, a request may take this long. */
 const GRACE_MS = 40_000
 /** Servers delete the files of a topic after they have answered. */
 const DELETE_MS = 300
@@ -33,7 +33,7 @@ export class Entry implements Result {
   readonly #plan: Plan
   #topics = 0
   /** All turns of a consumer read one topic. */
-  #filled: Order | null = null
+  #filled: ClientRequest | null = null
 
   constructor(pair: Plan['pairs'][number], arena: Arena, plan: Plan) {
     this.scenario = pair.scenario
@@ -43,21 +43,21 @@ export class Entry implements Result {
   }
 
   /** @param changes makes a turn for warming up */
-  async turn(changes: Partial<Order> = {}): Promise<Sample> {
-    const order = { ...this.#order(), ...changes }
-    const setup = await this.#arena.setUp(this.contender, order.fsync)
-    if (order.verb === 'consume') {
-      this.#filled ??= await this.#fill(setup, order)
+  async turn(changes: Partial<ClientRequest> = {}): Promise<Sample> {
+    const request = { ...this.#request(), ...changes }
+    const setup = await this.#arena.setUp(this.contender, request.fsync)
+    if (request.verb === 'consume') {
+      this.#filled ??= await this.#fill(setup, request)
       return this.#measure(setup, this.#filled)
     }
-    await this.#ask(setup.admin, { ...order, verb: 'create' })
-    const sample = await this.#measure(setup, order)
-    await this.#ask(setup.admin, { ...order, verb: 'remove' })
+    await this.#send(setup.admin, { ...request, verb: 'create' })
+    const sample = await this.#measure(setup, request)
+    await this.#send(setup.admin, { ...request, verb: 'remove' })
     if (!this.#plan.small) await delay(DELETE_MS)
     return sample
   }
 
-  #order(): Order {
+  #request(): ClientRequest {
     const { verb, fsync, sizeBytes } = SCENARIOS[this.scenario]
     return {
       verb,
@@ -71,23 +71,23 @@ export class Entry implements Result {
     }
   }
 
-  async #fill({ admin, client }: Setup, order: Order): Promise<Order> {
-    await this.#ask(admin, { ...order, verb: 'create' })
+  async #fill({ admin, client }: Setup, request: ClientRequest): Promise<ClientRequest> {
+    await this.#send(admin, { ...request, verb: 'create' })
     const limits = {
-      durationMs: 2 * order.durationMs,
-      records: Math.min(order.records, CONSUMED_RECORDS_MAX),
+      durationMs: 2 * request.durationMs,
+      records: Math.min(request.records, CONSUMED_RECORDS_MAX),
     }
-    const { records } = await this.#ask(client, { ...order, ...limits, verb: 'produce' })
-    return { ...order, records }
+    const { records } = await this.#send(client, { ...request, ...limits, verb: 'produce' })
+    return { ...request, records }
   }
 
-  async #measure({ servers, client }: Setup, order: Order): Promise<Sample> {
+  async #measure({ servers, client }: Setup, request: ClientRequest): Promise<Sample> {
     // No turn pays for the unwritten pages of an earlier one.
     if (!this.#plan.small && process.platform === 'linux')
       await outputOf(['sync', '-f', this.#arena.directory], 'install coreutils')
     const sinceOfServers = stopwatch(servers.pids)
     const sinceOfClient = stopwatch([client.pid])
-    const { records, elapsedMs, ...percentiles } = await this.#ask(client, order)
+    const { records, elapsedMs, ...percentiles } = await this.#send(client, request)
     const [ofServers, ofClient] = [sinceOfServers(), sinceOfClient()]
     return {
       recordsPerSecond: (records * 1_000) / elapsedMs,
@@ -100,12 +100,12 @@ export class Entry implements Result {
   }
 
   /** A small run shares its machine with other work, and must not fail for that. */
-  #ask(client: ClientProcess, order: Order): Promise<Answer> {
-    return client.ask(order, order.durationMs + (this.#plan.small ? READY_MS : GRACE_MS))
+  #send(client: ClientProcess, request: ClientRequest): Promise<ClientResponse> {
+    return client.send(request, request.durationMs + (this.#plan.small ? READY_MS : GRACE_MS))
   }
 }
 
-/** @returns a function that tells the processor seconds of these processes since now. */
+/** @returns a function that returns the processor seconds of these processes since now. */
 function stopwatch(pids: readonly number[]): () => { readonly all: number; readonly compiling: number } {
   const sum = (secondsOf: (pid: number) => number): number =>
     pids.reduce((seconds, pid) => seconds + secondsOf(pid), 0)

@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { plural } from '../../dist/cli/terminal/output.js'
 import { Arena } from './arena.js'
-import type { Order } from './clients/order.js'
+import type { ClientRequest } from './clients/protocol.js'
 import { Entry } from './entry.js'
 import { CONTENDERS, type Plan, SCENARIOS } from './plan.js'
 import { Missing } from './processes.js'
@@ -54,20 +54,20 @@ async function runRounds(entries: readonly Entry[], plan: Plan, print: Print): P
   const take = async (
     entry: Entry,
     phase: string,
-    changes: Partial<Order> = {},
+    changes: Partial<ClientRequest> = {},
   ): Promise<readonly Sample[]> => {
     if (entry.problem !== null) return []
-    const tell = (text: string): void =>
+    const log = (text: string): void =>
       print(
         `peers, ${Math.round((performance.now() - startMs) / 1_000)} s, ${phase}: ${entry.scenario}, ${entry.contender}: ${text}`,
       )
     try {
       const sample = await entry.turn(changes)
-      tell(sampleText(sample))
+      log(sampleText(sample))
       return [sample]
     } catch (error) {
       entry.problem = error instanceof Missing ? 'skipped' : 'failed'
-      tell(`${entry.problem}: ${(error as Error).message}`)
+      log(`${entry.problem}: ${(error as Error).message}`)
       const same = entries.filter(({ contender }) => contender === entry.contender)
       if (error instanceof Missing || same.filter(({ problem }) => problem !== null).length >= FAILURES_MAX)
         for (const other of same) other.problem ??= entry.problem
@@ -93,7 +93,10 @@ async function runRounds(entries: readonly Entry[], plan: Plan, print: Print): P
   }
 }
 
-function* warmUps(entries: readonly Entry[], plan: Plan): Generator<readonly [Entry, Partial<Order>]> {
+function* warmUps(
+  entries: readonly Entry[],
+  plan: Plan,
+): Generator<readonly [Entry, Partial<ClientRequest>]> {
   // A compiler counts calls, and large batches make few. Many small requests warm up the servers sooner.
   for (const [system, cycles] of Object.entries(WARM_CYCLES)) {
     const first = entries.find(({ contender }) => contender === system)

@@ -1,4 +1,4 @@
-// Starts servers and clients as processes, and ends them. Their data is thrown away, so nothing stops in order.
+// Starts servers and clients as processes, and ends them. Their data is thrown away, so nothing shuts down gracefully.
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -50,14 +50,14 @@ export class Processes {
     return [...this.#logs.keys()].flatMap(({ pid }) => pid ?? [])
   }
 
-  start([program, ...args]: CommandLine, { talks = false } = {}): ChildProcess {
+  start([program, ...args]: CommandLine, { pipes = false } = {}): ChildProcess {
     const file = join(this.directory, `process-${this.#logs.size}.log`)
     const log = openSync(file, 'a')
     const child = spawn(program, args, {
       cwd: this.directory,
       // As Vltava's nodes are: Linux may share the cores out by session.
       detached: true,
-      stdio: talks ? ['pipe', 'pipe', log] : ['ignore', log, log],
+      stdio: pipes ? ['pipe', 'pipe', log] : ['ignore', log, log],
       // The stripped pipeline gets as many threads for files as Vltava's launcher sets.
       env: { UV_THREADPOOL_SIZE: '16', ...process.env },
     })

@@ -7,7 +7,7 @@ export interface Sample {
   /** Processor time of all three servers for a million records. */
   readonly serverSeconds: number
   readonly clientSeconds: number
-  /** The share of all processor time that JVMs spent on compiling. It tells how far from warm they were. */
+  /** The share of all processor time that JVMs spent on compiling. It shows how far from warm they were. */
   readonly compilingShare?: number
   readonly p50Ms?: number
   readonly p99Ms?: number

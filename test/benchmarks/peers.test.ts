@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { ClientProcess } from '../../benchmarks/peers/client-process.ts'
 import { gatheringWriter } from '../../benchmarks/peers/clients/gathering-writer.ts'
-import type { Order } from '../../benchmarks/peers/clients/order.ts'
+import type { ClientRequest } from '../../benchmarks/peers/clients/protocol.ts'
 import { type ContenderName, planOf, type ScenarioName } from '../../benchmarks/peers/plan.ts'
 import { Missing, Processes, versionOf } from '../../benchmarks/peers/processes.ts'
 import { publish } from '../../benchmarks/peers/publish.ts'
@@ -109,10 +109,10 @@ describe('a run beside the peers', () => {
 
   it.each([
     ['ends', 'console.error("no leader"); process.exit(3)', 60_000, 'ended with 3:\nno leader'],
-    ['hangs', 'process.stdin.resume()', 1, 'did not answer "produce"'],
+    ['hangs', 'process.stdin.resume()', 1, 'did not respond to "produce"'],
   ])('a client that %s -> an error that says so', async (_name, script, timeoutMs, message) => {
     const client = new ClientProcess(scratch(), [process.execPath, '-e', script])
-    await expect(client.ask({ verb: 'produce' } as Order, timeoutMs)).rejects.toThrow(message)
+    await expect(client.send({ verb: 'produce' } as ClientRequest, timeoutMs)).rejects.toThrow(message)
     expect(client.isUsable).toBe(false)
   })
 

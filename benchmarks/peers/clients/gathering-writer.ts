@@ -1,4 +1,4 @@
-// Batching for the libraries that have none: values go out at once while a partition has room in flight, and gather otherwise.
+// Batching for the libraries that have none: values go out at once while a partition is below its in-flight limit, and accumulate otherwise.
 import { BATCH_BYTES, fail, PARTITIONS, type Writer } from './driver.js'
 
 /** About the bytes that a record adds to its value in a batch of Kafka. */

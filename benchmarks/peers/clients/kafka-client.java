@@ -1,4 +1,4 @@
-// Kafka's own client, with the orders of order.ts and the loops of node-client.ts. Kafka's perf tools start a cold JVM for each
+// Kafka's own client, with the requests of protocol.ts and the loops of node-client.ts. Kafka's perf tools start a cold JVM for each
 // run, and measure latency in a closed loop.
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.nio.ByteBuffer;
@@ -14,7 +14,7 @@ import org.apache.kafka.common.serialization.*;
 import org.HdrHistogram.Histogram;
 
 class KafkaClient {
-  record Order(String verb, String topic, boolean fsync, int sizeBytes, long durationMs, long records, int rate, int lingerMs) {}
+  record ClientRequest(String verb, String topic, boolean fsync, int sizeBytes, long durationMs, long records, int rate, int lingerMs) {}
 
   static final int PARTITIONS = 6;
   static final Duration POLL = Duration.ofMillis(50);
@@ -24,7 +24,7 @@ class KafkaClient {
 
   final String bootstrap;
   final Admin admin;
-  /** Each topic has its own, because a producer keeps asking for the metadata of deleted topics. */
+  /** Each topic has its own, because a producer keeps requesting the metadata of deleted topics. */
   final Map<String, Producer<byte[], byte[]>> producers = new HashMap<>();
 
   KafkaClient(String bootstrap) {
@@ -33,15 +33,15 @@ class KafkaClient {
   }
 
   public static void main(String[] ports) {
-    var answers = System.out;
-    // Log4j would write between the answers.
+    var responses = System.out;
+    // Log4j would write between the responses.
     System.setOut(System.err);
     System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
     try {
       var client = new KafkaClient("127.0.0.1:" + String.join(",127.0.0.1:", ports));
       var json = new ObjectMapper();
       for (var lines = new Scanner(System.in); lines.hasNextLine(); )
-        answers.println(json.writeValueAsString(client.carryOut(json.readValue(lines.nextLine(), Order.class))));
+        responses.println(json.writeValueAsString(client.execute(json.readValue(lines.nextLine(), ClientRequest.class))));
     } catch (Exception error) {
       fail(error);
     }
@@ -53,79 +53,79 @@ class KafkaClient {
     Runtime.getRuntime().halt(1);
   }
 
-  static Map<String, Number> answer(long records, long startNs) {
+  static Map<String, Number> response(long records, long startNs) {
     return new HashMap<>(Map.of("records", records, "elapsedMs", (System.nanoTime() - startNs) / 1e6));
   }
 
-  static boolean hasTime(Order order, long startNs) {
-    return System.nanoTime() - startNs < order.durationMs * 1_000_000;
+  static boolean hasTime(ClientRequest request, long startNs) {
+    return System.nanoTime() - startNs < request.durationMs * 1_000_000;
   }
 
-  Map<String, Number> carryOut(Order order) throws Exception {
-    return switch (order.verb) {
-      case "create" -> create(order);
-      case "remove" -> remove(order);
-      case "produce" -> produce(order);
-      case "consume" -> consume(order);
-      case "latency" -> latency(order);
-      default -> throw new IllegalArgumentException(order.verb);
+  Map<String, Number> execute(ClientRequest request) throws Exception {
+    return switch (request.verb) {
+      case "create" -> create(request);
+      case "remove" -> remove(request);
+      case "produce" -> produce(request);
+      case "consume" -> consume(request);
+      case "latency" -> latency(request);
+      default -> throw new IllegalArgumentException(request.verb);
     };
   }
 
-  Map<String, Number> create(Order order) throws Exception {
-    var topic = new NewTopic(order.topic, PARTITIONS, (short) 3).configs(order.fsync ? Map.of("flush.messages", "1") : Map.of());
+  Map<String, Number> create(ClientRequest request) throws Exception {
+    var topic = new NewTopic(request.topic, PARTITIONS, (short) 3).configs(request.fsync ? Map.of("flush.messages", "1") : Map.of());
     admin.createTopics(List.of(topic)).all().get();
-    Map<String, Object> settings =
-        Map.of("bootstrap.servers", bootstrap, "acks", "all", "batch.size", 262_144, "linger.ms", order.lingerMs, "send.buffer.bytes", -1);
-    var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
-    producers.put(order.topic, producer);
+    Map<String, Object> config =
+        Map.of("bootstrap.servers", bootstrap, "acks", "all", "batch.size", 262_144, "linger.ms", request.lingerMs, "send.buffer.bytes", -1);
+    var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
+    producers.put(request.topic, producer);
     for (int partition = 0; partition < PARTITIONS; partition++)
-      producer.send(new ProducerRecord<>(order.topic, partition, null, new byte[1]), SETTLED);
+      producer.send(new ProducerRecord<>(request.topic, partition, null, new byte[1]), SETTLED);
     producer.flush();
-    return answer(0, System.nanoTime());
+    return response(0, System.nanoTime());
   }
 
-  Map<String, Number> remove(Order order) throws Exception {
-    producers.remove(order.topic).close();
-    admin.deleteTopics(List.of(order.topic)).all().get();
-    return answer(0, System.nanoTime());
+  Map<String, Number> remove(ClientRequest request) throws Exception {
+    producers.remove(request.topic).close();
+    admin.deleteTopics(List.of(request.topic)).all().get();
+    return response(0, System.nanoTime());
   }
 
-  Map<String, Number> produce(Order order) {
-    var producer = producers.get(order.topic);
-    var value = new byte[order.sizeBytes];
+  Map<String, Number> produce(ClientRequest request) {
+    var producer = producers.get(request.topic);
+    var value = new byte[request.sizeBytes];
     new Random(1).nextBytes(value);
     long startNs = System.nanoTime();
     long sent = 0;
     do {
-      for (int i = 0; i < 250 && sent < order.records; i++, sent++) producer.send(new ProducerRecord<>(order.topic, value), SETTLED);
-    } while (sent < order.records && hasTime(order, startNs));
+      for (int i = 0; i < 250 && sent < request.records; i++, sent++) producer.send(new ProducerRecord<>(request.topic, value), SETTLED);
+    } while (sent < request.records && hasTime(request, startNs));
     producer.flush();
-    return answer(sent, startNs);
+    return response(sent, startNs);
   }
 
   /** Without a group, as Vltava's consumer. */
-  Consumer<byte[], byte[]> consumerOf(Order order, int fetchWaitMs) {
-    Map<String, Object> settings =
+  Consumer<byte[], byte[]> consumerOf(ClientRequest request, int fetchWaitMs) {
+    Map<String, Object> config =
         Map.of("bootstrap.servers", bootstrap, "max.poll.records", 5_000, "receive.buffer.bytes", -1, "fetch.max.wait.ms", fetchWaitMs);
-    var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
-    consumer.assign(IntStream.range(0, PARTITIONS).mapToObj(partition -> new TopicPartition(order.topic, partition)).toList());
+    var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+    consumer.assign(IntStream.range(0, PARTITIONS).mapToObj(partition -> new TopicPartition(request.topic, partition)).toList());
     consumer.seekToBeginning(consumer.assignment());
     for (var partition : consumer.assignment()) consumer.position(partition);
     return consumer;
   }
 
-  Map<String, Number> consume(Order order) {
+  Map<String, Number> consume(ClientRequest request) {
     // A fetch that waits at the end of the topic holds up the next pass, by default for half a second.
-    try (var consumer = consumerOf(order, 10)) {
+    try (var consumer = consumerOf(request, 10)) {
       long startNs = System.nanoTime();
       long records = 0;
       do {
         for (var partition : consumer.assignment()) consumer.seek(partition, 0);
-        for (long left = order.records; left > 0; ) left -= count(consumer.poll(POLL), order.sizeBytes);
-        records += order.records;
-      } while (hasTime(order, startNs));
-      return answer(records, startNs);
+        for (long left = request.records; left > 0; ) left -= count(consumer.poll(POLL), request.sizeBytes);
+        records += request.records;
+      } while (hasTime(request, startNs));
+      return response(records, startNs);
     }
   }
 
@@ -135,34 +135,34 @@ class KafkaClient {
     return count;
   }
 
-  Map<String, Number> latency(Order order) throws Exception {
-    try (var consumer = consumerOf(order, 500)) {
+  Map<String, Number> latency(ClientRequest request) throws Exception {
+    try (var consumer = consumerOf(request, 500)) {
       for (int read = 0; read < PARTITIONS; ) read += consumer.poll(POLL).count();
       var micros = new Histogram(3);
-      var sent = CompletableFuture.supplyAsync(() -> sendAtRate(order));
+      var sent = CompletableFuture.supplyAsync(() -> sendAtRate(request));
       while (!sent.isDone() || micros.getTotalCount() < sent.get().get("records").longValue())
         for (var record : consumer.poll(POLL)) micros.recordValue((System.nanoTime() - ByteBuffer.wrap(record.value()).getLong()) / 1_000);
-      var answer = sent.get();
-      answer.put("p50Ms", micros.getValueAtPercentile(50) / 1e3);
-      answer.put("p99Ms", micros.getValueAtPercentile(99) / 1e3);
-      return answer;
+      var response = sent.get();
+      response.put("p50Ms", micros.getValueAtPercentile(50) / 1e3);
+      response.put("p99Ms", micros.getValueAtPercentile(99) / 1e3);
+      return response;
     }
   }
 
-  Map<String, Number> sendAtRate(Order order) {
-    var producer = producers.get(order.topic);
-    long gapNs = 1_000_000_000L / order.rate;
+  Map<String, Number> sendAtRate(ClientRequest request) {
+    var producer = producers.get(request.topic);
+    long gapNs = 1_000_000_000L / request.rate;
     long startNs = System.nanoTime();
     long sent = 0;
     do {
-      for (long due = Math.min(order.records, (System.nanoTime() - startNs) / gapNs + 1); sent < due; sent++) {
-        var value = ByteBuffer.allocate(order.sizeBytes).putLong(startNs + sent * gapNs).array();
-        producer.send(new ProducerRecord<>(order.topic, value), SETTLED);
+      for (long due = Math.min(request.records, (System.nanoTime() - startNs) / gapNs + 1); sent < due; sent++) {
+        var value = ByteBuffer.allocate(request.sizeBytes).putLong(startNs + sent * gapNs).array();
+        producer.send(new ProducerRecord<>(request.topic, value), SETTLED);
       }
       // The tick of a timer in Node.
       java.util.concurrent.locks.LockSupport.parkNanos(1_000_000);
-    } while (sent < order.records && hasTime(order, startNs));
+    } while (sent < request.records && hasTime(request, startNs));
     producer.flush();
-    return answer(sent, startNs);
+    return response(sent, startNs);
   }
 }

@@ -1,4 +1,4 @@
-// Runs Kafka's own tools again and again in one JVM, so that they measure the brokers and not the compiler. The orders are those
+// Runs Kafka's own tools again and again in one JVM, so that they measure the brokers and not the compiler. The requests are those
 // of kafka/java-tools.ts.
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.*;
@@ -9,58 +9,58 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 class KafkaTools {
-  record Order(String verb, String bootstrap, List<String> args) {}
+  record ClientRequest(String verb, String bootstrap, List<String> args) {}
 
   static volatile boolean isStopping;
   static FutureTask<Long> longestGapMs;
 
   public static void main(String[] none) {
-    var answers = System.out;
+    var responses = System.out;
     System.setOut(System.err);
     System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
     try {
       var json = new ObjectMapper();
       for (var lines = new Scanner(System.in); lines.hasNextLine(); )
-        answers.println(json.writeValueAsString(carryOut(json.readValue(lines.nextLine(), Order.class))));
+        responses.println(json.writeValueAsString(execute(json.readValue(lines.nextLine(), ClientRequest.class))));
     } catch (Exception error) {
       error.printStackTrace();
     }
     Runtime.getRuntime().halt(1);
   }
 
-  static String carryOut(Order order) throws Exception {
-    return switch (order.verb) {
-      case "controller" -> controllerOf(order);
-      case "start-probe" -> startProbe(order);
+  static String execute(ClientRequest request) throws Exception {
+    return switch (request.verb) {
+      case "controller" -> controllerOf(request);
+      case "start-probe" -> startProbe(request);
       case "stop-probe" -> {
         isStopping = true;
         yield longestGapMs.get().toString();
       }
-      default -> outputOfTool(order);
+      default -> outputOfTool(request);
     };
   }
 
-  static String outputOfTool(Order order) throws Exception {
-    var args = new ArrayList<>(List.of("--bootstrap-server", order.bootstrap));
-    args.addAll(order.args);
+  static String outputOfTool(ClientRequest request) throws Exception {
+    var args = new ArrayList<>(List.of("--bootstrap-server", request.bootstrap));
+    args.addAll(request.args);
     var output = new ByteArrayOutputStream();
     System.setOut(new PrintStream(output, true));
-    var main = Class.forName("org.apache.kafka.tools." + order.verb).getMethod("main", String[].class);
+    var main = Class.forName("org.apache.kafka.tools." + request.verb).getMethod("main", String[].class);
     main.invoke(null, (Object) args.toArray(String[]::new));
     return output.toString();
   }
 
-  static String controllerOf(Order order) throws Exception {
-    try (var admin = Admin.create(Map.of("bootstrap.servers", order.bootstrap))) {
+  static String controllerOf(ClientRequest request) throws Exception {
+    try (var admin = Admin.create(Map.of("bootstrap.servers", request.bootstrap))) {
       return String.valueOf(admin.describeMetadataQuorum().quorumInfo().get().leaderId());
     }
   }
 
   /** As `startProbe` of kafka/failover.ts. */
-  static String startProbe(Order order) throws Exception {
-    var topic = order.args.get(0);
-    Map<String, Object> settings = Map.of("bootstrap.servers", order.bootstrap);
-    var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
+  static String startProbe(ClientRequest request) throws Exception {
+    var topic = request.args.get(0);
+    Map<String, Object> config = Map.of("bootstrap.servers", request.bootstrap);
+    var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
     writeEverywhere(producer, topic);
     isStopping = false;
     longestGapMs = new FutureTask<>(() -> {

@@ -6,7 +6,7 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
   const kafka = new kafkajs.Kafka({ brokers: addresses(ports), logLevel: kafkajs.logLevel.NOTHING })
   return {
     writer: (topic) => {
-      // A producer keeps asking for the metadata of its earlier topics, which are deleted.
+      // A producer keeps requesting the metadata of its earlier topics, which are deleted.
       const producer = kafka.producer()
       const connected = producer.connect()
       const writer = gatheringWriter({ inFlight: 2 }, async (partition, values) => {

@@ -9,7 +9,7 @@ import { gatheringWriter } from './gathering-writer.js'
 /** The pipeline has one topic at a time. Each of its nodes leads two partitions. */
 export async function connect(ports: readonly number[]): Promise<Driver> {
   const cpu = createNodeCpu()
-  const unanswered = PARTITIONS.map((): (() => void)[] => [])
+  const inFlight = PARTITIONS.map((): (() => void)[] => [])
   let sockets: readonly WebSocket[] = []
   const send = (partition: number, values: readonly Buffer[]): Promise<void> => {
     const builder = new BatchBuilder({ cpu, maxBytes: 2 * BATCH_BYTES, expectedBytes: BATCH_BYTES })
@@ -17,13 +17,13 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
     for (const value of values)
       if (!builder.tryAppend({ key: null, value, timestampMs })) throw new Error('a batch is too large')
     sockets[partition]!.send(builder.build())
-    return new Promise((resolve) => unanswered[partition]!.push(resolve))
+    return new Promise((resolve) => inFlight[partition]!.push(resolve))
   }
   return {
     create: async () => {
       sockets = PARTITIONS.map((partition) =>
         bareSocket(`ws://127.0.0.1:${ports[partition % ports.length]}`).on('message', () =>
-          unanswered[partition]!.shift()!(),
+          inFlight[partition]!.shift()!(),
         ),
       )
       await Promise.all(sockets.map((socket) => once(socket, 'open')))

@@ -26,8 +26,8 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
     async (partition: number, values: readonly Buffer[]): Promise<void> => {
       const key = `${topic}-${partition}`
       const adds = values.map((value) => ['xadd', key, '*', 'v', value])
-      // A replica answers the first question before its fsync, and speaks again unasked only once a second. WAITAOF alone would
-      // wait for that; behind WAIT it asks a second time.
+      // A replica responds to the first request before its fsync, and then reports only once a second. WAITAOF alone would wait
+      // for that; after WAIT it sends a second request.
       const waits = [['wait', 2, 0], ...(fsync ? [['call', 'WAITAOF', 1, 2, 0]] : [])]
       for (const [error] of await connections[partition]!.pipeline([...adds, ...waits]).exec())
         if (error !== null) throw error

@@ -16,7 +16,7 @@ const JVM_FLAGS = [
 ]
 const CLUSTER_ID = 'dmx0YXZhLWJlbmNobWFyaw'
 
-const SETTINGS = [
+const CONFIG = [
   'process.roles=broker,controller',
   'controller.listener.names=CONTROLLER',
   'auto.create.topics.enable=false',
@@ -28,7 +28,7 @@ const SETTINGS = [
   // A deleted topic leaves the disk at once, and not in the turn of another contender.
   'log.segment.delete.delay.ms=100',
   'log.initial.task.delay.ms=100',
-  // A follower that asks for a new topic too early would rest for a second.
+  // A follower that fetches a new topic too early would back off for a second.
   'replica.fetch.backoff.ms=50',
   // Busy cores must not cause elections.
   'controller.quorum.fetch.timeout.ms=10000',
@@ -46,10 +46,10 @@ export async function javaWithKafka(mayDownload: boolean): Promise<CommandLine> 
   ]
 }
 
-/** @param settings lines that override those above */
+/** @param config lines that override those above */
 export async function startKafka(
   { processes, mayDownload }: ServerOptions,
-  settings: readonly string[] = [],
+  config: readonly string[] = [],
 ): Promise<Servers> {
   const javaVersion = await versionOf('java', '17')
   const java = await javaWithKafka(mayDownload)
@@ -65,7 +65,7 @@ export async function startKafka(
       `listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllers[id]}`,
       `controller.quorum.voters=${controllers.map((other, voter) => `${voter}@127.0.0.1:${other}`).join(',')}`,
     ]
-    writeFileSync(file, [...own, ...SETTINGS, ...settings].join('\n'))
+    writeFileSync(file, [...own, ...CONFIG, ...config].join('\n'))
     return file
   })
   const format = ['-XX:TieredStopAtLevel=1', 'kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c']

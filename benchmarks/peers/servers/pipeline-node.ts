@@ -11,7 +11,7 @@ import { bareSocket } from '../../bare-ws.js'
 
 const [port, ...otherPorts] = process.argv.slice(2).map(Number)
 const cpu = createNodeCpu()
-/** An acknowledgement, a fetch, or the end of the answer to a fetch. */
+/** An acknowledgement, a fetch, or the end of the response to a fetch. */
 const SIGNAL = Buffer.alloc(0)
 
 interface Replica {

@@ -2,7 +2,7 @@ import type { Processes } from '../processes.js'
 
 export interface ServerOptions {
   readonly processes: Processes
-  /** For the systems in which fsync is a setting of the server and not of the topic. */
+  /** For the systems in which fsync is a config of the server and not of the topic. */
   readonly fsync: boolean
   readonly mayDownload: boolean
 }

@@ -1,6 +1,6 @@
-// A client process reads one order from each line of its input, and answers with one line. Both are JSON.
+// A client process reads one request from each line of its input, and responds with one line. Both are JSON.
 
-export interface Order {
+export interface ClientRequest {
   readonly verb: 'create' | 'remove' | 'produce' | 'consume' | 'latency'
   readonly topic: string
   readonly fsync: boolean
@@ -14,7 +14,7 @@ export interface Order {
   readonly lingerMs: number
 }
 
-export interface Answer {
+export interface ClientResponse {
   readonly records: number
   /** Until the last record was acknowledged or read. */
   readonly elapsedMs: number
