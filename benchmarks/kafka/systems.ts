@@ -45,11 +45,7 @@ export async function startVltava(processes: Processes): Promise<Vltava> {
 
 export async function startApacheKafka(processes: Processes): Promise<System> {
   // The session has Kafka's default, because it decides the time of a failover.
-  const config = [
-    'broker.session.timeout.ms=9000',
-    'group.initial.rebalance.delay.ms=0',
-    'offsets.topic.num.partitions=16',
-  ]
+  const config = ['broker.session.timeout.ms=9000']
   const {
     ports,
     pids,

@@ -1,8 +1,7 @@
 // kafka-producer-perf-test and kafka-consumer-perf-test with their defaults, against each system in turn.
-import { randomUUID } from 'node:crypto'
 import { jvmCompilerSeconds, processCpuSeconds } from '../cpu-time.js'
 import type { Figures } from './figures.js'
-import type { JavaTools } from './java-tools.js'
+import { consumerPerfTest, type JavaTools } from './java-tools.js'
 import { createTopic, deleteTopic, type System } from './systems.js'
 
 export const LOADS = {
@@ -10,7 +9,7 @@ export const LOADS = {
   'produce-1k': { title: 'produce 1 kB, fsync', sizeBytes: 1_000, fsync: true, goal: 1.3 },
   'produce-no-fsync': { title: 'produce 100 B, no fsync', sizeBytes: 100, fsync: false, goal: 1 },
   'produce-1k-no-fsync': { title: 'produce 1 kB, no fsync', sizeBytes: 1_000, fsync: false, goal: 1 },
-  consume: { title: 'consume 100 B', sizeBytes: 100, fsync: false, goal: 1 },
+  consume: { title: 'consume 100 B', sizeBytes: 100, fsync: false, goal: 1.1 },
 } as const
 
 export type LoadName = keyof typeof LOADS
@@ -70,18 +69,9 @@ export class Turns {
   async #consume(topic: string): Promise<number> {
     let secondsPerRecord = 0
     for (let pass = 0; pass < CONSUMED_PASSES; pass++)
-      secondsPerRecord += 1 / (await this.#consumeOnce(topic, CONSUMED_RECORDS))
+      secondsPerRecord +=
+        1 / (await consumerPerfTest(this.#java, this.system, { topic, records: CONSUMED_RECORDS }))
     return CONSUMED_PASSES / secondsPerRecord
-  }
-
-  /** The last column is the rate without the time for joining the group. */
-  async #consumeOnce(topic: string, records: number): Promise<number> {
-    const args = `--topic ${topic} --num-records ${records} --group ${randomUUID()} --timeout 30000`
-    const line = await this.#java('ConsumerPerformance', this.system, args)
-    const columns = line.split(', ')
-    if (!(Number(columns[4]) >= records))
-      throw new Error(`${this.system.name} did not serve ${records} records: ${line}`)
-    return Number.parseInt(columns.at(-1)!, 10)
   }
 
   #brokerSeconds(): number {

@@ -2,10 +2,12 @@
 import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { type JavaTools, startJavaTools } from '../kafka/java-tools.js'
 import { ClientProcess } from './client-process.js'
+import type { ClientRequest } from './clients/protocol.js'
 import { clientSource, installPackages } from './downloads.js'
-import { CONTENDERS, type ContenderName, type SystemName } from './plan.js'
-import { type CommandLine, Processes } from './processes.js'
+import { CONTENDERS, type ContenderName, type Plan, type SystemName } from './plan.js'
+import { type CommandLine, Processes, versionOf } from './processes.js'
 import { javaWithKafka, startKafka } from './servers/kafka.js'
 import { startNats } from './servers/nats.js'
 import { startPipeline } from './servers/pipeline.js'
@@ -15,6 +17,7 @@ import { startVltava } from './servers/vltava.js'
 
 const START: Readonly<Record<SystemName, (options: ServerOptions) => Promise<Servers>>> = {
   vltava: startVltava,
+  'vltava-second-node': startVltava,
   kafka: startKafka,
   nats: startNats,
   redis: startRedis,
@@ -22,6 +25,7 @@ const START: Readonly<Record<SystemName, (options: ServerOptions) => Promise<Ser
 }
 /** These systems get one cluster with fsync and one without. */
 const FSYNC_BY_SERVER: readonly SystemName[] = ['nats', 'redis']
+const JAVA_CLIENTS: readonly ContenderName[] = ['kafka', 'kafka-no-linger', 'kafka-default']
 const DOWNLOADED_CLIENTS: readonly ContenderName[] = ['platformatic', 'nats', 'redis']
 
 export interface Setup {
@@ -31,17 +35,27 @@ export interface Setup {
   readonly admin: ClientProcess
 }
 
+export interface Tools {
+  readonly java: JavaTools
+  readonly pids: readonly number[]
+}
+
 export class Arena {
   readonly directory = resolve(process.env['BENCH_DIR'] ?? tmpdir())
   readonly versions = new Set<string>()
+  /** The topic that all consumers of these servers read, and its number of records. */
+  readonly filledTopics = new Map<Servers, Pick<ClientRequest, 'topic' | 'records'>>()
   readonly #mayDownload: boolean
+  readonly #secondNode: Plan['secondNode']
   readonly #groups: Processes[] = []
   /** A failed start stays here, so it costs its time only once. */
   readonly #servers = new Map<string, Promise<{ readonly servers: Servers; readonly processes: Processes }>>()
   readonly #clients = new Map<string, ClientProcess>()
+  #tools: Promise<Tools> | null = null
 
-  constructor(mayDownload: boolean) {
-    this.#mayDownload = mayDownload
+  constructor({ small, secondNode }: Plan) {
+    this.#mayDownload = !small
+    this.#secondNode = secondNode
   }
 
   /** @throws Missing, or Error when a server does not start or has ended. */
@@ -51,8 +65,17 @@ export class Arena {
     if (!this.#servers.has(key)) this.#servers.set(key, this.#start(system, fsync))
     const { servers, processes } = await this.#servers.get(key)!
     processes.check()
-    const client = await this.#client(contender === 'kafka-no-linger' ? 'kafka' : contender, servers)
+    const client = await this.#client(JAVA_CLIENTS.includes(contender) ? 'kafka' : contender, servers)
     return { servers, client, admin: await this.#client(system, servers) }
+  }
+
+  /** Kafka's own tools, in one JVM for all systems. @throws Missing */
+  tools(): Promise<Tools> {
+    this.#tools ??= versionOf('java', '17').then(async () => {
+      const processes = this.#group()
+      return { java: await startJavaTools(processes, this.#mayDownload), pids: processes.pids }
+    })
+    return this.#tools
   }
 
   end(): void {
@@ -62,7 +85,12 @@ export class Arena {
   async #start(system: SystemName, fsync: boolean): Promise<{ servers: Servers; processes: Processes }> {
     const processes = this.#group()
     try {
-      const servers = await START[system]({ processes, fsync, mayDownload: this.#mayDownload })
+      const servers = await START[system]({
+        processes,
+        fsync,
+        mayDownload: this.#mayDownload,
+        execPath: this.#execPathOf(system),
+      })
       if (servers.version !== undefined) this.versions.add(servers.version)
       return { servers, processes }
     } catch (error) {
@@ -76,13 +104,18 @@ export class Arena {
     const known = this.#clients.get(key)
     if (known?.isUsable) return known
     if (DOWNLOADED_CLIENTS.includes(name)) await installPackages(this.#mayDownload)
+    const driver = name === 'vltava-second-node' ? 'vltava' : name
     const command: CommandLine =
       name === 'kafka'
         ? [...(await javaWithKafka(this.#mayDownload)), clientSource('kafka-client.java')]
-        : [process.execPath, fileURLToPath(new URL('clients/node-client.js', import.meta.url)), name]
+        : [this.#execPathOf(name), fileURLToPath(new URL('clients/node-client.js', import.meta.url)), driver]
     const client = new ClientProcess(this.#group(), [...command, ...ports.map(String)])
     this.#clients.set(key, client)
     return client
+  }
+
+  #execPathOf(name: ContenderName): string {
+    return name === 'vltava-second-node' ? this.#secondNode!.path : process.execPath
   }
 
   #group(): Processes {

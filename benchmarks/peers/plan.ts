@@ -1,13 +1,17 @@
 // The contenders and scenarios, and the choice among them.
+import { spawnSync } from 'node:child_process'
 import { splitList } from '../../dist/base/text-list.js'
 import { UsageError } from '../../dist/cli/terminal/terminal.js'
 import { parseInteger } from '../../dist/cli/terminal/text-options.js'
+import type { ReadApi } from './clients/protocol.js'
 
 /** A client on the servers of a system. `turnShare` shortens the turns of the contenders that need no long ones for a goal. */
 export const CONTENDERS = {
   vltava: { title: 'Vltava', system: 'vltava', turnShare: 1 },
+  'vltava-second-node': { title: 'Vltava', system: 'vltava-second-node', turnShare: 1 },
   kafka: { title: 'Kafka', system: 'kafka', turnShare: 1 },
   'kafka-no-linger': { title: 'Kafka, linger.ms=0', system: 'kafka', turnShare: 1 },
+  'kafka-default': { title: 'Kafka, default: no fsync', system: 'kafka', turnShare: 1 },
   kafkajs: { title: 'kafkajs on Kafka', system: 'kafka', turnShare: 0.5 },
   platformatic: { title: '@platformatic/kafka on Kafka', system: 'kafka', turnShare: 0.5 },
   nats: { title: 'NATS JetStream', system: 'nats', turnShare: 0.4 },
@@ -20,35 +24,91 @@ export type SystemName = (typeof CONTENDERS)[ContenderName]['system']
 
 export interface Scenario {
   readonly title: string
-  readonly verb: 'produce' | 'consume' | 'latency'
+  readonly verb: 'produce' | 'consume' | 'latency' | 'keyed' | 'awaited'
   readonly sizeBytes: number
   readonly fsync: boolean
+  readonly partitions: number
+  readonly producers: number
+  readonly readApi: ReadApi | 'perf-test'
+  /** Shortens the turns of all contenders. */
+  readonly turnShare: number
   readonly contenders: readonly ContenderName[]
+  /** These take part in the first round only: their turns are long, and no goal depends on them. */
+  readonly firstRoundOnly: readonly ContenderName[]
 }
 
-export const LATENCY_RATE = 10_000
+/** Records per second of the scenarios with a fixed rate. */
+export const FIXED_RATE = 10_000
+const VLTAVAS = ['vltava', 'vltava-second-node'] as const
 const USUAL = {
   verb: 'produce',
   sizeBytes: 100,
   fsync: true,
+  partitions: 6,
+  producers: 1,
+  readApi: 'batches',
+  turnShare: 1,
   contenders: ['vltava', 'kafka', 'nats', 'redis'],
+  firstRoundOnly: [],
+} as const
+const KEYED = { ...USUAL, verb: 'keyed', contenders: [...VLTAVAS, 'kafka', 'kafka-default'] } as const
+const AWAITED = {
+  ...USUAL,
+  verb: 'awaited',
+  turnShare: 0.5,
+  contenders: [...VLTAVAS, 'kafka-no-linger'],
+} as const
+const CONSUME = {
+  ...USUAL,
+  verb: 'consume',
+  fsync: false,
+  turnShare: 0.5,
+  contenders: [...VLTAVAS, 'kafka'],
 } as const
 
 export const SCENARIOS = {
   produce: {
     ...USUAL,
     title: 'produce 100 B, fsync',
-    contenders: ['pipeline', 'vltava', 'kafka', 'kafkajs', 'platformatic', 'nats', 'redis'],
+    contenders: ['pipeline', ...VLTAVAS, 'kafka', 'kafkajs', 'platformatic', 'nats', 'redis'],
   },
   'produce-no-fsync': { ...USUAL, title: 'produce 100 B, no fsync', fsync: false },
   'produce-1k': { ...USUAL, title: 'produce 1 kB, fsync', sizeBytes: 1_000 },
-  consume: { ...USUAL, title: 'consume 100 B, warm', verb: 'consume', fsync: false },
   latency: {
     ...USUAL,
     title: 'end to end at 10,000 records/s, fsync',
     verb: 'latency',
     contenders: ['vltava', 'kafka', 'kafka-no-linger', 'nats', 'redis'],
   },
+  'keyed-1': { ...KEYED, title: 'keyed, 1 partition', partitions: 1 },
+  'keyed-6': { ...KEYED, title: 'keyed, 6 partitions' },
+  'keyed-100': { ...KEYED, title: 'keyed, 100 partitions', partitions: 100 },
+  'keyed-1000': {
+    ...KEYED,
+    title: 'keyed, 1,000 partitions',
+    partitions: 1_000,
+    firstRoundOnly: ['kafka', 'kafka-default'],
+  },
+  'awaited-1': {
+    ...AWAITED,
+    title: 'one awaited send at a time, fsync',
+    contenders: ['pipeline', ...AWAITED.contenders],
+  },
+  'awaited-200': { ...AWAITED, title: '200 producers await their sends, fsync', producers: 200 },
+  consume: {
+    ...CONSUME,
+    title: 'consume 100 B, records of each batch',
+    contenders: [...CONSUME.contenders, 'nats', 'redis'],
+  },
+  'consume-records': {
+    ...CONSUME,
+    title: 'consume 100 B, record by record',
+    readApi: 'records',
+    contenders: VLTAVAS,
+  },
+  'consume-group': { ...CONSUME, title: 'consume 100 B, record by record in a group', readApi: 'group' },
+  'consume-cursor': { ...CONSUME, title: 'consume 100 B, cursor', readApi: 'cursor', contenders: VLTAVAS },
+  'consume-perf-test': { ...CONSUME, title: 'kafka-consumer-perf-test', readApi: 'perf-test' },
 } as const satisfies Readonly<Record<string, Scenario>>
 
 export type ScenarioName = keyof typeof SCENARIOS
@@ -56,17 +116,24 @@ export type ScenarioName = keyof typeof SCENARIOS
 export const PEER_FLAGS = {
   with: { type: 'string' },
   scenarios: { type: 'string' },
+  node: { type: 'string' },
   rounds: { type: 'string' },
   seconds: { type: 'string' },
   write: { type: 'boolean' },
 } as const
 
 export type Flags = Partial<
-  Record<'with' | 'scenarios' | 'rounds' | 'seconds', string> & Record<'small' | 'write', boolean>
+  Record<'with' | 'scenarios' | 'node' | 'rounds' | 'seconds', string> & Record<'small' | 'write', boolean>
 >
 
 export interface Plan extends Pace {
   readonly pairs: readonly { readonly scenario: ScenarioName; readonly contender: ContenderName }[]
+  readonly secondNode: NodeBinary | null
+}
+
+export interface NodeBinary {
+  readonly path: string
+  readonly version: string
 }
 
 export interface Pace {
@@ -81,19 +148,40 @@ export interface Pace {
 
 /** @throws UsageError */
 export function planOf(flags: Flags): Plan {
-  const pace = paceOf(flags, { seconds: 4, budgetMs: 9 * 60_000 })
+  const pace = paceOf(flags, { seconds: 3, budgetMs: 14 * 60_000 })
+  const secondNode = flags.node === undefined ? null : nodeBinaryAt(flags.node)
   const contenders = new Set(
     chosen('--with', flags.with ?? (pace.small ? 'pipeline' : undefined), CONTENDERS),
   ).add('vltava')
-  if (contenders.has('kafka')) contenders.add('kafka-no-linger')
+  if (contenders.has('kafka')) contenders.add('kafka-no-linger').add('kafka-default')
+  if (secondNode === null) contenders.delete('vltava-second-node')
+  else contenders.add('vltava-second-node')
+  const scenarios = chosen('--scenarios', flags.scenarios, SCENARIOS).filter(
+    // Kafka's tool comes with Kafka's jars.
+    (name) => SCENARIOS[name].readApi !== 'perf-test' || contenders.has('kafka'),
+  )
   return {
-    pairs: chosen('--scenarios', flags.scenarios, SCENARIOS).flatMap((scenario) =>
+    pairs: scenarios.flatMap((scenario) =>
       SCENARIOS[scenario].contenders
         .filter((name) => contenders.has(name))
         .map((contender) => ({ scenario, contender })),
     ),
+    secondNode,
     ...pace,
   }
+}
+
+/** @throws UsageError */
+function nodeBinaryAt(given: string): NodeBinary {
+  // Servers and clients run in other directories, so they need the absolute path.
+  const { stdout } = spawnSync(given, ['-p', 'process.versions.node + " " + process.execPath'], {
+    encoding: 'utf8',
+    timeout: 30_000,
+  })
+  const [, version, path] = /^(\d+\.\d+\.\d+) (.+)/.exec(stdout ?? '') ?? []
+  if (version === undefined || path === undefined)
+    throw new UsageError(`--node: must be the path of a Node binary, got ${JSON.stringify(given)}`)
+  return { path, version }
 }
 
 /** @throws UsageError */

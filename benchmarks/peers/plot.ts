@@ -1,15 +1,13 @@
 // Draws one scenario as SVG: a row for each contender, and a panel of bars for each measure.
-import { CONTENDERS, SCENARIOS, type ScenarioName } from './plan.js'
+import { SCENARIOS, type ScenarioName } from './plan.js'
 import { figureText, type Measure, type Result, spreadOf } from './results.js'
+import { FAINT, svg, text } from './svg.js'
 import { MEASURE_TITLES } from './tables.js'
 
-const WIDTH = 900
-const MARGIN = 16
 const NAMES_WIDTH = 225
 const LABEL_WIDTH = 75
 const TOP = 70
 const ROW_HEIGHT = 26
-const FAINT = 'fill="#57606a" font-size="12"'
 
 /** Measures with the widths of their panels. */
 type Panels = readonly (readonly [Measure, number])[]
@@ -33,21 +31,9 @@ export function plot(scenario: ScenarioName, results: readonly Result[]): string
     spreadOf(result, panels[0]![0]).median * (verb === 'latency' ? 1 : -1)
   const rows = results.toSorted((a, b) => rank(a) - rank(b))
   const height = TOP + rows.length * ROW_HEIGHT + 34
-  const parts = [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}" role="img" font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1f2328">`,
-    `<title>${title}</title>`,
-    // Its own background keeps the text readable on a dark page.
-    `<rect width="${WIDTH}" height="${height}" rx="6" fill="#fff"/>`,
-    text([MARGIN, 28], `${title}, three replicas`, 'font-size="16" font-weight="bold"'),
-    ...rows.map(({ contender }, row) =>
-      text([NAMES_WIDTH - 10, middleOf(row) + 4], CONTENDERS[contender].title, 'text-anchor="end"'),
-    ),
-    text(
-      [MARGIN, height - 12],
-      'Bars are medians, and lines span all turns. Processor time is for a million records. For times, shorter is better.',
-      FAINT,
-    ),
-  ]
+  const parts = rows.map((result, row) =>
+    text([NAMES_WIDTH - 10, middleOf(row) + 4], result.title, 'text-anchor="end"'),
+  )
   let left = NAMES_WIDTH
   for (const [measure, width] of panels) {
     parts.push(
@@ -56,7 +42,9 @@ export function plot(scenario: ScenarioName, results: readonly Result[]): string
     )
     left += width
   }
-  return `${parts.join('\n  ')}\n</svg>\n`
+  const footnote =
+    'Bars are medians, and lines span all turns. Processor time is for a million records. For times, shorter is better.'
+  return svg({ title, footnote, height }, parts)
 }
 
 function bars(
@@ -69,7 +57,7 @@ function bars(
   const length = (value: number): number => Math.round((value / largest) * (width - LABEL_WIDTH)) || 1
   return spreads.flatMap(({ least, median, most }, row) => {
     const y = middleOf(row)
-    const color = rows[row]!.contender === 'vltava' ? '#2f81f7' : '#b6bec8'
+    const color = rows[row]!.contender.startsWith('vltava') ? '#2f81f7' : '#b6bec8'
     return [
       `<rect x="${left}" y="${y - 9}" width="${length(median)}" height="18" fill="${color}"/>`,
       `<path d="M${left + length(least)} ${y}H${left + length(most)}" stroke="#1f2328"/>`,
@@ -80,8 +68,4 @@ function bars(
 
 function middleOf(row: number): number {
   return TOP + (row + 0.5) * ROW_HEIGHT
-}
-
-function text([x, y]: readonly [number, number], content: string, attributes: string): string {
-  return `<text x="${x}" y="${y}" ${attributes}>${content}</text>`
 }

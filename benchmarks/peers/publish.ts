@@ -1,9 +1,13 @@
 // Writes the table of goals into the README of the benchmarks, and the plots beside it.
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { KEYED_TITLE, keyedPlot } from './keyed-plot.js'
 import { SCENARIOS, type ScenarioName } from './plan.js'
 import { plot } from './plot.js'
-import type { Result } from './results.js'
+import { keyedResults, type Result } from './results.js'
+
+/** The scenarios with more contenders than the table of goals shows. */
+const BAR_PLOTS: readonly ScenarioName[] = ['produce', 'produce-no-fsync', 'produce-1k', 'consume', 'latency']
 
 /** Replaces everything of an earlier run, so that the page never mixes two. */
 export function publish(directory: string, summary: string, results: readonly Result[]): void {
@@ -28,13 +32,22 @@ export function writeSection(page: string, name: string, text: () => string): vo
 function writePlots(directory: string, results: readonly Result[]): string {
   mkdirSync(join(directory, 'plots'), { recursive: true })
   const images: string[] = []
-  for (const scenario of Object.keys(SCENARIOS) as ScenarioName[]) {
-    const file = `plots/${scenario}.svg`
-    const measured = results.filter((result) => result.scenario === scenario && result.samples.length > 0)
+  const replace = (name: string, title: string, draw: (() => string) | null): void => {
+    const file = `plots/${name}.svg`
     rmSync(join(directory, file), { force: true })
-    if (measured.length === 0) continue
-    writeFileSync(join(directory, file), plot(scenario, measured))
-    images.push(`![${SCENARIOS[scenario].title}](${file})`)
+    if (draw === null) return
+    writeFileSync(join(directory, file), draw())
+    images.push(`![${title}](${file})`)
+  }
+  const keyed = keyedResults(results)
+  replace('keyed', KEYED_TITLE, keyed.length === 0 ? null : () => keyedPlot(keyed))
+  for (const scenario of BAR_PLOTS) {
+    const measured = results.filter((result) => result.scenario === scenario && result.samples.length > 0)
+    replace(
+      scenario,
+      SCENARIOS[scenario].title,
+      measured.length === 0 ? null : () => plot(scenario, measured),
+    )
   }
   return images.join('\n')
 }

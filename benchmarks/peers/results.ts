@@ -1,5 +1,5 @@
 import { median } from '../cluster.js'
-import type { ContenderName, ScenarioName } from './plan.js'
+import { type ContenderName, SCENARIOS, type ScenarioName } from './plan.js'
 
 /** The figures of one turn. */
 export interface Sample {
@@ -11,13 +11,17 @@ export interface Sample {
   readonly compilingShare?: number
   readonly p50Ms?: number
   readonly p99Ms?: number
+  /** It fell behind a fixed rate, so its latencies are lower bounds. */
+  readonly isOverloaded?: boolean
 }
 
-export type Measure = Exclude<keyof Sample, 'compilingShare'>
+export type Measure = Exclude<keyof Sample, 'compilingShare' | 'isOverloaded'>
 
 export interface Result {
   readonly scenario: ScenarioName
   readonly contender: ContenderName
+  /** Of the contender. */
+  readonly title: string
   readonly samples: readonly Sample[]
   /** The reason why it took no further turns. */
   readonly problem: 'skipped' | 'failed' | null
@@ -26,12 +30,27 @@ export interface Result {
 /** NaN stands for a figure that was not measured. */
 export function spreadOf(
   { samples }: Result,
-  measure: keyof Sample,
+  measure: Measure | 'compilingShare',
 ): Readonly<Record<'least' | 'median' | 'most', number>> {
   const values = samples.length === 0 ? [Number.NaN] : samples.map((sample) => sample[measure] ?? Number.NaN)
   // For an even number of turns this is the mean of the two in the middle.
   const middle = (median(values) - median(values.map((value) => -value))) / 2
   return { least: Math.min(...values), median: middle, most: Math.max(...values) }
+}
+
+export function keyedResults(results: readonly Result[]): readonly Result[] {
+  return results.filter(({ scenario, samples }) => SCENARIOS[scenario].verb === 'keyed' && samples.length > 0)
+}
+
+/** In half of its turns or more, so that its median is affected. */
+export function isOverloaded({ samples }: Result): boolean {
+  return samples.length > 0 && 2 * samples.filter((sample) => sample.isOverloaded).length >= samples.length
+}
+
+export function medianText(result: Result | undefined, measure: Measure): string {
+  if (result === undefined) return '-'
+  const text = figureText(spreadOf(result, measure).median, measure)
+  return isOverloaded(result) && measure.endsWith('Ms') ? `≥ ${text}, overloaded` : text
 }
 
 export function figureText(value: number, measure: Measure): string {

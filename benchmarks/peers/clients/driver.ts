@@ -3,25 +3,44 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { packagesDirectory } from '../downloads.js'
+import type { ReadApi } from './protocol.js'
 
 export const PARTITIONS: readonly number[] = [0, 1, 2, 3, 4, 5]
 export const BATCH_BYTES = 256 * 1024
 
 export interface Writer {
-  /** Resolves when there is room for more. */
+  /** Resolves when the writer accepts more. */
   write(values: readonly Buffer[]): Promise<void>
   /** Resolves when all values are acknowledged. */
   end(): Promise<void>
 }
 
+export interface KeyedWriter {
+  /** @returns false if the buffer is full */
+  enqueue(key: string, value: Buffer, onAcknowledged: () => void): boolean
+  writable(): Promise<void>
+  flush(): Promise<void>
+  /** Drops the records that are not acknowledged yet. */
+  abort(): Promise<void>
+}
+
+export interface AwaitedProducer {
+  /** Resolves when the value is acknowledged. */
+  send(value: Buffer): Promise<unknown>
+  close(): Promise<void>
+}
+
 /** A driver has only the parts that its scenarios use. Any error ends the process. */
 export interface Driver {
   /** Makes a topic with one byte in each partition, which proves that its replicas work. */
-  create?(topic: string, fsync: boolean): Promise<void>
+  create?(topic: string, fsync: boolean, partitions: number): Promise<void>
   remove?(topic: string): Promise<void>
   writer(topic: string, fsync: boolean): Writer
+  keyedWriter?(topic: string): KeyedWriter
+  /** Each has its own connections. */
+  producer?(topic: string): AwaitedProducer
   /** Reads from the beginning, until the function that it returns is called. */
-  read?(topic: string, onValue: (value: Uint8Array) => void): Promise<() => Promise<void>>
+  read?(topic: string, onValue: (value: Uint8Array) => void, api: ReadApi): Promise<() => Promise<void>>
 }
 
 export function fail(error: unknown): never {

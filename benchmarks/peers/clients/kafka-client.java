@@ -4,20 +4,27 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.*;
-import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.*;
+import java.util.concurrent.atomic.*;
+import java.util.concurrent.locks.LockSupport;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
+import org.HdrHistogram.ConcurrentHistogram;
 import org.HdrHistogram.Histogram;
 
 class KafkaClient {
-  record ClientRequest(String verb, String topic, boolean fsync, int sizeBytes, long durationMs, long records, int rate, int lingerMs) {}
+  record ClientRequest(
+      String verb, String topic, int partitions, boolean fsync, int sizeBytes, long durationMs, long records, int leadInRecords,
+      int rate, int producers, String readApi, int lingerMs, int batchBytes) {}
 
   static final int PARTITIONS = 6;
   static final Duration POLL = Duration.ofMillis(50);
+  /** The resolution of a timer in Node. */
+  static final long TIMER_TICK_NS = 1_000_000;
   static final Callback SETTLED = (metadata, error) -> {
     if (error != null) fail(error);
   };
@@ -57,6 +64,18 @@ class KafkaClient {
     return new HashMap<>(Map.of("records", records, "elapsedMs", (System.nanoTime() - startNs) / 1e6));
   }
 
+  static Map<String, Number> withPercentiles(Map<String, Number> response, Histogram micros) {
+    response.put("p50Ms", micros.getValueAtPercentile(50) / 1e3);
+    response.put("p99Ms", micros.getValueAtPercentile(99) / 1e3);
+    return response;
+  }
+
+  static byte[] valueOf(ClientRequest request) {
+    var value = new byte[request.sizeBytes];
+    new Random(1).nextBytes(value);
+    return value;
+  }
+
   static boolean hasTime(ClientRequest request, long startNs) {
     return System.nanoTime() - startNs < request.durationMs * 1_000_000;
   }
@@ -68,18 +87,24 @@ class KafkaClient {
       case "produce" -> produce(request);
       case "consume" -> consume(request);
       case "latency" -> latency(request);
+      case "keyed" -> keyed(request);
+      case "awaited" -> awaited(request);
       default -> throw new IllegalArgumentException(request.verb);
     };
   }
 
+  Producer<byte[], byte[]> producerOf(ClientRequest request) {
+    Map<String, Object> config = Map.of(
+        "bootstrap.servers", bootstrap, "acks", "all", "batch.size", request.batchBytes, "linger.ms", request.lingerMs, "send.buffer.bytes", -1);
+    return new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
+  }
+
   Map<String, Number> create(ClientRequest request) throws Exception {
-    var topic = new NewTopic(request.topic, PARTITIONS, (short) 3).configs(request.fsync ? Map.of("flush.messages", "1") : Map.of());
+    var topic = new NewTopic(request.topic, request.partitions, (short) 3).configs(request.fsync ? Map.of("flush.messages", "1") : Map.of());
     admin.createTopics(List.of(topic)).all().get();
-    Map<String, Object> config =
-        Map.of("bootstrap.servers", bootstrap, "acks", "all", "batch.size", 262_144, "linger.ms", request.lingerMs, "send.buffer.bytes", -1);
-    var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
+    var producer = producerOf(request);
     producers.put(request.topic, producer);
-    for (int partition = 0; partition < PARTITIONS; partition++)
+    for (int partition = 0; partition < request.partitions; partition++)
       producer.send(new ProducerRecord<>(request.topic, partition, null, new byte[1]), SETTLED);
     producer.flush();
     return response(0, System.nanoTime());
@@ -93,8 +118,7 @@ class KafkaClient {
 
   Map<String, Number> produce(ClientRequest request) {
     var producer = producers.get(request.topic);
-    var value = new byte[request.sizeBytes];
-    new Random(1).nextBytes(value);
+    var value = valueOf(request);
     long startNs = System.nanoTime();
     long sent = 0;
     do {
@@ -104,12 +128,76 @@ class KafkaClient {
     return response(sent, startNs);
   }
 
-  /** Without a group, as Vltava's consumer. */
+  /** Each producer sends its next record when the last one is acknowledged. */
+  Map<String, Number> awaited(ClientRequest request) throws Exception {
+    var record = new ProducerRecord<byte[], byte[]>(request.topic, valueOf(request));
+    var own = IntStream.range(0, request.producers).mapToObj(i -> producerOf(request)).toList();
+    // Connecting to the leaders does not count.
+    for (var producer : own)
+      for (int partition = 0; partition < PARTITIONS; partition++)
+        producer.send(new ProducerRecord<>(request.topic, partition, null, record.value()), SETTLED);
+    own.forEach(Producer::flush);
+    var micros = new ConcurrentHistogram(3);
+    var threads = Executors.newCachedThreadPool();
+    long startNs = System.nanoTime();
+    var loops = own.stream().<Callable<Void>>map(producer -> () -> {
+      while (micros.getTotalCount() < request.records && hasTime(request, startNs)) {
+        long sentNs = System.nanoTime();
+        producer.send(record).get();
+        micros.recordValue((System.nanoTime() - sentNs) / 1_000);
+      }
+      return null;
+    });
+    for (var loop : threads.invokeAll(loops.toList())) loop.get();
+    var response = withPercentiles(response(micros.getTotalCount(), startNs), micros);
+    threads.shutdown();
+    own.forEach(Producer::close);
+    return response;
+  }
+
+  /** As keyed-load.ts. */
+  Map<String, Number> keyed(ClientRequest request) throws Exception {
+    var producer = producers.get(request.topic);
+    var value = valueOf(request);
+    var latenciesNs = new AtomicLongArray((int) request.records);
+    var isAborted = new AtomicBoolean();
+    long gapNs = 1_000_000_000L / request.rate;
+    long startNs = System.nanoTime();
+    var sending = CompletableFuture.runAsync(() -> {
+      for (int sent = 0; sent < request.records; LockSupport.parkNanos(TIMER_TICK_NS))
+        for (long due = Math.min(request.records, (System.nanoTime() - startNs) / gapNs + 1); sent < due; sent++) {
+          int index = sent;
+          producer.send(new ProducerRecord<>(request.topic, ("k" + index).getBytes(), value), (metadata, error) -> {
+            if (error == null) latenciesNs.set(index, System.nanoTime() - startNs - index * gapNs);
+            else if (!isAborted.get()) fail(error);
+          });
+        }
+      producer.flush();
+    });
+    try {
+      sending.get(request.durationMs, TimeUnit.MILLISECONDS);
+    } catch (TimeoutException overloaded) {
+      isAborted.set(true);
+    }
+    long elapsedNs = System.nanoTime() - startNs;
+    var response = response(IntStream.range(0, latenciesNs.length()).filter(index -> latenciesNs.get(index) > 0).count(), startNs);
+    var micros = new Histogram(3);
+    for (int index = request.leadInRecords; index < request.records; index++)
+      micros.recordValue((latenciesNs.get(index) > 0 ? latenciesNs.get(index) : elapsedNs - index * gapNs) / 1_000);
+    // This also ends a send that waits for buffer space.
+    producer.close(Duration.ZERO);
+    return withPercentiles(response, micros);
+  }
+
   Consumer<byte[], byte[]> consumerOf(ClientRequest request, int fetchWaitMs) {
-    Map<String, Object> config =
-        Map.of("bootstrap.servers", bootstrap, "max.poll.records", 5_000, "receive.buffer.bytes", -1, "fetch.max.wait.ms", fetchWaitMs);
+    Map<String, Object> config = new HashMap<>(
+        Map.of("bootstrap.servers", bootstrap, "max.poll.records", 5_000, "receive.buffer.bytes", -1, "fetch.max.wait.ms", fetchWaitMs));
+    boolean isMember = request.readApi.equals("group");
+    if (isMember) config.put("group.id", UUID.randomUUID().toString());
     var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
-    consumer.assign(IntStream.range(0, PARTITIONS).mapToObj(partition -> new TopicPartition(request.topic, partition)).toList());
+    if (isMember) consumer.subscribe(List.of(request.topic));
+    else consumer.assign(IntStream.range(0, PARTITIONS).mapToObj(partition -> new TopicPartition(request.topic, partition)).toList());
+    while (consumer.assignment().isEmpty()) consumer.poll(POLL);
     consumer.seekToBeginning(consumer.assignment());
     for (var partition : consumer.assignment()) consumer.position(partition);
     return consumer;
@@ -142,10 +230,7 @@ class KafkaClient {
       var sent = CompletableFuture.supplyAsync(() -> sendAtRate(request));
       while (!sent.isDone() || micros.getTotalCount() < sent.get().get("records").longValue())
         for (var record : consumer.poll(POLL)) micros.recordValue((System.nanoTime() - ByteBuffer.wrap(record.value()).getLong()) / 1_000);
-      var response = sent.get();
-      response.put("p50Ms", micros.getValueAtPercentile(50) / 1e3);
-      response.put("p99Ms", micros.getValueAtPercentile(99) / 1e3);
-      return response;
+      return withPercentiles(sent.get(), micros);
     }
   }
 
@@ -159,8 +244,7 @@ class KafkaClient {
         var value = ByteBuffer.allocate(request.sizeBytes).putLong(startNs + sent * gapNs).array();
         producer.send(new ProducerRecord<>(request.topic, value), SETTLED);
       }
-      // The tick of a timer in Node.
-      java.util.concurrent.locks.LockSupport.parkNanos(1_000_000);
+      LockSupport.parkNanos(TIMER_TICK_NS);
     } while (sent < request.records && hasTime(request, startNs));
     producer.flush();
     return response(sent, startNs);

@@ -6,6 +6,7 @@ import { BenchValues } from '../../../dist/cli/bench/bench-values.js'
 import { Latencies } from '../../../dist/cli/bench/latencies.js'
 import { scheduleSends } from '../../../dist/cli/bench/load.js'
 import { type Driver, PARTITIONS } from './driver.js'
+import { sendKeyed } from './keyed-load.js'
 import type { ClientRequest, ClientResponse } from './protocol.js'
 
 const [name, ...ports] = process.argv.slice(2)
@@ -38,9 +39,13 @@ async function consume(request: ClientRequest): Promise<ClientResponse> {
   do {
     const all = deferred<void>()
     let left = request.records
-    const stop = await driver.read!(request.topic, (value) => {
-      if (value.length === request.sizeBytes && --left === 0) all.resolve()
-    })
+    const stop = await driver.read!(
+      request.topic,
+      (value) => {
+        if (value.length === request.sizeBytes && --left === 0) all.resolve()
+      },
+      request.readApi,
+    )
     await all.promise
     await stop()
     records += request.records
@@ -52,11 +57,15 @@ async function consume(request: ClientRequest): Promise<ClientResponse> {
 async function latency(request: ClientRequest, values: BenchValues): Promise<ClientResponse> {
   const latencies = new Latencies()
   let read = 0
-  const stop = await driver.read!(request.topic, (value) => {
-    const dueMs = values.scheduledSendTimeMsOf(value)
-    if (dueMs !== null) latencies.add(performance.now() - dueMs)
-    read++
-  })
+  const stop = await driver.read!(
+    request.topic,
+    (value) => {
+      const dueMs = values.scheduledSendTimeMsOf(value)
+      if (dueMs !== null) latencies.add(performance.now() - dueMs)
+      read++
+    },
+    'batches',
+  )
   while (read < PARTITIONS.length) await delay(5)
   const sent = await produce(request, values, request.rate)
   while (read < PARTITIONS.length + sent.records) await delay(5)
@@ -65,11 +74,46 @@ async function latency(request: ClientRequest, values: BenchValues): Promise<Cli
   return { ...sent, p50Ms, p99Ms }
 }
 
+/** Each producer sends its next record when the last one is acknowledged. */
+async function awaited(request: ClientRequest, values: BenchValues): Promise<ClientResponse> {
+  const producers = Array.from({ length: request.producers }, () => driver.producer!(request.topic))
+  // Connecting to the leaders does not count.
+  await Promise.all(
+    producers.map(async (producer) => {
+      for (const _ of PARTITIONS) await producer.send(values.next())
+    }),
+  )
+  const latencies = new Latencies()
+  const startMs = performance.now()
+  let records = 0
+  await Promise.all(
+    producers.map(async (producer) => {
+      for (
+        let sentMs = performance.now();
+        records < request.records && sentMs - startMs < request.durationMs;
+      ) {
+        records++
+        await producer.send(values.next())
+        const nowMs = performance.now()
+        latencies.add(nowMs - sentMs)
+        sentMs = nowMs
+      }
+    }),
+  )
+  const elapsedMs = performance.now() - startMs
+  await Promise.all(producers.map((producer) => producer.close()))
+  const { p50Ms, p99Ms } = latencies.summary()!
+  return { records, elapsedMs, p50Ms, p99Ms }
+}
+
 async function execute(request: ClientRequest): Promise<ClientResponse> {
   if (request.verb === 'produce') return produce(request, new BenchValues(request.sizeBytes), null)
   if (request.verb === 'latency') return latency(request, new BenchValues(request.sizeBytes))
+  if (request.verb === 'awaited') return awaited(request, new BenchValues(request.sizeBytes))
+  if (request.verb === 'keyed')
+    return sendKeyed(driver.keyedWriter!(request.topic), request, AbortSignal.timeout(request.durationMs))
   if (request.verb === 'consume') return consume(request)
-  await driver[request.verb]!(request.topic, request.fsync)
+  await driver[request.verb]!(request.topic, request.fsync, request.partitions)
   return { records: 0, elapsedMs: 0 }
 }
 

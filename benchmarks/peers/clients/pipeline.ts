@@ -12,7 +12,8 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
   const inFlight = PARTITIONS.map((): (() => void)[] => [])
   let sockets: readonly WebSocket[] = []
   const send = (partition: number, values: readonly Buffer[]): Promise<void> => {
-    const builder = new BatchBuilder({ cpu, maxBytes: 2 * BATCH_BYTES, expectedBytes: BATCH_BYTES })
+    const expectedBytes = values.length === 1 ? 2 * values[0]!.length + 64 : BATCH_BYTES
+    const builder = new BatchBuilder({ cpu, maxBytes: 2 * BATCH_BYTES, expectedBytes })
     const timestampMs = Date.now()
     for (const value of values)
       if (!builder.tryAppend({ key: null, value, timestampMs })) throw new Error('a batch is too large')
@@ -34,5 +35,9 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
       await Promise.all(sockets.map((socket) => once(socket, 'close')))
     },
     writer: () => gatheringWriter({ inFlight: 5 }, send),
+    producer: () => {
+      let sent = 0
+      return { send: (value) => send(sent++ % PARTITIONS.length, [value]), close: async () => {} }
+    },
   }
 }

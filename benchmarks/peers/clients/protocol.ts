@@ -1,22 +1,34 @@
 // A client process reads one request from each line of its input, and responds with one line. Both are JSON.
 
+/** How a consumer gets its records. Only Vltava has `records` and `cursor`. */
+export type ReadApi = 'batches' | 'records' | 'group' | 'cursor'
+
 export interface ClientRequest {
-  readonly verb: 'create' | 'remove' | 'produce' | 'consume' | 'latency'
+  readonly verb: 'create' | 'remove' | 'produce' | 'consume' | 'latency' | 'keyed' | 'awaited'
   readonly topic: string
+  /** Other than six only for `keyed`. */
+  readonly partitions: number
   readonly fsync: boolean
   readonly sizeBytes: number
+  /** For `keyed`, the time after which the client gives up. */
   readonly durationMs: number
   /** The most to send; for `consume`, the number that was sent. */
   readonly records: number
-  /** Records per second, for `latency`. */
+  /** For `keyed`: this many of the first records do not count toward the percentiles. */
+  readonly leadInRecords: number
+  /** Records per second, for `latency` and `keyed`. */
   readonly rate: number
-  /** For the Java client. */
+  /** For `awaited`. */
+  readonly producers: number
+  readonly readApi: ReadApi
+  /** For the Java client, as is `batchBytes`. */
   readonly lingerMs: number
+  readonly batchBytes: number
 }
 
 export interface ClientResponse {
   readonly records: number
-  /** Until the last record was acknowledged or read. */
+  /** Until the last record was acknowledged or read, or the client gave up. */
   readonly elapsedMs: number
   readonly p50Ms?: number
   readonly p99Ms?: number

@@ -1,38 +1,91 @@
-import { createClient } from '../../../dist/client/node.js'
-import { type Driver, fail, PARTITIONS } from './driver.js'
+import { randomUUID } from 'node:crypto'
+import { type Consumer, createClient, type GroupConsumer, type Producer } from '../../../dist/client/node.js'
+import { type Driver, fail, type KeyedWriter, type Writer } from './driver.js'
+import type { ReadApi } from './protocol.js'
+
+type OnValue = (value: Uint8Array) => void
 
 export async function connect(ports: readonly number[]): Promise<Driver> {
-  const client = createClient({ bootstrap: ports.map((port) => `ws://127.0.0.1:${port}`).join(',') })
-  const producer = client.producer()
+  const bootstrap = ports.map((port) => `ws://127.0.0.1:${port}`).join(',')
+  const client = createClient({ bootstrap })
+  /** Each topic has its own, as in the Java client, so that no turn carries the partitions of an earlier one. */
+  const producers = new Map<string, Producer>()
+  return {
+    create: async (topic, fsync, partitions) => {
+      const configs = {
+        'flush.messages': String(fsync ? 1 : Number.MAX_SAFE_INTEGER),
+        // A deleted topic leaves the disk at once, and not in the turn of another contender.
+        'file.delete.delay.ms': '0',
+      }
+      await client.admin.createTopic({ name: topic, partitions, replicationFactor: 3, configs })
+      const producer = client.producer()
+      producers.set(topic, producer)
+      await Promise.all(
+        Array.from({ length: partitions }, (_, partition) => producer.send({ topic, partition, value: '.' })),
+      )
+    },
+    remove: async (topic) => {
+      await producers.get(topic)!.close()
+      producers.delete(topic)
+      await client.admin.deleteTopic(topic)
+    },
+    writer: (topic) => writer(producers.get(topic)!, topic),
+    keyedWriter: (topic) => keyedWriter(producers.get(topic)!, topic),
+    producer: (topic) => {
+      const own = createClient({ bootstrap })
+      const producer = own.producer()
+      return { send: (value) => producer.send({ topic, value }), close: () => own.close() }
+    },
+    read: async (topic, onValue, api) => {
+      const consumer =
+        api === 'group'
+          ? client.consumer({ group: randomUUID(), topics: [topic], from: 'beginning' })
+          : client.consumer({ topic, from: 'beginning' })
+      READ_LOOPS[api](consumer, onValue).catch(fail)
+      return () => consumer.close()
+    },
+  }
+}
+
+function writer(producer: Producer, topic: string): Writer {
   const settled = (error: Error | null): void => {
     if (error !== null) fail(error)
   }
   return {
-    create: async (topic, fsync) => {
-      const configs = { 'flush.messages': String(fsync ? 1 : Number.MAX_SAFE_INTEGER) }
-      await client.admin.createTopic({
-        name: topic,
-        partitions: PARTITIONS.length,
-        replicationFactor: 3,
-        configs,
-      })
-      await Promise.all(PARTITIONS.map((partition) => producer.send({ topic, partition, value: '.' })))
+    write: async (values) => {
+      for (const value of values)
+        while (!producer.enqueue({ topic, value }, settled)) await producer.writable()
     },
-    remove: (topic) => client.admin.deleteTopic(topic),
-    writer: (topic) => ({
-      write: async (values) => {
-        for (const value of values)
-          while (!producer.enqueue({ topic, value }, settled)) await producer.writable()
-      },
-      end: () => producer.flush(),
-    }),
-    read: async (topic, onValue) => {
-      const consumer = client.consumer({ topic, from: 'beginning' })
-      const read = async (): Promise<void> => {
-        for await (const batch of consumer.batches()) for (const { value } of batch.records) onValue(value!)
-      }
-      read().catch(fail)
-      return () => consumer.close()
-    },
+    end: () => producer.flush(),
   }
+}
+
+function keyedWriter(producer: Producer, topic: string): KeyedWriter {
+  return {
+    enqueue: (key, value, onAcknowledged) =>
+      producer.enqueue({ topic, key, value }, (error) => {
+        if (error === null) onAcknowledged()
+        else if (error.code !== 'CLOSED') fail(error)
+      }),
+    writable: () => producer.writable(),
+    flush: () => producer.flush(),
+    abort: () => producer.close({ timeoutMs: 0 }),
+  }
+}
+
+const READ_LOOPS: Readonly<
+  Record<ReadApi, (consumer: Consumer | GroupConsumer, onValue: OnValue) => Promise<void>>
+> = {
+  batches: readBatches,
+  records: readRecords,
+  group: readRecords,
+  cursor: readBatches,
+}
+
+async function readBatches(consumer: Consumer | GroupConsumer, onValue: OnValue): Promise<void> {
+  for await (const batch of consumer.batches()) for (const { value } of batch.records) onValue(value!)
+}
+
+async function readRecords(consumer: Consumer | GroupConsumer, onValue: OnValue): Promise<void> {
+  for await (const { value } of consumer) onValue(value!)
 }

@@ -30,6 +30,9 @@ const CONFIG = [
   'log.initial.task.delay.ms=100',
   // A follower that fetches a new topic too early would back off for a second.
   'replica.fetch.backoff.ms=50',
+  // As in Vltava's cluster.
+  'group.initial.rebalance.delay.ms=0',
+  'offsets.topic.num.partitions=16',
   // Busy cores must not cause elections.
   'controller.quorum.fetch.timeout.ms=10000',
   'broker.session.timeout.ms=30000',
@@ -73,5 +76,10 @@ export async function startKafka(
   // A release logs through Log4j, which shows only errors without a level.
   for (const file of files) processes.start([...java, '-Dlog4j2.level=INFO', 'kafka.Kafka', file])
   await processes.whenLogged(/Kafka Server started/)
-  return { ports, pids: processes.pids, version: `Kafka ${version} on Java ${javaVersion}` }
+  return {
+    ports,
+    kafkaPorts: ports,
+    pids: processes.pids,
+    version: `Kafka ${version} on Java ${javaVersion}`,
+  }
 }

@@ -133,8 +133,8 @@ export class LocalCluster {
     this.#nodes = this.nodes.map((node) => localNode(this.dataDir, node))
   }
 
-  /** Spawns the node's process with these extra settings, unless it is running. */
-  start(id: number, settings: Readonly<Record<string, string>> = {}): void {
+  /** Spawns the node's process with these extra settings and this Node binary, unless it is running. */
+  start(id: number, settings: Readonly<Record<string, string>> = {}, execPath = process.execPath): void {
     const node = this.node(id)
     if (this.isRunning(node)) return
     this.#removeCopiedLockFiles()
@@ -152,7 +152,7 @@ export class LocalCluster {
     for (const [name, value] of Object.entries(all)) args.push('--set', `${name}=${value}`)
     const output = openSync(node.logFile, 'a')
     // Detached, so that Ctrl-C reaches only this process, which then shuts the nodes down gracefully.
-    const child = spawn(process.execPath, [CLI_SCRIPT_PATH, ...args], {
+    const child = spawn(execPath, [CLI_SCRIPT_PATH, ...args], {
       stdio: ['ignore', output, output],
       detached: true,
     })

@@ -1,0 +1,127 @@
+// The order of the turns. Each round gives every contender one turn in every scenario, so a slow minute of the machine costs a
+// figure at most one of its turns. All rounds that write come before those that read: a filled topic and the topic of committed
+// offsets stay to the end, and their idle partitions would slow down the writes.
+import type { Entry } from './entry.js'
+import { type Plan, SCENARIOS, type Scenario } from './plan.js'
+import { Missing } from './processes.js'
+import { figureText, type Sample } from './results.js'
+
+/** Each failure may cost a whole timeout, so a contender leaves the run after this many. */
+const FAILURES_MAX = 2
+/** Four JVMs compile for long on few cores, and again when a new topic or load takes another branch. */
+const WARM_CYCLES = { kafka: 4, vltava: 1, 'vltava-second-node': 1 } as const
+/** A compiler counts calls, and large batches make few. Many small appends warm up the servers sooner. */
+const WARM_LOADS: readonly Partial<Scenario>[] = [
+  { verb: 'produce', partitions: 6, turnShare: 1 },
+  { verb: 'keyed', partitions: 24, turnShare: 3 },
+]
+/** The rounds that write leave the rest of the budget to those that read. */
+const WRITE_BUDGET_SHARE = 0.82
+
+export class Rounds {
+  readonly #entries: readonly Entry[]
+  readonly #plan: Plan
+  readonly #print: (line: string) => void
+  readonly #startMs = performance.now()
+
+  constructor(entries: readonly Entry[], plan: Plan, print: (line: string) => void) {
+    this.#entries = entries
+    this.#plan = plan
+    this.#print = print
+  }
+
+  async run(): Promise<void> {
+    const { small, budgetMs } = this.#plan
+    if (!small) await this.#warmServers()
+    const reads = this.#entries.filter(({ scenario }) => SCENARIOS[scenario].verb === 'consume')
+    const writes = this.#entries.filter((entry) => !reads.includes(entry))
+    await this.#runStage(writes, WRITE_BUDGET_SHARE * budgetMs)
+    await this.#runStage(reads, budgetMs)
+  }
+
+  async #warmServers(): Promise<void> {
+    for (const [name, cycles] of Object.entries(WARM_CYCLES)) {
+      const first = this.#entries.find(({ contender }) => contender === name)
+      for (let left = cycles; first !== undefined && left > 0; left--)
+        for (const load of WARM_LOADS)
+          await this.#take(first, 'warming up', { ...load, fsync: left % 2 === 1 })
+    }
+  }
+
+  /** Each client runs each of its loops once, with and without fsync. */
+  async #warmClients(entries: readonly Entry[]): Promise<void> {
+    const warm = new Set<string>()
+    for (const entry of entries) {
+      const { verb, fsync, readApi } = SCENARIOS[entry.scenario]
+      const key = `${entry.contender} ${verb} ${fsync} ${readApi}`
+      if (!warm.has(key)) await this.#take(entry, 'warming up')
+      warm.add(key)
+    }
+  }
+
+  async #runStage(entries: readonly Entry[], budgetMs: number): Promise<void> {
+    const { small, rounds } = this.#plan
+    if (!small) await this.#warmClients(entries)
+    for (let round = 1; round <= rounds && entries.length > 0; round++) {
+      let repeatedMs = 0
+      for (const [name, { firstRoundOnly }] of Object.entries<Scenario>(SCENARIOS)) {
+        const rivals = entries.filter(({ scenario }) => scenario === name)
+        for (const entry of round % 2 === 0 ? rivals.toReversed() : rivals) {
+          const isRepeated = !firstRoundOnly.includes(entry.contender)
+          const turnStartMs = performance.now()
+          if (isRepeated || round === 1) entry.samples.push(...(await this.#take(entry, `round ${round}`)))
+          if (isRepeated) repeatedMs += performance.now() - turnStartMs
+        }
+      }
+      if (round < rounds && performance.now() - this.#startMs + repeatedMs > budgetMs) {
+        this.#print(
+          `peers: another round would make the run longer than ${this.#plan.budgetMs / 60_000} minutes; --rounds ${rounds} lifts that limit`,
+        )
+        return
+      }
+    }
+  }
+
+  async #take(entry: Entry, phase: string, changes: Partial<Scenario> = {}): Promise<readonly Sample[]> {
+    if (entry.problem !== null) return []
+    const log = (text: string): void => {
+      const seconds = Math.round((performance.now() - this.#startMs) / 1_000)
+      this.#print(
+        `peers, ${seconds} s, ${phase}: ${changes.verb ?? entry.scenario}, ${entry.contender}: ${text}`,
+      )
+    }
+    try {
+      const sample = await entry.turn(changes)
+      log(sampleText(sample))
+      return [sample]
+    } catch (error) {
+      entry.problem = error instanceof Missing ? 'skipped' : 'failed'
+      log(`${entry.problem}: ${(error as Error).message}`)
+      const same = this.#entries.filter(({ contender }) => contender === entry.contender)
+      // Without Java, Vltava loses only the scenario with Kafka's tool.
+      const isAbsent = error instanceof Missing && SCENARIOS[entry.scenario].readApi !== 'perf-test'
+      if (isAbsent || same.filter(({ problem }) => problem === 'failed').length >= FAILURES_MAX)
+        for (const other of same) other.problem ??= entry.problem
+      return []
+    }
+  }
+}
+
+function sampleText({
+  recordsPerSecond,
+  serverSeconds,
+  p50Ms,
+  p99Ms,
+  compilingShare,
+  isOverloaded,
+}: Sample): string {
+  return [
+    `${figureText(recordsPerSecond, 'recordsPerSecond')}/s`,
+    `servers ${figureText(serverSeconds, 'serverSeconds')}`,
+    ...(p50Ms === undefined
+      ? []
+      : [`p50 ${figureText(p50Ms, 'p50Ms')}`, `p99 ${figureText(p99Ms!, 'p99Ms')}`]),
+    ...(isOverloaded ? ['overloaded'] : []),
+    ...(compilingShare ? [`${Math.round(100 * compilingShare)} % compiling`] : []),
+  ].join(', ')
+}
