@@ -40,7 +40,13 @@ export interface Driver {
   /** Each has its own connections. */
   producer?(topic: string): AwaitedProducer
   /** Reads from the beginning, until the function that it returns is called. */
-  read?(topic: string, onValue: (value: Uint8Array) => void, api: ReadApi): Promise<() => Promise<void>>
+  read?(
+    topic: string,
+    onValue: (value: Uint8Array) => void,
+    api: Exclude<ReadApi, 'cursor'>,
+  ): Promise<() => Promise<void>>
+  /** Like `read`, but allocates nothing for a record. */
+  walk?(topic: string, onValueLength: (bytes: number) => void): Promise<() => Promise<void>>
 }
 
 export function fail(error: unknown): never {

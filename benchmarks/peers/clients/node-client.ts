@@ -32,25 +32,28 @@ async function produce(
   return { records, elapsedMs: performance.now() - startMs }
 }
 
-/** Reads the whole topic again and again until the time is up. */
+/** Reads the whole topic again and again until the time is up. Opening and closing a consumer do not count, as in Java. */
 async function consume(request: ClientRequest): Promise<ClientResponse> {
-  const startMs = performance.now()
+  const endMs = performance.now() + request.durationMs
   let records = 0
+  let elapsedMs = 0
   do {
     const all = deferred<void>()
     let left = request.records
-    const stop = await driver.read!(
-      request.topic,
-      (value) => {
-        if (value.length === request.sizeBytes && --left === 0) all.resolve()
-      },
-      request.readApi,
-    )
+    const onValueLength = (bytes: number): void => {
+      if (bytes === request.sizeBytes && --left === 0) all.resolve()
+    }
+    const stop =
+      request.readApi === 'cursor'
+        ? await driver.walk!(request.topic, onValueLength)
+        : await driver.read!(request.topic, (value) => onValueLength(value.length), request.readApi)
+    const startMs = performance.now()
     await all.promise
+    elapsedMs += performance.now() - startMs
     await stop()
     records += request.records
-  } while (performance.now() - startMs < request.durationMs)
-  return { records, elapsedMs: performance.now() - startMs }
+  } while (performance.now() < endMs)
+  return { records, elapsedMs }
 }
 
 /** The deadline of the request bounds both waits. */

@@ -1,7 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { type Consumer, createClient, type GroupConsumer, type Producer } from '../../../dist/client/node.js'
 import { type Driver, fail, type KeyedWriter, type Writer } from './driver.js'
-import type { ReadApi } from './protocol.js'
 
 type OnValue = (value: Uint8Array) => void
 
@@ -41,7 +40,15 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
         api === 'group'
           ? client.consumer({ group: randomUUID(), topics: [topic], from: 'beginning' })
           : client.consumer({ topic, from: 'beginning' })
-      READ_LOOPS[api](consumer, onValue).catch(fail)
+      await consumer.ready()
+      const readLoop = api === 'batches' ? readBatches : readRecords
+      readLoop(consumer, onValue).catch(fail)
+      return () => consumer.close()
+    },
+    walk: async (topic, onValueLength) => {
+      const consumer = client.consumer({ topic, from: 'beginning' })
+      await consumer.ready()
+      walkBatches(consumer, onValueLength).catch(fail)
       return () => consumer.close()
     },
   }
@@ -73,19 +80,17 @@ function keyedWriter(producer: Producer, topic: string): KeyedWriter {
   }
 }
 
-const READ_LOOPS: Readonly<
-  Record<ReadApi, (consumer: Consumer | GroupConsumer, onValue: OnValue) => Promise<void>>
-> = {
-  batches: readBatches,
-  records: readRecords,
-  group: readRecords,
-  cursor: readBatches,
-}
-
 async function readBatches(consumer: Consumer | GroupConsumer, onValue: OnValue): Promise<void> {
   for await (const batch of consumer.batches()) for (const { value } of batch.records) onValue(value!)
 }
 
 async function readRecords(consumer: Consumer | GroupConsumer, onValue: OnValue): Promise<void> {
   for await (const { value } of consumer) onValue(value!)
+}
+
+async function walkBatches(consumer: Consumer, onValueLength: (bytes: number) => void): Promise<void> {
+  for await (const batch of consumer.batches()) {
+    const cursor = batch.cursor()
+    while (cursor.next()) onValueLength(cursor.valueLength)
+  }
 }
