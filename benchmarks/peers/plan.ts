@@ -33,7 +33,7 @@ export interface Scenario {
   /** Shortens the turns of all contenders. */
   readonly turnShare: number
   readonly contenders: readonly ContenderName[]
-  /** These take part in the first round only: their turns are long, and no goal depends on them. */
+  /** No goal depends on these, so they take part in the first round only. */
   readonly firstRoundOnly: readonly ContenderName[]
 }
 
@@ -51,7 +51,13 @@ const USUAL = {
   contenders: ['vltava', 'kafka', 'nats', 'redis'],
   firstRoundOnly: [],
 } as const
-const KEYED = { ...USUAL, verb: 'keyed', contenders: [...VLTAVAS, 'kafka', 'kafka-default'] } as const
+const SHORT = { ...USUAL, turnShare: 2 / 3, firstRoundOnly: ['nats', 'redis'] } as const
+const KEYED = {
+  ...SHORT,
+  verb: 'keyed',
+  contenders: [...VLTAVAS, 'kafka', 'kafka-default'],
+  firstRoundOnly: ['kafka'],
+} as const
 const AWAITED = {
   ...USUAL,
   verb: 'awaited',
@@ -72,17 +78,17 @@ export const SCENARIOS = {
     title: 'produce 100 B, fsync',
     contenders: ['pipeline', ...VLTAVAS, 'kafka', 'kafkajs', 'platformatic', 'nats', 'redis'],
   },
-  'produce-no-fsync': { ...USUAL, title: 'produce 100 B, no fsync', fsync: false },
-  'produce-1k': { ...USUAL, title: 'produce 1 kB, fsync', sizeBytes: 1_000 },
+  'produce-no-fsync': { ...SHORT, title: 'produce 100 B, no fsync', fsync: false },
+  'produce-1k': { ...SHORT, title: 'produce 1 kB, fsync', sizeBytes: 1_000 },
   latency: {
-    ...USUAL,
+    ...SHORT,
     title: 'end to end at 10,000 records/s, fsync',
     verb: 'latency',
     contenders: ['vltava', 'kafka', 'kafka-no-linger', 'nats', 'redis'],
   },
   'keyed-1': { ...KEYED, title: 'keyed, 1 partition', partitions: 1 },
-  'keyed-6': { ...KEYED, title: 'keyed, 6 partitions' },
-  'keyed-100': { ...KEYED, title: 'keyed, 100 partitions', partitions: 100 },
+  'keyed-6': { ...KEYED, title: 'keyed, 6 partitions', firstRoundOnly: KEYED.contenders },
+  'keyed-100': { ...KEYED, title: 'keyed, 100 partitions', partitions: 100, turnShare: 1 },
   'keyed-1000': {
     ...KEYED,
     title: 'keyed, 1,000 partitions',
@@ -148,7 +154,7 @@ export interface Pace {
 
 /** @throws UsageError */
 export function planOf(flags: Flags): Plan {
-  const pace = paceOf(flags, { seconds: 3, budgetMs: 14 * 60_000 })
+  const pace = paceOf(flags, { seconds: 3, budgetMs: 15 * 60_000 })
   const secondNode = flags.node === undefined ? null : nodeBinaryAt(flags.node)
   const contenders = new Set(
     chosen('--with', flags.with ?? (pace.small ? 'pipeline' : undefined), CONTENDERS),

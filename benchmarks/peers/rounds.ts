@@ -1,4 +1,4 @@
-// The order of the turns. Each round gives every contender one turn in every scenario, so a slow minute of the machine costs a
+// The order of the turns. Each round gives the contenders one turn in every scenario, so a slow minute of the machine costs a
 // figure at most one of its turns. All rounds that write come before those that read: a filled topic and the topic of committed
 // offsets stay to the end, and their idle partitions would slow down the writes.
 import type { Entry } from './entry.js'
@@ -22,6 +22,7 @@ export class Rounds {
   readonly #entries: readonly Entry[]
   readonly #plan: Plan
   readonly #print: (line: string) => void
+  readonly #warmLoops = new Set<string>()
   readonly #startMs = performance.now()
 
   constructor(entries: readonly Entry[], plan: Plan, print: (line: string) => void) {
@@ -43,20 +44,18 @@ export class Rounds {
     for (const [name, cycles] of Object.entries(WARM_CYCLES)) {
       const first = this.#entries.find(({ contender }) => contender === name)
       for (let left = cycles; first !== undefined && left > 0; left--)
-        for (const load of WARM_LOADS)
-          await this.#take(first, 'warming up', { ...load, fsync: left % 2 === 1 })
+        for (const load of WARM_LOADS) await this.#warmUp(first, { ...load, fsync: left % 2 === 1 })
     }
   }
 
   /** Each client runs each of its loops once, with and without fsync. */
   async #warmClients(entries: readonly Entry[]): Promise<void> {
-    const warm = new Set<string>()
-    for (const entry of entries) {
-      const { verb, fsync, readApi } = SCENARIOS[entry.scenario]
-      const key = `${entry.contender} ${verb} ${fsync} ${readApi}`
-      if (!warm.has(key)) await this.#take(entry, 'warming up')
-      warm.add(key)
-    }
+    for (const entry of entries) if (!this.#warmLoops.has(loopKey(entry, {}))) await this.#warmUp(entry, {})
+  }
+
+  async #warmUp(entry: Entry, changes: Partial<Scenario>): Promise<void> {
+    this.#warmLoops.add(loopKey(entry, changes))
+    await this.#take(entry, 'warming up', changes)
   }
 
   async #runStage(entries: readonly Entry[], budgetMs: number): Promise<void> {
@@ -105,6 +104,11 @@ export class Rounds {
       return []
     }
   }
+}
+
+function loopKey({ scenario, contender }: Entry, changes: Partial<Scenario>): string {
+  const { verb, fsync, readApi } = { ...SCENARIOS[scenario], ...changes }
+  return `${contender} ${verb} ${fsync} ${readApi}`
 }
 
 function sampleText({

@@ -208,7 +208,7 @@ describe('a run beside the peers', () => {
     expect(planOf({ small: true }).pairs.map(({ scenario }) => scenario)).not.toContain('consume-perf-test')
   })
 
-  it('two rounds -> all writes before the first read, and the longest turns only once', async () => {
+  it('two rounds -> all writes before the first read, and turns without a goal only once', async () => {
     expect(await turnsOf({ scenarios: 'consume-group,keyed-1000' })).toEqual([
       ...['vltava', 'kafka', 'kafka-default', 'vltava'].map((contender) => `keyed-1000 ${contender}`),
       ...['vltava', 'kafka', 'kafka', 'vltava'].map((contender) => `consume-group ${contender}`),
