@@ -92,7 +92,7 @@ describe('vltava bench', () => {
       expect(await figures(`consume ${topic}`)).toMatchObject(counted)
       const placements: string[] = []
       for await (const { key, partition } of client.consumer({ topic, from: 'beginning' }))
-        if (placements.push(`${Buffer.from(key!)} ${partition}`) === 120) break
+        if (placements.push(`${Buffer.from(key!).toString()} ${partition}`) === 120) break
       const distinct = [...new Set(placements)].sort()
       expect(distinct.map((placement) => placement.slice(0, 2)).join(' ')).toBe(
         '00 01 02 03 04 05 06 07 08 09 10 11',
