@@ -163,8 +163,9 @@ export function planOf(flags: Flags): Plan {
   if (secondNode === null) contenders.delete('vltava-second-node')
   else contenders.add('vltava-second-node')
   const scenarios = chosen('--scenarios', flags.scenarios, SCENARIOS).filter(
-    // Kafka's tool comes with Kafka's jars.
-    (name) => SCENARIOS[name].readApi !== 'perf-test' || contenders.has('kafka'),
+    // Kafka's tool needs Kafka's jars, so without Kafka it runs only on request.
+    (name) =>
+      SCENARIOS[name].readApi !== 'perf-test' || contenders.has('kafka') || flags.scenarios !== undefined,
   )
   return {
     pairs: scenarios.flatMap((scenario) =>
