@@ -15,10 +15,10 @@ export interface Append {
 }
 
 /**
- * What an append's acknowledgement waits for, on a topic that flushes each record. `acks=1` waits for the write. The leader of
- * `acks=all` waits for the flush, so it may serve the batches to followers before they are written.
+ * What waits for an append, on a topic that flushes each record: `acks=1` for its write, `acks=all` and followers for its flush.
+ * `replicate-first` is `ack-on-flush` on a leader whose followers may fetch the batches before they are written.
  */
-export type AppendOrigin = 'leader-acks-on-write' | 'leader-acks-on-flush' | 'follower'
+export type AppendMode = 'ack-on-write' | 'ack-on-flush' | 'replicate-first'
 
 export interface AppendResult {
   readonly baseOffset: Offset

@@ -18,7 +18,7 @@ import type { StorageFailure } from '../files/storage-failure.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import type { TailCache } from '../segment/tail-cache.ts'
-import { type Append, type AppendOrigin, AppendQueue, type CoalescedAppends } from './append-queue.ts'
+import { type Append, type AppendMode, AppendQueue, type CoalescedAppends } from './append-queue.ts'
 import type { Flusher } from './flusher.ts'
 import { JournalAppender } from './journal-appender.ts'
 import type { LeaderEpochsFile } from './leader-epochs-file.ts'
@@ -59,6 +59,7 @@ export class LogWriter {
   #endOffset: Offset
   #lastWritePromise: Promise<void> | null = null
   #isDraining = false
+  #coalescesNextAppend = false
 
   constructor(options: LogWriterOptions) {
     this.#options = options
@@ -116,9 +117,11 @@ export class LogWriter {
   }
 
   /** Appends at `endOffsetWithQueued`, and resolves once that is written. If it fails, so do all appends behind it. */
-  append(append: Append, origin: AppendOrigin): Promise<void> {
+  append(append: Append, mode: AppendMode): Promise<void> {
     const { bytes, endOffset, newEpochs } = append
-    const isAckedOnWrite = origin === 'leader-acks-on-write' || this.#settings.flushMessages > 1
+    const isAckedOnWrite = mode === 'ack-on-write' || this.#settings.flushMessages > 1
+    const coalesces = this.#coalescesNextAppend
+    this.#coalescesNextAppend = false
     this.#endOffsetWithQueued = endOffset
     if (newEpochs.length > 0) this.#latestEpochWithQueued = newEpochs.at(-1)!.epoch
     const mustQueue =
@@ -129,9 +132,12 @@ export class LogWriter {
     if (!mustQueue && this.journalAppender.accepts(bytes.length, isAckedOnWrite)) {
       const journaled = this.#appendToJournal(append)
       this.#lastWritePromise = journaled
-      if (origin !== 'follower' && !isAckedOnWrite) this.#makeReadable(endOffset)
+      if (mode === 'replicate-first' && !isAckedOnWrite) this.#makeReadable(endOffset)
       return journaled
     }
+    // The journal waits for pending socket reads by itself.
+    if (coalesces && !this.#isDraining)
+      this.#queue.pushTask(() => new Promise((resolve) => this.#options.clock.afterPendingIo(resolve)))
     const written = this.#queue.push(append, this.#settings.segmentBytes, isAckedOnWrite)
     this.#lastWritePromise = written
     this.#startDraining()
@@ -156,11 +162,9 @@ export class LogWriter {
     })
   }
 
-  /** Makes an idle writer wait until pending socket reads are handled, so that their appends share one write. */
+  /** Makes the next append wait until pending socket reads are handled, so that their appends share its write. */
   coalesceAppends(): void {
-    if (this.#isDraining) return
-    this.#queue.pushTask(() => new Promise((resolve) => this.#options.clock.afterPendingIo(resolve)))
-    this.#startDraining()
+    this.#coalescesNextAppend = true
   }
 
   /** Sets the log end offset after a truncation. No append may be queued. */

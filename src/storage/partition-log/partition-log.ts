@@ -20,13 +20,13 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
-import type { Append, AppendOrigin, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
+import type { Append, AppendMode, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
 import { assignOffsetsAndEpoch, checkContiguous } from '../append/batch-checks.ts'
 import { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import type { LogProducers } from '../append/log-producers.ts'
 import type { LogObserver, LogSettings } from '../append/log-settings.ts'
-import { LogWriter } from '../append/log-writer.ts'
+import { type LogComponents, LogWriter } from '../append/log-writer.ts'
 import type { TimestampAndOffset, TimestampSearch } from '../append/timestamp-lookup.ts'
 import { type DiskSpaceLimit, NO_SPACE_LIMIT } from '../files/disk-space-monitor.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
@@ -63,6 +63,12 @@ export interface PartitionLogOptions extends TopicPartition {
   readonly diskSpace?: DiskSpaceLimit
   /** Without one, all appends go straight to the segments. */
   readonly journal?: Journal
+}
+
+interface LeaderAppendOptions {
+  /** As for `ProducerState.check`. */
+  readonly isPipelined?: boolean
+  readonly mode?: AppendMode
 }
 
 interface LoadedLog {
@@ -102,34 +108,13 @@ export class PartitionLog {
   /** Internal; use `openLog`. The option objects avoid spreads, which would give each object its own V8 hidden class. */
   constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
     const { failure, clock, tailCacheBudget } = environment
-    const {
-      topicId,
-      partition,
-      settings,
-      observer = {},
-      diskSpace = NO_SPACE_LIMIT,
-      journal = null,
-    } = options
+    const { topicId, partition, observer = {}, journal = null } = options
     const { localLog, epochs, producers, compactionState, startOffset, recoveryTruncation } = loaded
     const { localLog: segments, corruption: corruptionAtStartup } = loaded
     const derived = producers.snapshotManager
     const tailCache = new TailCache(tailCacheBudget)
     const flusher = new Flusher({ localLog, journal, failure, clock, observer })
-    const writer = new LogWriter({
-      journal,
-      encodedKey: environment.cpu.encodeUtf8(partitionKey(topicId, partition)),
-      localLog,
-      epochs,
-      derived,
-      tailCache,
-      flusher,
-      failure,
-      settings,
-      clock,
-      diskSpace,
-      observer,
-      onQueuedAppendsRejected: () => producers.state.discardQueuedAppends(),
-    })
+    const writer = createWriter(environment, options, { localLog, epochs, derived, tailCache, flusher, failure, producers })
     const checkpoint = options.logStart
     const trimmer = new LogStartTrimmer({ localLog, epochs, derived, writer, checkpoint, startOffset })
     const corruptionTracker = new LogCorruptionTracker({
@@ -230,11 +215,6 @@ export class PartitionLog {
     return { path, position: sizeBytes - bytes.length, bytes }
   }
 
-  /** Non-null while records that are already readable may not be written yet. */
-  get pendingWrite(): Promise<void> | null {
-    return this.#writer.journalAppender.pendingWrite
-  }
-
   get epochs(): ReadonlyEpochHistory {
     return this.#epochs.view
   }
@@ -249,15 +229,13 @@ export class PartitionLog {
    * idempotent producer is not appended again.
    * @param batches one or more whole validated batches. The log takes ownership of the buffer: do not modify it afterwards.
    * @param leaderEpoch the latest epoch, or a newer one, which then starts with these batches.
-   * @param options `isPipelined` as for `ProducerState.check`. `acksOnFlush`: nobody waits for `written` alone, so the batches may
-   * be readable before it.
    * @throws VltavaError, with nothing changed: SERVER_BUSY if the append queue is full, DISK_FULL, STORAGE_ERROR if the directory
    * has failed, and the errors of `ProducerState.check`.
    */
   appendAsLeader(
     batches: Uint8Array,
     leaderEpoch: LeaderEpoch,
-    { isPipelined = false, acksOnFlush = false } = {},
+    { isPipelined = false, mode = 'ack-on-write' }: LeaderAppendOptions = {},
   ): LeaderAppendResult {
     const original = this.producers.state.check(batches, isPipelined)
     if (original !== null) return this.#duplicateResult(original)
@@ -272,8 +250,7 @@ export class PartitionLog {
       leaderEpoch > latestEpochWithQueued ? [{ epoch: leaderEpoch, startOffset: endOffsetWithQueued }] : []
     this.producers.onAppendQueued(batches)
     const baseOffset = endOffsetWithQueued
-    const origin = acksOnFlush ? 'leader-acks-on-flush' : 'leader-acks-on-write'
-    const written = this.#append({ bytes: batches, baseOffset, endOffset, newEpochs }, origin)
+    const written = this.#append({ bytes: batches, baseOffset, endOffset, newEpochs }, mode)
     return { baseOffset, endOffset, leaderEpoch, isDuplicate: false, written }
   }
 
@@ -293,7 +270,7 @@ export class PartitionLog {
     return {
       baseOffset: append.baseOffset,
       endOffset: append.endOffset,
-      written: this.#append(append, 'follower'),
+      written: this.#append(append, 'ack-on-flush'),
     }
   }
 
@@ -448,11 +425,11 @@ export class PartitionLog {
     this.#writer.reserveAppendSpace(batches.length)
   }
 
-  #append(append: Append, origin: AppendOrigin): Promise<void> {
+  #append(append: Append, mode: AppendMode): Promise<void> {
     const { baseOffset, endOffset } = append
     // An append goes into one segment, whose index has 31-bit relative offsets.
     assert(endOffset - baseOffset <= RELATIVE_OFFSET_MAX, 'an append spans too many offsets')
-    return this.#writer.append(append, origin)
+    return this.#writer.append(append, mode)
   }
 
   async #advanceLogStart(offset: Offset): Promise<void> {
@@ -480,4 +457,27 @@ export class PartitionLog {
       }
     })
   }
+}
+
+function createWriter(
+  { clock, cpu }: LogEnvironment,
+  options: PartitionLogOptions,
+  components: LogComponents & { readonly producers: LogProducers },
+): LogWriter {
+  const { localLog, epochs, derived, tailCache, flusher, failure, producers } = components
+  return new LogWriter({
+    localLog,
+    epochs,
+    derived,
+    tailCache,
+    flusher,
+    failure,
+    clock,
+    journal: options.journal ?? null,
+    encodedKey: cpu.encodeUtf8(partitionKey(options.topicId, options.partition)),
+    settings: options.settings,
+    diskSpace: options.diskSpace ?? NO_SPACE_LIMIT,
+    observer: options.observer ?? {},
+    onQueuedAppendsRejected: () => producers.state.discardQueuedAppends(),
+  })
 }

@@ -57,7 +57,7 @@ export async function openJournaled(fileSystem: FileSystem, options: JournalTest
 
 /** Appends as a leader does for acks=all. */
 export function append(log: PartitionLog, text: string, paddingBytes = 0): Promise<void> {
-  return log.appendAsLeader(batchOf({ text, paddingBytes }), 1, { acksOnFlush: true }).written
+  return log.appendAsLeader(batchOf({ text, paddingBytes }), 1, { mode: 'replicate-first' }).written
 }
 
 /** Appends each text in a round of its own, and lets its flush finish. */

@@ -74,7 +74,7 @@ class Life {
       const text = `r${this.#texts++}`
       const batch = batchOf({ text, paddingBytes: random.below(6) === 0 ? LARGE : random.below(700) })
       const appended = this.#logs[i]!.appendAsLeader(batch, this.#leaderEpoch, {
-        acksOnFlush: random.below(20) > 0,
+        mode: random.below(20) > 0 ? 'replicate-first' : 'ack-on-write',
       })
       model.possible.push(text)
       try {

@@ -82,7 +82,7 @@ describe('appends through the journal', () => {
     const { written } =
       role === 'follower'
         ? log.appendAsFollower(stamped({ text: 'b', offset: 1, leaderEpoch: 1 }))
-        : log.appendAsLeader(batchOf({ text: 'b' }), 1, { acksOnFlush: role === 'all' })
+        : log.appendAsLeader(batchOf({ text: 'b' }), 1, { mode: role === 'all' ? 'replicate-first' : 'ack-on-write' })
     await gated.held(JOURNAL_WRITE)
     expect(log.logEndOffset).toBe(isEarly ? 2 : 1)
     gated.open()
@@ -127,7 +127,7 @@ describe('appends through the journal', () => {
     await appendEach(log, ['a'])
     gated.hold(JOURNAL_WRITE)
     const send = () =>
-      log.appendAsLeader(batchOf({ text: 'b', producer: [7, 0, 0] }), 1, { acksOnFlush: true })
+      log.appendAsLeader(batchOf({ text: 'b', producer: [7, 0, 0] }), 1, { mode: 'replicate-first' })
     send()
     let isWritten = false
     const retry = send()
