@@ -233,9 +233,7 @@ function entryWithBatchAdded(
   const maxTimestampMs = Math.max(entry?.maxTimestampMs ?? 0, update.maxTimestampMs)
   const { baseOffset } = batch
   const known = entry?.epoch === epoch ? entry.batches : []
-  const before = known.filter((other) => other.baseOffset < baseOffset)
-  const after = known.filter((other) => other.baseOffset > baseOffset)
-  const batches = [...before, batch, ...after].slice(-BATCHES_IN_FLIGHT_MAX)
+  const batches = lastBatchesWith(known, batch)
   if (entry === undefined || baseOffset > (entry.batches.at(-1)?.baseOffset ?? -1)) {
     return {
       epoch,
@@ -246,6 +244,18 @@ function entryWithBatchAdded(
     }
   }
   return { ...entry, batches: entry.epoch === epoch ? batches : entry.batches, seenAtMs, maxTimestampMs }
+}
+
+function lastBatchesWith(known: readonly BatchMetadata[], batch: BatchMetadata): readonly BatchMetadata[] {
+  const { baseOffset } = batch
+  if (known.length === 0 || known[known.length - 1]!.baseOffset < baseOffset) {
+    const batches = known.slice(1 - BATCHES_IN_FLIGHT_MAX)
+    batches.push(batch)
+    return batches
+  }
+  const before = known.filter((other) => other.baseOffset < baseOffset)
+  const after = known.filter((other) => other.baseOffset > baseOffset)
+  return [...before, batch, ...after].slice(-BATCHES_IN_FLIGHT_MAX)
 }
 
 function forEachIdempotentBatch(

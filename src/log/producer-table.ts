@@ -53,6 +53,8 @@ export class ProducerTable implements ProducerEntries {
   #producerCount = 0
   /** Caches the decoded last row. An entry is read three times per batch, and decoding it would double the cost. */
   #lastRowCache: { readonly producerId: number; readonly entry: ProducerEntry } | null = null
+  /** Whether the cached entry is newer than its row. A producer that keeps appending is encoded only when the rows are needed. */
+  #isLastRowStale = false
   readonly #cursor: VarintCursor = { position: 0, value: 0 }
 
   constructor(entries: Iterable<readonly [number, ProducerEntry]> = []) {
@@ -76,6 +78,26 @@ export class ProducerTable implements ProducerEntries {
 
   /** The producer becomes the most recently seen one. */
   set(producerId: number, entry: ProducerEntry): void {
+    // With as many batches as before, the row hardly changes its size, so `sizeBytes` stays accurate.
+    if (
+      this.#lastRowCache?.producerId === producerId &&
+      entry.batches.length === this.#lastRowCache.entry.batches.length
+    ) {
+      this.#lastRowCache = { producerId, entry }
+      this.#isLastRowStale = true
+      return
+    }
+    this.#encodeLastRow()
+    this.#appendRow(producerId, entry)
+  }
+
+  #encodeLastRow(): void {
+    if (!this.#isLastRowStale) return
+    this.#isLastRowStale = false
+    this.#appendRow(this.#lastRowCache!.producerId, this.#lastRowCache!.entry)
+  }
+
+  #appendRow(producerId: number, entry: ProducerEntry): void {
     const values = valuesToEncodeInRow(producerId, entry)
     let rowBytes = ROW_PRODUCER_ID_POSITION
     for (const value of values) rowBytes += varlongBytes(value)
@@ -99,6 +121,7 @@ export class ProducerTable implements ProducerEntries {
 
   /** Removes the least recently seen entries while the predicate returns true, and frees their memory. */
   removeOldest(removes: (producerId: number, entry: ProducerEntry) => boolean): void {
+    this.#encodeLastRow()
     const sizeBefore = this.#producerCount
     for (
       let at = this.#nextLiveRowPosition(0);
@@ -108,11 +131,13 @@ export class ProducerTable implements ProducerEntries {
       if (!removes(this.#readProducerId(at), this.#readEntry(at))) break
       this.#markRowDeleted(at)
     }
+    if (this.#producerCount === 0) this.#lastRowCache = null
     if (this.#producerCount < sizeBefore) this.#rebuild(0)
   }
 
   /** The table must not be modified during iteration. */
   *[Symbol.iterator](): Iterator<readonly [number, ProducerEntry]> {
+    this.#encodeLastRow()
     for (
       let at = this.#nextLiveRowPosition(0);
       at < this.#rowsEndPosition;
@@ -122,6 +147,7 @@ export class ProducerTable implements ProducerEntries {
   }
 
   copy(): ProducerTable {
+    this.#encodeLastRow()
     const copy = new ProducerTable()
     copy.#rows = this.#rows.slice(0, this.#rowsEndPosition)
     copy.#hashSlots = this.#hashSlots.slice()

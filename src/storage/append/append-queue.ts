@@ -64,6 +64,10 @@ export class AppendQueue {
     return this.#queuedBytes
   }
 
+  get isEmpty(): boolean {
+    return this.#items.length === 0
+  }
+
   /** Queues an append, coalescing it with the previous ones if they fit into one segment. Resolves when they are written. */
   push(append: Append, segmentBytes: number, isAckedOnWrite: boolean): Promise<void> {
     this.#queuedBytes += append.bytes.length

@@ -43,6 +43,10 @@ export class JournalAppender implements JournaledLog, JournalListener {
     this.#onWritten = onWritten
   }
 
+  get isJournalStarted(): boolean {
+    return this.#journal?.isStarted === true
+  }
+
   get pendingWrite(): Promise<void> | null {
     return this.#pendingWrite
   }

@@ -59,6 +59,8 @@ export class LogWriter {
   #endOffset: Offset
   #lastWritePromise: Promise<void> | null = null
   #isDraining = false
+  /** Whether the running task lets appends go to the journal. */
+  #isTaskConcurrent = false
   #coalescesNextAppend = false
 
   constructor(options: LogWriterOptions) {
@@ -125,7 +127,7 @@ export class LogWriter {
     this.#endOffsetWithQueued = endOffset
     if (newEpochs.length > 0) this.#latestEpochWithQueued = newEpochs.at(-1)!.epoch
     const mustQueue =
-      this.#isDraining ||
+      (this.#isDraining && !(this.#isTaskConcurrent && this.#queue.isEmpty)) ||
       newEpochs.length > 0 ||
       !this.#options.epochs.isSaved ||
       this.#roller.mustRollBefore(bytes.length, endOffset, this.#settings)
@@ -159,6 +161,18 @@ export class LogWriter {
         await work().then(resolve, reject)
       })
       this.#startDraining()
+    })
+  }
+
+  /** Like `runBetweenWrites`, but appends that go to the journal need not wait for the task. */
+  runBesideJournaledAppends(work: () => Promise<void>): Promise<void> {
+    return this.runBetweenWrites(async () => {
+      this.#isTaskConcurrent = true
+      try {
+        await work()
+      } finally {
+        this.#isTaskConcurrent = false
+      }
     })
   }
 

@@ -81,6 +81,9 @@ interface LoadedLog {
   readonly recoveryTruncation: RecoveryTruncation | null
 }
 
+/** Scanning less than this after a crash is cheaper than eight file calls for each of many logs at every journal checkpoint. */
+const INDEX_WRITE_MIN_BYTES = 128 * 1024
+
 export class PartitionLog {
   readonly topicId: TopicId
   readonly partition: PartitionIndex
@@ -114,7 +117,15 @@ export class PartitionLog {
     const derived = producers.snapshotManager
     const tailCache = new TailCache(tailCacheBudget)
     const flusher = new Flusher({ localLog, journal, failure, clock, observer })
-    const writer = createWriter(environment, options, { localLog, epochs, derived, tailCache, flusher, failure, producers })
+    const writer = createWriter(environment, options, {
+      localLog,
+      epochs,
+      derived,
+      tailCache,
+      flusher,
+      failure,
+      producers,
+    })
     const checkpoint = options.logStart
     const trimmer = new LogStartTrimmer({ localLog, epochs, derived, writer, checkpoint, startOffset })
     const corruptionTracker = new LogCorruptionTracker({
@@ -360,8 +371,13 @@ export class PartitionLog {
   /** Updates the index files, so that recovery has less to scan. It uses only their entries below the recovery point. */
   async writeIndexes(): Promise<void> {
     const { recoveryPoint } = this
-    if (recoveryPoint === this.#indexedRecoveryPoint) return
-    await this.#writer.runBetweenWrites(async () => {
+    const hasNewBytes = this.#localLog.bytesSinceIndexWrite >= INDEX_WRITE_MIN_BYTES
+    if (
+      recoveryPoint === this.#indexedRecoveryPoint ||
+      (this.#writer.journalAppender.isJournalStarted && !hasNewBytes)
+    )
+      return
+    await this.#writer.runBesideJournaledAppends(async () => {
       // A checkpoint may call this while the log is closing, when no segment is open for writing.
       if (!this.#isClosed) await this.#localLog.writeIndexes()
     })

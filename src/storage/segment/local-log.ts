@@ -73,6 +73,10 @@ export class LocalLog implements LogSegments {
     return this.#active.isActive && this.writeBuffer.length > 0
   }
 
+  get bytesSinceIndexWrite(): number {
+    return this.#active.isActive ? this.#active.writableSegment.bytesSinceIndexWrite : 0
+  }
+
   get isIndexFull(): boolean {
     return this.#active.isIndexFull
   }

@@ -4,7 +4,7 @@ import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset } from '../../model/ids.ts'
-import { baseOffsetOf, batchSizeOf, maxTimestampOf } from '../../record/batch-format.ts'
+import { baseOffsetOf, batchSizeOf, HEADER_BYTES, maxTimestampOf } from '../../record/batch-format.ts'
 import { readSmallFile, writeFully } from '../files/file-io.ts'
 import type { FileSystem, ReadableFile } from '../files/file-system.ts'
 import type { ScannedBatch } from './batch-scan.ts'
@@ -93,6 +93,14 @@ export class OpenSegment implements SegmentView, ReadableFile {
 
   get indexBytes(): number {
     return this.#offsetIndex.memoryBytes + this.#timeIndex.memoryBytes
+  }
+
+  /** An estimate, from the index entries that are not in the file. */
+  get bytesSinceIndexWrite(): number {
+    return (
+      (this.#offsetIndex.count - this.#offsetEntriesWritten) *
+      Math.max(this.#indexIntervalBytes, HEADER_BYTES)
+    )
   }
 
   get maxTimestampMs(): number {

@@ -31,6 +31,9 @@ interface TailCacheEntry extends BudgetEntry {
   freeChunkBytes: number
   readonly baseOffset: Offset
   endOffset: Offset
+  /** Where the last read of a part of this entry began. Tailing readers ask for that batch or a later one next. */
+  readHintOffset: Offset
+  readHintPosition: number
 }
 
 export interface ReadRange {
@@ -128,6 +131,8 @@ export class TailCache {
       freeChunkBytes,
       baseOffset,
       endOffset,
+      readHintOffset: baseOffset,
+      readHintPosition: 0,
       olderEntry: null,
       newerEntry: null,
     }
@@ -148,7 +153,12 @@ export class TailCache {
       const view =
         isWhole && entry.bytes.length <= leftBytes
           ? entry.bytes
-          : selectBatches(entry.bytes, { ...range, maxBytes: leftBytes, atLeastOneBatch: mayExceed })
+          : selectBatches(entry, {
+              offset: range.offset,
+              endOffset: range.endOffset,
+              maxBytes: leftBytes,
+              atLeastOneBatch: mayExceed,
+            })
       if (view.length > 0) views.push(view)
       leftBytes -= view.length
       if (!reachesEntryEnd(entry, view)) break
@@ -226,11 +236,14 @@ function reachesEntryEnd(entry: TailCacheEntry, view: Uint8Array): boolean {
   return view.byteOffset + view.length === entry.bytes.byteOffset + entry.bytes.length
 }
 
-/** The batches of the range as one view, which may be empty. `bytes` must hold whole batches. */
-function selectBatches(bytes: Uint8Array, range: ReadRange): Uint8Array {
-  let start = 0
+/** The batches of the range as one view, which may be empty. */
+function selectBatches(entry: TailCacheEntry, range: ReadRange): Uint8Array {
+  const { bytes } = entry
+  let start = range.offset >= entry.readHintOffset ? entry.readHintPosition : 0
   while (start < bytes.length && nextOffsetOf(bytes, start) <= range.offset)
     start += batchSizeOf(bytes, start)
+  entry.readHintOffset = range.offset
+  entry.readHintPosition = start
   let end = start
   while (end < bytes.length && nextOffsetOf(bytes, end) <= range.endOffset) {
     const sizeBytes = batchSizeOf(bytes, end)

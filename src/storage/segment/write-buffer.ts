@@ -1,6 +1,8 @@
 // The last bytes of an active segment while they are only in memory and in the journal.
 
 const MIN_CAPACITY_BYTES = 512
+/** Small buffers grow by a factor of four, because allocating one costs more than filling it. */
+const DOUBLING_MIN_BYTES = 8 * 1024
 const NO_BYTES = new Uint8Array(0)
 
 /** The memory of all write buffers of a data directory. */
@@ -30,7 +32,9 @@ export class WriteBuffer {
   growthFor(addedBytes: number): number {
     const neededBytes = this.#length + addedBytes
     const { length: capacity } = this.#buffer
-    return neededBytes <= capacity ? 0 : Math.max(neededBytes, 2 * capacity, MIN_CAPACITY_BYTES) - capacity
+    if (neededBytes <= capacity) return 0
+    const grownBytes = (capacity < DOUBLING_MIN_BYTES ? 4 : 2) * capacity
+    return Math.max(neededBytes, grownBytes, MIN_CAPACITY_BYTES) - capacity
   }
 
   append(bytes: Uint8Array): void {
