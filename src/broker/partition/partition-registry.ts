@@ -3,7 +3,7 @@
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
-import { type ClusterImage, EMPTY_IMAGE, partitionOf } from '../../metadata/cluster-image.ts'
+import { type ClusterImage, EMPTY_IMAGE, isInIsrOrElr, partitionOf } from '../../metadata/cluster-image.ts'
 import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
 import { minIsrOf } from '../../metadata/eligible-replicas.ts'
 import { type ImageDelta, imageDeltaForBroker } from '../../metadata/image-delta.ts'
@@ -384,7 +384,7 @@ export class PartitionRegistry {
     // Clear the outdated flag before the update, so that metadata that arrives meanwhile sets it again.
     this.#outdatedPartitions.delete(key)
     try {
-      if (log.health.mayHaveLostLastRecords && !image.isr.includes(nodeId))
+      if (log.health.mayHaveLostLastRecords && !isInIsrOrElr(image, nodeId))
         await log.health.clearLostRecordsFlag()
       log.updateSettings(toLogSettings(config))
       await partition.update({ image, brokerEpoch: this.#options.brokerEpoch()!, brokers, limits })

@@ -82,7 +82,7 @@ export class LogCorruptionTracker {
     return this.#mayHaveLostLastRecords
   }
 
-  /** Call once the replica has left the ISR, so that it refetches the missing records. The change is saved. */
+  /** Call once the replica has left the ISR and the ELR, so that it refetches the missing records. The change is saved. */
   async clearLostRecordsFlag(): Promise<void> {
     this.#mayHaveLostLastRecords = false
     this.#saveCorruptRanges()
