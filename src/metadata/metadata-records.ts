@@ -235,8 +235,6 @@ export const metadataRecordSchema = union({
    * consumer groups.
    */
   'groups-enabled': struct({}),
-  /** Written once all nodes support the write-ahead journal. Brokers then use it, and older releases refuse their directories. */
-  'journal-enabled': struct({}),
   /** The broker's advertised Kafka listener, valid until its next registration. */
   'kafka-address-changed': struct({
     brokerId: nodeIdSchema,
@@ -251,6 +249,8 @@ export const metadataRecordSchema = union({
   'acl-removed': aclRecordSchema,
   /** Replaces all quotas of an entity. */
   'quota-changed': quotaRecordSchema,
+  /** Written once all nodes support the write-ahead journal. Brokers then use it, and older releases refuse their directories. */
+  'journal-enabled': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>
