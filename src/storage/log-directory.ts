@@ -396,7 +396,7 @@ export class LogDirectory {
     const key = partitionKey(partition.topicId, partition.partition)
     const log = this.#openLogs.get(key)
     // The files of a deleted partition should be complete, but a deletion must also work on a full disk.
-    await log?.flush().catch((error: unknown) => {
+    await log?.syncSegments().catch((error: unknown) => {
       if (!isTransientFailure(error)) throw error
     })
     await log?.close({ flush: false })

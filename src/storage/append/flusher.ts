@@ -14,7 +14,7 @@ import type { LogObserver } from './log-settings.ts'
 interface FlusherOptions {
   /** The log to fsync. It must be fully flushed when the Flusher is created. */
   readonly localLog: LocalLog
-  readonly journal: Pick<Journal, 'requestSync'> | null
+  readonly journal: Pick<Journal, 'requestSync' | 'sync'> | null
   readonly failure: StorageFailure
   readonly clock: Clock
   readonly observer: LogObserver
@@ -109,6 +109,14 @@ export class Flusher {
   stopTimer(): void {
     this.#flushTimer?.cancel()
     this.#flushTimer = null
+  }
+
+  /** Resolves when everything appended so far is flushed; rejects with STORAGE_ERROR if the directory fails first. */
+  async flush(): Promise<void> {
+    const { localLog, journal } = this.#options
+    const { endOffset } = localLog.active
+    if (this.hasUnsyncedBypassedRecords) await this.syncSegment()
+    if (this.#flushedOffset < endOffset) await journal?.sync()
   }
 
   /** Resolves when everything in the segment file is fsynced; rejects with STORAGE_ERROR if the directory fails first. */

@@ -169,6 +169,11 @@ export class Journal {
     this.#active?.writer.requestSync()
   }
 
+  /** Resolves when all entries added so far are durable. */
+  async sync(): Promise<void> {
+    await this.#active?.writer.sync()
+  }
+
   /** Durably voids the entries of a log. They must all be written, and the log must not append meanwhile. */
   async fence(log: JournaledLog): Promise<void> {
     log.progress.forgetUnsynced()

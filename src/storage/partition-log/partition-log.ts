@@ -322,8 +322,14 @@ export class PartitionLog {
     return this.#reader.offsetForTimestamp(search)
   }
 
-  /** Resolves when all earlier appends are fsynced in their segment, regardless of `flush.messages`. */
+  /** Resolves when all earlier appends are fsynced, regardless of `flush.messages`. */
   async flush(): Promise<void> {
+    await this.#writer.runBetweenWrites(async () => {})
+    await this.#flusher.flush()
+  }
+
+  /** Like `flush`, but journaled records must be fsynced in their segment too. */
+  async syncSegments(): Promise<void> {
     await this.#writer.runBetweenWrites(async () => {})
     await this.#writer.journalAppender.syncSegment()
   }

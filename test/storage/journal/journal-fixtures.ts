@@ -10,7 +10,7 @@ import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { settled } from '../append/gated-disk.ts'
 import { openDirectory, PATH } from '../directory-fixtures.ts'
-import { batchOf, segmentPath } from '../fixtures.ts'
+import { batchOf, seededRandom, segmentPath } from '../fixtures.ts'
 
 export const JOURNAL_PATH = `${PATH}/journal`
 export const RESERVE_PATH = `${PATH}/journal-reserve`
@@ -39,12 +39,16 @@ export interface JournalTestOptions {
   readonly isEnabled?: boolean
 }
 
+let runs = 0
+
 export async function openJournaled(fileSystem: FileSystem, options: JournalTestOptions = {}) {
   const clock = new EagerIoClock()
   const events = new RecordingLog()
   const journal = { ...JOURNAL, ...options.journal }
   const { directory, failures } = await openDirectory(fileSystem, {
     clock,
+    // Each run needs a lock id of its own.
+    random: seededRandom(++runs),
     log: events,
     settings: { ...LOG_DIRECTORY_SETTINGS_DEFAULT, tailCacheBytes: 0, journal },
   })

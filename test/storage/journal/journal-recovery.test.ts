@@ -150,7 +150,7 @@ describe('fences', () => {
     const { open, directory } = await openJournaled(new MemoryFileSystem(), { log: { flushMessages: 3 } })
     const [log, other] = [await open(P0), await open(P1)]
     await appendEach(log, ['a', 'b'])
-    await log.flush()
+    await log.syncSegments()
     await log.truncateTo(0)
     await log.appendAsLeader(batchOf({ text: 'c', paddingBytes: LARGE }), 2).written
     await appendEach(other, ['w', 'y', 'z'])

@@ -82,7 +82,9 @@ describe('appends through the journal', () => {
     const { written } =
       role === 'follower'
         ? log.appendAsFollower(stamped({ text: 'b', offset: 1, leaderEpoch: 1 }))
-        : log.appendAsLeader(batchOf({ text: 'b' }), 1, { mode: role === 'all' ? 'replicate-first' : 'ack-on-write' })
+        : log.appendAsLeader(batchOf({ text: 'b' }), 1, {
+            mode: role === 'all' ? 'replicate-first' : 'ack-on-write',
+          })
     await gated.held(JOURNAL_WRITE)
     expect(log.logEndOffset).toBe(isEarly ? 2 : 1)
     gated.open()
@@ -119,6 +121,27 @@ describe('appends through the journal', () => {
     await settled()
     expect(log.flushedOffset).toBe(4)
     expect([gated.count(JOURNAL_SYNC) - syncsBefore, gated.count(SEGMENT_SYNC)]).toEqual([2, 0])
+  })
+
+  it('flush, as at the end of a leadership -> waits for the journal, not for an fsync of each segment', async () => {
+    const gated = new GatedDisk()
+    const log = await (await openJournaled(gated.disk, { log: { flushMessages: 100 } })).open(P0)
+    await appendEach(log, ['a'])
+    await log.flush()
+    expect([log.flushedOffset, gated.count(SEGMENT_SYNC)]).toEqual([1, 0])
+  })
+
+  it('index files are being written -> small appends do not wait for them', async () => {
+    const gated = new GatedDisk()
+    const log = await (await openJournaled(gated.disk, { log: { indexIntervalBytes: 4_096 } })).open(P0)
+    await appendEach(log, numbered('large', 40), 4_096)
+    gated.hold({ kind: 'write', path: '.index' })
+    const indexed = log.writeIndexes()
+    await gated.held({ kind: 'write', path: '.index' })
+    await appendEach(log, ['small'])
+    expect(log.flushedOffset).toBe(41)
+    gated.open()
+    await indexed
   })
 
   it('a retry of a batch whose write is in flight -> a duplicate that waits for that write', async () => {
