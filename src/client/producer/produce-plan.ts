@@ -73,13 +73,15 @@ const IN_FLIGHT_MAX_REQUESTS = 128
 
 /**
  * How long a partly filled batch waits for the response to its broker's latest request, so that all records that arrive meanwhile
- * share the next one. The limit keeps a distant broker or a stalled partition from delaying them by a whole round trip.
+ * share the next one. The limit keeps a distant broker or a stalled partition from delaying them by a whole round trip. It grows
+ * with the partitions of that request: each costs every replica an append, so larger batches save more than the wait costs.
  */
-const REQUEST_SHARING_WAIT_MAX_MS = 5
+const REQUEST_SHARING_WAIT_MS = { first: 5, perFurtherPartition: 1, max: 25 } as const
 
 export interface InFlightRequest {
   readonly brokerId: NodeId
   readonly bytes: number
+  readonly partitionCount: number
   readonly sentAtMs: number
 }
 
@@ -113,7 +115,10 @@ export class InFlightRequests {
     if (next !== batches.at(-1) || next.isSealed || retryState.notBeforeMs !== 0) return 0
     if (leader === null || next.sizeBytes >= OWN_REQUEST_MIN_BATCH_BYTES) return 0
     const latest = this.#totalsByBroker.get(leader)?.latest ?? null
-    return latest === null ? 0 : Math.min(latest.sentAtMs, next.createdAtMs) + REQUEST_SHARING_WAIT_MAX_MS
+    if (latest === null) return 0
+    const { first, perFurtherPartition, max } = REQUEST_SHARING_WAIT_MS
+    const waitMs = Math.min(max, first + perFurtherPartition * (latest.partitionCount - 1))
+    return Math.min(latest.sentAtMs, next.createdAtMs) + waitMs
   }
 
   onRequestSent(request: InFlightRequest): void {

@@ -278,7 +278,7 @@ export class Sender {
         this.#sendWithoutAck(batches, () => connection.notify(produce, body, payload))
         continue
       }
-      const request = { brokerId: broker.brokerId, bytes, sentAtMs: nowMs }
+      const request = { brokerId: broker.brokerId, bytes, partitionCount: batches.length, sentAtMs: nowMs }
       this.#inFlight.onRequestSent(request)
       const ended = (): void => {
         this.#inFlight.onRequestEnded(request)

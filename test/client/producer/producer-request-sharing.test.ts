@@ -62,6 +62,18 @@ describe('producer: records that arrive while a request is in flight', () => {
     await close()
   })
 
+  it('no response to a request for three partitions -> the next one follows after 7 ms', async () => {
+    const { clock, send, laterRequests, respond, close } = await withRequestInFlight()
+    for (const partition of [0, 1, 2]) await send(partition)
+    await respond(0)
+    await send(3)
+    await clock.run(6)
+    expect(laterRequests()).toHaveLength(1)
+    await clock.run(1)
+    expect(laterRequests().at(-1)).toEqual([3])
+    await close()
+  })
+
   it('a stalled partition -> delays nothing once a later request has a response', async () => {
     const { clock, send, laterRequests, respond, close } = await withRequestInFlight()
     await clock.run(5)
