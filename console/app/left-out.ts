@@ -25,6 +25,13 @@ export class ConsistencyTokenWaiter implements Pick<RealTokenWaiter, 'isValidFor
   mayFetchPartition = (): boolean => true
 }
 
+/** Only the token waiter reads these positions. */
+export class TokenPositions {
+  addToken(): this {
+    return this
+  }
+}
+
 export function createDefaultLog(): Log {
   return silentLog
 }
