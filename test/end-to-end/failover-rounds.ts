@@ -63,6 +63,8 @@ async function killWhileProducing(
     const [partition] = topicNow.partitions
     return partition!.highWatermark === partition!.logEndOffset ? topicNow : null
   })
+  // A clean stop moves the records from the journals into the segments.
+  await cluster.stop(STEP_TIMEOUT_MS)
   const logs = cluster.nodes.map((node) => logBytes(node.dataDir, { topicId: described.id, partition: 0 }))
   expect(logs[1]!.equals(logs[0]!)).toBe(true)
   expect(logs[2]!.equals(logs[0]!)).toBe(true)

@@ -51,7 +51,7 @@ export class MixedCluster {
   }
 
   /** @param release the directory of a release that was built */
-  start(id: number, release: string): void {
+  start(id: number, release: string, settings: readonly string[] = []): void {
     const node = this.#node(id)
     const voters = this.#nodes.map((voter) => `${voter.id}@127.0.0.1:${voter.port}`).join(',')
     const options = {
@@ -59,6 +59,7 @@ export class MixedCluster {
       ...{ 'cluster-secret-file': join(this.directory, 'secret'), set: `controller.quorum.voters=${voters}` },
     }
     const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)])
+    args.push(...settings.flatMap((setting) => ['--set', setting]))
     const output = openSync(node.logFile, 'a')
     const child = spawn(process.execPath, [join(release, 'bin', 'vltava.cjs'), 'serve', ...args], {
       stdio: ['ignore', output, output],
@@ -79,12 +80,12 @@ export class MixedCluster {
     )
   }
 
-  /** Stops a node in order. @returns how its process ended */
-  async stop(id: number): Promise<string> {
+  /** Stops a node, by default in order. @returns how its process ended */
+  async stop(id: number, signal: NodeJS.Signals = 'SIGTERM'): Promise<string> {
     const node = this.#node(id)
     const run = node.run!
     run.isStopping = true
-    run.child.kill('SIGTERM')
+    run.child.kill(signal)
     const how = await run.ended
     node.run = null
     return how

@@ -1,6 +1,6 @@
 // An earlier release, built from the history of this repository, to run beside the present one.
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -29,6 +29,9 @@ export function buildRelease(commit: string): string {
   const compiler = join(CHECKOUT, 'node_modules', 'typescript', 'bin', 'tsc')
   // Its types were checked when it was released.
   succeed(process.execPath, [compiler, '-p', join(unfinished, 'tsconfig.build.json'), '--noCheck'])
+  // From 0.2.0 on the launcher loads a bundle, which only saves startup time.
+  mkdirSync(join(unfinished, 'dist', 'commands'), { recursive: true })
+  writeFileSync(join(unfinished, 'dist', 'commands', 'main.js'), "export * from '../cli/main.js'\n")
   try {
     renameSync(unfinished, path)
   } catch (error) {

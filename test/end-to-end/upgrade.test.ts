@@ -63,12 +63,12 @@ describe.skipIf(!isThere)(`0.1.0 and this release in one cluster${isThere ? '' :
   }
 
   /** Stops a node and starts it with another release; the cluster goes on, and takes changes, before, between and after. */
-  async function change(id: number, release: string): Promise<void> {
+  async function change(id: number, release: string, settings: readonly string[] = []): Promise<void> {
     expect(await cluster.stop(id)).toBe('code 0')
     const name = `made-without-${id}-${stream.acknowledged.length}`
     await client.admin.createTopic({ name, partitions: 3, replicationFactor: 2 })
     await stream.progress(RECORDS_PER_STEP)
-    cluster.start(id, release)
+    cluster.start(id, release, settings)
     await cluster.whenReady(id)
     await eventually(`node ${id} in sync`, async () => {
       const { partitions } = await client.admin.describeTopic(TOPIC)
@@ -103,11 +103,11 @@ describe.skipIf(!isThere)(`0.1.0 and this release in one cluster${isThere ? '' :
     expect(cluster.endings).toEqual([])
   }
 
-  it('upgraded node by node, the active controller last, and back -> nothing is lost, no node ends', async () => {
+  it('upgraded node by node without a journal, the active controller last, and back -> nothing is lost, no node ends', async () => {
     await start('upgrade')
     const { leaderId } = await client.admin.quorum.describe()
     const order = [...cluster.ids.filter((id) => id !== leaderId), leaderId]
-    for (const id of order) await change(id, PRESENT)
+    for (const id of order) await change(id, PRESENT, ['log.journal.bytes=0'])
     await explain()
     await eventually('no node holds back what is new', nothingIsHeldBack)
     expect((await client.admin.quorum.describe()).metadataVersion).toBe(0)
@@ -157,7 +157,7 @@ describe.skipIf(!isThere)(`0.1.0 and this release in one cluster${isThere ? '' :
 
     expect(await cluster.stop(first)).toBe('code 0')
     cluster.start(first, old)
-    expect(await cluster.whenRefused(first)).toMatch(/format version 2; this release reads up to 1/)
+    expect(await cluster.whenRefused(first)).toMatch(/format version [23]; this release reads up to 1/)
     cluster.start(first, PRESENT)
     await cluster.whenReady(first)
     await finish()

@@ -4,6 +4,9 @@ import type { TestCluster } from '../../src/testing/cluster/test-cluster.ts'
 
 export const TOPIC = 't'
 
+/** For tests that read or damage segment files: every append is then in its file, and no replay restores it. */
+export const WITHOUT_JOURNAL = { 'log.journal.bytes': 0 } as const
+
 /** Sends all at once, and resolves when all are acknowledged. */
 export async function send(client: Client, texts: readonly string[]): Promise<void> {
   const producer = client.producer()

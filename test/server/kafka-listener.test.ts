@@ -31,7 +31,7 @@ describe('the Kafka port of a node', () => {
     expect((await nodes.start({ 'kafka.listener.port': -1 }, { defaultKafkaPort: 0 })).kafka).toBeNull()
   })
 
-  it('of a node that is alone -> clients get the advertised address, and 0.1.0 can still read the metadata', async () => {
+  it('of a node that is alone -> clients get the advertised address, and without a journal 0.1.0 can still read the metadata', async () => {
     let port = 0
     const frameListeners: FrameListenerFactory = {
       async listen(options) {
@@ -42,7 +42,7 @@ describe('the Kafka port of a node', () => {
     }
     const environment = { ...nodes.environment, frameListeners }
     const server = await nodes.start(
-      { 'kafka.advertised.host': '[::1]', 'kafka.advertised.port': 9 },
+      { 'kafka.advertised.host': '[::1]', 'kafka.advertised.port': 9, 'log.journal.bytes': 0 },
       { environment, secret: null },
     )
     const kafka = await KafkaSocket.open(`127.0.0.1:${port}`)

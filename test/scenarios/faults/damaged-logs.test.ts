@@ -7,7 +7,7 @@ import type { NodeId } from '../../../src/model/ids.ts'
 import type { FileSystem } from '../../../src/storage/files/file-system.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { TOPIC, waitingOn } from '../text-topic.ts'
+import { TOPIC, WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'
 
 const NODES: readonly NodeId[] = [1, 2, 3]
 const TEXTS = Array.from({ length: 40 }, (_, i) => `record ${i} ${'x'.repeat(900)}`)
@@ -22,7 +22,7 @@ describe('a flipped bit in one replica of three', () => {
     cluster = await startCluster({
       seed: 1,
       // Nothing is in memory, so that every read sees the disk; the scrub finds damage in unread records.
-      settings: { 'log.tail.cache.bytes': 0, 'log.scrub.interval.ms': 300 },
+      settings: { ...WITHOUT_JOURNAL, 'log.tail.cache.bytes': 0, 'log.scrub.interval.ms': 300 },
     })
     const client = cluster.client()
     await client.admin.createTopic({

@@ -6,7 +6,7 @@ import type { NodeId } from '../../../src/model/ids.ts'
 import { batchSizeOf } from '../../../src/record/batch-format.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { readAll, TOPIC, waitingOn } from '../text-topic.ts'
+import { readAll, TOPIC, WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'
 
 const TEXTS = Array.from({ length: 12 }, (_, i) => `record ${i}`)
 /** Replicas are three of the five, so the quorum stands while two of them are down. */
@@ -31,7 +31,7 @@ describe('the last acknowledged batch of one replica of three is flipped while i
       seed,
       brokers: BROKERS,
       // Nothing but a clean stop moves the recovery point.
-      settings: { 'replica.high.watermark.checkpoint.interval.ms': 86_400_000 },
+      settings: { ...WITHOUT_JOURNAL, 'replica.high.watermark.checkpoint.interval.ms': 86_400_000 },
     })
     client = cluster.client()
     await client.admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 3 })

@@ -6,7 +6,7 @@ import type { NodeId, Offset } from '../../../src/model/ids.ts'
 import { baseOffsetOf, batchSizeOf, HEADER_BYTES } from '../../../src/record/batch-format.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
-import { TOPIC, waitingOn } from '../text-topic.ts'
+import { TOPIC, WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'
 
 const NODES: readonly NodeId[] = [1, 2, 3]
 const COMMITTED = 4
@@ -64,6 +64,7 @@ describe('a flipped bit above the high watermark of one replica of three', () =>
     cluster = await startCluster({
       seed,
       settings: {
+        ...WITHOUT_JOURNAL,
         'log.tail.cache.bytes': 0,
         'log.scrub.interval.ms': 200,
         // Nothing but a clean stop moves the recovery point, so an unclean start looks at everything.

@@ -5,7 +5,7 @@ import type { TopicId } from '../../../src/model/ids.ts'
 import { startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { baseOffsetsOf } from '../../storage/fixtures.ts'
-import { waitingOn } from '../text-topic.ts'
+import { WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'
 
 const TOPIC = 't'
 const SEGMENT = '00000000000000000000.log'
@@ -70,7 +70,7 @@ describe('logs that have parted', () => {
   ])(
     '$name: a replica loses half of $records records, leads and appends -> the other cuts its own and has the same file',
     async ({ records, later, paddingBytes }) => {
-      cluster = await startCluster({ seed: records })
+      cluster = await startCluster({ seed: records, settings: WITHOUT_JOURNAL })
       const client = cluster.client()
       await client.admin.createTopic({
         name: TOPIC,

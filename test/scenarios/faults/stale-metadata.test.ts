@@ -55,6 +55,8 @@ describe('stale metadata', () => {
         (await done(admin.listTopics()))[0]!,
         (await done(admin.groups.list()))[0]!,
       ].map(({ isStale }) => isStale)
+    // The new coordinator needs broker 1 to finish loading.
+    expect(await marks()).toEqual(Array(5).fill(undefined))
     virtual.cluster.node(1).pause()
     await virtual.pass(4_000)
     expect(await marks()).toEqual(Array(5).fill(true))

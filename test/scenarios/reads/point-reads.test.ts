@@ -2,6 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { PointRead } from '../../../src/broker/fetch/point-read.ts'
 import type { ReadOptions } from '../../../src/client/session/read-options.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import { WITHOUT_JOURNAL } from '../text-topic.ts'
 import { lines } from '../virtual-topic.ts'
 import { failureOf, forged, play, topic, valuesOf } from './stage.ts'
 
@@ -184,7 +185,7 @@ describe('client.read', () => {
 
   it('a damaged length among the last records -> the page still ends with the newest one', () =>
     play(
-      { settings: { 'log.tail.cache.bytes': 0 } },
+      { settings: { ...WITHOUT_JOURNAL, 'log.tail.cache.bytes': 0 } },
       async ({ client, virtual, send, followers: [readFrom] }) => {
         for (const value of ['a', 'b']) await send(value)
         const node = virtual.cluster.node(readFrom)
