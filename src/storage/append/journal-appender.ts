@@ -89,14 +89,16 @@ export class JournalAppender implements JournaledLog, JournalListener {
     this.#flusher.onJournalSynced(endOffset)
   }
 
+  readonly onWrittenBack = (endOffset: Offset): void => {
+    this.#onWritten(endOffset)
+    this.#flusher.onWrittenBack(endOffset)
+  }
+
   async writeBack(): Promise<void> {
     if (!this.#localLog.hasBufferedBytes) return
     for (let isRetry = false; ; isRetry = true) {
       try {
-        return await this.#localLog.writeBack((endOffset) => {
-          this.#onWritten(endOffset)
-          this.#flusher.onWrittenBack(endOffset)
-        })
+        return await this.#localLog.writeBack(this.onWrittenBack)
       } catch (error) {
         const hasFreedSpace = await this.#journal!.onWriteBackFailed(error)
         if (isRetry || !hasFreedSpace) throw error

@@ -246,7 +246,10 @@ export class LogWriter {
         this.#appendToJournal({ bytes, baseOffset, endOffset, newEpochs: [] }).then(resolve, reject)
         return
       }
-      await localLog.write(appends.map((append) => append.bytes))
+      await localLog.write(
+        appends.map((append) => append.bytes),
+        this.journalAppender.onWrittenBack,
+      )
     } catch (error) {
       diskSpace.writeFailed(error)
       // An assertion means a bug, not a disk error, so stop all writes to the directory.

@@ -13,6 +13,7 @@ const PENDING_MAX_BYTES = 8 * 1024 * 1024
 const LOGS_IN_PARALLEL = 3
 
 interface ReplayOptions {
+  /** Must pool its descriptors, because the last segments of all logs are open at once. */
   readonly fileSystem: FileSystem
   /** The directory of each log. Entries of other logs are skipped: their partitions were deleted or moved away. */
   readonly logDirectories: ReadonlyMap<PartitionKey, string>
@@ -36,20 +37,24 @@ export async function replayJournal(
     forEachConcurrently([...replays.values()], LOGS_IN_PARALLEL, work)
   let entries = 0
   let pendingBytes = 0
-  for await (const round of readEntries(journal, journal.summary)) {
-    for (const { entry, isVoid } of round) {
-      const directory = logDirectories.get(entry.key)
-      if (entry.kind === 'fence' || isVoid || directory === undefined) continue
-      if (!replays.has(entry.key)) replays.set(entry.key, new LogReplay(fileSystem, directory))
-      replays.get(entry.key)!.add(entry)
-      entries++
-      pendingBytes += entry.bytes.length
+  try {
+    for await (const round of readEntries(journal, journal.summary)) {
+      for (const { entry, isVoid } of round) {
+        const directory = logDirectories.get(entry.key)
+        if (entry.kind === 'fence' || isVoid || directory === undefined) continue
+        if (!replays.has(entry.key)) replays.set(entry.key, new LogReplay(fileSystem, directory))
+        replays.get(entry.key)!.add(entry)
+        entries++
+        pendingBytes += entry.bytes.length
+      }
+      if (pendingBytes < PENDING_MAX_BYTES) continue
+      await forEachLog((replay) => replay.writePending())
+      pendingBytes = 0
     }
-    if (pendingBytes < PENDING_MAX_BYTES) continue
-    await forEachLog((replay) => replay.writePending())
-    pendingBytes = 0
+    await forEachLog((replay) => replay.finish())
+  } finally {
+    await forEachLog((replay) => replay.close())
   }
-  await forEachLog((replay) => replay.writePending())
   const logsWhere = (test: (replay: LogReplay) => boolean): PartitionKey[] =>
     [...replays].filter(([, replay]) => test(replay)).map(([key]) => key)
   return {
@@ -72,7 +77,8 @@ class LogReplay {
   isTorn = false
   readonly #fileSystem: FileSystem
   readonly #directory: string
-  #pendingRuns: Run[] = []
+  readonly #pendingRuns: Run[] = []
+  #segment: FileHandle | null = null
   /** -1 if the log has no segment. */
   #lastSegmentBaseOffset: Offset | null = null
 
@@ -90,7 +96,6 @@ class LogReplay {
     } else this.#pendingRuns.push({ first: batches, parts: [bytes], endPosition: position + bytes.length })
   }
 
-  /** Writes and fsyncs the entries added since the last call. */
   async writePending(): Promise<void> {
     const pending = this.#pendingRuns.splice(0)
     if (pending.length === 0 || this.isIncomplete || this.isTorn) return
@@ -99,19 +104,23 @@ class LogReplay {
     // Earlier segments were fsynced before they were rolled, and may have been compacted, repaired or deleted since.
     const runs = pending.filter(({ first }) => first.segmentBaseOffset === lastBaseOffset)
     if (runs.length === 0) return
-    const handle = await this.#fileSystem.open(
+    this.#segment ??= await this.#fileSystem.open(
       segmentFiles(this.#directory, lastBaseOffset).log,
       'read-write',
     )
-    try {
-      for (const { first, parts } of runs) {
-        if (!(await this.#checkBytesBefore(handle, first))) break
-        await writeFully(handle, parts, first.position)
-      }
-      await handle.sync()
-    } finally {
-      await handle.close()
+    for (const { first, parts } of runs) {
+      if (!(await this.#checkBytesBefore(this.#segment, first))) return
+      await writeFully(this.#segment, parts, first.position)
     }
+  }
+
+  async finish(): Promise<void> {
+    await this.writePending()
+    await this.#segment?.sync()
+  }
+
+  async close(): Promise<void> {
+    await this.#segment?.close()
   }
 
   async #findLastSegment(): Promise<Offset> {

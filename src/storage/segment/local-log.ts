@@ -23,6 +23,12 @@ export interface LocalLogContext extends SegmentContext {
   readonly removals: DelayedRemovals
 }
 
+/**
+ * Gets the end offset of buffered bytes that are now in the file. It is called in the same step that empties the buffer, so that a
+ * checkpoint which finds the buffer empty also finds these bytes unsynced.
+ */
+export type OnWrittenBack = (endOffset: Offset) => void
+
 export class LocalLog implements LogSegments {
   readonly context: LocalLogContext
   readonly #segments: Segment[]
@@ -135,13 +141,13 @@ export class LocalLog implements LogSegments {
    * Writes the write buffer and then the batches to the active segment; call `makeBatchesReadable` next. A failed write is rolled
    * back durably: its bytes could look like a batch after a crash, although the producer got a definite error.
    */
-  write(parts: readonly Uint8Array[]): Promise<void> {
+  write(parts: readonly Uint8Array[], onWrittenBack: OnWrittenBack): Promise<void> {
     const open = this.#active.writableSegment
     // Pin the file descriptor, so that the rollback cannot fail with EMFILE.
     const write = (): Promise<void> =>
       open.file.withDescriptorHeld(async () => {
         try {
-          await writeBufferedBytes(open, parts)
+          await this.#writeBufferedBytes(parts, onWrittenBack)
         } catch (error) {
           await open
             .truncate(open.fileSizeBytes)
@@ -158,16 +164,10 @@ export class LocalLog implements LogSegments {
     this.makeBatchesReadable(batches, endOffset)
   }
 
-  /**
-   * Writes the write buffer to the file. A failure needs no rollback, because the bytes stay in the log.
-   * @param onWritten gets the end offset of the bytes in the file, unless there was nothing to write.
-   */
-  writeBack(onWritten: (endOffset: Offset) => void): Promise<void> {
+  /** Writes the write buffer to the file. A failure needs no rollback, because the bytes stay in the log. */
+  writeBack(onWrittenBack: OnWrittenBack): Promise<void> {
     return this.#writeExclusively(async () => {
-      if (!this.hasBufferedBytes) return
-      const { writableSegment, endOffset } = this.#active
-      await writeBufferedBytes(writableSegment, [])
-      onWritten(endOffset)
+      if (this.hasBufferedBytes) await this.#writeBufferedBytes([], onWrittenBack)
     })
   }
 
@@ -352,6 +352,19 @@ export class LocalLog implements LogSegments {
     for (const segment of this.#segments) await segment.close()
   }
 
+  async #writeBufferedBytes(following: readonly Uint8Array[], onWrittenBack: OnWrittenBack): Promise<void> {
+    const { writableSegment: open, endOffset } = this.#active
+    const buffered = open.writeBuffer.bytes
+    await writeFully(
+      open.file,
+      buffered.length === 0 ? following : [buffered, ...following],
+      open.fileSizeBytes,
+    )
+    if (buffered.length === 0) return
+    open.writeBuffer.consume(buffered.length)
+    onWrittenBack(endOffset)
+  }
+
   async #writeExclusively(write: () => Promise<void>): Promise<void> {
     while (this.#writeInFlight !== null) await this.#writeInFlight
     const done = deferred<void>()
@@ -399,16 +412,6 @@ export class LocalLog implements LogSegments {
       throw error
     }
   }
-}
-
-async function writeBufferedBytes(open: OpenSegment, following: readonly Uint8Array[]): Promise<void> {
-  const buffered = open.writeBuffer.bytes
-  await writeFully(
-    open.file,
-    buffered.length === 0 ? following : [buffered, ...following],
-    open.fileSizeBytes,
-  )
-  open.writeBuffer.consume(buffered.length)
 }
 
 async function truncateSegment(segment: Segment, end: OffsetPosition): Promise<void> {

@@ -204,6 +204,23 @@ describe('checkpoints and limits', () => {
     expect(directory.journalStats).toMatchObject({ usedBytes: 0, checkpoints: 1 })
   })
 
+  it('a checkpoint meets the write of a large batch that takes the buffered bytes along -> it still fsyncs them', async () => {
+    const gated = new GatedDisk()
+    const { open, directory } = await openJournaled(gated.disk, { log: { flushMessages: 100 } })
+    const log = await open(P0)
+    await appendEach(log, ['a'])
+    await log.flush()
+    gated.hold({ kind: 'write', path: '.log' })
+    const large = append(log, 'large', LARGE)
+    await gated.held({ kind: 'write', path: '.log' })
+    const checkpointed = directory.checkpointJournal()
+    await settled()
+    gated.open()
+    await Promise.all([large, checkpointed])
+    const again = await openJournaled(gated.disk.afterPowerLoss())
+    expect((await textsOf(await again.open(P0)))[0]).toBe('a')
+  })
+
   it('many times the size of the journal -> all through it, within its size and memory', async () => {
     const disk = new MemoryFileSystem()
     const { open, directory } = await openJournaled(disk)
