@@ -8,7 +8,7 @@ export function mutantsTable(recorded: RecordedSeeds): string {
   const rows = MUTANTS.map((mutant) => rowOf(mutant, recorded))
   rows.sort(([a], [b]) => a!.localeCompare(b!, 'en', { numeric: true }))
   const head = [
-    ['Mutant', 'What the code does wrong', 'Hazard', 'Seeds needed', 'Noticed by'],
+    ['Mutant', 'What the code does wrong', 'Hazard', 'Seed', 'Noticed by'],
     ['---', '---', '---', '--:', '---'],
   ]
   return [...head, ...rows].map((cells) => `| ${cells.join(' | ')} |\n`).join('')
@@ -22,5 +22,5 @@ function rowOf({ id, name, item, killer }: Mutant, recorded: RecordedSeeds): rea
   const kill = recorded[id]
   return kill === undefined
     ? [id, name, item, '', 'nothing yet']
-    : [id, name, item, String(kill.needed), kill.noticedBy]
+    : [id, name, item, String(kill.seeds[0]), kill.noticedBy]
 }

@@ -8,7 +8,7 @@ export const RECORDED_MAX = 3
 export interface RecordedKill {
   /** At most three, each enough by itself. */
   readonly seeds: readonly number[]
-  /** How many seeds it took, counted from 1, until the first of them. */
+  /** How many seeds the search had tried when it found the first of them. */
   readonly needed: number
   /** The check that noticed. */
   readonly noticedBy: string
