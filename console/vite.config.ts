@@ -28,7 +28,7 @@ const LEFT_OUT = [
   /^\.\/(group\/group-(consumer|options)|session\/session|causal-batch-splitter|drain-plan|(acl|quota|token|user)-admin)\.ts$/,
   /^(\.\/common\/default-log|\.\.\/\.\.\/base\/logger-adapter|\.\/unknown-field-warner)\.ts$/,
   /^\.\/(consistency-token-waiter|replica-lag-poller)\.ts$/,
-  /^\.\.\/reads\/token-positions\.ts$/,
+  /^\.\/(common\/)?tls-option\.ts$/,
   /^\.\.\/protocol\/wire\/api-table\.ts$/,
   /^fflate\/browser$/,
 ]

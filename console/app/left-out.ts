@@ -2,6 +2,7 @@
 // manages no access and keeps no log. vite.config.ts puts this file in place of those parts of the client, which keeps the page
 // below 150 KB.
 import { type Log, silentLog } from '../../src/base/log.ts'
+import type { TLS_OPTION as RealTlsOption, ResolvedTls } from '../../src/client/common/tls-option.ts'
 import type { ConsistencyTokenWaiter as RealTokenWaiter } from '../../src/client/consumer/consistency-token-waiter.ts'
 import type { UnknownFieldWarner as RealFieldWarner } from '../../src/client/producer/unknown-field-warner.ts'
 import type { AnyApi } from '../../src/protocol/api.ts'
@@ -25,12 +26,18 @@ export class ConsistencyTokenWaiter implements Pick<RealTokenWaiter, 'isValidFor
   mayFetchPartition = (): boolean => true
 }
 
-/** Only the token waiter reads these positions. */
-export class TokenPositions {
-  addToken(): this {
-    return this
-  }
+/** The page passes `tls: true` or nothing, so it needs no checks of certificates. */
+export const TLS_OPTION: typeof RealTlsOption = {
+  fallback: { value: undefined },
+  allowed: 'true',
+  check: () => true,
 }
+
+export function resolveTls(isRequired: true | undefined): ResolvedTls {
+  return { isRequired, credentials: {} }
+}
+
+export function rejectNodeOnlyTlsOptions(): void {}
 
 export function createDefaultLog(): Log {
   return silentLog
