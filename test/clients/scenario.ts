@@ -2,9 +2,16 @@
 import assert from 'node:assert/strict'
 import { listGroupsApi } from '../../src/kafka-wire/apis/group-admin.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
-import { COMPRESSION_TYPES, compressionOf } from '../../src/record/batch-format.ts'
+import {
+  batchSizeOf,
+  COMPRESSION_TYPES,
+  compressionOf,
+  HEADER_BYTES,
+  nextOffsetOf,
+} from '../../src/record/batch-format.ts'
 import { forEachBatch } from '../../src/record/batch-reader.ts'
 import { logBytes } from '../end-to-end/command.ts'
+import { eventually } from '../end-to-end/numbered-stream.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import type { Driver, GroupProtocol, KafkaClient } from './driver.ts'
 import { checkSame, keyedRecords, NODE_CODECS, oddRecords, type TestRecord } from './records.ts'
@@ -75,7 +82,17 @@ async function produce({ stage, client, driver }: Run): Promise<void> {
   const stored = new Set<string>()
   const { id: topicId, partitions } = await stage.admin.describeTopic(TOPIC)
   for (const { partition, isr } of partitions) {
-    const bytes = logBytes(stage.cluster.node(isr[0]!).dataDir, { topicId, partition })
+    const bytes = await eventually('the segment has all records', async () => {
+      const file = logBytes(stage.cluster.node(isr[0]!).dataDir, { topicId, partition })
+      let endOffset = 0
+      for (
+        let at = 0;
+        at + HEADER_BYTES <= file.length && at + batchSizeOf(file, at) <= file.length;
+        at += batchSizeOf(file, at)
+      )
+        endOffset = nextOffsetOf(file, at)
+      return endOffset >= stage.log[partition]!.length ? file : null
+    })
     forEachBatch(bytes, (position) => stored.add(compressionOf(bytes, position)))
   }
   assert.deepEqual(stored, new Set(codecs))

@@ -1,4 +1,5 @@
 // The broker processes for one client, and the native client as its judge.
+
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -12,6 +13,7 @@ import { localCaFileOf } from '../../src/cli/terminal/tls-options.ts'
 import type { Client } from '../../src/client/client.ts'
 import { type Auth, createClient, VltavaError } from '../../src/client/node.ts'
 import type { CompressionType } from '../../src/record/batch-format.ts'
+import { QUICK_CHECKPOINTS } from '../end-to-end/command.ts'
 import { Programs } from './programs.ts'
 import { bufferOf, bytesOf, type TestRecord } from './records.ts'
 
@@ -122,7 +124,11 @@ export class Stage {
   async startBrokers(): Promise<void> {
     this.#failure.signal.throwIfAborted()
     for (const { id } of this.cluster.nodes)
-      this.cluster.start(id, { ...SETTINGS, 'kafka.listener.port': String(this.#kafkaPorts[id - 1]) })
+      this.cluster.start(id, {
+        ...SETTINGS,
+        ...QUICK_CHECKPOINTS,
+        'kafka.listener.port': String(this.#kafkaPorts[id - 1]),
+      })
     await this.cluster.whenReady(this.#stepMs)
   }
 

@@ -86,6 +86,9 @@ export function removeDirectory(path: string): void {
   rmSync(path, { recursive: true, force: true })
 }
 
+/** Tests that read segment files need not wait a minute for the journal. */
+export const QUICK_CHECKPOINTS = { 'log.journal.checkpoint.interval.ms': '1000' }
+
 /** A local cluster on free ports, up and ready. */
 export async function startCluster(
   name: string,
@@ -97,7 +100,7 @@ export async function startCluster(
     brokers,
     ports: await freePorts(brokers),
   })
-  for (const node of cluster.nodes) cluster.start(node.id, options.settings)
+  for (const node of cluster.nodes) cluster.start(node.id, { ...QUICK_CHECKPOINTS, ...options.settings })
   await cluster.whenReady(30_000)
   return cluster
 }

@@ -72,6 +72,8 @@ export class ChaosCluster {
 
   start(id: number): void {
     this.#cluster.start(id, {
+      // The final check compares segment files, which get the last records only at a checkpoint.
+      'log.journal.checkpoint.interval.ms': '2000',
       ...this.#settings,
       'controller.quorum.voters': this.#voterList(id),
       'advertised.url': this.#clientUrl(id),

@@ -67,7 +67,8 @@ export class DemoScenarioCluster {
       isControllerApart: true,
       sockets: true,
       storage: 'directory',
-      settings: { ...LONG_TIMEOUTS, ...settings },
+      // The stories show the segment files, which would lag behind a journal.
+      settings: { ...LONG_TIMEOUTS, 'log.journal.bytes': 0, ...settings },
       log: unreachableBrokerRecordingLog(unreachablePairs, {}),
     }).catch((error: unknown) => {
       clock.stop()

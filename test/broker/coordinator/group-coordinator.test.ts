@@ -194,8 +194,11 @@ describe('failover', () => {
 
 describe('commits', () => {
   it('the disk of the coordinator is full for a while -> the commit is written again, and later ones go on', async () => {
-    // With other replicas the leader would hand over.
-    const group = await new WiredGroup({ 'offsets.topic.replication.factor': 1 }).start()
+    // With other replicas the leader would hand over, and a journal would take the commit.
+    const group = await new WiredGroup({
+      'offsets.topic.replication.factor': 1,
+      'log.journal.bytes': 0,
+    }).start()
     const { virtual, coordinator } = group
     await group.commit(null, 3)
     coordinator.disk.faults = { ...coordinator.disk.faults, isFullForSegmentWrites: true }

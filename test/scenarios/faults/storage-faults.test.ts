@@ -155,10 +155,17 @@ describe('a full disk', () => {
 
   it('STO-16: no node has any room, controllers included -> nothing ends, nothing is lost, and all goes on with room', async () => {
     for (const nodes of [1, 3]) {
-      const cluster = await running({ seed: 3, nodes })
+      const cluster = await running({
+        seed: 3,
+        nodes,
+        settings: { 'log.journal.checkpoint.interval.ms': 100 },
+      })
       const { virtual, client, producer, wait } = cluster
-      await wait(send(cluster, 'a'))
+      await wait(send(cluster, 'first'))
       for (const { disk } of virtual.cluster.nodes) disk.faults = { ...HEALTHY_DISK, full: true }
+      // The preallocated journal takes records until a checkpoint finds the disk full.
+      await wait(send(cluster, 'a'))
+      await passes(cluster, 1_000)
       let answered = 0
       const count = (): void => void answered++
       ignored(producer.send({ topic: TOPIC, value: 'b' }).then(count))
@@ -166,11 +173,11 @@ describe('a full disk', () => {
       await passes(cluster, 20_000)
       expect(answered).toBe(0)
       expect(virtual.failures).toEqual([])
-      expect(await read(cluster, 1)).toEqual(['a'])
+      expect(await read(cluster, 2)).toEqual(['first', 'a'])
       for (const { disk } of virtual.cluster.nodes) disk.faults = HEALTHY_DISK
       await virtual.until(() => answered === 2)
       await virtual.untilAllReady()
-      expect(await read(cluster, 2)).toEqual(['a', 'b'])
+      expect(await read(cluster, 3)).toEqual(['first', 'a', 'b'])
       expect(virtual.failures).toEqual([])
     }
   })

@@ -257,6 +257,7 @@ describe('startCluster: a node', () => {
       brokers: 1,
       sockets: true,
       storage: 'memory',
+      settings: { 'log.journal.bytes': 0 },
       disk: () => ({
         onOperation: ({ kind, path }) => (fails(kind, path) ? new Error('EIO: broken') : undefined),
       }),
