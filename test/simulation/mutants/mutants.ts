@@ -3,14 +3,13 @@ import { CANARIES } from './canaries.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { GRAY_MUTANTS } from './gray-mutants.ts'
 import { GROUP_MUTANTS } from './group-mutants.ts'
-import { JOURNAL_MUTANTS } from './journal-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { PRODUCER_MUTANTS } from './producer-mutants.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
 import { READ_MUTANTS } from './read-mutants.ts'
 import { REPLICATION_MUTANTS } from './replication-mutants.ts'
-import { STORAGE_MUTANTS } from './storage-mutants.ts'
+import { JOURNAL_MUTANTS, STORAGE_MUTANTS } from './storage-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
   ...REPLICATION_MUTANTS,
