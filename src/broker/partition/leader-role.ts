@@ -139,7 +139,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     })
     // A lone replica keeps its batches unreadable until they are written: raising flush.messages would commit them at once.
     const modeForAll = this.#isr.length > 1 ? 'replicate-first' : 'ack-on-flush'
-    return this.log.appendAsLeader(batches, this.leaderEpoch, { isPipelined, mode: acks === -1 ? modeForAll : 'ack-on-write' })
+    return this.log.appendAsLeader(batches, this.leaderEpoch, {
+      isPipelined,
+      mode: acks === -1 ? modeForAll : 'ack-on-write',
+    })
   }
 
   written(endOffset: Offset): void {
