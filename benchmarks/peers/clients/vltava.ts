@@ -46,7 +46,7 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
       return () => consumer.close()
     },
     walk: async (topic, onValueLength) => {
-      const consumer = client.consumer({ topic, from: 'beginning' })
+      const consumer = client.consumer({ topic, from: 'beginning', reuseBuffers: true })
       await consumer.ready()
       walkBatches(consumer, onValueLength).catch(fail)
       return () => consumer.close()
