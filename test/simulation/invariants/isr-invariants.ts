@@ -101,6 +101,8 @@ export class IsrInvariants {
     const topic = applied.topics.get(partition.topicId)
     const image = topic?.partitions[partition.partition]
     if (topic === undefined || image === undefined) return
+    // A role can start before the broker publishes the image that lists its replicas. The check then follows with that image.
+    if (image.leaderEpoch < partition.leader!.leaderEpoch) return
     const replicas = nonObserverReplicas(image)
     const needed = minIsrOf(topic, image)
     const having = replicas.filter(

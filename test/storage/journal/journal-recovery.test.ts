@@ -36,7 +36,7 @@ describe('replay', () => {
     await appendEach(log, ['a'])
     gated.hold(JOURNAL_SYNC)
     append(log, 'b').catch(() => {})
-    await gated.held(JOURNAL_SYNC)
+    await settled()
     expect(log.flushedOffset).toBe(1)
     await gated.release(JOURNAL_SYNC)
     expect(log.flushedOffset).toBe(2)
