@@ -63,3 +63,8 @@ export function toBase64(bytes: Uint8Array): string {
 export function fromBase64(text: string): Uint8Array {
   return fromBase64Url(text.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', ''))
 }
+
+export function isZero(bytes: Uint8Array, start: number, end: number): boolean {
+  for (let i = start; i < end; i++) if (bytes[i] !== 0) return false
+  return true
+}

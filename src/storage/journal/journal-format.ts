@@ -1,6 +1,7 @@
 // The layout of the journal file (docs/storage-format.md): two copies of a header, then a ring of 512-byte sectors. One write of
 // the journal is a round, which fills whole sectors. Sectors are numbered without end, and sector n lies in slot n mod the ring
 // size. The quotient is its generation, so a sector left over from an earlier pass never has the expected sequence number.
+import { isZero, viewOf } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 
@@ -87,7 +88,7 @@ export function decodeHeader(bytes: Uint8Array, cpu: ChecksumsAndCodecs): Journa
 
 export function decodeSector(bytes: Uint8Array, sequence: number, cpu: ChecksumsAndCodecs): Sector {
   if (bytes.length !== SECTOR_BYTES) return { state: 'corrupt' }
-  if (!hasValidCrc(bytes, cpu)) return { state: isZero(bytes) ? 'stale' : 'corrupt' }
+  if (!hasValidCrc(bytes, cpu)) return { state: isZero(bytes, 0, bytes.length) ? 'stale' : 'corrupt' }
   const view = viewOf(bytes)
   if (getSequence(view, CRC_BYTES) !== sequence) return { state: 'stale' }
   const flags = view.getUint16(CRC_BYTES + SEQUENCE_BYTES)
@@ -201,17 +202,8 @@ export class RoundEncoder {
   }
 }
 
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-}
-
 function hasValidCrc(sector: Uint8Array, cpu: ChecksumsAndCodecs): boolean {
   return viewOf(sector).getUint32(0) === cpu.crc32c(sector.subarray(CRC_BYTES))
-}
-
-function isZero(bytes: Uint8Array): boolean {
-  for (let i = 0; i < bytes.length; i++) if (bytes[i] !== 0) return false
-  return true
 }
 
 function setSequence(view: DataView, at: number, sequence: number): void {

@@ -4,6 +4,7 @@
 // the invalid bytes could also be acknowledged records with a flipped bit, so valid batches after them prove nothing alone. The
 // test, as in etcd: a lost sector of a growing file reads as zeros (see file-system.ts), which a flipped bit cannot cause. A torn
 // tail can follow a flipped bit, so if the end of the corrupt batch is known, only its own sectors are examined.
+import { isZero } from '../../base/bytes.ts'
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readFully, readRange } from '../files/file-io.ts'
@@ -102,9 +103,4 @@ function leadingZeroByteCount(offset: Offset): number {
   let bytes = OFFSET_BYTES
   for (let rest = offset; rest > 0; rest = Math.floor(rest / 256)) bytes--
   return bytes
-}
-
-function isZero(bytes: Uint8Array, start: number, end: number): boolean {
-  for (let i = start; i < end; i++) if (bytes[i] !== 0) return false
-  return true
 }
