@@ -14,6 +14,9 @@
 // may overlap and then take effect in any order.
 import { isError } from '../../base/type-checks.ts'
 
+/** The unit that a power loss keeps or loses whole. It is part of the journal's format. */
+export const SECTOR_BYTES = 512
+
 /** Calls after `close` reject with EBADF. */
 export interface FileHandle {
   /** Like pread(2). Returns the bytes read: a short read is always possible, 0 only at the end of the file. */

@@ -3,8 +3,8 @@
 // so on) bypass `onOperation` and are not counted as operations.
 import type { Random } from '../../base/random.ts'
 import type { DirectoryEntry, DiskSpace, FileHandle, FileSystem, OpenMode } from './file-system.ts'
-import { directoryOf } from './file-system.ts'
-import { type FilePowerLoss, MemoryFile, SECTOR_BYTES, type SectorOutcome } from './memory-file.ts'
+import { directoryOf, SECTOR_BYTES } from './file-system.ts'
+import { type FilePowerLoss, MemoryFile, type SectorOutcome } from './memory-file.ts'
 
 export type FileOperationKind = keyof FileHandle | Exclude<keyof FileSystem, 'openWriteThrough'>
 

@@ -1,7 +1,6 @@
 // One file of MemoryFileSystem: its current bytes, its durable bytes, and the dirty 512-byte sectors in which they differ.
 import { assert } from '../../base/assert.ts'
-
-export const SECTOR_BYTES = 512
+import { SECTOR_BYTES } from './file-system.ts'
 
 /** What power loss does to an unsynced sector. Garbage is possible only where the file has grown. */
 export type SectorOutcome = 'lost' | 'kept' | 'garbage'

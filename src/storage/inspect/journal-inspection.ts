@@ -2,8 +2,9 @@
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 import type { FileDependencies } from '../files/atomic-file.ts'
+import { SECTOR_BYTES } from '../files/file-system.ts'
 import { JOURNAL_RESERVE_FILE } from '../journal/disk-reserve.ts'
-import { JOURNAL_FILE, SECTOR_BYTES } from '../journal/journal-format.ts'
+import { JOURNAL_FILE } from '../journal/journal-format.ts'
 import {
   newestHeader,
   positionOfSector,

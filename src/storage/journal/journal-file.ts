@@ -2,15 +2,9 @@
 // to commit. Its fsyncs bypass the FlushLimiter: appends must not queue behind the fsyncs of a checkpoint.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { writeFully } from '../files/file-io.ts'
-import { type FileHandle, type FileSystem, isOutOfSpace } from '../files/file-system.ts'
+import { type FileHandle, type FileSystem, isOutOfSpace, SECTOR_BYTES } from '../files/file-system.ts'
 import type { DiskReserve } from './disk-reserve.ts'
-import {
-  encodeHeader,
-  HEADER_POSITIONS,
-  type JournalHeader,
-  RING_POSITION,
-  SECTOR_BYTES,
-} from './journal-format.ts'
+import { encodeHeader, HEADER_POSITIONS, type JournalHeader, RING_POSITION } from './journal-format.ts'
 import { positionOfSector } from './journal-scan.ts'
 
 interface JournalFileOptions {

@@ -4,9 +4,9 @@
 import { isZero, viewOf } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
+import { SECTOR_BYTES } from '../files/file-system.ts'
 
 export const JOURNAL_FILE = 'journal'
-export const SECTOR_BYTES = 512
 /** The header copies lie in different pages, so that one bad page cannot destroy both. */
 export const HEADER_POSITIONS = [0, 4096] as const
 export const RING_POSITION = 8192

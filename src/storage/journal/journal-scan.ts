@@ -7,7 +7,7 @@ import { concatBytes } from '../../base/bytes.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { PartitionKey } from '../../model/ids.ts'
 import { readRange } from '../files/file-io.ts'
-import type { ReadableFile } from '../files/file-system.ts'
+import { type ReadableFile, SECTOR_BYTES } from '../files/file-system.ts'
 import {
   decodeEntries,
   decodeHeader,
@@ -16,7 +16,6 @@ import {
   type JournalEntry,
   type JournalHeader,
   RING_POSITION,
-  SECTOR_BYTES,
   syncedSequenceOf,
 } from './journal-format.ts'
 

@@ -4,9 +4,10 @@ import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
+import { SECTOR_BYTES } from '../files/file-system.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
 import type { JournalFile } from './journal-file.ts'
-import { type JournalBatches, RoundEncoder, SECTOR_BYTES } from './journal-format.ts'
+import { type JournalBatches, RoundEncoder } from './journal-format.ts'
 
 /** After an append whose producer waits only for the write, this many rounds keep write and fsync apart. */
 const SEPARATE_SYNC_ROUNDS = 256

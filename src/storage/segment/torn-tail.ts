@@ -8,7 +8,7 @@ import { isZero } from '../../base/bytes.ts'
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readFully, readRange } from '../files/file-io.ts'
-import type { ReadableFile } from '../files/file-system.ts'
+import { type ReadableFile, SECTOR_BYTES } from '../files/file-system.ts'
 import { type BatchScanPosition, parseBatchHeader, type ScannedBatch } from './batch-scan.ts'
 import {
   findNextBatchByChecksum,
@@ -17,7 +17,6 @@ import {
   type SearchPastCorruption,
 } from './batch-search.ts'
 
-const SECTOR_BYTES = 512
 const READ_CHUNK_BYTES = 1024 * 1024
 
 /** @returns the batch at which the log continues after corruption; null if the invalid bytes are a torn tail. */

@@ -1,7 +1,8 @@
 // What a start finds in the journal: torn rounds, corruption, fences and reused space.
 import { describe, expect, it } from 'vitest'
+import { SECTOR_BYTES } from '../../../src/storage/files/file-system.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
-import { HEADER_POSITIONS, RING_POSITION, SECTOR_BYTES } from '../../../src/storage/journal/journal-format.ts'
+import { HEADER_POSITIONS, RING_POSITION } from '../../../src/storage/journal/journal-format.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { GatedDisk, settled } from '../append/gated-disk.ts'
 import { P0, P1 } from '../directory-fixtures.ts'
