@@ -74,9 +74,10 @@ const IN_FLIGHT_MAX_REQUESTS = 128
 /**
  * How long a partly filled batch waits for the response to its broker's latest request, so that all records that arrive meanwhile
  * share the next one. The limit keeps a distant broker or a stalled partition from delaying them by a whole round trip. It grows
- * with the partitions of that request: each costs every replica an append, so larger batches save more than the wait costs.
+ * with the partitions of that request, each of which costs every replica an append. It must outlast the response time of a busy
+ * broker: otherwise more small batches queue up there, and batches grow only once five of each partition are in flight.
  */
-const REQUEST_SHARING_WAIT_MS = { first: 5, perFurtherPartition: 1, max: 25 } as const
+const REQUEST_SHARING_WAIT_MS = { first: 5, perFurtherPartition: 1, max: 500 } as const
 
 export interface InFlightRequest {
   readonly brokerId: NodeId

@@ -4,11 +4,11 @@ import type { RequestOf } from '../../../src/protocol/api.ts'
 import { produce } from '../../../src/protocol/produce.ts'
 import { expectCleanClose, makeHarness, watch } from '../harness.ts'
 
-/** Partitions 0 to 3 are on broker 1, which responds only when told to, and has a request for partition 0. Broker 2 is idle. */
-async function withRequestInFlight(options: ProducerOptions = {}) {
+/** By default, partitions 0 to 3 are on broker 1, which responds only when told to, and has a request for partition 0. */
+async function withRequestInFlight(options: ProducerOptions = {}, leaders = [1, 1, 1, 1, 2]) {
   const harness = await makeHarness()
   const { clock, cluster, client } = harness
-  const topic = cluster.addTopic('orders', [1, 1, 1, 1, 2])
+  const topic = cluster.addTopic('orders', leaders)
   const producer = client.producer(options)
   const send = async (partition: number, value = 'v') => {
     const sent = watch(producer.send({ topic: 'orders', partition, value }))
@@ -62,17 +62,25 @@ describe('producer: records that arrive while a request is in flight', () => {
     await close()
   })
 
-  it('no response to a request for three partitions -> the next one follows after 7 ms', async () => {
-    const { clock, send, laterRequests, respond, close } = await withRequestInFlight()
-    for (const partition of [0, 1, 2]) await send(partition)
-    await respond(0)
-    await send(3)
-    await clock.run(6)
-    expect(laterRequests()).toHaveLength(1)
-    await clock.run(1)
-    expect(laterRequests().at(-1)).toEqual([3])
-    await close()
-  })
+  it.each([
+    [3, 7],
+    [100, 104],
+    [600, 500],
+  ])(
+    'no response to a request for %i partitions -> the next one follows after %i ms',
+    async (count, waitMs) => {
+      const leaders = Array.from({ length: count + 1 }, () => 1)
+      const { clock, send, laterRequests, respond, close } = await withRequestInFlight({}, leaders)
+      for (let partition = 0; partition < count; partition++) await send(partition)
+      await respond(0)
+      await send(count)
+      await clock.run(waitMs - 1)
+      expect(laterRequests().map(({ length }) => length)).toEqual([count])
+      await clock.run(1)
+      expect(laterRequests().at(-1)).toEqual([count])
+      await close()
+    },
+  )
 
   it('a stalled partition -> delays nothing once a later request has a response', async () => {
     const { clock, send, laterRequests, respond, close } = await withRequestInFlight()
