@@ -12,6 +12,7 @@ function lanesOf(options: Pick<LanesOptions, 'seeds' | 'lanes'> & Partial<LanesO
   const nameOf = (flavour: WorkerOptions): string => (flavour === PLAIN ? 'plain' : 'other')
   const lanes = new Lanes({
     flavours: [PLAIN, OTHER],
+    isCompared: () => true,
     isOver: () => false,
     request: { invariants: true, faults: ['kill'] },
     newWorker(flavour) {
@@ -44,6 +45,13 @@ describe('Lanes', () => {
       expect(seen.alive).toBe(0)
     },
   )
+
+  it('seeds that are not compared -> run and reported in the first flavour only', async () => {
+    const { lanes, seen } = lanesOf({ seeds: [7, 8, 9], lanes: 2, isCompared: (seed) => seed === 8 })
+    await lanes.run()
+    expect(seen.seeds.sort()).toEqual(['plain 7', 'plain 8, other 8', 'plain 9'])
+    expect([seen.runs.length, seen.alive]).toEqual([4, 0])
+  })
 
   it('one flavour is slower -> who is done with the other helps, with a process of that flavour', async () => {
     const { lanes, seen } = lanesOf({ seeds: [1, 2, 3, 4, 5, 6], lanes: 2 })

@@ -6,6 +6,8 @@ export interface LanesOptions {
   readonly seeds: readonly number[]
   /** The ways in which each seed is run; what the seed does must not depend on them. */
   readonly flavours: readonly WorkerOptions[]
+  /** Whether the seed runs in every flavour; if not, it runs only in the first. */
+  readonly isCompared: (seed: number) => boolean
   /** How many runs there are at once. */
   readonly lanes: number
   /** Whether no other seed may begin. */
@@ -22,7 +24,7 @@ export interface LanesOptions {
 }
 
 /**
- * Runs every seed in each flavour. A lane stays with one flavour, and so with one warm process, until nothing of that is left;
+ * Runs every seed in each of its flavours. A lane stays with one flavour, and so with one warm process, until nothing of that is left;
  * then it helps with another. Flavours that are slower than others keep no core idle in this way.
  */
 export class Lanes {
@@ -35,10 +37,12 @@ export class Lanes {
   constructor(options: LanesOptions) {
     this.#options = options
     const reversed = [...options.seeds].reverse()
-    this.#waiting = options.flavours.map(() => [...reversed])
+    this.#waiting = options.flavours.map((_, at) =>
+      reversed.filter((seed) => at === 0 || options.isCompared(seed)),
+    )
   }
 
-  /** Resolves when every seed that began has been run in each flavour. */
+  /** Resolves when every seed that began has been run in each of its flavours. */
   async run(): Promise<void> {
     await Promise.all(Array.from({ length: this.#options.lanes }, (_, lane) => this.#lane(lane)))
   }
@@ -77,13 +81,13 @@ export class Lanes {
   }
 
   #ended(at: number, report: RunReport): void {
-    const { flavours, onRun, onSeed } = this.#options
+    const { flavours, isCompared, onRun, onSeed } = this.#options
     onRun(report)
     const reports = this.#reports.get(report.seed) ?? flavours.map(() => null)
     reports[at] = report
     this.#reports.set(report.seed, reports)
     const all = reports.filter((each) => each !== null)
-    if (all.length < flavours.length) return
+    if (all.length < flavours.length && isCompared(report.seed)) return
     this.#reports.delete(report.seed)
     onSeed(all)
   }

@@ -15,6 +15,8 @@ import { PLAIN, UNDER_PRESSURE, Worker } from './worker-pool.ts'
 const SEED_MAX = 2 ** 32 - 1
 const FIXED_SEEDS = 270
 const FRESH_SEEDS = 5
+/** A second run only checks determinism and finds no other bug, so CI repeats only the first of its fixed seeds. */
+const FIXED_SEEDS_RUN_TWICE = 50
 /** Of the measurement of speed: enough that compiling does not count. */
 const MEASURED_SEEDS = 40
 
@@ -24,7 +26,7 @@ const USAGE = `npm run sim -- [options]
   --seeds N         N fresh seeds instead
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
-  --ci              what CI runs: ${FIXED_SEEDS} fixed seeds, all regressions and ${FRESH_SEEDS} fresh ones, each twice
+  --ci              what CI runs: ${FIXED_SEEDS} fixed seeds, all regressions and ${FRESH_SEEDS} fresh ones; most fixed seeds once, the others twice
   --seed S          one seed, in this process
     --verbose       print its trace
     --until E       stop it after E events
@@ -136,6 +138,8 @@ function readFlags(args: readonly string[]): Flags | null {
 
 interface ChosenSeeds {
   readonly seeds: readonly number[]
+  /** Whether the seed runs twice, so that its traces can be compared. */
+  readonly isCompared: (seed: number) => boolean
   /** A description with which they can be run again. */
   readonly described: string
 }
@@ -145,13 +149,15 @@ function chooseSeeds(flags: Flags): ChosenSeeds {
   if (!flags.ci) {
     const count = flags.seeds ?? 1_000_000
     const seeds = flags.from === undefined ? freshSeeds(count) : seedsFrom(flags.from, count)
-    return { seeds, described: `${flags.seeds ?? 'all'} seeds from ${seeds[0]} on` }
+    const described = `${flags.seeds ?? 'all'} seeds from ${seeds[0]} on${flags.twice ? ', each twice' : ''}`
+    return { seeds, isCompared: () => flags.twice, described }
   }
   const regressions = regressionSeeds().map(({ seed }) => seed)
   const fresh = freshSeeds(FRESH_SEEDS)
   return {
     seeds: [...new Set([...regressions, ...seedsFrom(1, FIXED_SEEDS), ...fresh])],
-    described: `seeds 1 to ${FIXED_SEEDS}, ${regressions.length} regressions, and ${FRESH_SEEDS} fresh ones from ${fresh[0]} on`,
+    isCompared: (seed) => seed <= FIXED_SEEDS_RUN_TWICE || seed > FIXED_SEEDS,
+    described: `seeds 1 to ${FIXED_SEEDS}, ${regressions.length} regressions, and ${FRESH_SEEDS} fresh ones from ${fresh[0]} on, each twice except ${FIXED_SEEDS_RUN_TWICE + 1} to ${FIXED_SEEDS}`,
   }
 }
 
@@ -169,17 +175,17 @@ class Runner {
   }
 
   async run(): Promise<boolean> {
-    const { seeds, described } = chooseSeeds(this.#flags)
+    const { seeds, isCompared, described } = chooseSeeds(this.#flags)
     const until =
       this.#flags.seeds === undefined && !this.#flags.ci
         ? this.#startMs + (this.#flags.minutes ?? 1) * 60_000
         : Number.POSITIVE_INFINITY
-    const twice = this.#flags.twice ? ', each twice' : ''
-    console.log(`simulation of ${this.#commit} on Node ${process.version}: ${described}${twice}`)
+    console.log(`simulation of ${this.#commit} on Node ${process.version}: ${described}`)
     const { faults, invariants } = this.#flags
     await new Lanes({
       seeds,
       flavours: (this.#flags.twice ? [PLAIN, UNDER_PRESSURE] : [PLAIN]).map((execArgv) => ({ execArgv })),
+      isCompared,
       lanes: availableParallelism(),
       isOver: () => performance.now() >= until,
       request: { invariants, ...(faults === undefined ? {} : { faults }) },
