@@ -154,7 +154,7 @@ export interface Pace {
 
 /** @throws UsageError */
 export function planOf(flags: Flags): Plan {
-  const pace = paceOf(flags, { seconds: 3, budgetMs: 15 * 60_000 })
+  const pace = paceOf(flags, { seconds: 3, budgetMs: 25 * 60_000 })
   const secondNode = flags.node === undefined ? null : nodeBinaryAt(flags.node)
   const contenders = new Set(
     chosen('--with', flags.with ?? (pace.small ? 'pipeline' : undefined), CONTENDERS),

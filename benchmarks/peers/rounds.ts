@@ -8,13 +8,17 @@ import { figureText, type Sample } from './results.js'
 
 /** Each failure may cost a whole timeout, so a contender leaves the run after this many. */
 const FAILURES_MAX = 2
-/** Four JVMs compile for long on few cores, and again when a new topic or load takes another branch. */
-const WARM_CYCLES = { kafka: 4, vltava: 1, 'vltava-second-node': 1 } as const
+/** JVMs and V8 both compile for long on few cores, and again when a new topic or load takes another branch. */
+const WARM_CYCLES = 4
+const WARM_CONTENDERS = ['kafka', 'vltava', 'vltava-second-node'] as const
 /** A compiler counts calls, and large batches make few. Many small appends warm up the servers sooner. */
 const WARM_LOADS: readonly Partial<Scenario>[] = [
-  { verb: 'produce', partitions: 6, turnShare: 1 },
-  { verb: 'keyed', partitions: 24, turnShare: 3 },
+  { verb: 'produce', partitions: 6, turnShare: 2 },
+  { verb: 'keyed', partitions: 24, turnShare: 2 },
 ]
+/** Code that runs once per request is optimized only after several thousand requests, and the loads above make fewer. */
+const WARM_REQUESTS = { verb: 'awaited', partitions: 6, producers: 1, fsync: true, turnShare: 12 } as const
+const WARM_REQUESTS_CONTENDERS = ['pipeline', 'kafka-no-linger', 'vltava', 'vltava-second-node'] as const
 /** The rounds that write leave the rest of the budget to those that read. */
 const WRITE_BUDGET_SHARE = 0.82
 
@@ -41,10 +45,14 @@ export class Rounds {
   }
 
   async #warmServers(): Promise<void> {
-    for (const [name, cycles] of Object.entries(WARM_CYCLES)) {
+    for (const name of WARM_CONTENDERS) {
       const first = this.#entries.find(({ contender }) => contender === name)
-      for (let left = cycles; first !== undefined && left > 0; left--)
+      for (let left = WARM_CYCLES; first !== undefined && left > 0; left--)
         for (const load of WARM_LOADS) await this.#warmUp(first, { ...load, fsync: left % 2 === 1 })
+    }
+    for (const name of WARM_REQUESTS_CONTENDERS) {
+      const first = this.#entries.find(({ contender }) => contender === name)
+      if (first !== undefined) await this.#warmUp(first, WARM_REQUESTS)
     }
   }
 
