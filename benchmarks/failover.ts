@@ -40,12 +40,13 @@ class SerialProducer {
   }
 
   async #run(client: Client, target: { readonly topic: string; readonly partition: number }): Promise<void> {
+    const { topic, partition } = target
     const producer = client.producer()
     // The first send includes the metadata lookup and connection setup, so it is not measured.
     let lastMs: number | null = null
     while (!this.#isStopped) {
       try {
-        await producer.send({ ...target, value: 'x'.repeat(100) })
+        await producer.send({ topic, partition, value: 'x'.repeat(100) })
         this.stats.acknowledged++
       } catch {
         this.stats.failed++
