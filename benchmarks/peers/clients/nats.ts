@@ -35,16 +35,14 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
   const { streams } = await library.jetstreamManager(connection, { timeout: 10_000 })
   const each = <T>(topic: string, task: (name: string) => Promise<T>): Promise<T[]> =>
     Promise.all(PARTITIONS.map((partition) => task(`${topic}-${partition}`)))
-  // A new cluster places no stream until its leader has heard from all servers.
-  const add = (name: string, attempts: number): Promise<unknown> =>
-    streams.add({ name, subjects: [name], storage: 'file', num_replicas: 3 }).catch((error: unknown) => {
-      if (attempts === 1) throw error
-      return delay(250).then(() => add(name, attempts - 1))
-    })
   return {
     create: async (topic) => {
-      await each(topic, (name) => add(name, CREATE_ATTEMPTS))
-      await each(topic, (name) => stream.publish(name, Buffer.from('.')))
+      // A new cluster places no stream until its leader has heard from all servers.
+      await each(topic, (name) =>
+        retrying(() => streams.add({ name, subjects: [name], storage: 'file', num_replicas: 3 })),
+      )
+      // A new stream has no responder until the other servers know its leader's subscription.
+      await each(topic, (name) => retrying(() => stream.publish(name, Buffer.from('.'))))
     },
     remove: async (topic) => {
       await each(topic, (name) => streams.delete(name))
@@ -64,4 +62,11 @@ export async function connect(ports: readonly number[]): Promise<Driver> {
       }
     },
   }
+}
+
+function retrying(call: () => Promise<unknown>, attempts: number = CREATE_ATTEMPTS): Promise<unknown> {
+  return call().catch((error: unknown) => {
+    if (attempts === 1) throw error
+    return delay(250).then(() => retrying(call, attempts - 1))
+  })
 }
