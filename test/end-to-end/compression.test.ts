@@ -12,7 +12,9 @@ describe('commands with compression', () => {
     runCommand([...line.split(' '), '-b', cluster.bootstrap], { input })
 
   beforeAll(async () => {
-    cluster = await startCluster('compression', { brokers: 1 })
+    // Without checkpoints, the dump finds the small batches only in the journal.
+    const settings = { 'log.journal.checkpoint.interval.ms': '600000' }
+    cluster = await startCluster('compression', { brokers: 1, settings })
   })
   afterAll(() => destroyCluster(cluster))
 

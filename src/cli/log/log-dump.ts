@@ -90,7 +90,7 @@ function asJson(item: DumpItem): string {
   }
 }
 
-function batchFields({ header, isCrcRight }: BatchItem) {
+function batchFields({ header, isCrcRight, isFromJournal }: BatchItem) {
   const { crc, lastOffsetDelta, baseOffset, ...rest } = header
   return {
     baseOffset,
@@ -98,6 +98,7 @@ function batchFields({ header, isCrcRight }: BatchItem) {
     ...rest,
     crc: crc.toString(16).padStart(8, '0'),
     isCrcRight,
+    isFromJournal,
   }
 }
 
@@ -155,7 +156,7 @@ function journalEntryAsText({ sequence, entry, isVoid }: JournalEntryItem): stri
   return `${start}  segment ${entry.segmentBaseOffset}${isVoid ? '  void' : ''}`
 }
 
-function batchAsText({ position, header, isCrcRight }: BatchItem): string {
+function batchAsText({ position, header, isCrcRight, isFromJournal }: BatchItem): string {
   const { baseOffset, lastOffsetDelta, leaderEpoch, sizeBytes, compression, recordsCount } = header
   const { baseTimestampMs, maxTimestampMs, producerId, producerEpoch, baseSequence } = header
   const times =
@@ -175,6 +176,7 @@ function batchAsText({ position, header, isCrcRight }: BatchItem): string {
     ...(header.isTransactional ? ['transactional'] : []),
     ...(header.isControl ? ['control'] : []),
     ...(header.isLogAppendTime ? ['append time'] : []),
+    ...(isFromJournal ? ['from the journal'] : []),
   ].join('  ')
 }
 

@@ -77,7 +77,7 @@ async function collectPartitionLogs(
   }
 }
 
-async function logDirectoryLayout(fileSystem: FileSystem, path: string): Promise<DirectoryLayout> {
+export async function logDirectoryLayout(fileSystem: FileSystem, path: string): Promise<DirectoryLayout> {
   const standalone: DirectoryLayout = {
     dataPath: null,
     isDataDirectory: false,

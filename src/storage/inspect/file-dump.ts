@@ -5,12 +5,19 @@ import { type BatchHeader, type RecordView, readBatchHeader, readRecords } from 
 import { isLockName } from '../directory/directory-lock.ts'
 import type { FileDependencies } from '../files/atomic-file.ts'
 import { readSmallFile } from '../files/file-io.ts'
-import { directoryOf, type FileHandle, type FileSystem, fileErrorCodeOf } from '../files/file-system.ts'
+import {
+  directoryOf,
+  type FileHandle,
+  type FileSystem,
+  fileErrorCodeOf,
+  joinPath,
+} from '../files/file-system.ts'
 import { JOURNAL_FILE, type JournalBatches } from '../journal/journal-format.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
-import { segmentFiles } from '../segment/segment-files.ts'
+import { findLogFiles, segmentFiles } from '../segment/segment-files.ts'
 import type { TimeIndexEntry } from '../segment/time-index.ts'
 import { type CrcCheckedBatch, walkBatches } from './batch-walk.ts'
+import { logDirectoryLayout } from './directory-layout.ts'
 import { type DirectoryOverview, readOverview } from './directory-overview.ts'
 import { parseOffsetEntries, parseTimeEntries } from './index-check.ts'
 import { type JournalItem, walkJournal } from './journal-inspection.ts'
@@ -30,6 +37,7 @@ export type DumpItem =
       readonly position: number
       readonly header: BatchHeader
       readonly isCrcRight: boolean
+      readonly isFromJournal: boolean
     }
   | { readonly type: 'record'; readonly record: RecordView }
   /** Records that could not be decoded. */
@@ -99,8 +107,11 @@ async function readOrEmpty(fileSystem: FileSystem, path: string): Promise<Uint8A
   return (await readSmallFile(fileSystem, path)) ?? new Uint8Array(0)
 }
 
+/** The batches of the file, followed by those that only the journal has. */
 async function* dumpSegment(options: DumpOptions, baseOffset: Offset): AsyncGenerator<DumpItem> {
-  const { fileSystem, cpu, path, fromOffset, records } = options
+  const { fileSystem, cpu, path, fromOffset } = options
+  // The journal is read first, because a checkpoint may move batches from there to the file at any moment.
+  const journaled = await journaledBatchesOfSegment(options, baseOffset)
   const handle = await fileSystem.open(path, 'read')
   try {
     const endPosition = await handle.size()
@@ -110,13 +121,36 @@ async function* dumpSegment(options: DumpOptions, baseOffset: Offset): AsyncGene
         const bytes = found.endPosition - found.position
         yield { type: 'garbage', position: found.position, bytes, reason: found.reason }
       } else if (found.nextOffset > fromOffset) {
-        yield batchItem(found)
-        if (records) yield* recordItems(options, found)
+        if (found.isCrcRight) journaled.delete(found.position)
+        yield* batchItems(options, found, { isFromJournal: false })
       }
     }
   } finally {
     await handle.close()
   }
+  for (const found of journaled.values()) yield* batchItems(options, found, { isFromJournal: true })
+}
+
+/** The batches that a replay would write to this file, by position. Like replay, it considers only a log's last segment. */
+async function journaledBatchesOfSegment(
+  options: DumpOptions,
+  baseOffset: Offset,
+): Promise<Map<number, CrcCheckedBatch>> {
+  const { fileSystem, path } = options
+  const batches = new Map<number, CrcCheckedBatch>()
+  const directory = directoryOf(path)
+  const { dataPath, logs } = await logDirectoryLayout(fileSystem, directory)
+  if (dataPath === null || path !== segmentFiles(directory, baseOffset).log) return batches
+  const names = (await fileSystem.list(directory)).map(({ name }) => name)
+  const { baseOffsets } = findLogFiles(names, { path: directory, startOffset: 0 })
+  const journalPath = joinPath(dataPath, JOURNAL_FILE)
+  if (baseOffsets.at(-1) !== baseOffset || !(await fileSystem.exists(journalPath))) return batches
+  for await (const item of walkJournal(options, journalPath)) {
+    if (item.type === 'journal' || item.entry.kind === 'fence' || item.isVoid) continue
+    if (item.entry.key !== logs[0]!.key || item.entry.segmentBaseOffset !== baseOffset) continue
+    for (const found of await journaledBatches(options, item.entry)) batches.set(found.position, found)
+  }
+  return batches
 }
 
 /** Each entry is followed by its batches, whose positions are those in the segment file. */
@@ -126,10 +160,7 @@ async function* dumpJournal(options: DumpOptions): AsyncGenerator<DumpItem> {
     else {
       const batches = await journaledBatches(options, item.entry)
       if (batches.length > 0) yield item
-      for (const found of batches) {
-        yield batchItem(found)
-        if (options.records) yield* recordItems(options, found)
-      }
+      for (const found of batches) yield* batchItems(options, found, { isFromJournal: true })
     }
   }
 }
@@ -154,13 +185,19 @@ async function journaledBatches(
   return batches
 }
 
-function batchItem({ bytes, at, position, isCrcRight }: CrcCheckedBatch): DumpItem {
+function* batchItems(
+  options: DumpOptions,
+  found: CrcCheckedBatch,
+  { isFromJournal }: { readonly isFromJournal: boolean },
+): Generator<DumpItem> {
+  const { bytes, at, position, isCrcRight } = found
   try {
-    return { type: 'batch', position, header: readBatchHeader(bytes, at), isCrcRight }
+    yield { type: 'batch', position, header: readBatchHeader(bytes, at), isCrcRight, isFromJournal }
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
-    return { type: 'garbage', position, bytes: bytes.length, reason: error.message }
+    yield { type: 'garbage', position, bytes: bytes.length, reason: error.message }
   }
+  if (options.records) yield* recordItems(options, found)
 }
 
 function* recordItems({ cpu, fromOffset }: DumpOptions, found: CrcCheckedBatch): Generator<DumpItem> {

@@ -4,9 +4,15 @@ import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.
 import { verifyDirectory } from '../../../src/storage/inspect/directory-verifier.ts'
 import { dump } from '../../../src/storage/inspect/file-dump.ts'
 import { HEADER_POSITIONS, RING_POSITION } from '../../../src/storage/journal/journal-format.ts'
-import { KEY0, P0, PATH } from '../directory-fixtures.ts'
+import { KEY0, P0, P1, PATH } from '../directory-fixtures.ts'
 import { cpu } from '../fixtures.ts'
-import { appendEach, JOURNAL_PATH, openJournaled } from '../journal/journal-fixtures.ts'
+import {
+  appendEach,
+  firstSegmentOf,
+  JOURNAL_PATH,
+  LARGE,
+  openJournaled,
+} from '../journal/journal-fixtures.ts'
 
 /** Rounds of one sector each: a, b, two fences, c, d. The last two are in no segment. */
 async function crashedDisk(): Promise<MemoryFileSystem> {
@@ -67,5 +73,54 @@ describe('log dump of a journal', () => {
       if (item.type === 'record') items.push(cpu.decodeUtf8(item.record.value!))
     }
     expect(items).toEqual([6 * SECTOR_BYTES, 'void', 'b', 'fence', 'fence', 'batches', 'c', 'batches', 'd'])
+  })
+})
+
+describe('log dump of a segment', () => {
+  /** The values, with a star on those from the journal. */
+  async function dumped(fileSystem: MemoryFileSystem, path = firstSegmentOf(P0), fromOffset = 0) {
+    const values = []
+    let mark = ''
+    for await (const item of dump({ fileSystem, cpu, path, records: true, fromOffset })) {
+      if (item.type === 'batch') mark = item.isFromJournal ? '*' : ''
+      if (item.type === 'record') values.push(cpu.decodeUtf8(item.record.value!.subarray(0, 1)) + mark)
+    }
+    return values
+  }
+
+  it('a running node -> each acknowledged record of that log once, wherever it is', async () => {
+    const disk = new MemoryFileSystem()
+    const { open } = await openJournaled(disk)
+    const [log, other] = [await open(P0), await open(P1)]
+    await appendEach(log, ['a'])
+    await appendEach(other, ['w', 'x', 'y', 'z'])
+    expect(await dumped(disk)).toEqual(['a*'])
+    await appendEach(log, ['b'], LARGE)
+    await appendEach(log, ['c', 'd'])
+    expect(await dumped(disk)).toEqual(['a', 'b', 'c*', 'd*'])
+    expect(await dumped(disk, firstSegmentOf(P0), 3)).toEqual(['d*'])
+  })
+
+  it('after a crash -> the records of the journal too, without truncated ones', async () => {
+    expect(await dumped(await crashedDisk())).toEqual(['a', 'c*', 'd*'])
+  })
+
+  it('a checkpoint during the dump -> no record is missed', async () => {
+    const disk = new MemoryFileSystem()
+    const { open, directory } = await openJournaled(disk)
+    const log = await open(P0)
+    await appendEach(log, ['a'], LARGE)
+    await appendEach(log, ['b'])
+    const items = dump({ fileSystem: disk, cpu, path: firstSegmentOf(P0), records: false, fromOffset: 0 })
+    await items.next()
+    await directory.close({ cleanBrokerEpoch: null })
+    expect((await items.next()).value).toMatchObject({ header: { baseOffset: 1 } })
+  })
+
+  it('a copy outside the data directory -> only the file', async () => {
+    const disk = await crashedDisk()
+    const copy = `/${'0'.repeat(20)}.log`
+    disk.plant(copy, disk.peek(firstSegmentOf(P0))!)
+    expect(await dumped(disk, copy)).toEqual(['a'])
   })
 })
