@@ -6,7 +6,7 @@ import { readRange, writeFully } from '../files/file-io.ts'
 import type { FileHandle, FileSystem } from '../files/file-system.ts'
 import type { JournalBatches } from '../journal/journal-format.ts'
 import { type JournalSource, type JournalSummary, readEntries } from '../journal/journal-scan.ts'
-import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
+import { lastBaseOffsetOf, segmentFiles } from '../segment/segment-files.ts'
 
 /** Entries are collected up to this many bytes, so that each log gets few large writes. */
 const PENDING_MAX_BYTES = 8 * 1024 * 1024
@@ -124,10 +124,7 @@ class LogReplay {
   }
 
   async #findLastSegment(): Promise<Offset> {
-    this.#lastSegmentBaseOffset ??= (await this.#fileSystem.list(this.#directory)).reduce(
-      (last, { name }) => Math.max(last, baseOffsetOfLogFile(name) ?? -1),
-      -1,
-    )
+    this.#lastSegmentBaseOffset ??= lastBaseOffsetOf(await this.#fileSystem.list(this.#directory))
     return this.#lastSegmentBaseOffset
   }
 

@@ -14,7 +14,7 @@ import {
 } from '../files/file-system.ts'
 import { JOURNAL_FILE, type JournalBatches } from '../journal/journal-format.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
-import { findLogFiles, segmentFiles } from '../segment/segment-files.ts'
+import { lastBaseOffsetOf, segmentFiles } from '../segment/segment-files.ts'
 import type { TimeIndexEntry } from '../segment/time-index.ts'
 import { type CrcCheckedBatch, walkBatches } from './batch-walk.ts'
 import { logDirectoryLayout } from './directory-layout.ts'
@@ -141,10 +141,9 @@ async function journaledBatchesOfSegment(
   const directory = directoryOf(path)
   const { dataPath, logs } = await logDirectoryLayout(fileSystem, directory)
   if (dataPath === null || path !== segmentFiles(directory, baseOffset).log) return batches
-  const names = (await fileSystem.list(directory)).map(({ name }) => name)
-  const { baseOffsets } = findLogFiles(names, { path: directory, startOffset: 0 })
+  if (lastBaseOffsetOf(await fileSystem.list(directory)) !== baseOffset) return batches
   const journalPath = joinPath(dataPath, JOURNAL_FILE)
-  if (baseOffsets.at(-1) !== baseOffset || !(await fileSystem.exists(journalPath))) return batches
+  if (!(await fileSystem.exists(journalPath))) return batches
   for await (const item of walkJournal(options, journalPath)) {
     if (item.type === 'journal' || item.entry.kind === 'fence' || item.isVoid) continue
     if (item.entry.key !== logs[0]!.key || item.entry.segmentBaseOffset !== baseOffset) continue

@@ -1,7 +1,7 @@
 // Segment file names: the base offset in 20 digits, so that names sort by offset.
 import type { Offset } from '../../model/ids.ts'
 import { removeIfPresent } from '../files/file-io.ts'
-import { type FileSystem, joinPath } from '../files/file-system.ts'
+import { type DirectoryEntry, type FileSystem, joinPath } from '../files/file-system.ts'
 
 const BASE_OFFSET_DIGITS = 20
 const LOG_SUFFIX = '.log'
@@ -38,6 +38,11 @@ export function baseOffsetOfLogFile(name: string): Offset | null {
   if (name.length !== BASE_OFFSET_DIGITS + LOG_SUFFIX.length || !/^\d{20}\.log$/.test(name)) return null
   const baseOffset = Number(name.slice(0, BASE_OFFSET_DIGITS))
   return Number.isSafeInteger(baseOffset) ? baseOffset : null
+}
+
+/** The base offset of the last segment in a log's directory; -1 if it has none. */
+export function lastBaseOffsetOf(entries: readonly DirectoryEntry[]): Offset {
+  return entries.reduce((last, { name }) => Math.max(last, baseOffsetOfLogFile(name) ?? -1), -1)
 }
 
 function isDeletedLogFile(name: string): boolean {
