@@ -8,7 +8,7 @@ import { build } from 'rolldown'
 
 const TOOLS = ['esbuild@0.28', 'webpack@5', 'jest@30', 'jest-environment-jsdom@30']
 
-/** webpack warns about the optional peer dependencies of ws in every project that bundles it (docs/client.md). */
+/** webpack warns about the optional peer dependencies of ws in every project that bundles it (docs/guides/client.md). */
 const WS_OPTIONAL_PEERS = {
   module: /node_modules[\\/]ws[\\/]/,
   message: /Can't resolve '(bufferutil|utf-8-validate)'/,
@@ -60,7 +60,7 @@ export async function bundleMainJob(project, target) {
   return bundles
 }
 
-/** Runs Jest with the flag that docs/testing.md names, in the node and jsdom environments. */
+/** Runs Jest with the flag that docs/guides/testing.md names, in the node and jsdom environments. */
 export function runJest(project) {
   copyFileSync(new URL('runner-job.mjs', import.meta.url), join(project, 'runner-job.test.js'))
   for (const testEnvironment of ['node', 'jsdom']) {

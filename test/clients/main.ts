@@ -22,7 +22,7 @@ const command = new Command('npm run test:clients --')
   .option('--step-seconds <seconds>', 'the deadline of each step', between(1, 3_600), 300)
   .option('--only-logins', 'only the steps with TLS, logins and rules')
   .option('--verbose', 'print the logs of the clients')
-  .option('--publish', 'write the table into docs/kafka-clients.md; needs all clients')
+  .option('--publish', 'write the table into docs/guides/kafka-clients.md; needs all clients')
   .parse()
 const options = command.opts<{
   records: number

@@ -1,4 +1,4 @@
-// npm run screenshots: makes the pictures of docs/console.md from three real brokers. With a folder as its argument it writes there,
+// npm run screenshots: makes the pictures of docs/operations/console.md from three real brokers. With a folder as its argument it writes there,
 // and adds every view in the dark theme and on a phone.
 import { execFile } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'

@@ -1,4 +1,4 @@
-// Holds docs/configuration.md to the tables of settings.
+// Holds docs/reference/configuration.md to the tables of settings.
 import { describe, expect, it } from 'vitest'
 import { resolveConsumerOptions } from '../../src/client/consumer/consumer-options.ts'
 import { resolveProducerOptions } from '../../src/client/producer/producer-options.ts'
@@ -18,7 +18,7 @@ import { expectGenerated, readDocument } from './documents.ts'
 import { code, table } from './markdown.ts'
 import { readableRange, readableValue } from './readable-values.ts'
 
-const path = 'docs/configuration.md'
+const path = 'docs/reference/configuration.md'
 const settings = Object.entries(NODE_SETTINGS) as [NodeSettingName, NodeSetting][]
 
 function defaultOf(row: NodeSetting): string {
@@ -138,7 +138,7 @@ const DIFFERENCES: readonly Difference[] = [
   },
 ]
 
-describe('docs/configuration.md', () => {
+describe('docs/reference/configuration.md', () => {
   it('the settings of a node: as in the code', () => {
     const rows = settings.map(([name, row]) => [
       code(name),

@@ -1,4 +1,4 @@
-// Runs the examples of docs/consuming.md as processes, which must also end by themselves.
+// Runs the examples of docs/guides/consuming.md as processes, which must also end by themselves.
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
@@ -13,7 +13,9 @@ const TIMEOUT_MS = 120_000
 it(
   'the guide to consuming: the worker retries and stops in order, and the loop goes on where it ended',
   async ({ signal, onTestFinished }) => {
-    const [worker, loop, cursor] = codeBlocks(readDocument('docs/consuming.md')).map(({ text }) => text)
+    const [worker, loop, cursor] = codeBlocks(readDocument('docs/guides/consuming.md')).map(
+      ({ text }) => text,
+    )
     expect(worker!.split('\n').length).toBeLessThanOrEqual(WORKER_LINES_MAX)
     const cluster = await startCluster({ brokers: 1, sockets: true })
     onTestFinished(() => cluster.stop())

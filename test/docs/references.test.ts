@@ -74,10 +74,14 @@ describe('the checks of documents', () => {
   })
 
   it('a link to a file or a heading that does not exist -> refused', () => {
-    expect(problemOfLink('docs/guarantees.md', 'PROTOCOL.md#produce')).toBeNull()
-    expect(problemOfLink('docs/guarantees.md', '../README.md')).toBeNull()
-    expect(problemOfLink('docs/guarantees.md', 'GONE.md')).toBe('GONE.md: there is no docs/GONE.md')
-    expect(problemOfLink('docs/guarantees.md', '#gone')).toBe('#gone: docs/guarantees.md has no such heading')
+    expect(problemOfLink('docs/reference/guarantees.md', 'protocol.md#produce')).toBeNull()
+    expect(problemOfLink('docs/reference/guarantees.md', '../../README.md')).toBeNull()
+    expect(problemOfLink('docs/reference/guarantees.md', 'GONE.md')).toBe(
+      'GONE.md: there is no docs/reference/GONE.md',
+    )
+    expect(problemOfLink('docs/reference/guarantees.md', '#gone')).toBe(
+      '#gone: docs/reference/guarantees.md has no such heading',
+    )
   })
 
   it('headings: their anchors are those of GitHub', () => {

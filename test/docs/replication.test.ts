@@ -1,4 +1,4 @@
-// Runs the program of docs/replication.md as it stands there, and holds the page to the stories and to its sources.
+// Runs the program of docs/guides/reading-from-replicas.md as it stands there, and holds the page to the stories and to its sources.
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -8,7 +8,7 @@ import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 import { readDocument } from './documents.ts'
 import { codeBlocks } from './markdown.ts'
 
-const guide = readDocument('docs/replication.md')
+const guide = readDocument('docs/guides/reading-from-replicas.md')
 
 const found = (pattern: RegExp): ReadonlySet<string> => new Set(guide.match(pattern))
 

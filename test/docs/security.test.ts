@@ -1,4 +1,4 @@
-// Follows docs/security.md with real processes. Commands and settings come from the page.
+// Follows docs/operations/security.md with real processes. Commands and settings come from the page.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -15,7 +15,7 @@ import { BROKERS, freeBasePort, runScript, scriptOf, TOUR_TIMEOUT_MS } from './t
 
 type Settings = Readonly<Record<string, string>>
 
-const page = readDocument('docs/security.md')
+const page = readDocument('docs/operations/security.md')
 const blocks = codeBlocks(page)
 
 /** Makes the files of a node, and returns the settings of each round. */
@@ -70,7 +70,7 @@ async function rollUnderLoad(
   expect(await readNumbers(client, topic)).toEqual(stream.acknowledged)
 }
 
-describe('docs/security.md', { timeout: TOUR_TIMEOUT_MS }, () => {
+describe('docs/operations/security.md', { timeout: TOUR_TIMEOUT_MS }, () => {
   it('SEC-36: the tour -> runs as the text says, and no log has a secret', async () => {
     const directory = makeDirectory('security')
     const dataDir = join(directory, '.vltava')

@@ -1,4 +1,4 @@
-// Makes the examples of docs/tools.md by running the commands on a small data directory.
+// Makes the examples of docs/operations/tools.md by running the commands on a small data directory.
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -72,11 +72,11 @@ async function example(name: string, commands: readonly string[]): Promise<strin
     } else sessions.push(await session(command))
   }
   const body = `\`\`\`\n${sessions.join('\n')}\`\`\``
-  expectGenerated({ path: 'docs/tools.md', name, body })
+  expectGenerated({ path: 'docs/operations/tools.md', name, body })
   return body
 }
 
-describe('docs/tools.md', () => {
+describe('docs/operations/tools.md', () => {
   it('the examples: are what the commands print', async () => {
     await example('dump', [
       `dump ${SHOWN_PATH}`,

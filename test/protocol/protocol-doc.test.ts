@@ -1,4 +1,4 @@
-// Holds docs/protocol-reference.md to the code: its tables are made from the values that the code runs on.
+// Holds docs/reference/protocol-messages.md to the code: its tables are made from the values that the code runs on.
 import { readFileSync } from 'node:fs'
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
@@ -15,7 +15,7 @@ import { anchors, code, table } from '../docs/markdown.ts'
 import { commentOf, type FieldRow, readableNumbers, SchemaComments } from '../docs/schema-comments.ts'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 
-const path = 'docs/protocol-reference.md'
+const path = 'docs/reference/protocol-messages.md'
 const comments = new SchemaComments()
 const byKey = APIS.toSorted((a, b) => a.key - b.key)
 const limits = new Map<string, unknown>(Object.entries(LIMITS))
@@ -82,7 +82,7 @@ function limitRows(): readonly (readonly string[])[] {
   })
 }
 
-describe('docs/protocol-reference.md', () => {
+describe('docs/reference/protocol-messages.md', () => {
   it('the table of APIs: as in the code', () => {
     const rows = byKey.map(({ key, name, version, caller, servedBy, oneWay }) => [
       String(key),

@@ -1,4 +1,4 @@
-// The levels of durability that docs/guarantees.md promises, each with whole nodes that lose their power.
+// The levels of durability that docs/reference/guarantees.md promises, each with whole nodes that lose their power.
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../src/client/client.ts'
 import type { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'

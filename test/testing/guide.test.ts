@@ -1,4 +1,4 @@
-// Runs the examples of docs/testing.md as they stand there: the first version fails under the seed that the text shows, and
+// Runs the examples of docs/guides/testing.md as they stand there: the first version fails under the seed that the text shows, and
 // passes once its difference is applied. UPDATE_DOCS=1 writes down what the first version says now.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { type CodeBlock, codeBlocks } from '../docs/markdown.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 
-const GUIDE = 'docs/testing.md'
+const GUIDE = 'docs/guides/testing.md'
 const ENTRY = join(REPOSITORY_ROOT, 'src/testing/index.ts')
 
 const guide = readDocument(GUIDE)

@@ -1,4 +1,4 @@
-// Encodes consistency tokens (docs/PROTOCOL.md), which need no escaping in cookies, headers or URLs. The checksum detects
+// Encodes consistency tokens (docs/reference/protocol.md), which need no escaping in cookies, headers or URLs. The checksum detects
 // accidental changes, not forgery: a token only makes a read wait and grants no access.
 import { crc32c } from '../../base/crc32c.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'

@@ -1,4 +1,4 @@
-// Every API of the wire protocol. docs/protocol-reference.md is checked against this table.
+// Every API of the wire protocol. docs/reference/protocol-messages.md is checked against this table.
 import { alterPartition } from '../alter-partition.ts'
 import type { AnyApi } from '../api.ts'
 import { brokerHeartbeat, fetchMetadata, fetchSnapshot, registerBroker } from '../broker-lifecycle.ts'

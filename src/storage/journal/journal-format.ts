@@ -1,4 +1,4 @@
-// The layout of the journal file (docs/storage-format.md): two copies of a header, then a ring of 512-byte sectors. One write of
+// The layout of the journal file (docs/reference/storage-format.md): two copies of a header, then a ring of 512-byte sectors. One write of
 // the journal is a round, which fills whole sectors. Sectors are numbered without end, and sector n lies in slot n mod the ring
 // size. The quotient is its generation, so a sector left over from an earlier pass never has the expected sequence number.
 import { isZero, viewOf } from '../../base/bytes.ts'

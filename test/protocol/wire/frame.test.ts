@@ -78,7 +78,7 @@ describe('frame', () => {
     },
   )
 
-  it('the layout -> is what PROTOCOL.md says: u32 LE length, header, payload', () => {
+  it('the layout -> is what the protocol page says: u32 LE length, header, payload', () => {
     const message = encoded({ kind: 2, apiKey: 3, apiVersion: 1, correlationId: 5, body: ['a'] }, [
       Uint8Array.of(9, 8),
     ])
