@@ -1,17 +1,9 @@
 // The platform-independent client. node.ts and browser.ts supply the platform.
 
-import { VERSION } from '../base/version.ts'
-import { toSecureUrl, withForcedTls } from '../net/tls-transport.ts'
 import { Admin } from './admin/admin.ts'
-import { AnyBrokerSender } from './cluster/any-broker.ts'
-import { parseBootstrap } from './cluster/bootstrap.ts'
-import { type ClientContext, FetchSessionIds } from './cluster/client-context.ts'
-import { ClusterRequests } from './cluster/cluster-calls.ts'
-import { ClusterView } from './cluster/cluster-view.ts'
-import { Connections } from './cluster/connections.ts'
-import { MetadataCache } from './cluster/metadata-cache.ts'
+import type { ClientContext } from './cluster/client-context.ts'
+import { type ClientInit, closeClientContext, createClientContext } from './cluster/create-client-context.ts'
 import { closedError, resolveOptions } from './common/options.ts'
-import { SharedAbortListeners } from './common/shared-abort-listeners.ts'
 import { Consumer } from './consumer/consumer.ts'
 import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consumer-options.ts'
 import { GroupConsumer } from './group/group-consumer.ts'
@@ -22,14 +14,6 @@ import type { TokenPositions } from './reads/token-positions.ts'
 import { OneShotReader, type ReadResult } from './session/one-shot-reader.ts'
 import type { ReadOptions } from './session/read-options.ts'
 import { Session, type SessionOptions } from './session/session.ts'
-
-export const CLIENT_SOFTWARE = `vltava-client/${VERSION}`
-
-export interface ClientInit extends Pick<ClientContext, 'environment' | 'settings'> {
-  readonly bootstrap: string | readonly string[]
-  /** Whether to force TLS on every connection. Default: true if `auth` is set and every bootstrap address uses TLS. */
-  readonly requiresTls?: boolean | undefined
-}
 
 /**
  * A client for one cluster, created by `createClient()`. It connects on first use, and its producers, consumers and admin calls
@@ -50,43 +34,7 @@ export class Client {
 
   /** Internal; use `createClient()`. */
   constructor(init: ClientInit) {
-    const { settings } = init
-    const givenUrls = parseBootstrap(init.bootstrap)
-    // Programs written for release 0.1.0 may bootstrap through a TLS proxy and then connect to brokers in plaintext. By default,
-    // forbid that only if credentials are set.
-    const requiresTls =
-      init.requiresTls ?? (settings.auth !== null && givenUrls.every((url) => url === toSecureUrl(url)))
-    const environment = requiresTls
-      ? { ...init.environment, transport: withForcedTls(init.environment.transport) }
-      : init.environment
-    const { clock, random, log } = environment
-    const bootstrapUrls = requiresTls ? givenUrls.map(toSecureUrl) : givenUrls
-    const view = new ClusterView()
-    const connections = new Connections({
-      environment,
-      settings,
-      software: CLIENT_SOFTWARE,
-      clusterId: () => view.clusterId,
-      onMetadataChange: (change) => {
-        this.#context.metadata.applyMetadataChange(change)
-        for (const member of this.#context.groupMemberListeners.values()) member.applyMetadataChange(change)
-      },
-      onGroupChanged: (memberId) => this.#context.groupMemberListeners.get(memberId)?.heartbeatNow(),
-    })
-    const anyBroker = new AnyBrokerSender({ clock, random, connections, view, bootstrapUrls })
-    const metadata = new MetadataCache({ clock, random, log, settings, anyBroker, view })
-    const calls = new ClusterRequests({ clock, random, settings, connections, anyBroker, view })
-    this.#context = {
-      environment,
-      settings,
-      connections,
-      anyBroker,
-      metadata,
-      calls,
-      fetchSessionIds: new FetchSessionIds(),
-      abortListeners: new SharedAbortListeners(),
-      groupMemberListeners: new Map(),
-    }
+    this.#context = createClientContext(init)
     this.#oneShotReader = new OneShotReader(this.#context)
     this.admin = new Admin(this.#context)
   }
@@ -192,9 +140,7 @@ export class Client {
     const closing = [...this.#consumers].map((consumer) => consumer.close())
     for (const producer of this.#producers) closing.push(producer.close({ timeoutMs }))
     await Promise.all(closing)
-    this.#context.metadata.close()
-    this.#context.calls.close()
-    await this.#context.connections.close()
+    await closeClientContext(this.#context)
   }
 
   #checkOpen(): void {
