@@ -43,7 +43,7 @@ export function causesOf(thrown: unknown): readonly unknown[] {
   return [...found].slice(1)
 }
 
-function describeCause(cause: unknown): string {
+export function describeCause(cause: unknown): string {
   if (!isErrorLike(cause)) return safeString(cause)
   const { name = 'Error', message, code } = cause as Partial<Error> & { readonly code?: unknown }
   return `${name}: ${message}${typeof code === 'string' && !message!.includes(code) ? ` [${code}]` : ''}`

@@ -1,8 +1,9 @@
 // Calls the user's handler for a record, and decides what follows if it throws: a retry, a dead letter, or failing `run`.
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { showValue, stripPeriod } from '../common/options.ts'
+import { stripPeriod } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import { describeThrown } from './dead-letter-format.ts'
 import { DeadLetterProducer } from './dead-letter-producer.ts'
 import type { GroupContext } from './group-context.ts'
 import {
@@ -11,16 +12,15 @@ import {
   type OwnedPartition,
   type PendingOffset,
 } from './owned-partition.ts'
+import { isPermanentFailure } from './permanent-error.ts'
 import type { HandlerJob } from './read-ahead-limiter.ts'
 import type { RecordHandler, ResolvedRetryOptions } from './run-options.ts'
-
-/** Limits the error message in a dead letter's header, to keep the record small. */
-const ERROR_TEXT_MAX_CHARACTERS = 1_000
 
 /** A record that failed its last attempt and was not dead-lettered. */
 export interface HandlerFailure {
   readonly ownedPartition: OwnedPartition
   readonly pendingOffset: PendingOffset
+  readonly attempt: number
   readonly cause: unknown
   readonly deadLetterError: VltavaError | null
 }
@@ -75,12 +75,13 @@ export class HandlerInvoker {
   toRunError({
     ownedPartition,
     pendingOffset: { offset },
+    attempt,
     cause,
     deadLetterError,
   }: HandlerFailure): VltavaError {
     const position = ownedPartition.phase === 'released' ? null : ownedPartition.processedPosition!.offset
     const failed =
-      `The handler failed at offset ${offset} of ${describePartition(ownedPartition)}, in attempt ${this.#retryOptions.attempts}: ` +
+      `The handler failed at offset ${offset} of ${describePartition(ownedPartition)}, in attempt ${attempt}: ` +
       `${stripPeriod(describeThrown(cause))}. ${describeResumeOffset(position, offset)}`
     if (deadLetterError === null) {
       const skip = position === offset ? `, seek to offset ${offset + 1} to skip the record,` : ''
@@ -118,20 +119,24 @@ export class HandlerInvoker {
     }
     log.warn('handler-failed', { ...fields, reason: error, error: isError(cause) ? cause : error })
     if (pendingOffset.status !== 'open') return 'unfinished'
-    if (attempt < this.#retryOptions.attempts) return 'retry'
+    if (isRetried(cause, attempt, this.#retryOptions.attempts)) return 'retry'
     if (this.#deadLetterProducer === null)
-      return { ownedPartition, pendingOffset, cause, deadLetterError: null }
+      return { ownedPartition, pendingOffset, attempt, cause, deadLetterError: null }
     if (this.#isStopped) return 'unfinished'
     try {
-      await this.#deadLetterProducer.send(record, { attempt, error })
+      await this.#deadLetterProducer.send(record, attempt, cause)
       return 'processed'
     } catch (thrown) {
       const deadLetterError = toVltavaError(thrown)
       const deadLetterTopic = this.#deadLetterProducer.topic
       log.warn('dead-letter-failed', { ...fields, deadLetterTopic, error: deadLetterError.message })
-      return { ownedPartition, pendingOffset, cause, deadLetterError }
+      return { ownedPartition, pendingOffset, attempt, cause, deadLetterError }
     }
   }
+}
+
+export function isRetried(thrown: unknown, attempt: number, attempts: number): boolean {
+  return attempt < attempts && !isPermanentFailure(thrown)
 }
 
 /** @param position the offset at which consumption resumes; null if the consumer no longer owns the partition. */
@@ -140,9 +145,4 @@ function describeResumeOffset(position: number | null, failedOffset: number): st
   if (position === failedOffset) return 'The position stays there.'
   if (position > failedOffset) return `A seek has moved the position to offset ${position}.`
   return `Earlier records are unfinished too, so the position stays at offset ${position}.`
-}
-
-function describeThrown(thrown: unknown): string {
-  const text = isError(thrown) ? `${thrown.name}: ${thrown.message}` : showValue(thrown)
-  return text.slice(0, ERROR_TEXT_MAX_CHARACTERS)
 }
