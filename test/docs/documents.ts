@@ -6,8 +6,8 @@
 //   <!-- end of generated: errors -->
 //
 // UPDATE_DOCS=1 writes the sections anew; review the difference.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join, posix } from 'node:path'
 import { expect } from 'vitest'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 import { type GeneratedSection, withSection } from './markdown.ts'
@@ -17,6 +17,9 @@ export function documentPaths(): readonly string[] {
   const inDocs = readdirSync(join(REPOSITORY_ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.md'))
     .map((path) => `docs/${path.replaceAll('\\', '/')}`)
+  const ofExamples = ['.', ...readdirSync(join(REPOSITORY_ROOT, 'examples'))]
+    .map((name) => posix.join('examples', name, 'README.md'))
+    .filter((path) => existsSync(join(REPOSITORY_ROOT, path)))
   return [
     'README.md',
     'CHANGELOG.md',
@@ -25,6 +28,7 @@ export function documentPaths(): readonly string[] {
     'benchmarks/README.md',
     'src/model/GLOSSARY.md',
     ...inDocs.sort(),
+    ...ofExamples,
   ]
 }
 

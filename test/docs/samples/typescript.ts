@@ -1,0 +1,72 @@
+// Compiles samples as a user's strict project would, except that the names of the package lead into src.
+import { join } from 'node:path'
+import ts from 'typescript'
+import { REPOSITORY_ROOT } from '../../tidy/real-tree.ts'
+import { ENTRIES } from '../entries.ts'
+import { problemAt, type Sample } from './sample.ts'
+
+export const COMPILER_OPTIONS: ts.CompilerOptions = {
+  target: ts.ScriptTarget.ES2023,
+  lib: ['lib.es2023.d.ts', 'lib.esnext.disposable.d.ts'],
+  module: ts.ModuleKind.NodeNext,
+  moduleDetection: ts.ModuleDetectionKind.Force,
+  types: ['node'],
+  typeRoots: [join(REPOSITORY_ROOT, 'node_modules/@types')],
+  paths: Object.fromEntries([...ENTRIES].map(([name, path]) => [name, [path]])),
+  strict: true,
+  noUncheckedIndexedAccess: true,
+  exactOptionalPropertyTypes: true,
+  verbatimModuleSyntax: true,
+  erasableSyntaxOnly: true,
+  allowImportingTsExtensions: true,
+  allowJs: true,
+  checkJs: true,
+  skipLibCheck: true,
+  noEmit: true,
+}
+
+/** Only these get the DOM, whose globals (`name`, `event`, `status`) would hide an undeclared variable in the others. */
+function isForBrowsers({ path, text }: Sample): boolean {
+  return (
+    /browsers\.md$|live-page\//.test(path) ||
+    /vltava\/client\/reader|\b(?:document|window|location|localStorage)\.\w/.test(text)
+  )
+}
+
+/** A sample is a module beside its page, so the README of an example can import the example's files. */
+function moduleName({ path, line, language }: Sample): string {
+  return join(REPOSITORY_ROOT, `${path}.${line}.m${language}`)
+}
+
+function compile(samples: readonly Sample[], options: ts.CompilerOptions): readonly string[] {
+  if (samples.length === 0) return []
+  const modules = new Map(samples.map((sample) => [moduleName(sample), sample]))
+  const host = ts.createCompilerHost(options)
+  host.jsDocParsingMode = ts.JSDocParsingMode.ParseForTypeErrors
+  host.fileExists = (path) => modules.has(path) || ts.sys.fileExists(path)
+  host.readFile = (path) => modules.get(path)?.text ?? ts.sys.readFile(path)
+  const program = ts.createProgram([...modules.keys()], options, host)
+  return [...modules].flatMap(([name, sample]) => {
+    const file = program.getSourceFile(name)!
+    return [...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)].map(
+      ({ start, messageText }) =>
+        problemAt(
+          sample,
+          file.getLineAndCharacterOfPosition(start ?? 0).line,
+          ts.flattenDiagnosticMessageText(messageText, '\n'),
+        ),
+    )
+  })
+}
+
+/** Compiles each sample as a module of its own. */
+export function problemsOfPrograms(samples: readonly Sample[]): readonly string[] {
+  const withDom = { ...COMPILER_OPTIONS, lib: [...COMPILER_OPTIONS.lib!, 'lib.dom.d.ts'] }
+  return [
+    ...compile(
+      samples.filter((sample) => !isForBrowsers(sample)),
+      COMPILER_OPTIONS,
+    ),
+    ...compile(samples.filter(isForBrowsers), withDom),
+  ]
+}
