@@ -28,3 +28,12 @@ export function inThisRealm(bytes: Uint8Array): Uint8Array {
 export function isArrayBuffer(value: unknown): value is ArrayBuffer {
   return value instanceof ArrayBuffer || toStringTag(value) === '[object ArrayBuffer]'
 }
+
+/** True for an invalid Date too. */
+export function isDate(value: unknown): value is Date {
+  return toStringTag(value) === '[object Date]'
+}
+
+export function isRegExp(value: unknown): value is RegExp {
+  return toStringTag(value) === '[object RegExp]'
+}

@@ -26,6 +26,7 @@ import { type OffsetAt, TIMEOUT_OPTIONS } from './admin-options.ts'
 export type ResetTarget =
   | OffsetAt
   | Offset
+  | Date
   | { readonly offset: Offset }
   | { readonly last: number }
   | { readonly by: number }
@@ -77,7 +78,8 @@ export function resolveReset(input: ResetGroupOptions) {
   const { group, to, ...rest } = requireObject(input, RESET_SIGNATURE)
   if (isShiftByTarget(to) || isStartPosition(to))
     return { group, to, ...resolveOptions(RESET_OPTIONS, rest, RESET_SIGNATURE) }
-  const allowed = '"beginning", "end", an offset, { timestampMs: t }, { last: n } or { by: n }'
+  const allowed =
+    '"beginning", "end", an offset, a Date from 1970 on, { timestampMs: t }, { last: n } or { by: n }'
   throw new VltavaError(
     'INVALID_ARGUMENT',
     `groups.reset: option "to" must be ${allowed}, got ${showValue(to)}.`,

@@ -1,5 +1,6 @@
 // Resolves a consumer's `from` option to a start offset for each partition; no I/O.
 import { unreachable } from '../../base/assert.ts'
+import { isDate } from '../../base/type-checks.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { offsetSpecSchema } from '../../protocol/list-offsets.ts'
@@ -12,7 +13,8 @@ import { isNonNegativeInteger, showValue } from '../common/options.ts'
  * - `'end'`: the current high watermark.
  * - A number: that offset.
  * - `{ last }`: that many records before the high watermark, or as many as there are.
- * - `{ timestampMs }`: the first record at or after this time (milliseconds since 1970), or the end if there is none.
+ * - A `Date`, or `{ timestampMs }` in milliseconds since 1970: the first record at or after this time, or the end if there is
+ *   none.
  * - `{ offset, leaderEpoch }`: that offset, with the leader epoch of the record before or at it, as found in records, receipts
  *   and `checkpoint()` (-1 or absent if unknown). The consumer then ignores leaders of older epochs, and detects that the record
  *   was truncated (LOG_TRUNCATED).
@@ -24,6 +26,7 @@ export type StartPosition =
   | { readonly offset: Offset; readonly leaderEpoch?: LeaderEpoch | undefined }
   | { readonly last: number }
   | { readonly timestampMs: number }
+  | Date
 
 /** One position for all partitions, or one for each, by partition number. */
 export type StartPositions =
@@ -41,11 +44,12 @@ export interface LogBounds {
 }
 
 export const START_POSITION_HINT =
-  '"beginning", "end", an offset, { offset: n, leaderEpoch: e }, { last: n }, { timestampMs: t }, or an object or Map with one of these for each partition'
+  '"beginning", "end", an offset, a Date from 1970 on, { offset: n, leaderEpoch: e }, { last: n }, { timestampMs: t }, or an object or Map with one of these for each partition'
 
 export function isStartPosition(value: unknown): value is StartPosition {
   if (value === 'beginning' || value === 'end' || isNonNegativeInteger(value)) return true
   if (typeof value !== 'object' || value === null) return false
+  if (isDate(value)) return isNonNegativeInteger(value.getTime())
   const keys = Object.keys(value)
   if (keys.includes('offset')) return keys.every(isPositionKey) && isEpochPosition(value)
   if (keys.length !== 1) return false
@@ -75,7 +79,7 @@ export function toEpochPosition(position: StartPosition): EpochPosition | null {
 /** The per-partition positions; null if a single position applies to all partitions. */
 function toPerPartitionPositions(value: unknown): ReadonlyMap<unknown, unknown> | null {
   if (value instanceof Map) return value
-  if (typeof value !== 'object' || value === null || isStartPosition(value)) return null
+  if (typeof value !== 'object' || value === null || isDate(value) || isStartPosition(value)) return null
   return new Map(Object.entries(value).map(([key, position]) => [Number(key), position]))
 }
 
@@ -151,6 +155,7 @@ export function toOffsetSpec(position: StartPosition): OffsetSpec | null {
   if (typeof position === 'number') return null
   if (position === 'beginning') return { type: 'earliest' }
   if (position === 'end' || 'last' in position) return { type: 'latest' }
+  if (isDate(position)) return { type: 'timestamp', timestampMs: position.getTime() }
   if ('timestampMs' in position) return { type: 'timestamp', timestampMs: position.timestampMs }
   if ('offset' in position) return null
   return unreachable(position)

@@ -1,7 +1,7 @@
 // Argument validation for the public API. An option table defines the type, default and allowed values of each option of a call.
 // Option names are Kafka's in camelCase, with the unit last.
 
-import { isUint8Array } from '../../base/type-checks.ts'
+import { isDate, isRegExp, isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 export interface Option<T> {
@@ -126,16 +126,24 @@ export function showValue(value: unknown): string {
   let shown: string
   if (isUint8Array(value)) shown = `${value.length} bytes`
   else if (typeof value === 'function') shown = 'a function'
+  else if (isDate(value) && Number.isNaN(value.getTime())) shown = 'an invalid Date'
+  else if (isRegExp(value)) shown = String(value)
   else if (typeof value === 'bigint' || typeof value === 'symbol' || typeof value === 'number') {
     shown = String(value)
   } else {
     try {
-      shown = JSON.stringify(value) ?? String(value)
+      shown = JSON.stringify(value, showNested) ?? String(value)
     } catch {
       shown = 'a value with a cycle'
     }
   }
   return shown.length > 80 ? `${shown.slice(0, 80)}...` : shown
+}
+
+/** A replacer for the values that JSON would show as `{}` or `null`. */
+function showNested(this: Readonly<Record<string, unknown>>, key: string, value: unknown): unknown {
+  const original = this[key]
+  return isRegExp(original) || (isDate(original) && value === null) ? String(original) : value
 }
 
 export function stripPeriod(message: string): string {

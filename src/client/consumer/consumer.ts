@@ -1,5 +1,6 @@
 // The public API of the single-topic consumer. A record's path: fetcher.ts requests it, topic-fetch.ts validates its batch,
 // subscription-state.ts buffers the batch, and reader.ts delivers the record.
+import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -238,6 +239,11 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   close(): Promise<void> {
     this.#close()
     return Promise.resolve()
+  }
+
+  /** `await using consumer = client.consumer(...)` closes the consumer at the end of the block. */
+  [ASYNC_DISPOSE](): Promise<void> {
+    return this.close()
   }
 
   async #awaitStartOffsets(): Promise<readonly PartitionState[]> {

@@ -2,6 +2,7 @@
 // - Assignment: the owned partitions and their records, on top of the Fetcher and Reader that Consumer uses too.
 // - ConsumerCoordinator: group membership, rebalances, offset commits, startup and shutdown.
 // - PollLoop or HandlerScheduler: delivery to a `for await` loop or to the handlers of `run`.
+import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
@@ -240,6 +241,11 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     const delivery = this.#loop?.current ?? null
     if (delivery !== null) this.#assignment.endDelivery(delivery, false)
     return this.#coordinator.close()
+  }
+
+  /** `await using consumer = client.consumer(...)` closes the consumer at the end of the block. */
+  [ASYNC_DISPOSE](): Promise<void> {
+    return this.close()
   }
 
   #startPollLoop<T>({

@@ -84,7 +84,7 @@ const GROUP_OPTIONS = {
   from: customOption<StartPosition>({
     fallback: 'end',
     allowed:
-      '"beginning", "end", an offset, { last: n } or { timestampMs: t }; for single partitions call seek in onAssigned',
+      '"beginning", "end", an offset, a Date from 1970 on, { last: n } or { timestampMs: t }; for single partitions call seek in onAssigned',
     check: isStartPosition,
   }),
   /** Waits for a missing topic and reads the other topics meanwhile. Default false: reading throws. */
@@ -112,6 +112,8 @@ const CONSUMER_SIGNATURE = { call: 'consumer', required: ['topics'] } as const
 export type GroupConsumerOptions = OptionsInput<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
 export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
   readonly topics: readonly string[]
+  /** Not a public option: the topics that start at their beginning without committed offsets, regardless of `from`. */
+  readonly topicsFromBeginning: readonly string[]
 }
 
 export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupOptions {
@@ -128,7 +130,7 @@ export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupO
   if (options.group !== null) checkGroupId(options.group)
   else if (memberOption !== undefined)
     throw new VltavaError('INVALID_ARGUMENT', `consumer: option "${memberOption}" needs the option "group".`)
-  return { ...options, topics: [...new Set(topics)] }
+  return { ...options, topics: [...new Set(topics)], topicsFromBeginning: [] }
 }
 
 function isTopics(value: unknown): boolean {

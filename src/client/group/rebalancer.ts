@@ -155,7 +155,7 @@ export class Rebalancer {
     if (committed === null || isOutdated()) return
     const added = partitions.map((one) => {
       const offset = committed.get(partitionKeyOf(one)) ?? null
-      const start = membership !== null || topicWatcher.isNewPartition(one) ? 'beginning' : options.from
+      const start = membership === null ? topicWatcher.startPosition(one) : 'beginning'
       return assignment.add(one, offset ?? start, offset)
     })
     const names = added.map((one) => one.topicPartition)

@@ -7,7 +7,7 @@ import { fromWireError } from '../../protocol/error-schema.ts'
 import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
 import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
-import { resolveStartOffset, type StartPosition, toOffsetSpec } from '../cluster/start-position.ts'
+import { resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
 import type { GroupContext } from './group-context.ts'
 import type { Membership } from './membership.ts'
 import {
@@ -124,11 +124,10 @@ export class StartOffsetResolver {
   }
 
   async #lookUpStartOffsets(snapshot: TopicSnapshot): Promise<readonly PartitionStart[]> {
-    const { client, options } = this.#context
+    const { client } = this.#context
     const { name: topic, topicId, partitions } = snapshot.topic
-    const starts = partitions.map(
-      ({ partition }): StartPosition =>
-        this.#topicWatcher.isNewPartition({ topic, topicId, partition }) ? 'beginning' : options.from,
+    const starts = partitions.map(({ partition }) =>
+      this.#topicWatcher.startPosition({ topic, topicId, partition }),
     )
     const queries = new Map(
       starts.map((start, partition) => [partition, toOffsetSpec(start) ?? { type: 'latest' as const }]),

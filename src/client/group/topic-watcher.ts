@@ -2,6 +2,7 @@
 import type { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
+import type { StartPosition } from '../cluster/start-position.ts'
 import type { GroupContext } from './group-context.ts'
 import type { AssignedPartition } from './owned-partition.ts'
 
@@ -36,10 +37,12 @@ export class TopicWatcher {
     )
   }
 
-  /** Whether the partition was created after the consumer started. It is then read from its beginning, regardless of `from`. */
-  isNewPartition({ topic, topicId, partition }: AssignedPartition): boolean {
+  /** Where a partition without a committed offset starts. `from` does not apply if it was created after the consumer started. */
+  startPosition({ topic, topicId, partition }: AssignedPartition): StartPosition {
+    const { from, topicsFromBeginning } = this.#context.options
     const first = this.#initialStateByTopic.get(topic)
-    return first !== undefined && (first?.topicId !== topicId || partition >= first.partitionsCount)
+    const isNew = first !== undefined && (first?.topicId !== topicId || partition >= first.partitionsCount)
+    return isNew || topicsFromBeginning.includes(topic) ? 'beginning' : from
   }
 
   /** Refreshes metadata if the coordinator reports a known topic as missing, since brokers do not push topic deletions. */

@@ -1,5 +1,5 @@
 import type { Bytes } from '../../base/bytes.ts'
-import { isUint8Array } from '../../base/type-checks.ts'
+import { isDate, isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, READ_RECORDS_MAX } from '../../model/limits.ts'
@@ -36,7 +36,7 @@ const READ_OPTIONS = {
   from: customOption<StartPosition>({
     fallback: 'beginning',
     allowed:
-      '"beginning", "end", an offset, { offset: n, leaderEpoch: e }, { last: n } or { timestampMs: t }',
+      '"beginning", "end", an offset, a Date from 1970 on, { offset: n, leaderEpoch: e }, { last: n } or { timestampMs: t }',
     check: isStartPosition,
   }),
   /** Maximum number of records. 1 to 100,000, default 1,000. */
@@ -95,5 +95,5 @@ export function toWireStart(start: StartPosition): ReadRange['from'] {
   if (typeof start === 'number' || 'offset' in start) return { type: 'place', ...toEpochPosition(start)! }
   return 'last' in start
     ? { type: 'last', count: start.last }
-    : { type: 'timestamp', timestampMs: start.timestampMs }
+    : { type: 'timestamp', timestampMs: isDate(start) ? start.getTime() : start.timestampMs }
 }
