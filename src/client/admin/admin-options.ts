@@ -3,6 +3,7 @@ import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { changeReplicaRole } from '../../protocol/replica-role.ts'
 import type { OffsetSpec } from '../cluster/start-position.ts'
+import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
   booleanOption,
   customOption,
@@ -48,6 +49,7 @@ const CREATE_TOPIC_OPTIONS = {
     allowed: 'an object of text values',
     check: isConfigMap,
   }),
+  signal: SIGNAL_OPTION,
   /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
   timeoutMs,
 } as const

@@ -17,7 +17,7 @@ import { readMetadataLog } from '../../protocol/metadata-log.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import { changeReplicaRole } from '../../protocol/replica-role.ts'
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
+import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
 import type { OffsetResults, PartitionOffsets, TopicSnapshot } from '../cluster/cluster-calls.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import { retryAction } from '../cluster/retry.ts'
@@ -179,9 +179,10 @@ export class Admin {
    * INVALID_TOPIC, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_CONFIG, INVALID_ARGUMENT
    */
   async createTopic(options: CreateTopicOptions): Promise<CreatedTopic> {
-    const { timeoutMs, ifNotExists, configs, ...topic } = resolveCreateTopic(options)
+    const { timeoutMs, signal, ifNotExists, configs, ...topic } = resolveCreateTopic(options)
     const { name } = topic
-    const { calls, metadata } = this.#context
+    const context = abortableContext(this.#context, signal, 'createTopic')
+    const { calls, metadata } = context
     const deadlineMs = calls.deadlineMs(timeoutMs)
     const configEntries = Object.entries(configs).map(([key, value]) => ({ name: key, value }))
     try {
@@ -192,7 +193,7 @@ export class Admin {
         alreadyDoneError: 'TOPIC_ALREADY_EXISTS',
       })
       metadata.invalidateTopic(name)
-      await awaitPropagation(this.#context, { metadataOffset, deadlineMs, awaitLeadersOf: name })
+      await awaitPropagation(context, { metadataOffset, deadlineMs, awaitLeadersOf: name })
       return { topicId, partitions, replicationFactor }
     } catch (error) {
       if (!(ifNotExists && toVltavaError(error).code === 'TOPIC_ALREADY_EXISTS')) throw error

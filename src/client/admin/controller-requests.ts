@@ -26,7 +26,7 @@ export function sendToController<Request extends { readonly timeoutMs: number },
   return calls.sendToAny(async (connection, timeoutMs) => {
     const body = { ...request, timeoutMs: brokerTimeoutMs(timeoutMs) } as Request
     try {
-      const response = (await connection.request(api, body, { timeoutMs })).body
+      const response = (await calls.abort.change(() => connection.request(api, body, { timeoutMs }))).body
       if (hasMetadataOffset(response)) calls.view.observeMetadataOffset(response.metadataOffset)
       return response
     } catch (error) {
@@ -57,7 +57,7 @@ export async function sendMutation<Request extends { readonly timeoutMs: number 
     return await sendToController(calls, request, onFailure)
   } catch (thrown) {
     const error = toVltavaError(thrown)
-    if (!maybeDone) throw error
+    if (!maybeDone || error.code === 'ABORTED') throw error
     const detail =
       error.code === alreadyDoneError
         ? `${error.message} An earlier attempt of this call was not answered, so it may have been this call's doing.`

@@ -5,6 +5,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
+import { type CallAbort, NEVER_ABORTED } from '../common/abort.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ClusterView, MetadataResponse } from './cluster-view.ts'
@@ -30,6 +31,7 @@ export interface AnyBrokerRequest<T> {
    * brokers are not preferred, since they may be stale too.
    */
   readonly tryLast?: ReadonlySet<NodeId>
+  readonly abort?: CallAbort
 }
 
 export class AnyBrokerSender {
@@ -47,21 +49,24 @@ export class AnyBrokerSender {
    */
   async send<T>(args: AnyBrokerRequest<T>): Promise<T> {
     const { clock, connections, view } = this.#options
+    const { abort = NEVER_ABORTED } = args
     const failures = new Map<string, string>()
     const tlsFailures: VltavaError[] = []
     let brokerError: VltavaError | null = null
     for (const address of this.#brokersInTryOrder(args.tryLast ?? new Set())) {
       const remainingMs = args.deadlineMs - clock.monotonicMs()
       if (remainingMs <= 0) break
-      let connection: Connection | null = null
+      let isConnected = false
       try {
-        connection = await connections.dial(address)
+        const connection = await abort.step(() => connections.dial(address))
+        isConnected = true
         const timeoutMs = Math.min(args.attemptTimeoutMs, args.deadlineMs - clock.monotonicMs())
-        return await args.request(connection, Math.max(1, Math.ceil(timeoutMs)))
+        return await abort.step(() => args.request(connection, Math.max(1, Math.ceil(timeoutMs))))
       } catch (thrown) {
         const error = toVltavaError(thrown)
+        if (error.code === 'ABORTED') throw error
         // A connection error, such as a wrong cluster at this address, says nothing about the other addresses.
-        const isFromBroker = connection !== null || error.code === 'CLOSED' || isAuthenticationError(error)
+        const isFromBroker = isConnected || error.code === 'CLOSED' || isAuthenticationError(error)
         if (isFromBroker && retryAction(error) === 'fail') throw error
         if (isFromBroker) brokerError = error
         failures.set(address.url, error.message)

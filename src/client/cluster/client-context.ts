@@ -1,4 +1,5 @@
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../model/limits.ts'
+import { CallAbort } from '../common/abort.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import type { AnyBrokerSender } from './any-broker.ts'
@@ -18,6 +19,21 @@ export interface ClientContext {
   readonly fetchSessionIds: FetchSessionIds
   readonly abortListeners: SharedAbortListeners
   readonly groupMemberListeners: Map<string, MemberListener>
+}
+
+/**
+ * The context for one call, whose `calls` stop when the signal aborts.
+ * @throws VltavaError ABORTED if it already has
+ */
+export function abortableContext(
+  context: ClientContext,
+  signal: AbortSignal | null,
+  call: string,
+): ClientContext {
+  if (signal === null) return context
+  const abort = new CallAbort(context.abortListeners, signal, call)
+  abort.throwIfAborted()
+  return { ...context, calls: context.calls.withAbort(abort) }
 }
 
 /** Receives the notifications that brokers push to a group member. */

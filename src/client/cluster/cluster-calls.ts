@@ -1,4 +1,4 @@
-// Metadata, offset and admin requests, retried until they succeed or time out.
+// Metadata, offset and admin requests, retried until they succeed, time out or are aborted.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { withFreezeAwareDeadline } from '../../base/async/process-freeze-detector.ts'
@@ -8,6 +8,7 @@ import type { Connection } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
+import { type CallAbort, NEVER_ABORTED } from '../common/abort.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
 import { type AnyBrokerSender, type BrokerRequest, metadataRequest } from './any-broker.ts'
@@ -52,12 +53,24 @@ export type OffsetQueries = ReadonlyMap<PartitionIndex, OffsetSpec>
 export type OffsetResults = ReadonlyMap<PartitionIndex, PartitionOffsets | VltavaError>
 
 export class ClusterRequests {
+  /** Every wait and request here is a step of it, so nothing more is sent once it has aborted. */
+  readonly abort: CallAbort
   readonly #options: ClusterRequestsOptions
   readonly #backoffSleeper: InterruptibleSleep
 
-  constructor(options: ClusterRequestsOptions) {
+  constructor(
+    options: ClusterRequestsOptions,
+    abort: CallAbort = NEVER_ABORTED,
+    backoffSleeper: InterruptibleSleep = new InterruptibleSleep(options.clock),
+  ) {
+    this.abort = abort
     this.#options = options
-    this.#backoffSleeper = new InterruptibleSleep(options.clock)
+    this.#backoffSleeper = backoffSleeper
+  }
+
+  /** The same requests for one abortable call. They also end when this instance is closed. */
+  withAbort(abort: CallAbort): ClusterRequests {
+    return new ClusterRequests(this.#options, abort, this.#backoffSleeper)
   }
 
   get view(): ClusterView {
@@ -72,6 +85,10 @@ export class ClusterRequests {
     return this.#options.clock.monotonicMs() + timeoutMs
   }
 
+  dial(broker: BrokerView): Promise<Connection> {
+    return this.abort.step(() => this.#options.connections.dial(broker))
+  }
+
   /**
    * Sends a request to any broker and retries until the deadline, or for at most `bootstrapTimeoutMs` if the client has never
    * reached a broker.
@@ -83,7 +100,12 @@ export class ClusterRequests {
     return await withFreezeAwareDeadline(clock, deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         try {
-          return await anyBroker.send({ request, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS, deadlineMs: endMs() })
+          return await anyBroker.send({
+            request,
+            attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,
+            deadlineMs: endMs(),
+            abort: this.abort,
+          })
         } catch (thrown) {
           const error = toVltavaError(thrown)
           if (retryAction(error) === 'fail') throw error
@@ -106,7 +128,7 @@ export class ClusterRequests {
   ): Promise<T> {
     for (let failures = 1; ; failures++) {
       try {
-        return await request(this.#remainingMs(deadlineMs))
+        return await this.abort.step(() => request(this.#remainingMs(deadlineMs)))
       } catch (thrown) {
         const error = toVltavaError(thrown)
         if (error.code !== 'BROKER_FENCED' || !(await this.#backOff(failures, deadlineMs))) throw error
@@ -142,7 +164,7 @@ export class ClusterRequests {
     })
   }
 
-  /** Queries the partition leaders once. Never rejects: each partition gets offsets or an error. */
+  /** Queries the partition leaders once. Rejects only with ABORTED: each partition gets offsets or an error. */
   async offsets(snapshot: TopicSnapshot, queries: OffsetQueries): Promise<OffsetResults> {
     const { view, topic } = snapshot
     const results = new Map<PartitionIndex, PartitionOffsets | VltavaError>()
@@ -169,6 +191,7 @@ export class ClusterRequests {
         }
       }),
     )
+    this.abort.throwIfAborted()
     return results
   }
 
@@ -203,7 +226,7 @@ export class ClusterRequests {
       leader: { readonly topicId: TopicId; readonly leaderEpoch: LeaderEpoch; readonly timeoutMs: number },
     ) => Promise<T>
   }): Promise<T> {
-    const { clock, connections, settings } = this.#options
+    const { clock, settings } = this.#options
     const { partition } = args
     return await withFreezeAwareDeadline(clock, args.deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
@@ -216,10 +239,12 @@ export class ClusterRequests {
               'LEADER_NOT_AVAILABLE',
               `Partition ${partition} of "${args.topic}" has no leader.`,
             )
-          const connection = await connections.dial(leader)
+          const connection = await this.dial(leader)
           const timeoutMs = Math.min(this.#remainingMs(endMs()), settings.requestTimeoutMs)
           const { leaderEpoch } = topic.partitions[partition]!
-          return await args.request(connection, { topicId: topic.topicId, leaderEpoch, timeoutMs })
+          return await this.abort.step(() =>
+            args.request(connection, { topicId: topic.topicId, leaderEpoch, timeoutMs }),
+          )
         } catch (thrown) {
           const error = toVltavaError(thrown)
           if (retryAction(error) === 'fail' || !(await this.#backOff(failures, endMs()))) throw error
@@ -233,7 +258,8 @@ export class ClusterRequests {
     const { settings } = this.#options
     try {
       for (let failures = 1; ; failures++) {
-        if (await check(Math.min(this.#remainingMs(deadlineMs), settings.requestTimeoutMs))) return
+        const timeoutMs = Math.min(this.#remainingMs(deadlineMs), settings.requestTimeoutMs)
+        if (await this.abort.step(() => check(timeoutMs))) return
         if (!(await this.#backOff(failures, deadlineMs))) return
       }
     } catch (thrown) {
@@ -264,7 +290,7 @@ export class ClusterRequests {
     const { clock, random, settings } = this.#options
     const pauseMs = retryDelayMs(failures, settings, random)
     if (this.#backoffSleeper.isStopped || clock.monotonicMs() + pauseMs >= deadlineMs) return false
-    await this.#backoffSleeper.sleep(pauseMs)
+    await this.abort.step(() => this.#backoffSleeper.sleep(pauseMs))
     return !this.#backoffSleeper.isStopped
   }
 
@@ -276,7 +302,7 @@ export class ClusterRequests {
       readonly partitions: readonly PartitionIndex[]
     },
   ): Promise<readonly (PartitionOffsets | VltavaError)[]> {
-    const { connections, settings } = this.#options
+    const { settings } = this.#options
     const { snapshot, queries, partitions } = args
     const { topicId, partitions: views } = snapshot.topic
     const body = {
@@ -288,9 +314,11 @@ export class ClusterRequests {
       })),
     }
     try {
-      const connection = await connections.dial(leader)
+      const connection = await this.dial(leader)
       const timeoutMs = Math.min(settings.requestTimeoutMs, ATTEMPT_TIMEOUT_MS)
-      const { body: response } = await connection.request(listOffsets, body, { timeoutMs })
+      const { body: response } = await this.abort.step(() =>
+        connection.request(listOffsets, body, { timeoutMs }),
+      )
       if (response.partitions.length !== partitions.length) {
         const detail = `The answer is about ${response.partitions.length} partitions, not ${partitions.length}.`
         throw new VltavaError('PROTOCOL_VIOLATION', detail)

@@ -1,4 +1,4 @@
-/** Shares one listener per AbortSignal among all consumers, because Node warns when a signal has more than ten. */
+/** Shares one listener per AbortSignal among all calls and consumers of a client, because Node warns when a signal has more than ten. */
 export class SharedAbortListeners {
   readonly #listenersBySignal = new Map<
     AbortSignal,
@@ -9,8 +9,8 @@ export class SharedAbortListeners {
     const { callbacks } = this.#listenersBySignal.get(signal) ?? this.#addSharedListener(signal)
     callbacks.add(callback)
     return () => {
-      callbacks.delete(callback)
-      if (callbacks.size === 0) this.#removeSharedListener(signal)
+      // A repeated call must not remove the listener that later callbacks of this signal share.
+      if (callbacks.delete(callback) && callbacks.size === 0) this.#removeSharedListener(signal)
     }
   }
 

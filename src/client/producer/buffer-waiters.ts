@@ -25,8 +25,11 @@ export class BufferWaiters {
     return this.#waiters.size === 0
   }
 
-  /** Queues the call until `attempt` returns true, or `fail` is called on timeout or close. */
-  add(attempt: () => boolean, fail: (error: VltavaError) => void): void {
+  /**
+   * Queues the call until `attempt` returns true, or `fail` is called on timeout or close.
+   * @returns a function that removes the call from the queue
+   */
+  add(attempt: () => boolean, fail: (error: VltavaError) => void): () => void {
     const { clock, maxBlockMs, bufferBytes } = this.#options
     const timer = clock.setTimer(maxBlockMs, () => {
       this.#waiters.delete(waiter)
@@ -35,6 +38,10 @@ export class BufferWaiters {
     })
     const waiter = { attempt, fail, timer }
     this.#waiters.add(waiter)
+    return () => {
+      timer.cancel()
+      this.#waiters.delete(waiter)
+    }
   }
 
   /** Retries the waiters in order, stopping at the first that does not fit. */

@@ -28,10 +28,9 @@ export function producerHealth(producer: {
     oldestMs = createdAtMs
     lastError = history.lastError
   }
-  for (const { recordsAwaitingMetadata } of topicsAwaitingMetadata) {
-    const enqueuedAtMs = recordsAwaitingMetadata[0]?.enqueuedAtMs ?? nowMs
-    if (enqueuedAtMs >= oldestMs) continue
-    oldestMs = enqueuedAtMs
+  for (const { awaitsMetadataSinceMs } of topicsAwaitingMetadata) {
+    if (awaitsMetadataSinceMs >= oldestMs) continue
+    oldestMs = awaitsMetadataSinceMs
     lastError = metadata.lastFailure
   }
   return { bufferedRecords: accumulator.bufferedRecords, waitingForMs: nowMs - oldestMs, lastError }

@@ -1,18 +1,21 @@
 // The path of a record: producer.ts applies backpressure, record-appender.ts encodes and partitions it, accumulator.ts batches
 // it, and sender.ts sends the batch.
 import { deferred } from '../../base/async/deferred.ts'
+import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { requireCompressor } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { type AbortOptions, abortedError, resolveSignal } from '../common/abort.ts'
 import { closedError, integerOption, resolveOptions, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
+import { sendAbortably } from './abortable-send.ts'
 import { Accumulator } from './accumulator.ts'
 import { BufferWaiters } from './buffer-waiters.ts'
 import { invokeCallback } from './producer-batch.ts'
 import { type ProducerHealth, producerHealth } from './producer-health.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
-import { RecordAppender } from './record-appender.ts'
+import { type OnAwaitingMetadata, RecordAppender } from './record-appender.ts'
 import { Sender } from './sender.ts'
 
 export const CLOSE_OPTIONS = {
@@ -104,7 +107,35 @@ export class Producer {
    * UNKNOWN_TOPIC_OR_PARTITION, RECORD_TOO_LARGE, INVALID_TOPIC, INVALID_TOKEN, INVALID_ARGUMENT, CLOSED, or a broker's
    * non-retriable error. `definite` is true if the record was certainly not appended.
    */
-  send(record: ProducerRecord): Promise<Receipt> {
+  send(record: ProducerRecord): Promise<Receipt>
+  /**
+   * Sends one record, unless `signal` aborts first. A record that still waits for buffer space or metadata is withdrawn, and the
+   * error is `definite`. A record that is already in a batch may still be stored.
+   * @throws VltavaError ABORTED, and the errors of `send` without options
+   */
+  send(record: ProducerRecord, options: AbortOptions | undefined): Promise<Receipt>
+  send(record: ProducerRecord, options?: AbortOptions): Promise<Receipt> {
+    return options === undefined ? this.#send(record) : this.#sendWithOptions(record, options)
+  }
+
+  #sendWithOptions(record: ProducerRecord, options: AbortOptions): Promise<Receipt> {
+    // Not async: sends must settle in the same order with and without options.
+    try {
+      const signal = resolveSignal(options, 'send')
+      if (signal?.aborted) throw abortedError(signal, { call: 'send' })
+      if (signal === null || this.#closing !== null) return this.#send(record)
+      return sendAbortably({
+        signal,
+        abortListeners: this.#context.abortListeners,
+        bufferWaiters: this.#bufferWaiters,
+        append: (onSettled, onAwaitingMetadata) => this.#append(record, onSettled, onAwaitingMetadata),
+      })
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  #send(record: ProducerRecord): Promise<Receipt> {
     const { promise, resolve, reject } = deferred<Receipt>()
     const onSettled: OnSettled = (error, receipt) => {
       if (error === null) resolve(receipt!)
@@ -192,6 +223,11 @@ export class Producer {
     await this.#closing
   }
 
+  /** `await using producer = client.producer()` flushes and closes the producer at the end of the block. */
+  [ASYNC_DISPOSE](): Promise<void> {
+    return this.close()
+  }
+
   async #close(timeoutMs: number): Promise<void> {
     const timedOut = deferred<void>()
     const timer = this.#context.environment.clock.setTimer(timeoutMs, timedOut.resolve)
@@ -217,10 +253,10 @@ export class Producer {
   }
 
   /** @returns false if the buffer is full. Errors are passed to `onSettled` asynchronously. */
-  #append(record: ProducerRecord, onSettled: OnSettled): boolean {
+  #append(record: ProducerRecord, onSettled: OnSettled, onAwaitingMetadata?: OnAwaitingMetadata): boolean {
     try {
       this.#sender.loop.wake()
-      if (!this.#appender.append(record, onSettled)) return false
+      if (!this.#appender.append(record, onSettled, onAwaitingMetadata)) return false
     } catch (thrown) {
       failInMicrotask(onSettled, toVltavaError(thrown))
     }

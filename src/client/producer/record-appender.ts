@@ -30,6 +30,9 @@ export interface RecordAppenderOptions extends Pick<ClientEnvironment, 'clock' |
   readonly options: ResolvedProducerOptions
 }
 
+/** Receives a function that withdraws the record, and returns false if it no longer waits for metadata. */
+export type OnAwaitingMetadata = (withdraw: () => boolean) => void
+
 export class RecordAppender {
   readonly #options: RecordAppenderOptions
   readonly #topics = new Map<string, TopicQueue>()
@@ -51,7 +54,7 @@ export class RecordAppender {
    * @returns false if the buffer is full, in which case the record is not accepted
    * @throws VltavaError INVALID_TOPIC, INVALID_ARGUMENT, RECORD_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION (nonexistent partition)
    */
-  append(input: ProducerRecord, onSettled: OnSettled): boolean {
+  append(input: ProducerRecord, onSettled: OnSettled, onAwaitingMetadata?: OnAwaitingMetadata): boolean {
     const { accumulator, metadata, options } = this.#options
     this.#readClocks()
     const { dependsOn = null } = requireObject(input, 'a record')
@@ -78,7 +81,7 @@ export class RecordAppender {
       enqueuedAtMs: this.#cachedMonotonicMs,
       onSettled,
     }
-    if (topic.view !== null && topic.recordsAwaitingMetadata.length === 0) {
+    if (topic.view !== null && topic.recordsAwaitingMetadata.size === 0) {
       this.#partitionAndAppend(topic, topic.view, entry)
       return true
     }
@@ -86,6 +89,8 @@ export class RecordAppender {
     topic.holdForMetadata(entry)
     this.#topicsAwaitingMetadata.add(topic)
     accumulator.reserve(recordBytes)
+    // Not a closure: capturing `topic` and `entry` would cost every record an allocation.
+    onAwaitingMetadata?.(this.#withdraw.bind(this, topic, entry))
     metadata.requestRefresh()
     return true
   }
@@ -108,6 +113,8 @@ export class RecordAppender {
     }
     // Iterate over a copy: the callback of a failed record may send another one to the same topic.
     for (const topic of [...this.#topicsAwaitingMetadata]) {
+      // That callback may also abort the last record of another topic.
+      if (!this.#topicsAwaitingMetadata.has(topic)) continue
       const { view } = topic
       if (view !== null) {
         this.#topicsAwaitingMetadata.delete(topic)
@@ -124,8 +131,8 @@ export class RecordAppender {
   /** When the first record that waits for metadata times out; Infinity if there is none. */
   get nextDeadlineMs(): number {
     let earliestMs = Number.POSITIVE_INFINITY
-    for (const { recordsAwaitingMetadata } of this.#topicsAwaitingMetadata) {
-      earliestMs = Math.min(earliestMs, recordsAwaitingMetadata[0]!.enqueuedAtMs + this.#metadataWaitMaxMs)
+    for (const { awaitsMetadataSinceMs } of this.#topicsAwaitingMetadata) {
+      earliestMs = Math.min(earliestMs, awaitsMetadataSinceMs + this.#metadataWaitMaxMs)
     }
     return earliestMs
   }
@@ -141,14 +148,10 @@ export class RecordAppender {
 
   /** Fails the topic's records that are waiting for metadata, and drops the topic if it has no records left. */
   failRecordsAwaitingMetadata(topic: TopicQueue, error: VltavaError): void {
-    this.#topicsAwaitingMetadata.delete(topic)
-    topic.drainRecordsAwaitingMetadata(({ recordBytes, onSettled }) => {
+    this.#endMetadataWait(topic, ({ recordBytes, onSettled }) => {
       this.#options.accumulator.unreserve(recordBytes)
       invokeCallback(onSettled, error, null)
     })
-    if (!topic.isEmpty) return
-    this.#topics.delete(topic.name)
-    this.#options.metadata.release(topic.name)
   }
 
   close(error: VltavaError): void {
@@ -159,6 +162,22 @@ export class RecordAppender {
 
   topicsAwaitingMetadata(): readonly TopicQueue[] {
     return [...this.#topicsAwaitingMetadata]
+  }
+
+  #withdraw(topic: TopicQueue, entry: PendingRecord): boolean {
+    if (!topic.withdraw(entry)) return false
+    this.#options.accumulator.unreserve(entry.recordBytes)
+    if (topic.recordsAwaitingMetadata.size === 0) this.#endMetadataWait(topic, () => {})
+    return true
+  }
+
+  #endMetadataWait(topic: TopicQueue, handle: (record: PendingRecord) => void): void {
+    this.#topicsAwaitingMetadata.delete(topic)
+    topic.drainRecordsAwaitingMetadata(handle)
+    // A callback that aborts a send may have dropped the topic already.
+    if (!topic.isEmpty || this.#topics.get(topic.name) !== topic) return
+    this.#topics.delete(topic.name)
+    this.#options.metadata.release(topic.name)
   }
 
   /** Reading a clock costs as much as encoding a record, so the records of one millisecond share their monotonic time. */
@@ -222,7 +241,7 @@ export class RecordAppender {
 
   #expire(topic: TopicQueue, nowMs: number): void {
     const { metadata, options } = this.#options
-    if (topic.recordsAwaitingMetadata[0]!.enqueuedAtMs + this.#metadataWaitMaxMs > nowMs) return
+    if (topic.awaitsMetadataSinceMs + this.#metadataWaitMaxMs > nowMs) return
     const last = metadata.lastFailure
     const why = last === null ? 'no broker answered' : `the last error was ${last.code}: ${last.message}`
     const setting = options.maxBlockMs <= options.deliveryTimeoutMs ? 'maxBlockMs' : 'deliveryTimeoutMs'

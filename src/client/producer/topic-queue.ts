@@ -19,7 +19,7 @@ export interface PendingRecord {
   /** null: the partitioner chooses. */
   readonly partition: PartitionIndex | null
   readonly dependsOn?: readonly TokenPosition[] | undefined
-  readonly enqueuedAtMs: number
+  enqueuedAtMs: number
   readonly onSettled: OnSettled
 }
 
@@ -62,7 +62,7 @@ export class PartitionQueue {
 export class TopicQueue {
   readonly name: string
   readonly stickyPartitioner = new StickyPartitioner()
-  #recordsAwaitingMetadata: PendingRecord[] = []
+  #recordsAwaitingMetadata = new Set<PendingRecord>()
   #metadataWaitCallbacks: (() => void)[] = []
   #view: TopicView | null = null
   #batchMaxBytes = 0
@@ -82,25 +82,33 @@ export class TopicQueue {
   }
 
   /** Records that are waiting for topic metadata, in order. They hold copies of the application's buffers. */
-  get recordsAwaitingMetadata(): readonly PendingRecord[] {
+  get recordsAwaitingMetadata(): ReadonlySet<PendingRecord> {
     return this.#recordsAwaitingMetadata
   }
 
+  /** When the oldest record that waits for metadata was enqueued; Infinity if there is none. */
+  get awaitsMetadataSinceMs(): number {
+    return this.#recordsAwaitingMetadata.values().next().value?.enqueuedAtMs ?? Number.POSITIVE_INFINITY
+  }
+
   holdForMetadata(record: PendingRecord): void {
-    this.#recordsAwaitingMetadata.push(record)
+    this.#recordsAwaitingMetadata.add(record)
+  }
+
+  /** Returns false if the record no longer waits for metadata. */
+  withdraw(record: PendingRecord): boolean {
+    return this.#recordsAwaitingMetadata.delete(record)
   }
 
   /** Shifts the enqueue time of the waiting records by `delayMs`, but not beyond now. */
   extendMetadataWait(delayMs: number, nowMs: number): void {
-    this.#recordsAwaitingMetadata = this.#recordsAwaitingMetadata.map((one) => ({
-      ...one,
-      enqueuedAtMs: Math.min(one.enqueuedAtMs + delayMs, nowMs),
-    }))
+    for (const record of this.#recordsAwaitingMetadata)
+      record.enqueuedAtMs = Math.min(record.enqueuedAtMs + delayMs, nowMs)
   }
 
   drainRecordsAwaitingMetadata(handle: (record: PendingRecord) => void): void {
     const waiting = this.#recordsAwaitingMetadata
-    this.#recordsAwaitingMetadata = []
+    this.#recordsAwaitingMetadata = new Set()
     for (const record of waiting) handle(record)
     const callbacks = this.#metadataWaitCallbacks
     this.#metadataWaitCallbacks = []
@@ -109,7 +117,7 @@ export class TopicQueue {
 
   /** Calls back once the records now waiting for metadata are in batches or have failed; immediately if there are none. */
   whenMetadataWaitEnds(callback: () => void): void {
-    if (this.#recordsAwaitingMetadata.length === 0) callback()
+    if (this.#recordsAwaitingMetadata.size === 0) callback()
     else this.#metadataWaitCallbacks.push(callback)
   }
 
@@ -134,7 +142,7 @@ export class TopicQueue {
 
   get isEmpty(): boolean {
     return (
-      this.#recordsAwaitingMetadata.length === 0 &&
+      this.#recordsAwaitingMetadata.size === 0 &&
       this.#queues.every((queue) => (queue?.batches.length ?? 0) === 0)
     )
   }

@@ -1,0 +1,113 @@
+// Cancellation of calls by an AbortSignal.
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { customOption, type Option, resolveOptions } from './options.ts'
+import { SharedAbortListeners } from './shared-abort-listeners.ts'
+
+export const SIGNAL_OPTION: Option<AbortSignal | null> = customOption<AbortSignal | null>({
+  fallback: null,
+  allowed: 'an AbortSignal or null',
+  check: (value) => value === null || value instanceof AbortSignal,
+})
+
+/** The options of a call that can only be aborted. */
+export interface AbortOptions {
+  /** Aborts the call, which then rejects with ABORTED. Default: none. */
+  readonly signal?: AbortSignal | null | undefined
+}
+
+/**
+ * Reads `signal` and ignores everything else, because programs pass methods such as `send` to `map` or to event emitters, which
+ * add arguments of their own.
+ * @throws VltavaError INVALID_ARGUMENT
+ */
+export function resolveSignal(options: AbortOptions | undefined, call: string): AbortSignal | null {
+  if (typeof options !== 'object' || options === null) return null
+  if (options instanceof AbortSignal)
+    throw new VltavaError('INVALID_ARGUMENT', `${call}: pass the AbortSignal in an object, as { signal }.`)
+  const { signal = null } = options
+  if (SIGNAL_OPTION.check(signal)) return signal
+  return resolveOptions({ signal: SIGNAL_OPTION }, { signal }, call).signal
+}
+
+export interface AbortedCall {
+  /** The method's name, for the message. */
+  readonly call: string
+  /** What may still happen, such as `the record may still be stored`. Omit it only if the call certainly had no effect. */
+  readonly possibleEffect?: string | undefined
+}
+
+export function abortedError(signal: AbortSignal, { call, possibleEffect }: AbortedCall): VltavaError {
+  const definite = possibleEffect === undefined
+  const outcome = definite ? 'It had no effect.' : `The outcome is unknown: ${possibleEffect}.`
+  return new VltavaError('ABORTED', `${call}: the call was aborted by its signal. ${outcome}`, {
+    definite,
+    cause: signal.reason,
+  })
+}
+
+/** The signal of one call, and whether the call may have changed anything. Without a signal it adds no promise to any step. */
+export class CallAbort {
+  readonly #listeners: SharedAbortListeners
+  readonly #signal: AbortSignal | null
+  readonly #call: string
+  /** Changes that were sent and not definitely refused. */
+  #possibleChanges = 0
+
+  constructor(listeners: SharedAbortListeners, signal: AbortSignal | null, call: string) {
+    this.#listeners = listeners
+    this.#signal = signal
+    this.#call = call
+  }
+
+  /** @throws VltavaError ABORTED */
+  throwIfAborted(): void {
+    if (this.#signal?.aborted) throw this.#error(this.#signal)
+  }
+
+  /**
+   * Starts one step of the call, unless the signal has aborted, and rejects with ABORTED as soon as it does. The step itself runs
+   * on, so a loop must pass each of its waits through here. The listener is removed when the step settles.
+   */
+  step<T>(start: () => Promise<T>): Promise<T> {
+    const signal = this.#signal
+    if (signal === null) return start()
+    return new Promise((resolve, reject) => {
+      this.throwIfAborted()
+      const started = start()
+      const onAbort = (): void => reject(this.#error(signal))
+      const stopListening = this.#listeners.add(signal, onAbort)
+      const settle =
+        <V>(finish: (value: V) => void) =>
+        (value: V): void => {
+          stopListening()
+          finish(value)
+        }
+      started.then(settle(resolve), settle(reject))
+      // `start` may have run code of the application that aborted the signal.
+      if (signal.aborted) settle(onAbort)(undefined)
+    })
+  }
+
+  /** Like `step`, for a request that changes something. Unless it is definitely refused, ABORTED is no longer `definite`. */
+  change<T>(send: () => Promise<T>): Promise<T> {
+    if (this.#signal === null) return send()
+    return this.step(async () => {
+      this.#possibleChanges++
+      try {
+        return await send()
+      } catch (thrown) {
+        if (toVltavaError(thrown).definite) this.#possibleChanges--
+        throw thrown
+      }
+    })
+  }
+
+  #error(signal: AbortSignal): VltavaError {
+    const possibleEffect =
+      this.#possibleChanges > 0 ? 'a request was already sent, and may still be carried out' : undefined
+    return abortedError(signal, { call: this.#call, possibleEffect })
+  }
+}
+
+/** For calls without a signal. It holds no state. */
+export const NEVER_ABORTED: CallAbort = new CallAbort(new SharedAbortListeners(), null, '')

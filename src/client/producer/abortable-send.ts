@@ -1,0 +1,61 @@
+// `producer.send` with a signal. A record can be withdrawn until it is in a batch, which is encoded and may be in flight.
+import type { VltavaError } from '../../model/errors.ts'
+import { abortedError } from '../common/abort.ts'
+import type { OnSettled, Receipt } from '../common/records.ts'
+import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
+import type { BufferWaiters } from './buffer-waiters.ts'
+import type { OnAwaitingMetadata } from './record-appender.ts'
+
+export interface AbortableSend {
+  readonly signal: AbortSignal
+  readonly abortListeners: SharedAbortListeners
+  readonly bufferWaiters: BufferWaiters
+  /** Returns false if the buffer is full. */
+  readonly append: (onSettled: OnSettled, onAwaitingMetadata: OnAwaitingMetadata) => boolean
+}
+
+export function sendAbortably({
+  signal,
+  abortListeners,
+  bufferWaiters,
+  append,
+}: AbortableSend): Promise<Receipt> {
+  return new Promise((resolve, reject) => {
+    /** Returns whether the record will certainly not be sent. */
+    let withdraw = (): boolean => true
+    const stopListening = abortListeners.add(signal, () => {
+      const possibleEffect = withdraw()
+        ? undefined
+        : 'the record was already in a batch, and may still be stored'
+      reject(abortedError(signal, { call: 'send', possibleEffect }))
+      // The records that waited behind this one may fit now.
+      bufferWaiters.wake()
+    })
+    const fail = (error: VltavaError): void => {
+      stopListening()
+      reject(error)
+    }
+    const onSettled: OnSettled = (error, receipt) => {
+      if (error !== null) return fail(error)
+      stopListening()
+      resolve(receipt!)
+    }
+    const attempt = (): boolean => {
+      // Another send with the same signal has freed the space, and this one's listener is about to run.
+      if (signal.aborted) return true
+      const withdrawFromWaiters = withdraw
+      withdraw = () => false
+      const isAccepted = append(onSettled, (withdrawFromTopic) => {
+        withdraw = withdrawFromTopic
+      })
+      if (!isAccepted) withdraw = withdrawFromWaiters
+      return isAccepted
+    }
+    if (bufferWaiters.isEmpty && attempt()) return
+    const stopWaiting = bufferWaiters.add(attempt, fail)
+    withdraw = () => {
+      stopWaiting()
+      return true
+    }
+  })
+}
