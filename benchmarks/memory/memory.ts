@@ -1,4 +1,4 @@
-// Whether brokers with a memory limit of 256 MiB stay within it, and within the sizing formula of docs/operations/troubleshooting.md, under a
+// Whether brokers with a memory limit of 256 MiB stay within it, and within the sizing formula of docs/operations/sizing.md, under a
 // mixed workload. The benchmark fails if one does not, if a client gets an error, or if an acknowledged record is missing.
 import { formatCount } from '../../dist/cli/terminal/output.js'
 import { createClient } from '../../dist/client/node.js'
@@ -43,7 +43,7 @@ const SMALL: Workload = {
   idleConnections: 5,
 }
 
-/** The sizing formula of docs/operations/troubleshooting.md: a base, a share of the limit for traffic, and the budgets that count items. */
+/** The sizing formula of docs/operations/sizing.md: a base, a share of the limit for traffic, and the budgets that count items. */
 const BASE_BYTES = 120 * MIB
 const TRAFFIC_SHARE = 0.4
 const ITEM_BUDGETS: readonly MemoryBudgetName[] = [
