@@ -44,12 +44,7 @@ const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
  * including a number without a unit and `1M`, which could mean a minute or a month.
  */
 export function parseDurationMs(text: string): number | null {
-  const given = text.trim()
-  if (!/^(?:\d+(?:\.\d+)? ?(?:ms|MS|[smhdwSHDW]) ?)+$/.test(given)) return null
-  let totalMs = 0
-  for (const [, count, unit] of given.toLowerCase().matchAll(/([\d.]+) ?(ms|[smhdw])/g))
-    totalMs += Number(count) * MS_PER_UNIT[unit!]!
-  return roundToSafeInteger(totalMs)
+  return roundToSafeInteger(unroundedDurationMs(text))
 }
 
 /**
@@ -57,15 +52,83 @@ export function parseDurationMs(text: string): number | null {
  * without a unit, `64m` and `64M` (powers of 1000 or of 1024?) and `64Mb` (bits or bytes?).
  */
 export function parseSizeBytes(text: string): number | null {
+  return roundToSafeInteger(unroundedSizeBytes(text))
+}
+
+/** Like `parseDurationMs`, but the result may be fractional or beyond the safe integers. */
+export function unroundedDurationMs(text: string): number | null {
+  const given = text.trim()
+  if (!/^(?:\d+(?:\.\d+)? ?(?:ms|MS|[smhdwSHDW]) ?)+$/.test(given)) return null
+  let totalMs = 0
+  for (const [, count, unit] of given.toLowerCase().matchAll(/([\d.]+) ?(ms|[smhdw])/g))
+    totalMs += Number(count) * MS_PER_UNIT[unit!]!
+  return totalMs
+}
+
+function unroundedSizeBytes(text: string): number | null {
   const [, count, unit] = /^(\d+(?:\.\d+)?) ?([KkMGT][iI]?B|[kmgt]i?b|[Bb])$/.exec(text.trim()) ?? []
   if (count === undefined || unit === undefined) return null
   const bytesPerUnit = BYTES_PER_UNIT[unit.toLowerCase()]!
   // There are no fractions of a byte, and "1.000B" means one thousand in some locales.
   if (bytesPerUnit === 1 && count.includes('.')) return null
-  return roundToSafeInteger(Number(count) * bytesPerUnit)
+  return Number(count) * bytesPerUnit
 }
 
-function roundToSafeInteger(value: number): number | null {
-  const rounded = Math.round(value)
+function roundToSafeInteger(value: number | null): number | null {
+  const rounded = Math.round(value ?? Number.NaN)
   return Number.isSafeInteger(rounded) ? rounded : null
+}
+
+/** The units in which settings and flags count time or data. */
+const QUANTITY_UNITS = {
+  ms: { name: 'milliseconds', forms: DURATION_FORMS, parse: unroundedDurationMs, divisor: 1 },
+  s: {
+    name: 'seconds',
+    forms: 'a duration such as 30s, 15m or 12h',
+    parse: unroundedDurationMs,
+    divisor: 1_000,
+  },
+  minutes: {
+    name: 'minutes',
+    forms: 'a duration such as 15m, 12h or 7d',
+    parse: unroundedDurationMs,
+    divisor: 60_000,
+  },
+  bytes: { name: 'bytes', forms: SIZE_FORMS, parse: unroundedSizeBytes, divisor: 1 },
+} as const
+
+export type QuantityUnit = keyof typeof QUANTITY_UNITS
+
+export function isQuantityUnit(unit: string): unit is QuantityUnit {
+  return Object.hasOwn(QUANTITY_UNITS, unit)
+}
+
+/**
+ * Reads the value of a setting or flag that counts in `unit`: a plain integer, or a duration or size that is a whole
+ * number in that unit. The `problem` begins with "must be", so that the caller can put the name in front.
+ */
+export function readQuantity(
+  text: string,
+  unit: QuantityUnit,
+  range?: { readonly min: number; readonly max: number },
+): { readonly value: number } | { readonly problem: string } {
+  const { name, forms, parse, divisor } = QUANTITY_UNITS[unit]
+  const parsed = parse(text)
+  const converted = parsed === null ? null : withoutFloatError(parsed / divisor)
+  const value = converted ?? (/^-?\d+$/.test(text.trim()) ? Number(text) : Number.NaN)
+  if (Number.isSafeInteger(value) && (range === undefined || (value >= range.min && value <= range.max)))
+    return { value }
+  const allowed =
+    range === undefined
+      ? `a whole number of ${name}`
+      : `an integer from ${range.min} to ${range.max} (${name})`
+  const got = `got ${JSON.stringify(text.slice(0, 60))}`
+  if (converted !== null) return { problem: `must be ${allowed}, ${got}, which is ${converted} ${name}` }
+  return { problem: `must be ${allowed}${Number.isNaN(value) ? ` or ${forms}` : ''}, ${got}` }
+}
+
+/** In floating point, 1.1 * 1000 is 1100.0000000000002. */
+function withoutFloatError(value: number): number {
+  const rounded = Math.round(value)
+  return Math.abs(value - rounded) <= value * 2 * Number.EPSILON ? rounded : value
 }

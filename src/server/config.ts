@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
+import { isQuantityUnit, readQuantity } from '../base/units.ts'
 import { type AuthorizerSettings, parseAuthorizerSettings } from '../metadata/settings/authorizer-settings.ts'
 import type { StaticSettings } from '../metadata/settings/current-settings.ts'
 import {
@@ -47,6 +48,11 @@ export interface NodeConfig extends StaticSettings {
 
 function checkInteger(setting: IntegerSetting, { value, source }: SourcedValue): number {
   const text = String(value).trim()
+  if (isQuantityUnit(setting.unit)) {
+    const read = readQuantity(text, setting.unit, setting)
+    if ('problem' in read) throw invalidSettingError(source, read.problem)
+    return read.value
+  }
   const parsed = typeof value === 'number' ? value : /^-?\d+$/.test(text) ? Number(text) : Number.NaN
   if (Number.isSafeInteger(parsed) && parsed >= setting.min && parsed <= setting.max) return parsed
   throw invalidSettingError(

@@ -1,5 +1,12 @@
+import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { DURATION_FORMS, parseDurationMs, parseSizeBytes, SIZE_FORMS } from '../../src/base/units.ts'
+import {
+  DURATION_FORMS,
+  parseDurationMs,
+  parseSizeBytes,
+  readQuantity,
+  SIZE_FORMS,
+} from '../../src/base/units.ts'
 
 describe('parseDurationMs', () => {
   it.each([
@@ -57,4 +64,44 @@ it.each([
   [SIZE_FORMS, parseSizeBytes],
 ])('%s: every example -> accepted', (forms, parse) => {
   expect(forms.match(/\d+\w+/g)!.map(parse)).not.toContain(null)
+})
+
+describe('readQuantity', () => {
+  const range = { min: -1, max: 2 ** 31 }
+
+  it.each([
+    [' 250 ', 'ms', 250],
+    ['-1', 'ms', -1],
+    ['1.1s', 'ms', 1_100],
+    ['5m', 's', 300],
+    ['7d', 'minutes', 10_080],
+    ['120s', 'minutes', 2],
+    ['2GiB', 'bytes', 2 ** 31],
+  ] as const)('%j in %s -> %d', (text, unit, value) => {
+    expect(readQuantity(text, unit, range)).toEqual({ value })
+  })
+
+  it.each([
+    ['7GiB', 'ms', `(milliseconds) or ${DURATION_FORMS}, got "7GiB"`],
+    ['7d', 'bytes', `(bytes) or ${SIZE_FORMS}, got "7d"`],
+    ['-2', 'ms', '(milliseconds), got "-2"'],
+    ['0.4ms', 'ms', '(milliseconds), got "0.4ms", which is 0.4 milliseconds'],
+    ['90s', 'minutes', '(minutes), got "90s", which is 1.5 minutes'],
+    ['0.1KiB', 'bytes', '(bytes), got "0.1KiB", which is 102.4 bytes'],
+    ['3GB', 'bytes', '(bytes), got "3GB", which is 3000000000 bytes'],
+  ] as const)('%j in %s -> says what is wrong', (text, unit, problem) => {
+    expect(readQuantity(text, unit, range)).toEqual({
+      problem: `must be an integer from -1 to 2147483648 ${problem}`,
+    })
+  })
+
+  it('any decimal that is whole in the unit -> exact, despite floating point', () => {
+    fc.assert(
+      fc.property(fc.integer({ min: 0, max: 1e7 }), (thousandths) => {
+        const count = (thousandths / 1_000).toFixed(3)
+        expect(readQuantity(`${count}h${count}s`, 'ms')).toEqual({ value: thousandths * 3_601 })
+        expect(readQuantity(`${count}GB`, 'bytes')).toEqual({ value: thousandths * 1e6 })
+      }),
+    )
+  })
 })

@@ -18,6 +18,37 @@ async function read(content: string | Uint8Array): Promise<NodeConfig> {
   return readConfig({ flags: {}, environment: {}, file: await readConfigFile(path) })
 }
 
+describe('durations and sizes', () => {
+  it('in a file -> converted to the unit of each setting', async () => {
+    const { integers } = await read(
+      'broker.session.timeout.ms: 4.5s\noffsets.retention.minutes: 30d\nlog: { journal.bytes: 128 MiB }\n',
+    )
+    expect(integers).toMatchObject({
+      'broker.session.timeout.ms': 4_500,
+      'offsets.retention.minutes': 43_200,
+      'log.journal.bytes': 2 ** 27,
+    })
+  })
+
+  it('in the environment and in flags -> the same', () => {
+    const environment = { VLTAVA_LEADER_IMBALANCE_CHECK_INTERVAL_SECONDS: '1h\r' }
+    const { integers } = readConfig({ flags: { 'log.disk.reserve.bytes': '2GB' }, environment, file: null })
+    expect(integers).toMatchObject({
+      'leader.imbalance.check.interval.seconds': 3_600,
+      'log.disk.reserve.bytes': 2e9,
+    })
+  })
+
+  it.each([
+    ['offsets.retention.minutes: 90s', /line 1, offsets.retention.minutes: .*which is 1.5 minutes/],
+    ['log.journal.bytes: 64m', /or a size such as 512KiB.*got "64m"/],
+    ['broker.session.timeout.ms: 1h', /from 50 to 600000 .*which is 3600000 milliseconds/],
+    ['num.partitions: 3s', /must be an integer from 1 to 10000, got "3s"/],
+  ])('%s -> refused', async (line, message) => {
+    await expect(read(line)).rejects.toThrow(message)
+  })
+})
+
 describe('text settings of a file', () => {
   it.each([
     ['0101', '0101'],
