@@ -1,7 +1,9 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
+import { DURATION_FORMS, SIZE_FORMS } from '../../src/base/units.ts'
 import type { ConfigDescription } from '../../src/client/browser.ts'
+import { configUnit, withPlainNumbers } from '../../src/client/common/config-units.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useIsAllowed } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
@@ -46,7 +48,7 @@ export function TopicConfigs({ topic }: { readonly topic: string }): VNode {
   const save = async (name: string, value: string): Promise<void> => {
     await admin.alterConfigs({
       topic,
-      ...(value === '' ? { delete: [name] } : { set: { [name]: value } }),
+      ...(value === '' ? { delete: [name] } : { set: withPlainNumbers({ [name]: value }) }),
       ...SHORT_TIMEOUT,
     })
     polled.refresh()
@@ -66,7 +68,7 @@ export function TopicConfigs({ topic }: { readonly topic: string }): VNode {
           <p>{withCode(edited.doc)}</p>
           <Field
             label="Value"
-            hint={`Allowed: ${edited.allowed}. Leave it empty for the default, ${edited.defaultValue}.`}
+            hint={`Allowed: ${allowedForms(edited)}. Leave it empty for the default, ${edited.defaultValue}.`}
           >
             <input name="value" autocomplete="off" autocapitalize="off" defaultValue={edited.value} />
           </Field>
@@ -74,6 +76,11 @@ export function TopicConfigs({ topic }: { readonly topic: string }): VNode {
       )}
     </>
   )
+}
+
+function allowedForms({ name, allowed }: ConfigDescription): string {
+  const unit = configUnit(name)
+  return unit === null ? allowed : `${allowed}, or ${unit === 'bytes' ? SIZE_FORMS : DURATION_FORMS}`
 }
 
 function withCode(doc: string): (VNode | string)[] {

@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import type { Admin } from '../../src/client/browser.ts'
+import { withPlainNumbers } from '../../src/client/common/config-units.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../src/model/limits.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { navigate } from '../app/route.ts'
@@ -22,7 +23,7 @@ export function CreateTopic({ onClose }: Pick<TopicDialogProps, 'onClose'>): VNo
       name,
       partitions: Number(field('partitions')),
       replicationFactor: field('replicas') === '' ? null : Number(field('replicas')),
-      configs: parseConfigs(field('settings')),
+      configs: withPlainNumbers(parseConfigs(field('settings'))),
     })
     navigate(['topics', name])
   }
@@ -44,7 +45,10 @@ export function CreateTopic({ onClose }: Pick<TopicDialogProps, 'onClose'>): VNo
       <Field label="Replicas">
         <input name="replicas" type="number" min={1} placeholder="3, or as many as there are brokers" />
       </Field>
-      <Field label="Settings" hint="Optional, one on each line.">
+      <Field
+        label="Settings"
+        hint="Optional, one on each line. Durations and sizes take units: retention.ms=7d."
+      >
         <textarea name="settings" rows={2} placeholder="cleanup.policy=compact" />
       </Field>
     </FormDialog>

@@ -10,7 +10,7 @@ import {
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
-import { collectRepeatedOption, parseId, parsePair } from './terminal/text-options.ts'
+import { collectRepeatedOption, parseConfigs, parseId, parsePair } from './terminal/text-options.ts'
 
 /** Selects the topic or brokers whose configs are meant. Exactly one of these three options must be given. */
 interface ResourceOptions extends CommonOptions {
@@ -88,13 +88,12 @@ export function configRows(resource: ConfigResource, configs: readonly ConfigDes
 export function parseConfigChange(
   options: Pick<AlterOptions, 'set' | 'delete'>,
 ): Required<Pick<AlterConfigsOptions, 'set' | 'delete'>> {
-  const pairs = options.set.map((pair) => parsePair(pair, '--set'))
-  const names = [...pairs.map(({ name }) => name), ...options.delete]
+  const names = [...options.set.map((pair) => parsePair(pair, '--set').name), ...options.delete]
   if (names.length === 0)
     throw new UsageError('give --set <name=value> or --delete <name>, or several of them')
   const duplicate = names.find((name, i) => names.indexOf(name) !== i)
   if (duplicate !== undefined) throw new UsageError(`${duplicate} is given twice; give it once`)
-  return { set: Object.fromEntries(pairs.map(({ name, value }) => [name, value])), delete: options.delete }
+  return { set: parseConfigs(options.set, '--set'), delete: options.delete }
 }
 
 async function alter(options: AlterOptions, terminal: Terminal): Promise<number> {

@@ -2,7 +2,7 @@
 import type { AlterBrokerConfigsOptions, ConfigDescription } from '../client/admin/config-calls.ts'
 import type { OngoingReassignment } from '../client/admin/reassign-calls.ts'
 import { THROTTLE_SETTINGS, throttleConfigs } from '../model/reassignment-throttle.ts'
-import { parseInteger } from './terminal/text-options.ts'
+import { parseQuantity } from './terminal/text-options.ts'
 
 /** The minimum throttle in bytes per second; with less, a reassignment would never finish. */
 const BYTES_PER_SECOND_MIN = 1_024
@@ -20,8 +20,9 @@ export type ThrottleState = 'none' | 'kept' | 'removed'
 
 /** Parses --throttle into bytes per second. */
 export function parseThrottle(text: string): number {
-  return parseInteger(text, {
+  return parseQuantity(text, {
     option: '--throttle',
+    unit: 'bytes',
     min: BYTES_PER_SECOND_MIN,
     max: Number.MAX_SAFE_INTEGER - 1,
   })

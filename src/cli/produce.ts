@@ -18,8 +18,8 @@ import {
   parseCompression,
   parseDelimiter,
   parseId,
-  parseOptionalInteger,
   parsePair,
+  parseQuantity,
 } from './terminal/text-options.ts'
 
 interface ProduceOptions extends CommonOptions {
@@ -107,11 +107,15 @@ function parseProduceOptions(options: ProduceOptions): ParsedOptions {
     dependsOn: parseTokenOption(options.dependsOn, '--depends-on'),
     compression: parseCompression(options.compression),
     partition: partition === undefined ? undefined : parseId(partition, '--partition'),
-    deliveryTimeoutMs: parseOptionalInteger(deliveryTimeout, {
-      option: '--delivery-timeout',
-      min: 100,
-      max: 86_400_000,
-    }),
+    deliveryTimeoutMs:
+      deliveryTimeout === undefined
+        ? null
+        : parseQuantity(deliveryTimeout, {
+            option: '--delivery-timeout',
+            unit: 'ms',
+            min: 100,
+            max: 86_400_000,
+          }),
     read: recordReader({
       isJson: input === 'json',
       delimiter,

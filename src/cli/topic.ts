@@ -13,10 +13,10 @@ import {
 } from './terminal/terminal.ts'
 import {
   collectRepeatedOption,
+  parseConfigs,
   parseId,
   parseInteger,
   parseOptionalInteger,
-  parsePairs,
 } from './terminal/text-options.ts'
 
 const INT32_RANGE = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
@@ -100,7 +100,7 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
     ...INT32_RANGE,
   })
   const observers = parseInteger(options.observers, { option: '--observers', min: 0, max: INT32_RANGE.max })
-  const configs = parsePairs(options.config, '--config')
+  const configs = parseConfigs(options.config, '--config')
   const { created, offline } = await withClient(options, terminal, async ({ admin }) => {
     const size = { partitions, observers, ...(replicationFactor === null ? {} : { replicationFactor }) }
     const made = await admin.createTopic({

@@ -20,7 +20,7 @@ import {
   UsageError,
   write,
 } from './terminal/terminal.ts'
-import { parseInteger } from './terminal/text-options.ts'
+import { parseQuantity } from './terminal/text-options.ts'
 
 const VIOLATIONS_SHOWN_MAX = 20
 
@@ -76,7 +76,7 @@ function parseCheckNames(list: string | undefined, option: string): readonly Che
 }
 
 function parseFinalLagMs(text: string): number {
-  return parseInteger(text, { option: '--final-lag-ms', min: 0, max: 86_400_000 })
+  return parseQuantity(text, { option: '--final-lag-ms', unit: 'ms', min: 0, max: 86_400_000 })
 }
 
 async function readHistory(

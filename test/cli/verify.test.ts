@@ -180,7 +180,10 @@ describe('vltava verify', () => {
       ['--allow', 'duplicates'],
       '--allow: must be names of findings, separated by commas, got "duplicates"; there are inconsistent-offsets, G1a,',
     ],
-    [['--final-lag-ms', 'x'], '--final-lag-ms: must be an integer from 0 to 86400000, got "x"'],
+    [
+      ['--final-lag-ms', 'x'],
+      '--final-lag-ms: must be an integer from 0 to 86400000 (milliseconds) or a duration',
+    ],
   ])('%j -> exit 2 and what is allowed', async (args, message) => {
     const { code, stderr } = await run([await history(CLEAN), ...args])
     expect(code).toBe(2)

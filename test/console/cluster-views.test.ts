@@ -96,7 +96,7 @@ describeInChromium('console: overview, topics and login', (open) => {
     await page.getByRole('dialog').press('Escape')
     await eventually(() => page.locator(':focus').textContent()).toBe('Create topic')
     await page.keyboard.press('Enter')
-    await page.getByLabel('Settings').fill('retention.ms = 7200000')
+    await page.getByLabel('Settings').fill('retention.ms = 2h')
     await submit(page, 'Name', 'no good')
     expect(await page.getByRole('dialog').getByRole('alert').textContent()).toContain('no good')
     await submit(page, 'Name', 'orders')
@@ -107,6 +107,7 @@ describeInChromium('console: overview, topics and login', (open) => {
     await eventually(retention).toEqual(['7200000 (2 h)', 'topic'])
     for (const [typed, shown] of [
       ['3600000', ['3600000 (1 h)', 'topic']],
+      ['3h', ['10800000 (3 h)', 'topic']],
       ['', [expect.anything(), 'default']],
     ] as const) {
       await button(page, 'Change retention.ms').click()

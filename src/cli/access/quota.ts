@@ -1,6 +1,7 @@
 // vltava quota set | describe. --name and --default select whose quota is meant, since --user is for authentication.
 
 import type { Command } from 'commander'
+import { parseSizeBytes } from '../../base/units.ts'
 import { userNameOf } from '../../model/login.ts'
 import {
   QUOTA_DEFAULT,
@@ -21,7 +22,6 @@ interface QuotaOptions extends CommonOptions {
 }
 
 const ENTITY_TYPES = ['user', 'client-id', 'ip'] as const
-const UNITS: readonly string[] = ['', 'KiB', 'MiB', 'GiB']
 
 const HELP = `
 Quotas, for each broker alone:
@@ -90,11 +90,10 @@ function parseQuota(pair: string): readonly [QuotaName, number] {
   const given = parsePair(pair, 'a quota')
   const name = parseChoice(given.name, QUOTA_NAMES, 'a quota')
   const isBytes = name.endsWith('_byte_rate')
-  const [, digits, unit = ''] = /^(\d+(?:\.\d+)?) ?([KMG]iB)?$/.exec(given.value) ?? []
-  const value = unit === '' ? Number(digits) : Math.round(Number(digits) * 1_024 ** UNITS.indexOf(unit))
   // Reject a byte count that has decimals but no unit: "1.000" means one thousand in some locales.
-  if (value > 0 && (isBytes ? Number.isSafeInteger(value) && !/\.\d+$/.test(given.value) : unit === ''))
-    return [name, value]
+  const isPlain = (isBytes ? /^\d+ ?$/ : /^\d+(\.\d+)? ?$/).test(given.value)
+  const value = isPlain ? Number(given.value) : isBytes ? parseSizeBytes(given.value) : null
+  if (value !== null && value > 0 && (!isBytes || Number.isSafeInteger(value))) return [name, value]
   throw new UsageError(
     `${name}: must be a number above 0${isBytes ? ', such as 1048576, 512KiB or 1MiB' : ''}, got ${JSON.stringify(given.value)}; --delete removes a quota`,
   )

@@ -4,10 +4,11 @@ import type { CommonOptions } from '../terminal/client-options.ts'
 import {
   parseAcks,
   parseCompression,
+  parseConfigs,
   parseDuration,
   parseInteger,
   parseOptionalInteger,
-  parsePairs,
+  parseQuantity,
 } from '../terminal/text-options.ts'
 import type { TopicSpec } from './bench-topic.ts'
 import { LATENCY_HEADER_BYTES } from './bench-values.ts'
@@ -64,11 +65,16 @@ export function parseWriteBenchmarkConfig(
   options: WriteOptions,
 ): WriteBenchmarkConfig {
   const min = kind === 'latency' ? LATENCY_HEADER_BYTES : 1
-  const configs = parsePairs(options.config, '--config')
+  const configs = parseConfigs(options.config, '--config')
   return {
     load: {
       ...parseLimits(options.records === undefined ? { duration: DEFAULT_DURATION, ...options } : options),
-      sizeBytes: parseInteger(options.size, { option: '--size', min, max: BATCH_ABSOLUTE_MAX_BYTES }),
+      sizeBytes: parseQuantity(options.size, {
+        option: '--size',
+        unit: 'bytes',
+        min,
+        max: BATCH_ABSOLUTE_MAX_BYTES,
+      }),
       rate: parseCount(options.rate, '--rate', 100_000_000),
     },
     keyCount: parseCount(options.keys, '--keys', 1_000_000_000),
@@ -76,7 +82,7 @@ export function parseWriteBenchmarkConfig(
     producerOptions: {
       acks: parseAcks(options.acks),
       compression: parseCompression(options.compression),
-      lingerMs: parseInteger(options.linger, { option: '--linger', min: 0, max: 60_000 }),
+      lingerMs: parseQuantity(options.linger, { option: '--linger', unit: 'ms', min: 0, max: 60_000 }),
     },
     topic: {
       name,

@@ -1,7 +1,9 @@
+import { parseDurationMs, type QuantityUnit, readQuantity } from '../../base/units.ts'
+import { withPlainNumbers } from '../../client/common/config-units.ts'
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { COMPRESSION_TYPES, type CompressionType } from '../../record/batch-format.ts'
 import { UsageError } from './terminal.ts'
-import { durationMs, parseTime, TIME_FORMATS_HELP } from './time-text.ts'
+import { parseTime, TIME_FORMATS_HELP } from './time-text.ts'
 
 const ESCAPES: Readonly<Record<string, number>> = { n: 10, t: 9, r: 13, '0': 0, '\\': 92 }
 
@@ -82,6 +84,13 @@ export function parseOptionalInteger(text: string | undefined, spec: IntegerOpti
   return text === undefined ? null : parseInteger(text, spec)
 }
 
+/** Parses a flag that counts milliseconds or bytes: a plain number, or one with a unit such as `30s` or `64MiB`. */
+export function parseQuantity(text: string, spec: IntegerOption & { readonly unit: QuantityUnit }): number {
+  const read = readQuantity(text, spec.unit, spec)
+  if ('problem' in read) throw new UsageError(`${spec.option}: ${read.problem}`)
+  return read.value
+}
+
 /** Parses a node id or a partition index. */
 export function parseId(text: string, option: string): number {
   return parseInteger(text, { option, min: 0, max: 2 ** 31 - 1 })
@@ -99,16 +108,17 @@ export function parsePair(text: string, option: string): { readonly name: string
   return { name: text.slice(0, at), value: text.slice(at + 1) }
 }
 
-export function parsePairs(texts: readonly string[], option: string): Readonly<Record<string, string>> {
+/** Parses repeated `name=value` configs, and converts durations and sizes to plain numbers. */
+export function parseConfigs(texts: readonly string[], option: string): Readonly<Record<string, string>> {
   const pairs = texts.map((text) => parsePair(text, option))
-  return Object.fromEntries(pairs.map(({ name, value }) => [name, value]))
+  return withPlainNumbers(Object.fromEntries(pairs.map(({ name, value }) => [name, value])))
 }
 
 export function parseDuration(
   text: string,
   spec: { readonly option: string; readonly minMs: number; readonly maxMs: number },
 ): number {
-  const ms = durationMs(text)
+  const ms = parseDurationMs(text)
   if (ms !== null && ms >= spec.minMs && ms <= spec.maxMs) return ms
   throw new UsageError(
     `${spec.option}: must be a time such as 500ms, 60s, 2m or 1h, from ${spec.minMs / 1_000} s to ${spec.maxMs / 1_000} s, got ${JSON.stringify(text)}`,

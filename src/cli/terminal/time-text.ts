@@ -1,13 +1,6 @@
 // Parses absolute and relative times for all commands. Times without a zone use the process's time zone.
 
-const MS_PER_UNIT: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-  w: 604_800_000,
-}
+import { unroundedDurationMs } from '../../base/units.ts'
 
 export const TIME_FORMATS_HELP =
   'a time ago (90s, 15m, 2h, 3d), a date or time (2026-12-10, 2026-12-10T09:30, 2026-12-10 09:30:00Z; local without a zone) or seconds or milliseconds since 1970'
@@ -22,8 +15,8 @@ const DATE_TIME_PATTERN =
 export function parseTime(text: string, nowMs: number): number | null {
   const given = text.trim()
   if (/^\d+$/.test(given)) return parseUnixTime(given)
-  const agoMs = durationMs(given)
-  return agoMs === null ? parseDateTimeMs(given) : Math.max(0, nowMs - agoMs)
+  const agoMs = unroundedDurationMs(given)
+  return agoMs === null ? parseDateTimeMs(given) : Math.max(0, nowMs - Math.round(agoMs))
 }
 
 /** Parses a Unix timestamp, inferring seconds, milliseconds, microseconds or nanoseconds from its magnitude. */
@@ -43,15 +36,6 @@ function isCompactDate(digits: string): boolean {
   if (match === null) return false
   const [, year, month, day, hour, minute, second = '0'] = match
   return isValidDate([year, month, day, hour, minute, second].map(Number) as DateParts)
-}
-
-/** Parses a duration such as `90s`, `1.5h`, `1h30m` or `2d` into milliseconds; null if it is invalid. */
-export function durationMs(text: string): number | null {
-  if (!/^(?:\d{1,9}(?:\.\d+)?(?:ms|[smhdw]))+$/.test(text)) return null
-  let totalMs = 0
-  for (const [, count, unit] of text.matchAll(/([\d.]+)(ms|[smhdw])/g))
-    totalMs += Number(count) * MS_PER_UNIT[unit!]!
-  return Math.round(totalMs)
 }
 
 function parseDateTimeMs(text: string): number | null {

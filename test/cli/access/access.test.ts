@@ -221,7 +221,7 @@ describe('all commands', () => {
     ['quota set --user a producer_byte_rate=1', '--name user=alice'],
     ['quota set --default user', 'give a quota'],
     ['quota set --default user --name user=a producer_byte_rate=1', 'user is given twice'],
-    ['quota set --default user producer_byte_rate=1MB', '1MiB, got "1MB"'],
+    ['quota set --default user producer_byte_rate=1M', '1MiB, got "1M"'],
     ['quota set --default user producer_byte_rate=1.500', '1MiB, got "1.500"'],
     ['quota set --default user request_percentage=1KiB', 'above 0, got'],
     ['quota set --default user producer_byte_rate=0', '--delete removes'],

@@ -69,7 +69,7 @@ describe('parseDuration', () => {
     expect(parseDuration(text, rule)).toBe(ms)
   })
 
-  it.each(['', '60', 's', '-1s', '1 s', '1y', '0s', '25h'])('%j -> an error', (text) => {
+  it.each(['', '60', 's', '-1s', '1M', '1y', '0s', '25h'])('%j -> an error', (text) => {
     expect(() => parseDuration(text, rule)).toThrow('--duration: must be a time such as 500ms')
   })
 })

@@ -60,7 +60,7 @@ describe('parseTime', () => {
     '12/10/2026',
     '-5',
     '-5m',
-    '5 m',
+    '5M',
     '999999999999999999999',
     // A time ago without its unit, and dates without their signs.
     '5',
