@@ -29,12 +29,15 @@ export function codeBlocks(text: string): readonly CodeBlock[] {
   const lines = text.split('\n')
   const blocks: CodeBlock[] = []
   for (let i = 0; i < lines.length; i++) {
-    const opening = /^```(\w*)$/.exec(lines[i]!)
+    const opening = /^( *)```([^`]*)$/.exec(lines[i]!)
     if (opening === null) continue
-    const end = lines.indexOf('```', i + 1)
+    // A block in a list is indented.
+    const indent = opening[1]!
+    const end = lines.indexOf(`${indent}\`\`\``, i + 1)
     if (end === -1) throw new Error(`the code block of line ${i + 1} has no end`)
-    const mark = /^<!-- (.*) -->$/.exec(lines[i - 1] ?? '')?.[1] ?? null
-    blocks.push({ language: opening[1]!, text: lines.slice(i + 1, end).join('\n'), mark, line: i + 1 })
+    const mark = /^ *<!-- (.*) -->$/.exec(lines[i - 1] ?? '')?.[1] ?? null
+    const body = lines.slice(i + 1, end).map((line) => line.slice(indent.length))
+    blocks.push({ language: opening[2]!, text: body.join('\n'), mark, line: i + 1 })
     i = end
   }
   return blocks
@@ -42,7 +45,7 @@ export function codeBlocks(text: string): readonly CodeBlock[] {
 
 /** The text without its code blocks, which keep their lines. */
 function withoutCodeBlocks(text: string): string {
-  return text.replaceAll(/^```[\s\S]*?^```$/gm, (block) => block.replaceAll(/[^\n]/g, ''))
+  return text.replaceAll(/^ *```[\s\S]*?^ *```$/gm, (block) => block.replaceAll(/[^\n]/g, ''))
 }
 
 /** Where the links of a text lead, images included. */
