@@ -63,8 +63,8 @@ describe('docs/monitoring', () => {
     expect(rules.flatMap(({ expr, annotations }) => faultsOf(expr, annotations.summary))).toEqual([])
   })
 
-  it('the alerts: each metric that docs/reference/metrics.md advises -> has a rule', () => {
-    const advised = /\| Alert on.*?\n\n/s.exec(read('reference/metrics.md'))![0].match(/(?<=`)\w+_\w+(?=`)/g)!
+  it('the alerts: each metric that docs/operations/monitoring.md advises -> has a rule', () => {
+    const advised = /\| Alert on.*?\n\n/s.exec(read('operations/monitoring.md'))![0].match(/(?<=`)\w+_\w+(?=`)/g)!
     expect(advised.filter((name) => !rules.some(({ expr }) => expr.includes(name)))).toEqual([])
   })
 })

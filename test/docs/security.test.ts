@@ -82,9 +82,9 @@ describe('docs/operations/security.md', { timeout: TOUR_TIMEOUT_MS }, () => {
     const { code, stdout, stderr } = await runScript(scriptOf(tour, await freeBasePort()), directory)
     expect(code, `${stdout}\n${stderr}`).toBe(0)
     const [started, ruled, withToken, , recovered] = stdout.split(/^== \d\n/m).slice(1)
-    expect(started).toBe('refused without a login\n')
+    expect(started).toBe('refused without credentials\n')
     expect(ruled).toMatch(
-      /User:shop +\* +allow +write +topic +orders\. +prefixed\n.*refused without a rule\n$/s,
+      /User:shop +\* +allow +write +topic +orders\. +prefixed\n.*refused without an ACL\n$/s,
     )
     expect(withToken).toBe('3 apples\n')
     expect(recovered).toMatch(/^3 apples\n1 pear\n1 pear\ncluster /)
