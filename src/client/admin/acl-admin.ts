@@ -24,7 +24,8 @@ import {
   REQUIRED_TEXT_OPTION,
   throwIfInvalidArgument,
 } from './access-calls.ts'
-import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
+import { startCall } from './admin-call.ts'
+import type { TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
 const withoutDefault = <T>({ allowed, check }: Option<T>): Option<T> => ({ allowed, check })
@@ -73,17 +74,15 @@ export class AclAdmin {
    * @throws VltavaError INVALID_ARGUMENT; POLICY_VIOLATION if no user could change ACLs afterwards
    */
   async add(newAcls: NewAcl | readonly NewAcl[], options: TimeoutOptions = {}): Promise<void> {
-    const { calls } = this.#context
     const acls = toListWithinLimit(newAcls, 'acls.add').map(resolveAcl)
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'acls.add'))
+    const { calls, deadlineMs } = startCall(this.#context, options, 'acls.add')
     await sendMutation(calls, { api: createAcls, request: { acls }, deadlineMs })
   }
 
   /** Lists the ACLs that match the filter, sorted by resource. */
   async list(match: AclFilter = {}, options: TimeoutOptions = {}): Promise<readonly Acl[]> {
-    const { calls } = this.#context
     const filter = resolveOptions(FILTER_FIELDS, match, 'acls.list')
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'acls.list'))
+    const { calls, deadlineMs } = startCall(this.#context, options, 'acls.list')
     return fetchAllPages((after) =>
       sendToController(calls, { api: describeAcls, request: { filter, after }, deadlineMs }),
     )
@@ -98,9 +97,8 @@ export class AclAdmin {
     match: AclFilter | readonly AclFilter[],
     options: TimeoutOptions = {},
   ): Promise<readonly Acl[]> {
-    const { calls } = this.#context
     const filters = toListWithinLimit(match, 'acls.remove').map(resolveRemovalFilter)
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'acls.remove'))
+    const { calls, deadlineMs } = startCall(this.#context, options, 'acls.remove')
     return (await sendMutation(calls, { api: deleteAcls, request: { filters }, deadlineMs })).removed.flat()
   }
 }

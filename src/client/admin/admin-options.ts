@@ -10,6 +10,7 @@ import {
   integerOption,
   isNonNegativeInteger,
   type OptionsInput,
+  type ResolvedOptions,
   requireNonNegativeInteger,
   requireObject,
   requireTopicName,
@@ -21,7 +22,22 @@ import type { TopicPartition } from '../common/topic-partition.ts'
 const INT32_MIN = -(2 ** 31)
 const INT32_MAX = 2 ** 31 - 1
 
-const timeoutMs = integerOption({ min: 100, max: 300_000, fallback: 30_000 })
+export const TIMEOUT_OPTIONS = {
+  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
+  timeoutMs: integerOption({ min: 100, max: 300_000, fallback: 30_000 }),
+  /** Aborts the call and stops its retries. It rejects with ABORTED, which is `definite` unless a change was already sent. */
+  signal: SIGNAL_OPTION,
+} as const
+
+/** The options that every admin call takes. */
+export type TimeoutOptions = OptionsInput<typeof TIMEOUT_OPTIONS>
+
+export function resolveTimeoutOptions(
+  input: TimeoutOptions,
+  call: string,
+): ResolvedOptions<typeof TIMEOUT_OPTIONS> {
+  return resolveOptions(TIMEOUT_OPTIONS, input, call)
+}
 
 const isConfigMap = (value: unknown): boolean =>
   typeof value === 'object' &&
@@ -49,9 +65,7 @@ const CREATE_TOPIC_OPTIONS = {
     allowed: 'an object of text values',
     check: isConfigMap,
   }),
-  signal: SIGNAL_OPTION,
-  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
-  timeoutMs,
+  ...TIMEOUT_OPTIONS,
 } as const
 
 const CREATE_TOPIC_SIGNATURE = { call: 'createTopic', required: ['name'] } as const
@@ -69,18 +83,10 @@ export function resolveCreateTopic(input: CreateTopicOptions) {
   return { name, ...resolveOptions(CREATE_TOPIC_OPTIONS, rest, CREATE_TOPIC_SIGNATURE) }
 }
 
-export const TIMEOUT_OPTIONS = { timeoutMs } as const
-
-export type TimeoutOptions = OptionsInput<typeof TIMEOUT_OPTIONS>
-
-export function resolveTimeoutMs(input: TimeoutOptions, call: string): number {
-  return resolveOptions(TIMEOUT_OPTIONS, input, call).timeoutMs
-}
-
 const LIST_TOPICS_OPTIONS = {
   /** Whether to list the internal topic `__consumer_offsets` too. Default false. */
   internal: booleanOption(false),
-  timeoutMs,
+  ...TIMEOUT_OPTIONS,
 } as const
 
 export type ListTopicsOptions = OptionsInput<typeof LIST_TOPICS_OPTIONS>
@@ -122,8 +128,7 @@ const ELECT_LEADERS_OPTIONS = {
   }),
   /** The partitions to elect leaders for. Default (null): all. */
   partitions: partitionsOption,
-  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
-  timeoutMs,
+  ...TIMEOUT_OPTIONS,
 } as const
 
 const ELECT_LEADERS_SIGNATURE = { call: 'electLeaders', required: ['topic'] } as const
@@ -153,8 +158,7 @@ const LIST_OFFSETS_OPTIONS = {
   }),
   /** The partitions to query. Default (null): all. */
   partitions: partitionsOption,
-  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
-  timeoutMs,
+  ...TIMEOUT_OPTIONS,
 } as const
 
 const LIST_OFFSETS_SIGNATURE = { call: 'listOffsets', required: ['topic'] } as const
@@ -170,8 +174,7 @@ export function resolveListOffsets(input: ListOffsetsOptions) {
 const READ_METADATA_LOG_OPTIONS = {
   /** The first metadata offset to read. Default 0: the start of the log. */
   fromOffset: integerOption({ min: 0, max: Number.MAX_SAFE_INTEGER, fallback: 0 }),
-  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
-  timeoutMs,
+  ...TIMEOUT_OPTIONS,
 } as const
 
 export type ReadMetadataLogOptions = OptionsInput<typeof READ_METADATA_LOG_OPTIONS>
@@ -201,11 +204,9 @@ export function resolveDeleteRecords(input: DeleteRecordsOptions) {
   return { topic, partition, before, ...resolveOptions(TIMEOUT_OPTIONS, rest, DELETE_RECORDS_SIGNATURE) }
 }
 
-export interface ReplicaRoleOptions extends TopicPartition {
+export interface ReplicaRoleOptions extends TimeoutOptions, TopicPartition {
   /** The broker that hosts the replica. */
   readonly broker: NodeId
-  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
-  readonly timeoutMs?: number
 }
 
 type ReplicaRoleRequest = RequestOf<typeof changeReplicaRole>
@@ -213,13 +214,13 @@ type ReplicaRoleRequest = RequestOf<typeof changeReplicaRole>
 export function resolveReplicaRole(
   input: ReplicaRoleOptions,
   role: ReplicaRoleRequest['role'],
-): ReplicaRoleRequest {
-  const call = role === 'voter' ? 'promoteReplica' : 'demoteReplica'
+  call: string,
+): Omit<ReplicaRoleRequest, 'timeoutMs'> & TimeoutOptions {
   const { topic, partition, broker, ...rest } = requireObject(input, call)
   requireTopicName(topic, call)
   requireNonNegativeInteger(partition, `${call}: the partition`)
   requireNonNegativeInteger(broker, `${call}: the broker`)
-  return { topic, partition, brokerId: broker, role, timeoutMs: resolveTimeoutMs(rest, call) }
+  return { topic, partition, brokerId: broker, role, ...resolveTimeoutOptions(rest, call) }
 }
 
 export function offsetSpecAt(at: OffsetAt): OffsetSpec {

@@ -9,7 +9,6 @@ import type {
   PartitionIndex,
   TopicId,
 } from '../../model/ids.ts'
-import type { Api } from '../../protocol/api.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
@@ -18,12 +17,19 @@ import { alterPartitionReassignments, listPartitionReassignments } from '../../p
 import { changeReplicaRole } from '../../protocol/replica-role.ts'
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
 import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
-import type { OffsetResults, PartitionOffsets, TopicSnapshot } from '../cluster/cluster-calls.ts'
+import type {
+  ClusterRequests,
+  OffsetResults,
+  PartitionOffsets,
+  TopicSnapshot,
+} from '../cluster/cluster-calls.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import { retryAction } from '../cluster/retry.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
+import { resolveSignal } from '../common/abort.ts'
 import { requireTopicName, showValue } from '../common/options.ts'
 import { AclAdmin } from './acl-admin.ts'
+import { startCall } from './admin-call.ts'
 import {
   type CreateTopicOptions,
   type DeleteRecordsOptions,
@@ -40,7 +46,6 @@ import {
   resolveListTopics,
   resolveReadMetadataLog,
   resolveReplicaRole,
-  resolveTimeoutMs,
   type TimeoutOptions,
 } from './admin-options.ts'
 import { BrokerAdmin } from './broker-admin.ts'
@@ -141,6 +146,20 @@ export type { PartitionOffsets, ReplicaState }
 /**
  * Manages topics, offsets and the cluster: `client.admin`. Each call is retried until it gets a response or times out, and throws
  * BOOTSTRAP_UNREACHABLE if no broker was ever reached.
+ *
+ * Every call takes a `signal`, which stops the retries and rejects the call with ABORTED. A call whose change is already confirmed,
+ * and that only waits for the other brokers to learn of it, resolves instead.
+ *
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: 'localhost:9092' })
+ * await client.admin.createTopic({ name: 'orders', partitions: 6, ifNotExists: true })
+ *
+ * const { partitions } = await client.admin.describeTopic('orders', { signal: AbortSignal.timeout(5_000) })
+ * for (const { partition, leader, highWatermark } of partitions) console.log(partition, leader, highWatermark)
+ * ```
  */
 export class Admin {
   readonly #context: ClientContext
@@ -181,9 +200,7 @@ export class Admin {
   async createTopic(options: CreateTopicOptions): Promise<CreatedTopic> {
     const { timeoutMs, signal, ifNotExists, configs, ...topic } = resolveCreateTopic(options)
     const { name } = topic
-    const context = abortableContext(this.#context, signal, 'createTopic')
-    const { calls, metadata } = context
-    const deadlineMs = calls.deadlineMs(timeoutMs)
+    const { context, calls, deadlineMs } = startCall(this.#context, { timeoutMs, signal }, 'createTopic')
     const configEntries = Object.entries(configs).map(([key, value]) => ({ name: key, value }))
     try {
       const { metadataOffset, topicId, partitions, replicationFactor } = await sendMutation(calls, {
@@ -192,7 +209,7 @@ export class Admin {
         deadlineMs,
         alreadyDoneError: 'TOPIC_ALREADY_EXISTS',
       })
-      metadata.invalidateTopic(name)
+      context.metadata.invalidateTopic(name)
       await awaitPropagation(context, { metadataOffset, deadlineMs, awaitLeadersOf: name })
       return { topicId, partitions, replicationFactor }
     } catch (error) {
@@ -217,14 +234,14 @@ export class Admin {
         `createPartitions: needs a topic and a whole number, got ${showValue(topic)} and ${showValue(partitions)}.`,
       )
     }
-    const deadlineMs = this.#deadlineMs(options, 'createPartitions')
-    const { metadataOffset } = await this.#sendToController(
-      createPartitions,
-      { topic, partitions },
+    const { context, calls, deadlineMs } = startCall(this.#context, options, 'createPartitions')
+    const { metadataOffset } = await sendToController(calls, {
+      api: createPartitions,
+      request: { topic, partitions },
       deadlineMs,
-    )
-    this.#context.metadata.invalidateTopic(topic)
-    await awaitPropagation(this.#context, { metadataOffset, deadlineMs, awaitLeadersOf: topic })
+    })
+    context.metadata.invalidateTopic(topic)
+    await awaitPropagation(context, { metadataOffset, deadlineMs, awaitLeadersOf: topic })
   }
 
   /**
@@ -232,15 +249,15 @@ export class Admin {
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION (not `definite` if an earlier attempt may have deleted it), INVALID_TOPIC
    */
   async deleteTopic(name: string, options: TimeoutOptions = {}): Promise<void> {
-    const deadlineMs = this.#deadlineMs(options, 'deleteTopic')
-    const { metadataOffset } = await sendMutation(this.#context.calls, {
+    const { context, calls, deadlineMs } = startCall(this.#context, options, 'deleteTopic')
+    const { metadataOffset } = await sendMutation(calls, {
       api: deleteTopic,
       request: { name: requireTopicName(name, 'deleteTopic') },
       deadlineMs,
       alreadyDoneError: 'UNKNOWN_TOPIC_OR_PARTITION',
     })
-    this.#context.metadata.invalidateTopic(name)
-    await awaitPropagation(this.#context, { metadataOffset, deadlineMs })
+    context.metadata.invalidateTopic(name)
+    await awaitPropagation(context, { metadataOffset, deadlineMs })
   }
 
   /**
@@ -248,13 +265,14 @@ export class Admin {
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async electLeaders(options: ElectLeadersOptions): Promise<readonly LeaderElected[]> {
-    const { topic, partitions, election, timeoutMs } = resolveElectLeaders(options)
+    const { topic, partitions, election, ...rest } = resolveElectLeaders(options)
+    const { calls, deadlineMs } = startCall(this.#context, rest, 'electLeaders')
     const replica = election.kind === 'preferred' ? null : election.replica
-    const { partitions: results } = await this.#sendToController(
-      electLeaders,
-      { topic, partitions, election: election.kind, replica },
-      this.#context.calls.deadlineMs(timeoutMs),
-    )
+    const { partitions: results } = await sendToController(calls, {
+      api: electLeaders,
+      request: { topic, partitions, election: election.kind, replica },
+      deadlineMs,
+    })
     return results.map(({ error, ...result }) => ({
       ...result,
       error: error === null ? null : fromWireError(error),
@@ -266,17 +284,17 @@ export class Admin {
    * @throws VltavaError INVALID_CONFIG, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async alterConfigs(options: AlterConfigsOptions): Promise<void> {
-    const { timeoutMs, ...change } = resolveAlterConfigs(options)
-    const deadlineMs = this.#context.calls.deadlineMs(timeoutMs)
-    const { metadataOffset } = await this.#sendToController(alterConfigs, change, deadlineMs)
-    if (!change.validateOnly) await awaitPropagation(this.#context, { metadataOffset, deadlineMs })
+    const { timeoutMs, signal, ...request } = resolveAlterConfigs(options)
+    const { context, calls, deadlineMs } = startCall(this.#context, { timeoutMs, signal }, 'alterConfigs')
+    const { metadataOffset } = await sendToController(calls, { api: alterConfigs, request, deadlineMs })
+    if (!request.validateOnly) await awaitPropagation(context, { metadataOffset, deadlineMs })
   }
 
   /** Lists all configs of a topic, including defaults, sorted by name. Throws UNKNOWN_TOPIC_OR_PARTITION. */
   async describeConfigs(topic: string, options: TimeoutOptions = {}): Promise<readonly ConfigDescription[]> {
-    const deadlineMs = this.#deadlineMs(options, 'describeConfigs')
+    const { calls, deadlineMs } = startCall(this.#context, options, 'describeConfigs')
     const resource = { resource: 'topic', name: requireTopicName(topic, 'describeConfigs') } as const
-    return fetchConfigs(this.#context.calls, resource, deadlineMs)
+    return fetchConfigs(calls, resource, deadlineMs)
   }
 
   /**
@@ -287,10 +305,10 @@ export class Admin {
    * @throws VltavaError INVALID_ARGUMENT
    */
   async readMetadataLog(options: ReadMetadataLogOptions = {}): Promise<MetadataLogPart> {
-    const { fromOffset, timeoutMs } = resolveReadMetadataLog(options)
+    const { fromOffset, ...rest } = resolveReadMetadataLog(options)
     const request = { fromOffset, maxBytes: METADATA_LOG_PAGE_BYTES }
-    const { calls } = this.#context
-    const part = await this.#sendToController(readMetadataLog, request, calls.deadlineMs(timeoutMs))
+    const { calls, deadlineMs } = startCall(this.#context, rest, 'readMetadataLog')
+    const part = await sendToController(calls, { api: readMetadataLog, request, deadlineMs })
     calls.view.observeMetadataOffset(part.endOffset)
     return part
   }
@@ -301,7 +319,7 @@ export class Admin {
    * @throws VltavaError INVALID_REQUEST if the broker has no replica, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async promoteReplica(options: ReplicaRoleOptions): Promise<void> {
-    await this.#changeRole(resolveReplicaRole(options, 'voter'))
+    await this.#changeRole(options, 'voter', 'promoteReplica')
   }
 
   /**
@@ -311,7 +329,7 @@ export class Admin {
    * too small, UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async demoteReplica(options: ReplicaRoleOptions): Promise<void> {
-    await this.#changeRole(resolveReplicaRole(options, 'observer'))
+    await this.#changeRole(options, 'observer', 'demoteReplica')
   }
 
   /**
@@ -324,23 +342,28 @@ export class Admin {
     options: TimeoutOptions = {},
   ): Promise<readonly ReassignmentStarted[]> {
     checkReassignments(partitions)
-    const deadlineMs = this.#deadlineMs(options, 'reassignPartitions')
+    const { calls, deadlineMs } = startCall(this.#context, options, 'reassignPartitions')
     return toReassignmentResults(
-      await this.#sendToController(alterPartitionReassignments, { partitions }, deadlineMs),
+      await sendToController(calls, {
+        api: alterPartitionReassignments,
+        request: { partitions },
+        deadlineMs,
+      }),
     )
   }
 
   /** Lists the reassignments in progress, at most 10,000. */
   async listReassignments(options: TimeoutOptions = {}): Promise<readonly OngoingReassignment[]> {
-    const deadlineMs = this.#deadlineMs(options, 'listReassignments')
-    return (await this.#sendToController(listPartitionReassignments, {}, deadlineMs)).partitions
+    const { calls, deadlineMs } = startCall(this.#context, options, 'listReassignments')
+    return (await sendToController(calls, { api: listPartitionReassignments, request: {}, deadlineMs }))
+      .partitions
   }
 
   /** Lists the topics, sorted by name. `__consumer_offsets` is included only with `internal: true`. */
   async listTopics(options: ListTopicsOptions = {}): Promise<readonly TopicListing[]> {
-    const { calls } = this.#context
-    const { internal, timeoutMs } = resolveListTopics(options)
-    const metadata = await freshestMetadata(this.#context, null, calls.deadlineMs(timeoutMs))
+    const { internal, ...rest } = resolveListTopics(options)
+    const { context, deadlineMs } = startCall(this.#context, rest, 'listTopics')
+    const metadata = await freshestMetadata(context, null, deadlineMs)
     const listings = metadata.topics.flatMap(({ error, name, topicId, partitions }) =>
       error === null && topicId !== null && (internal || name !== OFFSETS_TOPIC)
         ? [{ ...staleFlag(metadata), name, id: topicId, partitions }]
@@ -351,28 +374,25 @@ export class Admin {
 
   /** Describes a topic with the offsets and replicas of its partitions. Throws UNKNOWN_TOPIC_OR_PARTITION. */
   async describeTopic(name: string, options: TimeoutOptions = {}): Promise<TopicDescription> {
-    const { calls } = this.#context
-    const deadlineMs = this.#deadlineMs(options, 'describeTopic')
+    const { context, calls, deadlineMs } = startCall(this.#context, options, 'describeTopic')
     requireTopicName(name, 'describeTopic')
     const read = async (): Promise<TopicSnapshot & { readonly controllerId: NodeId | null }> => {
       const found = await calls.topic(name, deadlineMs)
       return { ...found, controllerId: found.view.controllerId }
     }
-    let snapshot = await readWithFreshMetadata(this.#context, read, deadlineMs)
-    let offsets = await this.#endOffsets(snapshot)
+    let snapshot = await readWithFreshMetadata(context, read, deadlineMs)
+    let offsets = await endOffsets(calls, snapshot)
     if ([...offsets.values()].some(needsMetadataRefresh)) {
-      snapshot = await readWithFreshMetadata(this.#context, read, deadlineMs)
-      offsets = await this.#endOffsets(snapshot)
+      snapshot = await readWithFreshMetadata(context, read, deadlineMs)
+      offsets = await endOffsets(calls, snapshot)
     }
     const { topic } = snapshot
     const offsetsFor = (partition: PartitionIndex): PartitionOffsets | null => {
       const response = offsets.get(partition)
       return response === undefined || response instanceof VltavaError ? null : response
     }
-    const states = await fetchReplicaStates(
-      this.#context.connections,
-      snapshot,
-      (partition) => offsetsFor(partition) !== null,
+    const states = await calls.abort.step(() =>
+      fetchReplicaStates(calls, snapshot, (partition) => offsetsFor(partition) !== null),
     )
     const partitions = topic.partitions.map((view): PartitionDescription => {
       const response = offsetsFor(view.partition)
@@ -397,19 +417,24 @@ export class Admin {
       const detail = `describeTopics: needs a list of names, got ${showValue(names)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    return Promise.all(names.map((name) => this.describeTopic(name, options)))
+    const { calls } = abortableContext(
+      this.#context,
+      resolveSignal(options, 'describeTopics'),
+      'describeTopics',
+    )
+    return calls.abort.step(() => Promise.all(names.map((name) => this.describeTopic(name, options))))
   }
 
   /** Returns this client's principal and its allowed operations on the cluster and on the named topics and groups. */
   permissions(options: PermissionsOptions = {}): Promise<Permissions> {
-    return fetchPermissions(this.#context.calls, options)
+    return fetchPermissions(this.#context, options)
   }
 
   /** Returns the cluster id, the active controller and the brokers. */
   async describeCluster(options: TimeoutOptions = {}): Promise<ClusterDescription> {
-    const deadlineMs = this.#deadlineMs(options, 'describeCluster')
+    const { context, deadlineMs } = startCall(this.#context, options, 'describeCluster')
     const { clusterId, controllerId, brokers, reachableBrokers } = await freshestMetadata(
-      this.#context,
+      context,
       [],
       deadlineMs,
     )
@@ -422,10 +447,10 @@ export class Admin {
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; LEADER_NOT_AVAILABLE and other retriable errors after `timeoutMs`
    */
   async listOffsets(options: ListOffsetsOptions): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
-    const { topic: name, at, partitions, timeoutMs } = resolveListOffsets(options)
-    const { calls } = this.#context
+    const { topic: name, at, partitions, ...rest } = resolveListOffsets(options)
+    const { calls, deadlineMs } = startCall(this.#context, rest, 'listOffsets')
     return calls.allOffsets(name, {
-      deadlineMs: calls.deadlineMs(timeoutMs),
+      deadlineMs,
       queriesFor: (topic) => {
         const wanted = partitions ?? topic.partitions.map(({ partition }) => partition)
         for (const partition of wanted) requirePartitionExists(name, partition, topic.partitions.length)
@@ -442,36 +467,22 @@ export class Admin {
    * REQUEST_TIMED_OUT if a replica has not deleted them yet (it will), UNKNOWN_TOPIC_OR_PARTITION
    */
   async deleteRecords(options: DeleteRecordsOptions): Promise<{ readonly logStartOffset: Offset }> {
-    const { timeoutMs, ...deletion } = resolveDeleteRecords(options)
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(timeoutMs)
+    const { timeoutMs, signal, ...deletion } = resolveDeleteRecords(options)
+    const { calls, deadlineMs } = startCall(this.#context, { timeoutMs, signal }, 'deleteRecords')
     return { logStartOffset: await deletePartitionRecords(calls, { ...deletion, deadlineMs }) }
   }
 
-  #deadlineMs(options: TimeoutOptions, call: string): number {
-    return this.#context.calls.deadlineMs(resolveTimeoutMs(options, call))
+  async #changeRole(options: ReplicaRoleOptions, role: 'voter' | 'observer', call: string): Promise<void> {
+    const { timeoutMs, signal, ...request } = resolveReplicaRole(options, role, call)
+    const { context, calls, deadlineMs } = startCall(this.#context, { timeoutMs, signal }, call)
+    const { metadataOffset } = await sendToController(calls, { api: changeReplicaRole, request, deadlineMs })
+    await awaitPropagation(context, { metadataOffset, deadlineMs })
   }
+}
 
-  #sendToController<Request extends { readonly timeoutMs: number }, Response>(
-    api: Api<Request, Response>,
-    request: Omit<Request, 'timeoutMs'>,
-    deadlineMs: number,
-  ): Promise<Response> {
-    return sendToController(this.#context.calls, { api, request, deadlineMs })
-  }
-
-  async #changeRole({ timeoutMs, ...request }: ReturnType<typeof resolveReplicaRole>): Promise<void> {
-    const deadlineMs = this.#context.calls.deadlineMs(timeoutMs)
-    const { metadataOffset } = await this.#sendToController(changeReplicaRole, request, deadlineMs)
-    await awaitPropagation(this.#context, { metadataOffset, deadlineMs })
-  }
-
-  async #endOffsets(snapshot: TopicSnapshot): Promise<OffsetResults> {
-    const queries = snapshot.topic.partitions.map(
-      ({ partition }) => [partition, offsetSpecAt('end')] as const,
-    )
-    return this.#context.calls.offsets(snapshot, new Map(queries))
-  }
+async function endOffsets(calls: ClusterRequests, snapshot: TopicSnapshot): Promise<OffsetResults> {
+  const queries = snapshot.topic.partitions.map(({ partition }) => [partition, offsetSpecAt('end')] as const)
+  return calls.offsets(snapshot, new Map(queries))
 }
 
 /** Whether an immediate metadata refresh may help, as when the broker is no longer the leader. */

@@ -4,8 +4,10 @@ import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts
 import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
-import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
+import { startCall } from './admin-call.ts'
+import type { TimeoutOptions } from './admin-options.ts'
 import {
   type AlterBrokerConfigsOptions,
   brokerResourceName,
@@ -69,10 +71,9 @@ export class BrokerAdmin {
 
   /** Lists all registered brokers, sorted by id. The counts exclude topics that ACLs hide from this client. */
   async list(options: TimeoutOptions = {}): Promise<readonly BrokerListing[]> {
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'brokers.list'))
+    const { context, deadlineMs } = startCall(this.#context, options, 'brokers.list')
     const { brokers, topics, controllerId, reachableBrokers } = await freshestMetadata(
-      this.#context,
+      context,
       null,
       deadlineMs,
     )
@@ -93,7 +94,8 @@ export class BrokerAdmin {
    * replicas are voters, even if they replace an observer.
    *
    * Returns once the reassignments have started; call it again to start more. The broker is empty when `moves` and `stuck` are
-   * empty and `underWay` is 0. Then stop it and call `unregister`.
+   * empty and `underWay` is 0. Then stop it and call `unregister`. An aborted call may leave the broker cordoned and
+   * reassignments running.
    * @throws VltavaError BROKER_ID_NOT_REGISTERED, INVALID_ARGUMENT; TOPIC_AUTHORIZATION_FAILED if ACLs hide a topic
    */
   async drain(options: DrainOptions): Promise<Drained> {
@@ -107,9 +109,8 @@ export class BrokerAdmin {
       const detail = `brokers.drain: movesMax must be a whole number from 0 to ${DRAIN_REASSIGNMENTS_MAX}, got ${showValue(movesMax)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, 'brokers.drain'))
-    if (movesMax > 0) await this.#setCordoned(drainedBrokerId, true, deadlineMs)
+    const { calls, deadlineMs } = startCall(this.#context, rest, 'brokers.drain')
+    if (movesMax > 0) await setCordoned(calls, { brokerId: drainedBrokerId, cordoned: true }, deadlineMs)
     const { partitions: ongoingReassignments } = await sendToController(calls, {
       api: listPartitionReassignments,
       request: {},
@@ -156,11 +157,11 @@ export class BrokerAdmin {
   async unregister(options: BrokerOptions): Promise<void> {
     const { broker, ...rest } = requireObject(options, 'brokers.unregister')
     requireNonNegativeInteger(broker, 'brokers.unregister: the broker')
-    const { calls } = this.#context
+    const { calls, deadlineMs } = startCall(this.#context, rest, 'brokers.unregister')
     await sendMutation(calls, {
       api: unregisterBroker,
       request: { brokerId: broker },
-      deadlineMs: calls.deadlineMs(resolveTimeoutMs(rest, 'brokers.unregister')),
+      deadlineMs,
       alreadyDoneError: 'BROKER_ID_NOT_REGISTERED',
     })
   }
@@ -172,11 +173,14 @@ export class BrokerAdmin {
    * INVALID_ARGUMENT
    */
   async alterConfigs(options: AlterBrokerConfigsOptions): Promise<void> {
-    const { timeoutMs, ...request } = resolveAlterBrokerConfigs(options)
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(timeoutMs)
+    const { timeoutMs, signal, ...request } = resolveAlterBrokerConfigs(options)
+    const { context, calls, deadlineMs } = startCall(
+      this.#context,
+      { timeoutMs, signal },
+      'brokers.alterConfigs',
+    )
     const { metadataOffset } = await sendToController(calls, { api: alterConfigs, request, deadlineMs })
-    if (!request.validateOnly) await awaitPropagation(this.#context, { metadataOffset, deadlineMs })
+    if (!request.validateOnly) await awaitPropagation(context, { metadataOffset, deadlineMs })
   }
 
   /**
@@ -189,17 +193,15 @@ export class BrokerAdmin {
     options: TimeoutOptions = {},
   ): Promise<readonly ConfigDescription[]> {
     const name = brokerResourceName('brokers.describeConfigs', broker)
-    const { calls, connections } = this.#context
-    const timeoutMs = resolveTimeoutMs(options, 'brokers.describeConfigs')
-    const deadlineMs = calls.deadlineMs(timeoutMs)
+    const { calls, deadlineMs } = startCall(this.#context, options, 'brokers.describeConfigs')
     const body = { resource: 'broker', name } as const
     if (broker === null) return fetchConfigs(calls, body, deadlineMs)
     const { brokers } = await calls.metadata([], deadlineMs)
     const found = brokers.find(({ brokerId }) => brokerId === broker)
     if (found === undefined) throw unknownBrokerError(broker, brokers)
     return calls.retryWhileBrokerStarts(deadlineMs, async (remainingMs) => {
-      const connection = await connections.dial(found)
-      const response = (await connection.request(describeConfigs, body, { timeoutMs: remainingMs })).body
+      const connection = await calls.dial(found)
+      const response = (await calls.query(connection, describeConfigs, body, { timeoutMs: remainingMs })).body
       calls.view.rejectStaleMetadata(response)
       return response.configs
     })
@@ -208,14 +210,17 @@ export class BrokerAdmin {
   async #validateAndSetCordoned(call: string, options: BrokerOptions, cordoned: boolean): Promise<void> {
     const { broker, ...rest } = requireObject(options, call)
     requireNonNegativeInteger(broker, `${call}: the broker`)
-    const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(rest, call))
-    await this.#setCordoned(broker, cordoned, deadlineMs)
+    const { calls, deadlineMs } = startCall(this.#context, rest, call)
+    await setCordoned(calls, { brokerId: broker, cordoned }, deadlineMs)
   }
+}
 
-  async #setCordoned(brokerId: NodeId, cordoned: boolean, deadlineMs: number): Promise<void> {
-    const request = { brokerId, cordoned }
-    await sendToController(this.#context.calls, { api: cordonBroker, request, deadlineMs })
-  }
+async function setCordoned(
+  calls: ClusterRequests,
+  request: { readonly brokerId: NodeId; readonly cordoned: boolean },
+  deadlineMs: number,
+): Promise<void> {
+  await sendToController(calls, { api: cordonBroker, request, deadlineMs })
 }
 
 function unknownBrokerError(broker: NodeId, brokers: readonly { readonly brokerId: NodeId }[]): VltavaError {

@@ -2,8 +2,10 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 import type { Api, ResponseOf } from '../../protocol/api.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
+import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
+import { type AbortOptions, resolveSignal } from '../common/abort.ts'
 import { requireNonNegativeInteger, requireTopicName } from '../common/options.ts'
 import type { GroupVerdict } from './group-description.ts'
 
@@ -40,13 +42,20 @@ export class ClusterSummaryAdmin {
     this.#context = context
   }
 
-  brokers(): Promise<readonly BrokerResult<BrokerStats>[]> {
-    return this.#queryAllBrokers(surveyBroker, {})
+  /** Asks every broker for its current statistics. A broker that fails has an `error` instead of an `answer`. */
+  brokers(options: AbortOptions = {}): Promise<readonly BrokerResult<BrokerStats>[]> {
+    return this.#queryAllBrokers(surveyBroker, {}, { options, call: 'surveys.brokers' })
   }
 
-  /** @param last the previous result, which is returned as is if the metadata has not changed */
-  async topics(last: TopicHealthSnapshot | null = null): Promise<TopicHealthSnapshot> {
-    const { calls } = this.#context
+  /**
+   * Summarizes the health of every topic.
+   * @param last the previous result, which is returned as is if the metadata has not changed
+   */
+  async topics(
+    last: TopicHealthSnapshot | null = null,
+    options: AbortOptions = {},
+  ): Promise<TopicHealthSnapshot> {
+    const calls = this.#calls(options, 'surveys.topics')
     const knownOffset =
       last === null
         ? null
@@ -62,35 +71,51 @@ export class ClusterSummaryAdmin {
     }, calls.deadlineMs(TIMEOUT_MS))
   }
 
-  async logs(topic: string | null): Promise<readonly BrokerResult<ResponseOf<typeof surveyLogs>>[]> {
-    return await this.#queryAllBrokers(surveyLogs, {
-      topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
-    })
+  /** Asks every broker about its logs of one topic, or with null, of all topics. */
+  async logs(
+    topic: string | null,
+    options: AbortOptions = {},
+  ): Promise<readonly BrokerResult<ResponseOf<typeof surveyLogs>>[]> {
+    return await this.#queryAllBrokers(
+      surveyLogs,
+      {
+        topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
+      },
+      { options, call: 'surveys.logs' },
+    )
   }
 
-  async lags(): Promise<readonly BrokerResult<GroupLagSummary>[]> {
-    const brokers = await this.#queryAllBrokers(surveyLags, {})
+  /** Asks every broker for the lag of the consumer groups that it coordinates. */
+  async lags(options: AbortOptions = {}): Promise<readonly BrokerResult<GroupLagSummary>[]> {
+    const brokers = await this.#queryAllBrokers(surveyLags, {}, { options, call: 'surveys.lags' })
     return brokers.map((broker) => ({ ...broker, answer: broker.answer && toGroupLagSummary(broker.answer) }))
+  }
+
+  #calls(options: AbortOptions, call: string): ClusterRequests {
+    return abortableContext(this.#context, resolveSignal(options, call), call).calls
   }
 
   async #queryAllBrokers<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
+    { options, call }: { readonly options: AbortOptions; readonly call: string },
   ): Promise<readonly BrokerResult<Response>[]> {
-    const { calls, connections } = this.#context
+    const calls = this.#calls(options, call)
     const { brokers } = await calls.metadata([], calls.deadlineMs(TIMEOUT_MS))
     const query = async (broker: BrokerView): Promise<BrokerResult<Response>> => {
       try {
         // Skip fenced brokers: connecting to a dead host would delay the result.
         if (broker.fenced) throw new VltavaError('BROKER_FENCED')
-        const connection = await connections.dial(broker)
-        const { body } = await connection.request(api, request, { timeoutMs: TIMEOUT_MS })
+        const connection = await calls.dial(broker)
+        const { body } = await calls.query(connection, api, request, { timeoutMs: TIMEOUT_MS })
         return { ...broker, answer: body, error: null }
       } catch (error) {
         return { ...broker, answer: null, error: toVltavaError(error) }
       }
     }
-    return await Promise.all(brokers.toSorted((a, b) => a.brokerId - b.brokerId).map(query))
+    return await calls.abort.step(() =>
+      Promise.all(brokers.toSorted((a, b) => a.brokerId - b.brokerId).map(query)),
+    )
   }
 }
 

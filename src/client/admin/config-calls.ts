@@ -4,9 +4,9 @@ import type { RequestOf } from '../../protocol/api.ts'
 import { type alterConfigs, describeConfigs } from '../../protocol/configs.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
-import { resolveTimeoutMs } from './admin-options.ts'
+import { resolveTimeoutOptions, type TimeoutOptions } from './admin-options.ts'
 
-export interface AlterConfigsOptions {
+export interface AlterConfigsOptions extends TimeoutOptions {
   readonly topic: string
   /** Configs to set, by their Kafka names. Default: none. */
   readonly set?: Readonly<Record<string, string>>
@@ -14,8 +14,6 @@ export interface AlterConfigsOptions {
   readonly delete?: readonly string[]
   /** Validates the change without applying it. Default false. */
   readonly validateOnly?: boolean
-  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
-  readonly timeoutMs?: number
 }
 
 export interface AlterBrokerConfigsOptions extends Omit<AlterConfigsOptions, 'topic'> {
@@ -42,7 +40,7 @@ export interface ConfigDescription {
   readonly dynamic: boolean
 }
 
-type AlterConfigsRequest = RequestOf<typeof alterConfigs>
+type AlterConfigsRequest = Omit<RequestOf<typeof alterConfigs>, 'timeoutMs'> & TimeoutOptions
 
 export function resolveAlterConfigs(input: AlterConfigsOptions): AlterConfigsRequest {
   const { topic, ...change } = requireObject(input, 'alterConfigs')
@@ -72,7 +70,7 @@ export function brokerResourceName(call: string, broker: NodeId | null): string 
 function resolveConfigChanges(
   call: string,
   input: Omit<AlterConfigsOptions, 'topic'>,
-): Pick<AlterConfigsRequest, 'changes' | 'validateOnly' | 'timeoutMs'> {
+): Omit<AlterConfigsRequest, 'resource' | 'name'> {
   const { set = {}, delete: deleted = [], validateOnly = false, ...rest } = input
   const isText = (value: unknown): boolean => typeof value === 'string'
   const invalid = (problem: string, value: unknown): VltavaError =>
@@ -86,7 +84,7 @@ function resolveConfigChanges(
     ...Object.entries(set).map(([name, value]) => ({ name, value })),
     ...deleted.map((name) => ({ name, value: null })),
   ]
-  return { changes, validateOnly, timeoutMs: resolveTimeoutMs(rest, call) }
+  return { changes, validateOnly, ...resolveTimeoutOptions(rest, call) }
 }
 
 export async function fetchConfigs(

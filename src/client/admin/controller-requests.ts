@@ -1,8 +1,13 @@
 import { ERRORS, type ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
-import type { Api } from '../../protocol/api.ts'
+import type { ReceivedMessage } from '../../net/connection.ts'
+import type { AnyApi, Api } from '../../protocol/api.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
+import { readMetadataLog } from '../../protocol/metadata-log.ts'
+import { describeQuorum } from '../../protocol/quorum-admin.ts'
+import { listPartitionReassignments } from '../../protocol/reassign.ts'
+import { describeAcls, describeQuotas, describeUsers } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
@@ -10,6 +15,16 @@ import { brokerTimeoutMs } from '../cluster/retry.ts'
 
 /** How long a call waits for its change to reach the brokers before it returns anyway. */
 const PROPAGATION_WAIT_MS = 5_000
+
+/** Any other request to the controller counts as a change, so aborting it is not `definite`. */
+const READ_ONLY_APIS: ReadonlySet<AnyApi> = new Set<AnyApi>([
+  describeAcls,
+  describeQuorum,
+  describeQuotas,
+  describeUsers,
+  listPartitionReassignments,
+  readMetadataLog,
+])
 
 export interface ControllerRequest<Request extends { readonly timeoutMs: number }, Response> {
   readonly api: Api<Request, Response>
@@ -25,8 +40,9 @@ export function sendToController<Request extends { readonly timeoutMs: number },
 ): Promise<Response> {
   return calls.sendToAny(async (connection, timeoutMs) => {
     const body = { ...request, timeoutMs: brokerTimeoutMs(timeoutMs) } as Request
+    const send = (): Promise<ReceivedMessage<Response>> => connection.request(api, body, { timeoutMs })
     try {
-      const response = (await calls.abort.change(() => connection.request(api, body, { timeoutMs }))).body
+      const response = (await (READ_ONLY_APIS.has(api) ? send() : calls.abort.change(send))).body
       if (hasMetadataOffset(response)) calls.view.observeMetadataOffset(response.metadataOffset)
       return response
     } catch (error) {
@@ -67,11 +83,12 @@ export async function sendMutation<Request extends { readonly timeoutMs: number 
 }
 
 /**
- * Waits up to 5 s until every reachable broker has applied the change. Ignores errors, since the change is already committed.
+ * Waits up to 5 s until every reachable broker has applied the change. Errors, including ABORTED, only end the wait, since the
+ * change is already committed.
  * @param change `awaitLeadersOf`: a topic whose partitions must also all have a leader
  */
 export async function awaitPropagation(
-  { calls, connections }: ClientContext,
+  { calls }: ClientContext,
   change: {
     readonly metadataOffset: MetadataOffset
     readonly deadlineMs: number
@@ -82,8 +99,8 @@ export async function awaitPropagation(
   const deadlineMs = Math.min(change.deadlineMs, calls.deadlineMs(PROPAGATION_WAIT_MS))
   const topics = awaitLeadersOf === undefined ? [] : [awaitLeadersOf]
   const isVisibleAt = async (broker: BrokerView, timeoutMs: number): Promise<boolean> => {
-    const connection = await connections.dial(broker)
-    const response = (await connection.request(clusterMetadata, { topics }, { timeoutMs })).body
+    const connection = await calls.dial(broker)
+    const response = (await calls.query(connection, clusterMetadata, { topics }, { timeoutMs })).body
     if (response.metadataOffset < metadataOffset) return false
     if (awaitLeadersOf === undefined) return true
     const topic = response.topics.find(({ name }) => name === awaitLeadersOf)

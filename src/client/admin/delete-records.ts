@@ -27,7 +27,9 @@ export async function deletePartitionRecords(
     request: async (connection, { topicId, leaderEpoch, timeoutMs }) => {
       const target = { topicId, partition, currentLeaderEpoch: leaderEpoch, beforeOffset }
       const body = { partitions: [target], timeoutMs: brokerTimeoutMs(timeoutMs) }
-      const { partitions } = (await connection.request(deleteRecords, body, { timeoutMs })).body
+      const { partitions } = (
+        await calls.abort.change(() => connection.request(deleteRecords, body, { timeoutMs }))
+      ).body
       const [response] = partitions
       if (response === undefined)
         throw new VltavaError('PROTOCOL_VIOLATION', 'The answer is about no partition.')

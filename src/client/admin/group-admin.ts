@@ -11,7 +11,8 @@ import type { BrokerRequest } from '../cluster/any-broker.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
 import { showValue } from '../common/options.ts'
-import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
+import { startCall } from './admin-call.ts'
+import type { TimeoutOptions } from './admin-options.ts'
 import {
   buildGroupDescription,
   type DescribeGroupResponse,
@@ -46,9 +47,8 @@ export class GroupAdmin {
 
   /** Lists all groups, sorted by name. The list is never partial: this throws if a coordinator fails until `timeoutMs`. */
   async list(options: TimeoutOptions = {}): Promise<readonly GroupListing[]> {
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'groups.list'))
-    const metadata = await freshestMetadata(this.#context, [OFFSETS_TOPIC], deadlineMs)
+    const { context, calls, deadlineMs } = startCall(this.#context, options, 'groups.list')
+    const metadata = await freshestMetadata(context, [OFFSETS_TOPIC], deadlineMs)
     const responses = (metadata.topics[0]?.partitions ?? []).map(({ partition }) =>
       calls.sendToLeader({
         topic: OFFSETS_TOPIC,
@@ -79,10 +79,10 @@ export class GroupAdmin {
 
   /** Describes a group's members, committed offsets, lag and health. Throws GROUP_ID_NOT_FOUND or INVALID_GROUP_ID. */
   async describe(group: string, options: TimeoutOptions = {}): Promise<GroupDescription> {
-    const coordinator = this.#coordinator(group, 'groups.describe')
-    const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.describe'))
+    const { context, deadlineMs } = startCall(this.#context, options, 'groups.describe')
+    const coordinator = coordinatorOf(context, group, 'groups.describe')
     const response = await coordinator.send(coordinatorRequest(describeGroup, { groupId: group }), deadlineMs)
-    const { groupOffsets, ...staleness } = await this.#resolveGroupOffsets(response, deadlineMs)
+    const { groupOffsets, ...staleness } = await resolveGroupOffsets(context, response, deadlineMs)
     const lags: PartitionLags[] = []
     for (let start = 0; start < groupOffsets.length; start += PARTITIONS_PER_REQUEST_MAX) {
       const positions = groupOffsets.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
@@ -100,10 +100,9 @@ export class GroupAdmin {
    * dry run; INVALID_GROUP_ID, INVALID_ARGUMENT
    */
   async reset(options: ResetGroupOptions): Promise<readonly PositionReset[]> {
-    const { group, to, topics, dryRun, timeoutMs } = resolveReset(options)
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(timeoutMs)
-    const { members, positions: committedOffsets } = await this.#coordinator(group, 'groups.reset')
+    const { group, to, topics, dryRun, ...rest } = resolveReset(options)
+    const { context, calls, deadlineMs } = startCall(this.#context, rest, 'groups.reset')
+    const { members, positions: committedOffsets } = await coordinatorOf(context, group, 'groups.reset')
       .send(coordinatorRequest(describeGroup, { groupId: group }), deadlineMs)
       .catch((error: unknown) => {
         if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
@@ -120,69 +119,75 @@ export class GroupAdmin {
         `Group "${group}" has no positions. Name the topics to reset.`,
       )
     const plan = await planReset(calls, { to, selectors, committedOffsets, deadlineMs })
-    if (!dryRun) await this.#commitOffsets(group, plan, deadlineMs)
+    if (!dryRun) await commitOffsets(context, { groupId: group, plan, deadlineMs })
     return plan.map(({ topicId: _topicId, ...reset }) => reset)
   }
 
   /** Deletes an empty group and its offsets. Throws NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND or INVALID_GROUP_ID. */
   async delete(group: string, options: TimeoutOptions = {}): Promise<void> {
-    const coordinator = this.#coordinator(group, 'groups.delete')
-    const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.delete'))
+    const { context, calls, deadlineMs } = startCall(this.#context, options, 'groups.delete')
+    const coordinator = coordinatorOf(context, group, 'groups.delete')
     // Check that the group exists first, so that GROUP_ID_NOT_FOUND below means that an earlier attempt deleted it.
     await coordinator.send(coordinatorRequest(describeGroup, { groupId: group }), deadlineMs)
+    const request = coordinatorRequest(deleteGroup, { groupId: group })
     await coordinator
-      .send(coordinatorRequest(deleteGroup, { groupId: group }), deadlineMs)
+      .send((connection, timeoutMs) => calls.abort.change(() => request(connection, timeoutMs)), deadlineMs)
       .catch((error: unknown) => {
         if (toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
       })
   }
+}
 
-  #coordinator(group: string, call: string): Coordinator {
-    if (typeof group === 'string')
-      return new Coordinator(this.#context, checkGroupId(group), { create: false })
-    throw new VltavaError('INVALID_ARGUMENT', `${call}: the group must be text, got ${showValue(group)}.`)
-  }
+function coordinatorOf(context: ClientContext, group: string, call: string): Coordinator {
+  if (typeof group === 'string') return new Coordinator(context, checkGroupId(group), { create: false })
+  throw new VltavaError('INVALID_ARGUMENT', `${call}: the group must be text, got ${showValue(group)}.`)
+}
 
-  async #resolveGroupOffsets(
-    response: DescribeGroupResponse,
-    deadlineMs: number,
-  ): Promise<MaybeStale & { readonly groupOffsets: readonly GroupOffset[] }> {
-    const names = [...topicsOfGroup(response).values()]
-    const metadata = await freshestMetadata(
-      this.#context,
-      names.length > TOPICS_PER_REQUEST_MAX ? null : names,
-      deadlineMs,
-    )
-    const counts = new Map(metadata.topics.map(({ topicId, partitions }) => [topicId, partitions.length]))
-    // Count partitions that only the coordinator knows, too: the broker that supplied the metadata may lag behind it.
-    for (const { topicId, partition } of response.positions)
-      counts.set(topicId, Math.max(counts.get(topicId) ?? 0, partition + 1))
-    const offsets = groupOffsets(response, (topicId) => counts.get(topicId) ?? 0)
-    return { ...staleFlag(metadata), groupOffsets: offsets }
-  }
+async function resolveGroupOffsets(
+  context: ClientContext,
+  response: DescribeGroupResponse,
+  deadlineMs: number,
+): Promise<MaybeStale & { readonly groupOffsets: readonly GroupOffset[] }> {
+  const names = [...topicsOfGroup(response).values()]
+  const metadata = await freshestMetadata(
+    context,
+    names.length > TOPICS_PER_REQUEST_MAX ? null : names,
+    deadlineMs,
+  )
+  const counts = new Map(metadata.topics.map(({ topicId, partitions }) => [topicId, partitions.length]))
+  // Count partitions that only the coordinator knows, too: the broker that supplied the metadata may lag behind it.
+  for (const { topicId, partition } of response.positions)
+    counts.set(topicId, Math.max(counts.get(topicId) ?? 0, partition + 1))
+  const offsets = groupOffsets(response, (topicId) => counts.get(topicId) ?? 0)
+  return { ...staleFlag(metadata), groupOffsets: offsets }
+}
 
-  /** The offsets are absolute, so the commit is safe to retry. */
-  async #commitOffsets(
-    groupId: string,
-    plan: readonly PlannedOffsetReset[],
-    deadlineMs: number,
-  ): Promise<void> {
-    const positions = plan.map(({ topicId, partition, position }) => ({
-      topicId,
-      partition,
-      offset: position,
-      leaderEpoch: -1,
-      rewind: true,
-    }))
-    const commit = coordinatorRequest(commitPositions, { groupId, member: null, initial: false, positions })
-    await new Coordinator(this.#context, groupId, { create: true }).send(async (connection, timeoutMs) => {
-      const errors = (await commit(connection, timeoutMs)).positions.flatMap(({ error }) => error ?? [])
-      if (errors[0] === undefined) return
-      const { code, message } = fromWireError(errors[0])
-      const detail = `${errors.length} of ${plan.length} positions were not reset. ${message}`
-      throw new VltavaError(code, detail, { definite: errors.length === plan.length })
-    }, deadlineMs)
-  }
+/** The offsets are absolute, so the commit is safe to retry. */
+async function commitOffsets(
+  context: ClientContext,
+  reset: {
+    readonly groupId: string
+    readonly plan: readonly PlannedOffsetReset[]
+    readonly deadlineMs: number
+  },
+): Promise<void> {
+  const { groupId, plan, deadlineMs } = reset
+  const positions = plan.map(({ topicId, partition, position }) => ({
+    topicId,
+    partition,
+    offset: position,
+    leaderEpoch: -1,
+    rewind: true,
+  }))
+  const commit = coordinatorRequest(commitPositions, { groupId, member: null, initial: false, positions })
+  await new Coordinator(context, groupId, { create: true }).send(async (connection, timeoutMs) => {
+    const response = await context.calls.abort.change(() => commit(connection, timeoutMs))
+    const errors = response.positions.flatMap(({ error }) => error ?? [])
+    if (errors[0] === undefined) return
+    const { code, message } = fromWireError(errors[0])
+    const detail = `${errors.length} of ${plan.length} positions were not reset. ${message}`
+    throw new VltavaError(code, detail, { definite: errors.length === plan.length })
+  }, deadlineMs)
 }
 
 function coordinatorRequest<Request, Response>(

@@ -50,21 +50,23 @@ export async function readWithFreshMetadata<T extends Pick<MetadataFreshness, 'c
 }
 
 async function probeBrokers(context: ClientContext, deadlineMs: number): Promise<MetadataFreshness> {
-  const { calls, connections, environment } = context
+  const { calls, environment } = context
   // Leave at least half of the remaining time for the rest of the call.
   const remainingMs = deadlineMs - environment.clock.monotonicMs()
   const timeoutMs = Math.max(1, Math.ceil(Math.min(BROKER_METADATA_TIMEOUT_MS, remainingMs / 2)))
   const reachable: NodeId[] = []
   let controllerId: NodeId | null = null
   const probe = async (broker: BrokerView): Promise<void> => {
-    const connection = await connections.dial(broker)
-    const { body } = await connection.request(clusterMetadata, { topics: [] }, { timeoutMs })
+    const connection = await calls.dial(broker)
+    const { body } = await calls.query(connection, clusterMetadata, { topics: [] }, { timeoutMs })
     reachable.push(broker.brokerId)
     if (body.controllerId === null) throw new Error('The metadata of this broker is stale too.')
     calls.view.observeMetadataOffset(body.metadataOffset)
     controllerId = body.controllerId
   }
   const unfenced = calls.view.brokers().filter(({ fenced }) => !fenced)
-  await settledWithin(environment.clock, [Promise.any(unfenced.map(probe))], timeoutMs)
+  await calls.abort.step(() =>
+    settledWithin(environment.clock, [Promise.any(unfenced.map(probe))], timeoutMs),
+  )
   return { controllerId, reachableBrokers: reachable.toSorted((a, b) => a - b) }
 }

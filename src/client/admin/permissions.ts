@@ -6,9 +6,10 @@ import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../model/login.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
 import { requireObject, showValue } from '../common/options.ts'
-import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
+import { startCall } from './admin-call.ts'
+import type { TimeoutOptions } from './admin-options.ts'
 
 export interface PermissionsOptions extends TimeoutOptions {
   /** The topics and groups to check, at most 1,000 each. They need not exist. */
@@ -34,11 +35,11 @@ export interface Permissions {
 }
 
 export async function fetchPermissions(
-  calls: ClusterRequests,
+  context: ClientContext,
   options: PermissionsOptions,
 ): Promise<Permissions> {
   const { topics = [], groups = [], ...rest } = requireObject(options, 'permissions')
-  const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, 'permissions'))
+  const { calls, deadlineMs } = startCall(context, rest, 'permissions')
   const names = {
     topics: checkedNames('topics', topics).map(checkExistingTopicName),
     groups: checkedNames('groups', groups).map(checkGroupId),

@@ -3,7 +3,8 @@ import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../../protocol/quorum-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
-import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
+import { startCall } from './admin-call.ts'
+import type { TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
 /** A controller: a voter or a learner of the quorum. */
@@ -30,11 +31,11 @@ export interface QuorumDescription {
   readonly committedOffset: MetadataOffset
   /** Voters first, then learners, each sorted by node id. */
   readonly members: readonly QuorumMember[]
-  /** The metadata version that a node must support; release 0.1.0 supports version 0. */
+  /** The metadata version that a node must support to join the cluster. */
   readonly metadataVersion: number
   /**
    * Nodes on an older release, which block the upgrade of the metadata version. null if the responding broker or the active
-   * controller runs 0.1.0, which does not report this.
+   * controller is too old to report this.
    */
   readonly heldBackBy: readonly NodeId[] | null
 }
@@ -63,8 +64,7 @@ export class QuorumAdmin {
    * @throws VltavaError REQUEST_TIMED_OUT if there is no active controller, INVALID_ARGUMENT
    */
   async describe(options: TimeoutOptions = {}): Promise<QuorumDescription> {
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'quorum.describe'))
+    const { calls, deadlineMs } = startCall(this.#context, options, 'quorum.describe')
     return await sendToController(calls, { api: describeQuorum, request: {}, deadlineMs })
   }
 
@@ -103,8 +103,7 @@ export class QuorumAdmin {
     const call = 'quorum.transferController'
     const { nodeId, ...rest } = requireObject(options, call)
     requireNonNegativeInteger(nodeId, `${call}: the node`)
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, call))
+    const { calls, deadlineMs } = startCall(this.#context, rest, call)
     let failures = 0
     const onFailure = (): void => {
       failures++
@@ -130,8 +129,7 @@ export class QuorumAdmin {
     const { nodeId, directoryId = null, ...rest } = requireObject(options, call)
     requireNonNegativeInteger(nodeId, `${call}: the node`)
     checkDirectoryId(directoryId, call)
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, call))
+    const { calls, deadlineMs } = startCall(this.#context, rest, call)
     const request = { nodeId, directoryId }
     const { voters } = await sendMutation(calls, { api, request, deadlineMs, alreadyDoneError })
     return voters.map((voter) => voter.nodeId)

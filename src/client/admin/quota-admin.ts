@@ -10,7 +10,8 @@ import { alterQuotas, describeQuotas } from '../../protocol/security/access-admi
 import type { ClientContext } from '../cluster/client-context.ts'
 import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
 import { fetchAllPages, optionalTextOption, throwIfInvalidArgument } from './access-calls.ts'
-import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
+import { startCall } from './admin-call.ts'
+import type { TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
 const ENTITY_FIELDS = {
@@ -58,19 +59,14 @@ export class QuotaAdmin {
       validateOnly: false,
     }
     throwIfInvalidArgument(quotaChangeValidationError(request), call)
-    const { calls } = this.#context
-    await sendMutation(calls, {
-      api: alterQuotas,
-      request,
-      deadlineMs: calls.deadlineMs(resolveTimeoutMs(options, call)),
-    })
+    const { calls, deadlineMs } = startCall(this.#context, options, call)
+    await sendMutation(calls, { api: alterQuotas, request, deadlineMs })
   }
 
   /** Lists the quotas stored for entities that match `target`. Default quotas are listed as separate entities. */
   async describe(target: QuotaTarget = {}, options: TimeoutOptions = {}): Promise<readonly Quota[]> {
-    const { calls } = this.#context
     const filter = resolveOptions(ENTITY_FIELDS, target, 'quotas.describe')
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'quotas.describe'))
+    const { calls, deadlineMs } = startCall(this.#context, options, 'quotas.describe')
     const quotas = await fetchAllPages((after) =>
       sendToController(calls, { api: describeQuotas, request: { filter, after }, deadlineMs }),
     )

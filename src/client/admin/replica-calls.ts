@@ -1,8 +1,7 @@
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
-import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
+import type { ClusterRequests, TopicSnapshot } from '../cluster/cluster-calls.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
-import type { Connections } from '../cluster/connections.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 
@@ -27,7 +26,7 @@ export interface ReplicaState {
  * @param isResponsive whether the partition's leader has just responded to another request; others are skipped
  */
 export async function fetchReplicaStates(
-  connections: Connections,
+  calls: ClusterRequests,
   { view, topic }: TopicSnapshot,
   isResponsive: (partition: PartitionIndex) => boolean,
 ): Promise<ReadonlyMap<PartitionIndex, readonly ReplicaState[]>> {
@@ -46,8 +45,9 @@ export async function fetchReplicaStates(
         currentLeaderEpoch: topic.partitions[partition]!.leaderEpoch,
       }))
       try {
-        const connection = await connections.dial(leader)
-        const { body } = await connection.request(
+        const connection = await calls.dial(leader)
+        const { body } = await calls.query(
+          connection,
           describeReplicas,
           { partitions: queries },
           { timeoutMs: REQUEST_TIMEOUT_MS },

@@ -4,20 +4,19 @@ import { createToken } from '../../protocol/security/login.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { booleanOption, integerOption, type Option, resolveOptions } from '../common/options.ts'
 import { REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
-import { TIMEOUT_OPTIONS } from './admin-options.ts'
+import { startCall } from './admin-call.ts'
+import { TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
 
 export interface TokenScope extends Omit<Scope, 'isPrefix'> {
   /** Whether `name` is a prefix. Default false. */
   readonly isPrefix?: boolean | undefined
 }
 
-export interface CreateTokenOptions {
+export interface CreateTokenOptions extends TimeoutOptions {
   /** What the token may access: 1 to 64 scopes. A group consumer needs `read` on its group and on its topics. */
   readonly scopes: readonly TokenScope[]
   /** 1,000 to 86,400,000 ms, default 900,000. Capped by the expiry of this client's own authentication. */
   readonly lifetimeMs?: number | undefined
-  /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
-  readonly timeoutMs?: number | undefined
 }
 
 export interface CreatedToken {
@@ -68,16 +67,16 @@ export class TokenAdmin {
    * INVALID_REQUEST if the cluster does not accept tokens
    */
   async create(options: CreateTokenOptions): Promise<CreatedToken> {
-    const { scopes: input, lifetimeMs, timeoutMs } = resolveOptions(TOKEN_OPTIONS, options, CALL_NAME)
+    const { scopes: input, lifetimeMs, ...rest } = resolveOptions(TOKEN_OPTIONS, options, CALL_NAME)
     const scopes = input.map((scope, index) =>
       resolveOptions(SCOPE_FIELDS, scope, `${CALL_NAME}: scopes[${index}]`),
     )
     throwIfInvalidArgument(scopesValidationError(scopes), CALL_NAME)
-    const { calls } = this.#context
+    const { calls, deadlineMs } = startCall(this.#context, rest, CALL_NAME)
     const { body } = await calls.sendToAny(
       (connection, remainingMs) =>
         connection.request(createToken, { scopes, lifetimeMs }, { timeoutMs: remainingMs }),
-      calls.deadlineMs(timeoutMs),
+      deadlineMs,
     )
     return body
   }

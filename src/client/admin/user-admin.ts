@@ -17,7 +17,8 @@ import {
   resolveOptions,
 } from '../common/options.ts'
 import { fetchAllPages, REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
-import { resolveTimeoutMs, TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
+import { startCall } from './admin-call.ts'
+import { TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
 const PASSWORD_OPTION: Option<string> = {
@@ -82,16 +83,14 @@ export class UserAdmin {
         : `the name must be text, got a value of type ${typeof name}.`,
       call,
     )
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, call))
+    const { calls, deadlineMs } = startCall(this.#context, options, call)
     const request = { name, mode: 'replace', credentials: [], removed: [] } as const
     await sendMutation(calls, { api: alterUser, request, deadlineMs, alreadyDoneError: 'RESOURCE_NOT_FOUND' })
   }
 
   /** All users, sorted by name. */
   async list(options: TimeoutOptions = {}): Promise<readonly UserListing[]> {
-    const { calls } = this.#context
-    const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'users.list'))
+    const { calls, deadlineMs } = startCall(this.#context, options, 'users.list')
     return fetchAllPages((after) =>
       sendToController(calls, { api: describeUsers, request: { after }, deadlineMs }),
     )
@@ -105,13 +104,15 @@ export class UserAdmin {
         : null,
       call,
     )
-    const { name, password, mechanisms, iterations, timeoutMs } = resolveOptions(USER_OPTIONS, options, call)
+    const { name, password, mechanisms, iterations, ...rest } = resolveOptions(USER_OPTIONS, options, call)
     throwIfInvalidArgument(userNameValidationError(name), call)
-    const { calls, environment } = this.#context
-    const deadlineMs = calls.deadlineMs(timeoutMs)
-    const credentials = await Promise.all(
-      [...new Set(mechanisms)].map((mechanism) =>
-        makeScramCredential(environment, { mechanism, password, iterations }),
+    const { environment } = this.#context
+    const { calls, deadlineMs } = startCall(this.#context, rest, call)
+    const credentials = await calls.abort.step(() =>
+      Promise.all(
+        [...new Set(mechanisms)].map((mechanism) =>
+          makeScramCredential(environment, { mechanism, password, iterations }),
+        ),
       ),
     )
     await sendMutation(calls, {

@@ -4,8 +4,9 @@ import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { withFreezeAwareDeadline } from '../../base/async/process-freeze-detector.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
+import type { Connection, ReceivedMessage, RequestOptions } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
+import type { Api } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
 import { type CallAbort, NEVER_ABORTED } from '../common/abort.ts'
@@ -87,6 +88,16 @@ export class ClusterRequests {
 
   dial(broker: BrokerView): Promise<Connection> {
     return this.abort.step(() => this.#options.connections.dial(broker))
+  }
+
+  /** Sends one request that changes nothing, without retries. */
+  query<Request, Response>(
+    connection: Connection,
+    api: Api<Request, Response>,
+    body: NoInfer<Request>,
+    options: RequestOptions,
+  ): Promise<ReceivedMessage<Response>> {
+    return this.abort.step(() => connection.request(api, body, options))
   }
 
   /**
@@ -316,9 +327,7 @@ export class ClusterRequests {
     try {
       const connection = await this.dial(leader)
       const timeoutMs = Math.min(settings.requestTimeoutMs, ATTEMPT_TIMEOUT_MS)
-      const { body: response } = await this.abort.step(() =>
-        connection.request(listOffsets, body, { timeoutMs }),
-      )
+      const { body: response } = await this.query(connection, listOffsets, body, { timeoutMs })
       if (response.partitions.length !== partitions.length) {
         const detail = `The answer is about ${response.partitions.length} partitions, not ${partitions.length}.`
         throw new VltavaError('PROTOCOL_VIOLATION', detail)

@@ -61,7 +61,7 @@ export class Coordinator {
       } catch (thrown) {
         const error = toVltavaError(thrown)
         if (retryAction(error) === 'fail' || remainingMs() <= 0) throw error
-        await this.backOff(failures)
+        await calls.abort.step(() => this.backOff(failures))
         if (remainingMs() <= 0 || this.#backoffSleeper.isStopped) throw error
       }
     }
@@ -76,7 +76,7 @@ export class Coordinator {
       return await new Promise<T>((resolve, reject) => {
         this.#inFlightRejectCallbacks.add(reject)
         this.#dial(found.brokerId, timeoutMs)
-          .then((connection) => request(connection, timeoutMs))
+          .then((connection) => this.#context.calls.abort.step(() => request(connection, timeoutMs)))
           .finally(() => this.#inFlightRejectCallbacks.delete(reject))
           .then(resolve, reject)
       })
@@ -128,6 +128,7 @@ export class Coordinator {
       attemptTimeoutMs: timeoutMs,
       deadlineMs: calls.deadlineMs(timeoutMs),
       tryLast: this.#failedBrokers,
+      abort: calls.abort,
     })
     return this.#adoptIfNewer(response)
   }
@@ -150,7 +151,7 @@ export class Coordinator {
     const broker = calls.view.broker(brokerId)
     // Do not wait out a reconnect backoff: another broker may become coordinator long before it ends.
     if (broker !== null && (connections.connectedTo(broker) !== null || !connections.isBackingOff(broker)))
-      return await connections.dial(broker)
+      return await calls.dial(broker)
     // The broker's address may have changed.
     metadata.requestRefresh(brokerId)
     const detail = `Broker ${brokerId} coordinates group "${this.#groupId}", and cannot be reached.`

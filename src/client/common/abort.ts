@@ -50,10 +50,18 @@ export class CallAbort {
   readonly #listeners: SharedAbortListeners
   readonly #signal: AbortSignal | null
   readonly #call: string
+  readonly #possibleEffect: string | undefined
   /** Changes that were sent and not definitely refused. */
   #possibleChanges = 0
 
-  constructor(listeners: SharedAbortListeners, signal: AbortSignal | null, call: string) {
+  /** @param possibleEffect for a call whose abort is never `definite` */
+  constructor(
+    listeners: SharedAbortListeners,
+    signal: AbortSignal | null,
+    call: string,
+    possibleEffect?: string,
+  ) {
+    this.#possibleEffect = possibleEffect
     this.#listeners = listeners
     this.#signal = signal
     this.#call = call
@@ -67,14 +75,18 @@ export class CallAbort {
   /**
    * Starts one step of the call, unless the signal has aborted, and rejects with ABORTED as soon as it does. The step itself runs
    * on, so a loop must pass each of its waits through here. The listener is removed when the step settles.
+   * @param cancel frees what the step holds, if the signal aborts while it runs
    */
-  step<T>(start: () => Promise<T>): Promise<T> {
+  step<T>(start: () => Promise<T>, cancel?: () => void): Promise<T> {
     const signal = this.#signal
     if (signal === null) return start()
     return new Promise((resolve, reject) => {
       this.throwIfAborted()
       const started = start()
-      const onAbort = (): void => reject(this.#error(signal))
+      const onAbort = (): void => {
+        reject(this.#error(signal))
+        cancel?.()
+      }
       const stopListening = this.#listeners.add(signal, onAbort)
       const settle =
         <V>(finish: (value: V) => void) =>
@@ -104,7 +116,7 @@ export class CallAbort {
 
   #error(signal: AbortSignal): VltavaError {
     const possibleEffect =
-      this.#possibleChanges > 0 ? 'a request was already sent, and may still be carried out' : undefined
+      this.#possibleChanges > 0 ? 'a change was already sent, and may take effect' : this.#possibleEffect
     return abortedError(signal, { call: this.#call, possibleEffect })
   }
 }

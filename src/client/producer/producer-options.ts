@@ -40,8 +40,8 @@ const PRODUCER_OPTIONS = {
   /**
    * The compression codec: `'none'`, `'gzip'`, `'snappy'`, `'lz4'` or `'zstd'`. A batch that would not shrink is sent
    * uncompressed. `batchBytes` and `bufferBytes` apply before compression; `maxRequestBytes` and the topic's `max.message.bytes`
-   * after it, for records of up to 8 MiB. `'zstd'` needs Node 22.15, Bun, or the package `zstd-napi`. Consumers of release 0.1.0
-   * cannot read compressed batches. Kafka's `compression.type`. Default `'none'`.
+   * after it, for records of up to 8 MiB. `'zstd'` needs Node 22.15, Bun, or the package `zstd-napi`.
+   * Kafka's `compression.type`. Default `'none'`.
    */
   compression: choiceOption(COMPRESSION_TYPES, 'none'),
   /**

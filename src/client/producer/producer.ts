@@ -6,7 +6,7 @@ import { queueMicrotask } from '../../base/async/microtask.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { requireCompressor } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { type AbortOptions, abortedError, resolveSignal } from '../common/abort.ts'
+import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../common/abort.ts'
 import { closedError, integerOption, resolveOptions, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import { sendAbortably } from './abortable-send.ts'
@@ -27,6 +27,18 @@ export const CLOSE_OPTIONS = {
  *
  * The records of a partition are appended once and in send order, across retries and leader changes. Without `idempotence`, a
  * retry can create duplicates.
+ *
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: 'localhost:9092' })
+ * await using producer = client.producer({ compression: 'lz4' })
+ *
+ * const record = { topic: 'orders', key: 'customer-7', value: 'two coffees' }
+ * const { partition, offset } = await producer.send(record, { signal: AbortSignal.timeout(5_000) })
+ * console.log(`stored in partition ${partition} at offset ${offset}`)
+ * ```
  */
 export class Producer {
   readonly #options: ResolvedProducerOptions
@@ -170,9 +182,29 @@ export class Producer {
   /**
    * Resolves when the buffer has space for the record that `enqueue` last rejected, and for at least one batch or a quarter of
    * the buffer, whichever is less.
-   * @throws VltavaError BUFFER_FULL after `maxBlockMs`, CLOSED
+   * @throws VltavaError BUFFER_FULL after `maxBlockMs`, ABORTED, CLOSED
    */
-  writable(): Promise<void> {
+  writable(options?: AbortOptions): Promise<void> {
+    return options === undefined ? this.#writable(() => {}) : this.#writableWithOptions(options)
+  }
+
+  async #writableWithOptions(options: AbortOptions): Promise<void> {
+    const abort = new CallAbort(this.#context.abortListeners, resolveSignal(options, 'writable'), 'writable')
+    let stopWaiting = (): void => {}
+    await abort.step(
+      () =>
+        this.#writable((stop) => {
+          stopWaiting = stop
+        }),
+      () => {
+        stopWaiting()
+        this.#bufferWaiters.wake()
+      },
+    )
+  }
+
+  /** @param onWaiting receives a function that gives up the call's place in the queue for buffer space */
+  #writable(onWaiting: (stopWaiting: () => void) => void): Promise<void> {
     if (this.#closing !== null) return Promise.reject(closedError('producer'))
     const { batchBytes, bufferBytes } = this.#options
     const neededBytes = Math.max(
@@ -186,15 +218,28 @@ export class Producer {
       resolve()
       return true
     }
-    this.#bufferWaiters.add(attempt, reject)
+    onWaiting(this.#bufferWaiters.add(attempt, reject))
     return promise
   }
 
   /**
    * Sends lingering batches immediately, and resolves when every record sent so far is acknowledged or has failed. Bounded by
-   * `maxBlockMs` and `deliveryTimeoutMs`; never rejects.
+   * `maxBlockMs` and `deliveryTimeoutMs`. A failed record rejects its own `send`, not the flush.
+   * @throws VltavaError ABORTED if `signal` aborts. That only ends the wait: the records are still sent.
    */
-  async flush(): Promise<void> {
+  flush(options?: AbortOptions): Promise<void> {
+    return options === undefined ? this.#flush() : this.#flushWithOptions(options)
+  }
+
+  async #flushWithOptions(options: AbortOptions): Promise<void> {
+    const signal = resolveSignal(options, 'flush')
+    const possibleEffect = 'the buffered records are still being sent'
+    await new CallAbort(this.#context.abortListeners, signal, 'flush', possibleEffect).step(() =>
+      this.#flush(),
+    )
+  }
+
+  async #flush(): Promise<void> {
     await this.#awaitBlockedSends()
     await Promise.all(
       this.#appender

@@ -52,9 +52,11 @@ export async function readReplica(
   request: ReplicaReadRequest,
 ): Promise<ReplicaReadResponse> {
   const { clock } = context.environment
+  const { abort } = context.calls
   const { broker, topic, partition, tokenPositions, range, maxWaitMs } = request
   const deadlineMs = clock.monotonicMs() + request.timeoutMs
-  const connection = context.connections.connectedTo(broker) ?? (await dial(context, request))
+  const connection =
+    context.connections.connectedTo(broker) ?? (await abort.step(() => dial(context, request)))
   if (connection.requestsInFlight >= READS_IN_FLIGHT_MAX)
     throw new VltavaError(
       'SERVER_BUSY',
@@ -63,10 +65,13 @@ export async function readReplica(
   const { topicId } = topic
   const { leaderEpoch } = topic.partitions[partition]!
   const after = tokenPositions.forPartition(topicId, partition)
-  const { body, payload } = await connection.request(
-    read,
-    { topicId, partition, currentLeaderEpoch: leaderEpoch, after, maxWaitMs, ...range },
-    { timeoutMs: Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs())) },
+  // An aborted read must stop here: below, it would drop a lost position from the session without anyone seeing the error.
+  const { body, payload } = await abort.step(() =>
+    connection.request(
+      read,
+      { topicId, partition, currentLeaderEpoch: leaderEpoch, after, maxWaitMs, ...range },
+      { timeoutMs: Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs())) },
+    ),
   )
   const { verdicts, firstOffset, divergence } = body
   const committed = {

@@ -58,6 +58,7 @@ export async function recheckTokenWithFreshMetadata(
       topic = (await calls.topic(name, deadlineMs)).topic
       return mismatchReason(ahead, topic) === null
     })
+    calls.abort.throwIfAborted()
     const why = mismatchReason(ahead, topic)
     if (why !== null && deadlineMs < waitEndMs)
       throw new VltavaError('REPLICA_BEHIND', `The token ${why} as far as the brokers know.`)

@@ -2,7 +2,7 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
+import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import { RefCountedResponseBuffer, readFetchedBatches } from '../consumer/fetched-batches.ts'
@@ -37,8 +37,8 @@ export class OneShotReader {
 
   /** `session` holds the log positions that a session has seen. The read waits until the replica has them, then moves them. */
   async read(given: ReadOptions, session: TokenPositions | null): Promise<ReadResult> {
-    const context = this.#context
     const options = resolveReadOptions(given)
+    const context = abortableContext(this.#context, options.signal, 'read')
     const own = new TokenPositions().addToken(options.after)
     const tokenPositions = session?.addToken(options.after) ?? own
     context.metadata.retain(options.topic)

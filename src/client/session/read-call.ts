@@ -58,7 +58,7 @@ export class ReadCall {
       return await this.#readFromReplica(replica.brokerId, waitEndMs)
     } catch (thrown) {
       const error = toVltavaError(thrown)
-      if (isTokenError(error)) throw error
+      if (isTokenError(error) || error.code === 'ABORTED') throw error
       const response = await this.#readFromLeader(this.#deadlineMs)
       // Avoid the replica only if the leader served the same read; otherwise one invalid request would divert all other reads.
       if (error.code !== 'SERVER_BUSY') routing.avoidReplica(replica)
@@ -124,6 +124,7 @@ export class ReadCall {
       return { ...(await readReplica(context, request)), brokerId: broker.brokerId }
     } catch (thrown) {
       const cause = toVltavaError(thrown)
+      if (cause.code === 'ABORTED') throw cause
       const { code, divergence } = cause
       // Retry these: a corrupt log gets repaired, and retention may have deleted the start offset just after its lookup.
       const isTransient =
@@ -146,7 +147,7 @@ export class ReadCall {
   async #resolveTopicPartition(): Promise<ReadTarget> {
     const { context, routing, options, tokenPositions } = this.#call
     const { topic: name } = options
-    const cached = await routing.topic(name, this.#deadlineMs)
+    const cached = await routing.topic(name, this.#deadlineMs, context.calls.abort)
     const mismatched = positionsContradictingMetadata(
       tokenPositions,
       cached,
@@ -187,7 +188,7 @@ export class ReadCall {
   #backOff(): Promise<void> {
     const { context, routing } = this.#call
     const delayMs = retryDelayMs(++this.#failedAttemptCount, context.settings, context.environment.random)
-    return routing.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs()))
+    return context.calls.abort.step(() => routing.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs())))
   }
 
   /** Whether it is too late for another request: near the end of the timeout, it would time out and hide the real error. */

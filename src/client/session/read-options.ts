@@ -5,6 +5,7 @@ import type { PartitionIndex } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, READ_RECORDS_MAX } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { isStartPosition, type StartPosition, toEpochPosition } from '../cluster/start-position.ts'
+import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
   customOption,
   integerOption,
@@ -61,6 +62,8 @@ const READ_OPTIONS = {
    * 600,000, default 15,000 plus `maxWaitMs` if you set that.
    */
   timeoutMs: integerOption({ min: 100, max: 600_000, fallback: 15_000 }),
+  /** Aborts the read, which then rejects with ABORTED. Default: none. */
+  signal: SIGNAL_OPTION,
 } as const
 
 const READ_SIGNATURE = { call: 'read', required: ['topic'] } as const

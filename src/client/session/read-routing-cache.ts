@@ -8,6 +8,7 @@ import {
   UNKNOWN_TOPIC_WAIT_MS,
   unknownTopicError,
 } from '../cluster/cluster-view.ts'
+import type { CallAbort } from '../common/abort.ts'
 import { closedError } from '../common/options.ts'
 import { lacksPreferredReplica, preferredReplicas, type ReadFrom } from '../reads/replica-choice.ts'
 
@@ -30,9 +31,9 @@ export class ReadRoutingCache {
 
   /**
    * Waits for the topic's metadata. The caller must have called `metadata.retain`.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, BOOTSTRAP_UNREACHABLE, REQUEST_TIMED_OUT, CLOSED
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, BOOTSTRAP_UNREACHABLE, REQUEST_TIMED_OUT, ABORTED, CLOSED
    */
-  async topic(name: string, deadlineMs: number): Promise<TopicView> {
+  async topic(name: string, deadlineMs: number, abort: CallAbort): Promise<TopicView> {
     const { metadata, environment } = this.#context
     for (;;) {
       if (this.#isClosed) throw closedError('client')
@@ -46,7 +47,7 @@ export class ReadRoutingCache {
       this.#evictTopic(name)
       metadata.requestRefresh()
       const isLate = nowMs >= deadlineMs
-      if (!isLate) await this.sleep(deadlineMs - nowMs)
+      if (!isLate) await abort.step(() => this.sleep(deadlineMs - nowMs))
       const error = metadata.view.topic(name) === null ? this.#missingTopicError(name, isLate) : null
       if (error !== null) throw error
     }

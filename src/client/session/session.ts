@@ -1,5 +1,6 @@
 // Read-your-writes sessions. A session is only a set of log positions in the client; brokers keep no state for it.
 import { VltavaError } from '../../model/errors.ts'
+import type { AbortOptions } from '../common/abort.ts'
 import { booleanOption, customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
 import { parseToken } from '../common/token.ts'
@@ -27,6 +28,7 @@ const TOKEN_OPTIONS = {
   dropOldest: booleanOption(false),
 } as const
 
+/** The options of `client.session()`. */
 export type SessionOptions = OptionsInput<typeof SESSION_OPTIONS>
 
 export interface SessionClientMethods {
@@ -41,6 +43,20 @@ export interface SessionClientMethods {
 /**
  * Tracks one user's writes and reads. On any replica, its reads see its own acknowledged writes and never go backwards. Create
  * one with `client.session()`. It is cheap and needs no closing, so use one per web request.
+ *
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: 'localhost:9092' })
+ * const session = client.session()
+ * await session.send({ topic: 'comments', key: 'post-7', value: 'Well said.' })
+ * const cookie = session.token()
+ *
+ * // A later request, in any process, sees the comment on whichever replica it reads.
+ * const { records } = await client.session(cookie).read({ topic: 'comments', key: 'post-7', readFrom: 'nearest' })
+ * console.log(records.length)
+ * ```
  */
 export class Session {
   readonly #clientMethods: SessionClientMethods
@@ -59,8 +75,11 @@ export class Session {
   }
 
   /** Like `producer.send`. Reads that start after it resolves see the record. */
-  async send(record: ProducerRecord): Promise<Receipt> {
-    const receipt = await (this.#producer ?? this.#clientMethods.producer()).send(record)
+  send(record: ProducerRecord): Promise<Receipt>
+  /** Like `producer.send` with a signal. An aborted record may still be stored, but the session's reads do not wait for it. */
+  send(record: ProducerRecord, options: AbortOptions | undefined): Promise<Receipt>
+  async send(record: ProducerRecord, options?: AbortOptions): Promise<Receipt> {
+    const receipt = await (this.#producer ?? this.#clientMethods.producer()).send(record, options)
     this.#tokenPositions.add(BatchReceipt.tokenPositionOf(receipt))
     return receipt
   }
@@ -75,6 +94,7 @@ export class Session {
 
   /** Like `client.consumer`, but waits for everything that the session has written or read. Delivered records count as read. */
   consumer(options: GroupConsumerOptions): GroupConsumer
+  /** The same for a standalone consumer of one topic, without a group. */
   consumer(options: ConsumerOptions): Consumer
   consumer(options: ConsumerOptions | GroupConsumerOptions): Consumer | GroupConsumer {
     return this.#clientMethods.consumer(options, this.#tokenPositions)

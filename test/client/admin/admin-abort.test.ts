@@ -1,0 +1,230 @@
+// Every admin method with a signal, against whole nodes on virtual time.
+import { getEventListeners } from 'node:events'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import type { Admin } from '../../../src/client/admin/admin.ts'
+import { Connections } from '../../../src/client/cluster/connections.ts'
+import type { AbortOptions } from '../../../src/client/common/abort.ts'
+import { Connection } from '../../../src/net/connection.ts'
+import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { watch } from '../harness.ts'
+
+type Call = (admin: Admin, options: AbortOptions) => Promise<unknown>
+
+const replica = { topic: 't', partition: 0, broker: 3 }
+const user = { name: 'ada', password: 'a long password' }
+const acl = { principal: 'User:ada', operation: 'read', resource: 'topic', name: 't' } as const
+const scopes = [{ resource: 'topic', name: 't', access: 'read' }] as const
+
+const READS: Readonly<Record<string, Call>> = {
+  describeCluster: (admin, options) => admin.describeCluster(options),
+  describeConfigs: (admin, options) => admin.describeConfigs('t', options),
+  describeTopic: (admin, options) => admin.describeTopic('t', options),
+  describeTopics: (admin, options) => admin.describeTopics(['t', 'old'], options),
+  listOffsets: (admin, options) => admin.listOffsets({ topic: 't', ...options }),
+  listReassignments: (admin, options) => admin.listReassignments(options),
+  listTopics: (admin, options) => admin.listTopics(options),
+  permissions: (admin, options) => admin.permissions(options),
+  readMetadataLog: (admin, options) => admin.readMetadataLog(options),
+  'acls.list': ({ acls }, options) => acls.list({}, options),
+  'brokers.describeConfigs': ({ brokers }, options) => brokers.describeConfigs(2, options),
+  'brokers.list': ({ brokers }, options) => brokers.list(options),
+  'groups.describe': ({ groups }, options) => groups.describe('g', options),
+  'groups.list': ({ groups }, options) => groups.list(options),
+  'quorum.describe': ({ quorum }, options) => quorum.describe(options),
+  'quotas.describe': ({ quotas }, options) => quotas.describe({}, options),
+  'surveys.brokers': ({ surveys }, options) => surveys.brokers(options),
+  'surveys.lags': ({ surveys }, options) => surveys.lags(options),
+  'surveys.logs': ({ surveys }, options) => surveys.logs(null, options),
+  'surveys.topics': ({ surveys }, options) => surveys.topics(null, options),
+  // Brokers store nothing about a token.
+  'tokens.create': ({ tokens }, options) => tokens.create({ scopes, ...options }),
+  'users.list': ({ users }, options) => users.list(options),
+}
+
+const CHANGES: Readonly<Record<string, Call>> = {
+  alterConfigs: (admin, options) =>
+    admin.alterConfigs({ topic: 't', set: { 'retention.ms': '-1' }, ...options }),
+  createPartitions: (admin, options) => admin.createPartitions('t', 3, options),
+  createTopic: (admin, options) => admin.createTopic({ name: 'new', ifNotExists: true, ...options }),
+  deleteRecords: (admin, options) =>
+    admin.deleteRecords({ topic: 't', partition: 0, before: 'end', ...options }),
+  deleteTopic: (admin, options) => admin.deleteTopic('old', options),
+  demoteReplica: (admin, options) => admin.demoteReplica({ ...replica, ...options }),
+  electLeaders: (admin, options) => admin.electLeaders({ topic: 't', ...options }),
+  promoteReplica: (admin, options) => admin.promoteReplica({ ...replica, ...options }),
+  reassignPartitions: (admin, options) =>
+    admin.reassignPartitions([{ topic: 't', partition: 0, replicas: null }], options),
+  'acls.add': ({ acls }, options) => acls.add(acl, options),
+  'acls.remove': ({ acls }, options) => acls.remove(acl, options),
+  'brokers.alterConfigs': ({ brokers }, options) =>
+    brokers.alterConfigs({ broker: null, delete: ['leader.replication.throttled.rate'], ...options }),
+  'brokers.cordon': ({ brokers }, options) => brokers.cordon({ broker: 3, ...options }),
+  'brokers.drain': ({ brokers }, options) => brokers.drain({ broker: 3, ...options }),
+  'brokers.uncordon': ({ brokers }, options) => brokers.uncordon({ broker: 3, ...options }),
+  'brokers.unregister': ({ brokers }, options) => brokers.unregister({ broker: 3, ...options }),
+  'groups.delete': ({ groups }, options) => groups.delete('g', options),
+  'groups.reset': ({ groups }, options) => groups.reset({ group: 'g', to: 'end', topics: ['t'], ...options }),
+  'quorum.addVoter': ({ quorum }, options) => quorum.addVoter({ nodeId: 3, ...options }),
+  'quorum.removeVoter': ({ quorum }, options) => quorum.removeVoter({ nodeId: 9, ...options }),
+  'quorum.transferController': ({ quorum }, options) => quorum.transferController({ nodeId: 9, ...options }),
+  'quotas.set': ({ quotas }, options) =>
+    quotas.set({ user: 'ada' }, { producer_byte_rate: 1_000_000 }, options),
+  'users.create': ({ users }, options) => users.create({ ...user, ...options }),
+  'users.delete': ({ users }, options) => users.delete('ada', options),
+  'users.setPassword': ({ users }, options) => users.setPassword({ ...user, ...options }),
+}
+
+const CALLS = Object.entries({ ...READS, ...CHANGES })
+const REASON = new Error('the user left')
+const REQUESTS_PER_CALL_MAX = 30
+
+let virtual: VirtualCluster
+let admin: Admin
+/** The names of the requests that the client has sent. */
+let sent: string[]
+let onSent: () => void
+
+beforeEach(async () => {
+  virtual = new VirtualCluster({ seed: 1, nodes: 3, settings: { 'offsets.topic.num.partitions': 1 } })
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  onSent = () => {}
+  sent = []
+  recordRequests()
+  admin = virtual.cluster.client().client.admin
+  for (const name of ['t', 'old']) await virtual.done(admin.createTopic({ name, partitions: 2 }))
+  await virtual.done(admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] }))
+  sent = []
+})
+
+afterEach(() => {
+  vi.restoreAllMocks()
+  expect([...virtual.failures, ...virtual.logged]).toEqual([])
+})
+
+/** Nodes send requests too; the client's connections are those that its pool hands out. */
+function recordRequests(): void {
+  const { dial } = Connections.prototype
+  const { request } = Connection.prototype
+  const ofClient = new Set<Connection>()
+  vi.spyOn(Connections.prototype, 'dial').mockImplementation(async function (this: Connections, address) {
+    const connection = await dial.call(this, address)
+    ofClient.add(connection)
+    return connection
+  })
+  vi.spyOn(Connection.prototype, 'request').mockImplementation(function (this: Connection, ...args) {
+    const response = request.apply(this, args)
+    if (ofClient.has(this)) {
+      sent.push(args[0].name)
+      onSent()
+    }
+    return response
+  })
+}
+
+function methodsOf(object: object, prefix = ''): readonly string[] {
+  const own = Object.getOwnPropertyNames(Object.getPrototypeOf(object)).filter(
+    (name) => name !== 'constructor',
+  )
+  const nested = Object.entries(object).flatMap(([name, part]) => methodsOf(part, `${name}.`))
+  return [...own.map((name) => prefix + name), ...nested]
+}
+
+const isChange = (api: string): boolean =>
+  !/^(describe|list|find|read|measure|survey)-|^(cluster-metadata|create-token)$/.test(api)
+
+describe('admin calls with a signal', () => {
+  it('the tables of this file -> name every method', () => {
+    expect(CALLS.map(([name]) => name).toSorted()).toEqual(methodsOf(admin).toSorted())
+  })
+
+  it('already aborted -> ABORTED and definite; not a signal -> INVALID_ARGUMENT; nothing is sent', async () => {
+    for (const [name, call] of CALLS) {
+      const aborted = { code: 'ABORTED', definite: true, retriable: false, cause: REASON }
+      await expect(call(admin, { signal: AbortSignal.abort(REASON) }), name).rejects.toMatchObject({
+        ...aborted,
+        message: expect.stringContaining(`${name}: the call was aborted`),
+      })
+      await expect(call(admin, { signal: new AbortController() as never }), name).rejects.toThrow(
+        'option "signal" must be an AbortSignal',
+      )
+    }
+    await virtual.pass(1_000)
+    expect(sent).toEqual([])
+  })
+
+  it('aborted while the cluster is down -> definite, and not sent when it is back', async () => {
+    for (const node of virtual.cluster.nodes) node.kill()
+    await virtual.pass(100)
+    const controller = new AbortController()
+    const calls = CALLS.map(([, call]) => watch(call(admin, { signal: controller.signal })))
+    await virtual.pass(1_000)
+    expect(getEventListeners(controller.signal, 'abort')).toHaveLength(1)
+    controller.abort(REASON)
+    await virtual.pass(1)
+    expect(calls.map(({ error }, i) => [CALLS[i]![0], error?.code, error?.definite])).toEqual(
+      CALLS.map(([name]) => [name, 'ABORTED', true]),
+    )
+    for (const node of virtual.cluster.nodes) node.start()
+    await virtual.untilAllReady()
+    await virtual.pass(5_000)
+    expect(sent).toEqual([])
+    expect((await virtual.done(admin.listTopics())).map(({ name }) => name)).toEqual(['old', 't'])
+  })
+
+  it('aborted after any request -> ends at once, sends no more, and is definite unless it sent a change', async () => {
+    for (const [name, call] of CALLS) {
+      let wasIndefinite = false
+      for (let requests = 1; ; requests++) {
+        const where = `${name} after request ${requests}`
+        expect(requests, where).toBeLessThan(REQUESTS_PER_CALL_MAX)
+        const controller = new AbortController()
+        sent = []
+        onSent = () => {
+          if (sent.length === requests) controller.abort(REASON)
+        }
+        const outcome = watch(call(admin, { signal: controller.signal }))
+        await virtual.until(() => controller.signal.aborted || outcome.state !== 'pending')
+        await virtual.pass(0)
+        expect(outcome.state, where).not.toBe('pending')
+        expect(getEventListeners(controller.signal, 'abort'), where).toEqual([])
+        if (!controller.signal.aborted) break
+        const changes = sent.filter(isChange)
+        await virtual.pass(100)
+        expect(sent.length, where).toBe(requests)
+        if (outcome.state === 'done') {
+          expect(changes, where).not.toEqual([])
+          continue
+        }
+        expect(outcome.error, where).toMatchObject({ code: 'ABORTED', cause: REASON })
+        // A change that the controller has refused had no effect.
+        if (changes.length === 0 || isChange(sent.at(-1)!))
+          expect(outcome.error.definite, where).toBe(changes.length === 0)
+        wasIndefinite ||= !outcome.error.definite
+      }
+      expect(wasIndefinite, name).toBe(name in CHANGES)
+    }
+  })
+
+  it('aborted while a confirmed change spreads -> resolves', async () => {
+    const controller = new AbortController()
+    onSent = () => {
+      if (sent.at(-1) === 'cluster-metadata') controller.abort()
+    }
+    const created = await virtual.done(admin.createTopic({ name: 'new', signal: controller.signal }))
+    expect([created.partitions, sent]).toEqual([1, ['create-topic', 'cluster-metadata']])
+  })
+
+  it('aborted after the cordon of a drain -> not definite', async () => {
+    const controller = new AbortController()
+    onSent = () => {
+      if (sent.length === 2) controller.abort()
+    }
+    await expect(
+      virtual.done(admin.brokers.drain({ broker: 3, signal: controller.signal })),
+    ).rejects.toMatchObject({
+      code: 'ABORTED',
+      definite: false,
+    })
+  })
+})
