@@ -279,9 +279,10 @@ export class Producer {
     await Promise.race([this.flush(), timedOut.promise])
     timer.cancel()
     const error = closedError('producer')
+    // The waiters go first: failing the batches frees space, and a record that took it would never be sent or failed.
+    this.#bufferWaiters.close(error)
     this.#sender.close(error)
     this.#appender.close(error)
-    this.#bufferWaiters.close(error)
     this.#onClosed(this)
   }
 

@@ -278,6 +278,15 @@ describe('producer: flush and close', () => {
     await expectCleanClose(harness)
   })
 
+  it('close times out while a send waits for buffer space -> that send fails with CLOSED', async () => {
+    const full = await fullProducer()
+    const blocked = watch(full.producer.send({ topic: 'orders', value: 'x'.repeat(60_000) }))
+    watch(full.producer.close({ timeoutMs: 10 }))
+    await full.clock.run(10)
+    expect(blocked.error).toMatchObject({ code: 'CLOSED', definite: true })
+    expect(full.producer.bufferedRecords).toBe(0)
+  })
+
   it('close while no broker can be reached: ends with its time', async () => {
     const harness = await makeHarness({ bootstrap: 'nobody:1' })
     const { clock, client } = harness
