@@ -31,8 +31,11 @@ import { sendMutation, sendToController } from './controller-requests.ts'
 const withoutDefault = <T>({ allowed, check }: Option<T>): Option<T> => ({ allowed, check })
 
 const ACL_FIELDS = {
+  /** Whom the ACL applies to, such as `User:ada`. */
   principal: REQUIRED_TEXT_OPTION,
+  /** The operation that the ACL allows or denies. */
   operation: withoutDefault(choiceOption(ACL_OPERATIONS, 'read')),
+  /** The type of resource. */
   resource: withoutDefault(choiceOption(ACL_RESOURCES, 'topic')),
   /** The resource name or prefix; `*` matches all. Not needed for the cluster resource. */
   name: optionalTextOption(TOPIC_NAME_MAX_CHARACTERS),
@@ -45,17 +48,23 @@ const ACL_FIELDS = {
 } as const
 
 const FILTER_FIELDS = {
+  /** The principal to filter by, such as `User:ada`. */
   principal: optionalTextOption(PRINCIPAL_MAX_CHARACTERS),
   /** The operation to filter by. `all` is not a wildcard: it matches only ACLs whose operation is `all`. */
   operation: choiceOption([...ACL_OPERATIONS, null], null),
+  /** The type of resource to filter by. */
   resource: choiceOption([...ACL_RESOURCES, null], null),
+  /** The resource name or prefix to filter by. */
   name: optionalTextOption(TOPIC_NAME_MAX_CHARACTERS),
   /** `match` selects all ACLs that apply to the named resource: literal, prefixed or `*`. */
   pattern: choiceOption([...ACL_PATTERNS, 'match', null], null),
+  /** Selects the ACLs that allow, or those that deny. */
   permission: choiceOption([...ACL_PERMISSIONS, null], null),
+  /** The client IP address to filter by. */
   host: optionalTextOption(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
+/** An ACL for `acls.add`. */
 export type NewAcl = OptionsInput<typeof ACL_FIELDS> & Pick<Acl, 'principal' | 'operation' | 'resource'>
 
 /** Matches ACLs with these values. An omitted field matches any value. */

@@ -70,8 +70,9 @@ const CREATE_TOPIC_OPTIONS = {
 
 const CREATE_TOPIC_SIGNATURE = { call: 'createTopic', required: ['name'] } as const
 
+/** The options of `admin.createTopic`. Only `name` is required. */
 export type CreateTopicOptions = OptionsInput<typeof CREATE_TOPIC_OPTIONS> & {
-  /** 1 to 249 of the characters a-z A-Z 0-9 . _ and -. */
+  /** The name of the topic: 1 to 249 of the characters a-z A-Z 0-9 . _ and -. */
   readonly name: string
 }
 
@@ -89,6 +90,7 @@ const LIST_TOPICS_OPTIONS = {
   ...TIMEOUT_OPTIONS,
 } as const
 
+/** The options of `admin.listTopics`. */
 export type ListTopicsOptions = OptionsInput<typeof LIST_TOPICS_OPTIONS>
 
 export function resolveListTopics(input: ListTopicsOptions) {
@@ -120,6 +122,7 @@ const partitionsOption = customOption<readonly PartitionIndex[] | null>({
 })
 
 const ELECT_LEADERS_OPTIONS = {
+  /** Which replica to elect. Default `{ kind: 'preferred' }`. */
   election: customOption<LeaderElection>({
     fallback: { kind: 'preferred' },
     allowed:
@@ -133,7 +136,11 @@ const ELECT_LEADERS_OPTIONS = {
 
 const ELECT_LEADERS_SIGNATURE = { call: 'electLeaders', required: ['topic'] } as const
 
-export type ElectLeadersOptions = OptionsInput<typeof ELECT_LEADERS_OPTIONS> & { readonly topic: string }
+/** The options of `admin.electLeaders`. Only `topic` is required. */
+export type ElectLeadersOptions = OptionsInput<typeof ELECT_LEADERS_OPTIONS> & {
+  /** The topic whose leaders to elect. */
+  readonly topic: string
+}
 
 export function resolveElectLeaders(input: ElectLeadersOptions) {
   const { topic, ...rest } = requireObject(input, ELECT_LEADERS_SIGNATURE)
@@ -151,6 +158,7 @@ const isOffsetAt = (value: unknown): boolean => {
 }
 
 const LIST_OFFSETS_OPTIONS = {
+  /** Which offset to look up. Default `'end'`. */
   at: customOption<OffsetAt>({
     fallback: 'end',
     allowed: '"beginning", "end" or { timestampMs: t }',
@@ -163,7 +171,11 @@ const LIST_OFFSETS_OPTIONS = {
 
 const LIST_OFFSETS_SIGNATURE = { call: 'listOffsets', required: ['topic'] } as const
 
-export type ListOffsetsOptions = OptionsInput<typeof LIST_OFFSETS_OPTIONS> & { readonly topic: string }
+/** The options of `admin.listOffsets`. Only `topic` is required. */
+export type ListOffsetsOptions = OptionsInput<typeof LIST_OFFSETS_OPTIONS> & {
+  /** The topic whose offsets to look up. */
+  readonly topic: string
+}
 
 export function resolveListOffsets(input: ListOffsetsOptions) {
   const { topic, ...rest } = requireObject(input, LIST_OFFSETS_SIGNATURE)
@@ -177,12 +189,14 @@ const READ_METADATA_LOG_OPTIONS = {
   ...TIMEOUT_OPTIONS,
 } as const
 
+/** The options of `admin.readMetadataLog`. */
 export type ReadMetadataLogOptions = OptionsInput<typeof READ_METADATA_LOG_OPTIONS>
 
 export function resolveReadMetadataLog(input: ReadMetadataLogOptions) {
   return resolveOptions(READ_METADATA_LOG_OPTIONS, input, 'readMetadataLog')
 }
 
+/** The options of `admin.deleteRecords`. */
 export interface DeleteRecordsOptions extends TimeoutOptions, TopicPartition {
   /** The first offset to keep, at most the high watermark; `'end'` deletes all committed records. */
   readonly before: Offset | 'end'
@@ -204,6 +218,7 @@ export function resolveDeleteRecords(input: DeleteRecordsOptions) {
   return { topic, partition, before, ...resolveOptions(TIMEOUT_OPTIONS, rest, DELETE_RECORDS_SIGNATURE) }
 }
 
+/** The options of `admin.promoteReplica` and `admin.demoteReplica`. */
 export interface ReplicaRoleOptions extends TimeoutOptions, TopicPartition {
   /** The broker that hosts the replica. */
   readonly broker: NodeId

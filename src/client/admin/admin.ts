@@ -76,10 +76,13 @@ import { UserAdmin } from './user-admin.ts'
 
 const METADATA_LOG_PAGE_BYTES = 1024 * 1024
 
+/** The result of `admin.describeCluster`. */
 export interface ClusterDescription extends MaybeStale {
+  /** The id that the cluster got when it was formed. */
   readonly clusterId: ClusterId
-  /** null while there is no active controller. */
+  /** The active controller; null while there is none. */
   readonly controllerId: NodeId | null
+  /** All registered brokers, including fenced ones. */
   readonly brokers: readonly BrokerView[]
   /**
    * The ids of the unfenced brokers that responded to this client. Set only while there is no active controller, when the
@@ -88,31 +91,43 @@ export interface ClusterDescription extends MaybeStale {
   readonly reachableBrokers?: readonly NodeId[]
 }
 
+/** A topic, as `admin.listTopics` returns it. */
 export interface TopicListing extends MaybeStale {
+  /** The name of the topic. */
   readonly name: string
+  /** The id of the topic. A topic that is deleted and created again gets a new one. */
   readonly id: TopicId
+  /** The leader and the replicas of each partition. */
   readonly partitions: readonly PartitionView[]
 }
 
+/** A partition with its offsets and its replicas' progress. */
 export interface PartitionDescription extends PartitionView {
-  /** Offsets are null if the partition has no leader, or its leader did not respond. */
+  /** The first offset in the log. All offsets are null if the partition has no leader, or its leader did not respond. */
   readonly logStartOffset: Offset | null
+  /** The offset after the last committed record. Consumers read up to here. */
   readonly highWatermark: Offset | null
   /** The log end offset of the leader. */
   readonly logEndOffset: Offset | null
-  /** The leader comes first. Empty if there is no leader, or it did not respond. */
+  /** The progress of each replica, the leader first. Empty if there is no leader, or it did not respond. */
   readonly replicaStates: readonly ReplicaState[]
 }
 
+/** The result of `admin.describeTopic`. */
 export interface TopicDescription extends TopicListing {
   /** The topic's config overrides, without defaults. */
   readonly configs: Readonly<Record<string, string>>
+  /** The leader, the replicas and the offsets of each partition. */
   readonly partitions: readonly PartitionDescription[]
 }
 
+/** The result of `admin.createTopic`. With `ifNotExists`, it may describe a topic that already existed. */
 export interface CreatedTopic {
+  /** The id of the topic. */
   readonly topicId: TopicId
+  /** The number of partitions. */
   readonly partitions: number
+  /** Replicas per partition, not counting observers. */
   readonly replicationFactor: number
 }
 
@@ -124,14 +139,17 @@ export interface MetadataLogPart {
   readonly endOffset: MetadataOffset
   /** The metadata offset of the first element of `entries`. */
   readonly fromOffset: MetadataOffset
+  /** Each entry is a msgpack batch of metadata records, or null for a controller change. */
   readonly entries: readonly (Uint8Array | null)[]
 }
 
 /** The result of an election for one partition. */
 export interface LeaderElected {
+  /** The index of the partition. */
   readonly partition: PartitionIndex
   /** The leader after the call; null when there is none. */
   readonly leader: NodeId | null
+  /** The leader epoch after the call. */
   readonly leaderEpoch: LeaderEpoch
   /** Whether the election was unclean, so that acknowledged records may be lost. */
   readonly unclean: boolean

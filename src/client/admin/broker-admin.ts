@@ -24,6 +24,7 @@ const DRAIN_REASSIGNMENTS_DEFAULT = 100
 /** The most reassignments that fit into one request. */
 const DRAIN_REASSIGNMENTS_MAX = 10_000
 
+/** The options of `brokers.drain`. */
 export interface DrainOptions extends TimeoutOptions {
   /** The broker to move all replicas off. */
   readonly broker: NodeId
@@ -34,17 +35,23 @@ export interface DrainOptions extends TimeoutOptions {
   readonly movesMax?: number
 }
 
+/** The options of `brokers.cordon`, `brokers.uncordon` and `brokers.unregister`. */
 export interface BrokerOptions extends TimeoutOptions {
+  /** The id of the broker. */
   readonly broker: NodeId
 }
 
+/** The result of `brokers.drain`: its plan, and what it started. */
 export interface Drained extends DrainPlan {
   /** One result per reassignment that this call started, in the order of the planned `moves`. */
   readonly results: readonly ReassignmentStarted[]
 }
 
+/** A broker, as `brokers.list` returns it. */
 export interface BrokerListing extends MaybeStale {
+  /** The node id of the broker. */
   readonly id: NodeId
+  /** The address at which clients reach the broker. */
   readonly url: string
   /** Whether the controller has lost contact with the broker. A fenced broker leads no partition and is in no ISR. */
   readonly isFenced: boolean

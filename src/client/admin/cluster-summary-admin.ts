@@ -12,10 +12,14 @@ import type { GroupVerdict } from './group-description.ts'
 /** Timeout per request; short, because the console polls again soon. */
 const TIMEOUT_MS = 5_000
 
+/** The resource usage and traffic of one broker. */
 export type BrokerStats = ResponseOf<typeof surveyBroker>
+/** How many partitions of a topic are offline or short of replicas. */
 export type TopicHealth = NonNullable<ResponseOf<typeof surveyTopics>['topics']>[number]
 
+/** The result of `surveys.topics`. */
 export interface TopicHealthSnapshot {
+  /** The metadata offset that the summary reflects. */
   readonly metadataOffset: MetadataOffset
   /** Sorted by name, including the internal topic. */
   readonly topics: readonly TopicHealth[]
@@ -23,14 +27,18 @@ export interface TopicHealthSnapshot {
 
 type GroupLagsResponse = ResponseOf<typeof surveyLags>
 
+/** The lag and health of the groups that one broker coordinates. */
 export interface GroupLagSummary extends Omit<GroupLagsResponse, 'groups'> {
   readonly groups: readonly (Omit<GroupLagsResponse['groups'][number], 'verdict' | 'isFallingBehind'> & {
     readonly verdict: GroupVerdict
   })[]
 }
 
+/** One broker's part of a survey. */
 export interface BrokerResult<Response> extends BrokerView {
+  /** The broker's response; null if it failed. */
   readonly answer: Response | null
+  /** Why there is no response; otherwise null. */
   readonly error: VltavaError | null
 }
 

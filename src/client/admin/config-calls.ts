@@ -6,7 +6,9 @@ import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
 import { resolveTimeoutOptions, type TimeoutOptions } from './admin-options.ts'
 
+/** The options of `admin.alterConfigs`. */
 export interface AlterConfigsOptions extends TimeoutOptions {
+  /** The topic whose configs to change. */
   readonly topic: string
   /** Configs to set, by their Kafka names. Default: none. */
   readonly set?: Readonly<Record<string, string>>
@@ -16,6 +18,7 @@ export interface AlterConfigsOptions extends TimeoutOptions {
   readonly validateOnly?: boolean
 }
 
+/** The options of `brokers.alterConfigs`. */
 export interface AlterBrokerConfigsOptions extends Omit<AlterConfigsOptions, 'topic'> {
   /** The broker id, or null for the cluster-wide default that applies to brokers without their own value. */
   readonly broker: NodeId | null
@@ -23,13 +26,17 @@ export interface AlterBrokerConfigsOptions extends Omit<AlterConfigsOptions, 'to
 
 /** A topic or broker config and its current value. */
 export interface ConfigDescription {
+  /** The name of the config, such as `retention.ms`. */
   readonly name: string
+  /** The value in effect. */
   readonly value: string
   /** Whether the config is unset, so that the default applies. */
   readonly isDefault: boolean
+  /** The value that applies while the config is unset. */
   readonly defaultValue: string
   /** A description of the allowed values. */
   readonly allowed: string
+  /** What the config does. */
   readonly doc: string
   /**
    * Where the value comes from, in increasing precedence: `default`, `topic`, `node` (the broker's startup config), `all-brokers`

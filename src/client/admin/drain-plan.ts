@@ -19,11 +19,13 @@ export interface StuckPartition extends TopicPartition {
   readonly reason: string
 }
 
+/** What remains to be done to empty a broker. */
 export interface DrainPlan {
   /** The reassignments to start. Each new replica inherits the drained broker's place in the preferred leader order. */
   readonly moves: readonly WantedReplicas[]
   /** The number of reassignments off the broker that are already in progress. */
   readonly underWay: number
+  /** The partitions whose replica cannot be moved. */
   readonly stuck: readonly StuckPartition[]
 }
 

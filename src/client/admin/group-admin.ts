@@ -28,10 +28,13 @@ import {
 } from './group-reset.ts'
 import { freshestMetadata, type MaybeStale, staleFlag } from './metadata-freshness.ts'
 
+/** A consumer group, as `groups.list` returns it. */
 export interface GroupListing extends MaybeStale {
+  /** The name of the group. */
   readonly group: string
+  /** Which group protocol the members use. */
   readonly kind: GroupKind
-  /** `reconciling`: a partition is moving to another member. */
+  /** The state of the group. In `reconciling`, a partition is moving to another member. */
   readonly state: GroupState
   /** The number of members. */
   readonly members: number

@@ -28,20 +28,29 @@ const COMMITS_STALLED_AFTER_MS = 30_000
  */
 export type GroupVerdict = (typeof GROUP_HEALTH_STATUSES)[number]
 
+/** A consumer that belongs to a group. */
 export interface GroupMember {
+  /** The id of the member, unique in its group. */
   readonly memberId: string
+  /** The group epoch that the member has reached. */
   readonly memberEpoch: number
+  /** The instance id of a static member; otherwise null. */
   readonly instanceId: string | null
+  /** The `clientId` of the member's client. */
   readonly clientId: string
+  /** The address that the member connected from. */
   readonly host: string
+  /** The rack of the member's client; null if it has none. */
   readonly rack: string | null
   /** The subscribed topics. */
   readonly topics: readonly string[]
   /** False while the coordinator waits for the member to reconnect. */
   readonly isConnected: boolean
+  /** The partitions assigned to the member. */
   readonly assignment: readonly TopicPartition[]
 }
 
+/** A group's committed offset, lag and health in one partition. */
 export interface GroupPartition extends TopicPartition {
   /** The member that the partition is assigned to; null if it is unassigned. */
   readonly memberId: string | null
@@ -50,9 +59,11 @@ export interface GroupPartition extends TopicPartition {
    * group.
    */
   readonly position: Offset | null
+  /** When the offset was committed, in milliseconds since 1970; null if there is none. */
   readonly committedAtMs: number | null
-  /** The offsets and lags are null if no leader responded. */
+  /** The first offset in the log. The offsets and lags are null if no leader responded. */
   readonly logStartOffset: Offset | null
+  /** The offset after the last committed record. */
   readonly highWatermark: Offset | null
   /** The lag in offsets. A compacted topic has fewer records than that. */
   readonly lag: number | null
@@ -65,14 +76,19 @@ export interface GroupPartition extends TopicPartition {
   readonly lagGrowthPerSecond: number | null
   /** Whether the group has members, but none subscribes to this topic any more. Its lag is then excluded from the group's. */
   readonly isFormerTopic: boolean
+  /** Whether the group keeps up with this partition. */
   readonly verdict: GroupVerdict
   /** An explanation for `stalled` or `stopped`; otherwise null. */
   readonly reason: string | null
 }
 
+/** The result of `groups.describe`. */
 export interface GroupDescription extends MaybeStale {
+  /** The name of the group. */
   readonly group: string
+  /** Which group protocol the members use. */
   readonly kind: GroupKind
+  /** The state of the group. In `reconciling`, a partition is moving to another member. */
   readonly state: GroupState
   /**
    * The worst health status among the subscribed topics, or `stopped` without a connected member. The trend of the total lag
@@ -81,6 +97,7 @@ export interface GroupDescription extends MaybeStale {
   readonly verdict: GroupVerdict
   /** The broker that coordinates the group. */
   readonly coordinator: NodeId
+  /** Increases with each rebalance. */
   readonly groupEpoch: number
   /** `uniform` or `range`; in a classic group, the protocol that its members chose. */
   readonly assignor: string
@@ -90,9 +107,9 @@ export interface GroupDescription extends MaybeStale {
   readonly lagSeconds: number | null
   /** The total lag growth of the partitions whose trend is known; null if there is none. */
   readonly lagGrowthPerSecond: number | null
-  /** Sorted by id. */
+  /** The members, sorted by id. */
   readonly members: readonly GroupMember[]
-  /** Sorted by topic and partition. */
+  /** The group's partitions, sorted by topic and index. */
   readonly partitions: readonly GroupPartition[]
 }
 

@@ -33,6 +33,7 @@ export type ResetTarget =
 
 type TopicOrPartition = string | TopicPartition
 
+/** The old and the new committed offset of one partition. */
 export interface PositionReset extends TopicPartition {
   /** The previously committed offset; null if there was none. */
   readonly before: Offset | null
@@ -69,8 +70,11 @@ const RESET_OPTIONS = {
 
 const RESET_SIGNATURE = { call: 'groups.reset', required: ['group', 'to'] } as const
 
+/** The options of `groups.reset`. */
 export type ResetGroupOptions = OptionsInput<typeof RESET_OPTIONS> & {
+  /** The group whose committed offsets to reset. */
   readonly group: string
+  /** Where the group continues. */
   readonly to: ResetTarget
 }
 

@@ -9,6 +9,7 @@ import type { BrokerView, MetadataResponse } from '../cluster/cluster-view.ts'
 /** The timeout for probing brokers for fresher metadata; connecting to a dead host would hang. */
 const BROKER_METADATA_TIMEOUT_MS = 2_000
 
+/** Marks a result that may be out of date. */
 export interface MaybeStale {
   /**
    * Present only if no reachable broker is in contact with an active controller. Brokers, leaders and ISRs are then the last

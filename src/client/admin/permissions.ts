@@ -11,24 +11,29 @@ import { requireObject, showValue } from '../common/options.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 
+/** The options of `admin.permissions`. */
 export interface PermissionsOptions extends TimeoutOptions {
-  /** The topics and groups to check, at most 1,000 each. They need not exist. */
+  /** The topics to check, at most 1,000. They need not exist. */
   readonly topics?: readonly string[]
+  /** The groups to check, at most 1,000. They need not exist. */
   readonly groups?: readonly string[]
 }
 
 /** The operations that this client may perform. `all` is expanded into single operations. */
 export interface Permissions {
-  /** `User:ANONYMOUS` for an unauthenticated client. */
+  /** Who this client is to the brokers; `User:ANONYMOUS` for an unauthenticated client. */
   readonly principal: string
   /** Whether ACLs or token scopes restrict this client. If not, it may do everything. */
   readonly isEnforced: boolean
   /** Whether the broker enforces ACLs. Super users are always exempt. */
   readonly isAuthorizerOn: boolean
+  /** The allowed operations on the cluster. */
   readonly cluster: readonly AclOperation[]
   /** Whether this client may create at least some topics. */
   readonly mayCreateTopics: boolean
+  /** The allowed operations on each topic that was asked for. */
   readonly topics: ReadonlyMap<string, readonly AclOperation[]>
+  /** The allowed operations on each group that was asked for. */
   readonly groups: ReadonlyMap<string, readonly AclOperation[]>
   /** Topics that the client may delete only thanks to a cluster-level ACL, which excludes `deleteRecords`. Absent if none. */
   readonly deletableThroughCluster?: readonly string[]

@@ -9,10 +9,13 @@ import { sendMutation, sendToController } from './controller-requests.ts'
 
 /** A controller: a voter or a learner of the quorum. */
 export interface QuorumMember {
+  /** The id of the node. */
   readonly nodeId: NodeId
+  /** The id of the node's data directory. */
   readonly directoryId: DirectoryId
   /** The advertised address; null while only the configured one is known. */
   readonly url: string | null
+  /** False for a learner, which replicates the metadata log but does not vote. */
   readonly isVoter: boolean
   /** The last metadata offset that the member is known to have stored. */
   readonly endOffset: MetadataOffset
@@ -22,6 +25,7 @@ export interface QuorumMember {
   readonly isCaughtUp: boolean
 }
 
+/** The result of `quorum.describe`. */
 export interface QuorumDescription {
   /** The active controller, confirmed by a majority. */
   readonly leaderId: NodeId
@@ -40,12 +44,15 @@ export interface QuorumDescription {
   readonly heldBackBy: readonly NodeId[] | null
 }
 
+/** The options of `quorum.addVoter` and `quorum.removeVoter`. */
 export interface VoterOptions extends TimeoutOptions {
+  /** The controller to add or remove. */
   readonly nodeId: NodeId
   /** The id of the node's data directory. Default: its current one for `addVoter`, the one it votes with for `removeVoter`. */
   readonly directoryId?: DirectoryId
 }
 
+/** The options of `quorum.transferController`. */
 export interface TransferOptions extends TimeoutOptions {
   /** The voter that is to become the active controller. */
   readonly nodeId: NodeId

@@ -17,7 +17,9 @@ import { sendMutation, sendToController } from './controller-requests.ts'
 const ENTITY_FIELDS = {
   /** The user name, without `User:`. */
   user: optionalTextOption(PRINCIPAL_MAX_CHARACTERS),
+  /** The `clientId` that clients report. */
   clientId: optionalTextOption(PRINCIPAL_MAX_CHARACTERS),
+  /** A client IP address. It cannot be combined with `user` or `clientId`. */
   ip: optionalTextOption(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
@@ -33,7 +35,7 @@ const QUOTA_VALUE_FIELDS: Readonly<Record<string, typeof QUOTA_VALUE_OPTION>> = 
 /** The quota entity: a user, a client id, both, or only an IP address. `<default>` applies to those without their own quota. */
 export type QuotaTarget = OptionsInput<typeof ENTITY_FIELDS>
 
-/** null removes a quota; an omitted one stays unchanged. */
+/** The new quota values. null removes a quota; an omitted one stays unchanged. */
 export type QuotaChanges = { readonly [Name in QuotaName]?: number | null | undefined }
 
 /** Manages client quotas: `client.admin.quotas`. */

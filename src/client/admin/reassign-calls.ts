@@ -6,6 +6,7 @@ import type { alterPartitionReassignments } from '../../protocol/reassign.ts'
 import { isNonNegativeInteger } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 
+/** The new replicas of one partition, for `admin.reassignPartitions`. */
 export interface WantedReplicas extends TopicPartition {
   /** The target replicas, the preferred leader first; null cancels the reassignment in progress. */
   readonly replicas: readonly NodeId[] | null
@@ -19,7 +20,9 @@ export interface ReassignmentStarted extends TopicPartition {
 
 /** A reassignment in progress. */
 export interface OngoingReassignment extends TopicPartition {
+  /** The current leader; null if there is none. */
   readonly leader: NodeId | null
+  /** The replicas that are in sync now. */
   readonly isr: readonly NodeId[]
   /** The replicas before the reassignment; cancelling restores them. */
   readonly original: readonly NodeId[]

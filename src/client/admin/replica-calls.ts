@@ -7,8 +7,11 @@ const REQUEST_TIMEOUT_MS = 5_000
 
 /** A replica's progress as known to its leader. Fields are null before its first fetch in this leader epoch. */
 export interface ReplicaState {
+  /** The broker that hosts the replica. */
   readonly brokerId: NodeId
+  /** Whether the replica is in the ISR. */
   readonly isInSync: boolean
+  /** The offset after the replica's last record. */
   readonly logEndOffset: Offset | null
   /** The replica has fsynced all records below this offset. */
   readonly flushedOffset: Offset | null

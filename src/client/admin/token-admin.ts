@@ -7,23 +7,27 @@ import { REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
 import { startCall } from './admin-call.ts'
 import { TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
 
+/** A topic or group that a token may read or write. */
 export interface TokenScope extends Omit<Scope, 'isPrefix'> {
   /** Whether `name` is a prefix. Default false. */
   readonly isPrefix?: boolean | undefined
 }
 
+/** The options of `tokens.create`. */
 export interface CreateTokenOptions extends TimeoutOptions {
   /** What the token may access: 1 to 64 scopes. A group consumer needs `read` on its group and on its topics. */
   readonly scopes: readonly TokenScope[]
-  /** 1,000 to 86,400,000 ms, default 900,000. Capped by the expiry of this client's own authentication. */
+  /** How long the token is valid: 1,000 to 86,400,000 ms, default 900,000. It never outlives this client's own login. */
   readonly lifetimeMs?: number | undefined
 }
 
+/** The result of `tokens.create`. */
 export interface CreatedToken {
   /** The token to pass in `auth: { token }`, or to use with OAUTHBEARER in Kafka clients. */
   readonly token: string
+  /** The principal that the token authenticates as. */
   readonly principal: string
-  /** Milliseconds since 1970. */
+  /** When the token expires, in milliseconds since 1970. */
   readonly expiresAtMs: number
 }
 

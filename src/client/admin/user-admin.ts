@@ -48,6 +48,7 @@ const USER_OPTIONS = {
   ...TIMEOUT_OPTIONS,
 } as const
 
+/** The options of `users.create` and `users.setPassword`. */
 export type UserOptions = OptionsInput<typeof USER_OPTIONS> & {
   readonly name: string
   readonly password: string
@@ -61,7 +62,10 @@ export class UserAdmin {
     this.#context = context
   }
 
-  /** @throws VltavaError DUPLICATE_RESOURCE if the user exists; INVALID_ARGUMENT */
+  /**
+   * Creates a user who logs in with a password.
+   * @throws VltavaError DUPLICATE_RESOURCE if the user exists; INVALID_ARGUMENT
+   */
   create(options: UserOptions): Promise<void> {
     return this.#storeCredentials('create', options, 'users.create')
   }
@@ -88,7 +92,7 @@ export class UserAdmin {
     await sendMutation(calls, { api: alterUser, request, deadlineMs, alreadyDoneError: 'RESOURCE_NOT_FOUND' })
   }
 
-  /** All users, sorted by name. */
+  /** Lists all users, sorted by name. */
   async list(options: TimeoutOptions = {}): Promise<readonly UserListing[]> {
     const { calls, deadlineMs } = startCall(this.#context, options, 'users.list')
     return fetchAllPages((after) =>

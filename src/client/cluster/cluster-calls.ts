@@ -39,8 +39,11 @@ export interface ClusterRequestsOptions extends Pick<ClientEnvironment, 'clock' 
   readonly view: ClusterView
 }
 
+/** The offsets of one partition, as its leader reports them. */
 export interface PartitionOffsets extends LogBounds {
+  /** The current leader epoch. */
   readonly leaderEpoch: LeaderEpoch
+  /** The offset after the leader's last record, committed or not. */
   readonly logEndOffset: Offset
 }
 

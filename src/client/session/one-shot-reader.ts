@@ -11,7 +11,9 @@ import { ReadCall, type ReadResponse } from './read-call.ts'
 import { type ReadOptions, type ResolvedReadOptions, resolveReadOptions } from './read-options.ts'
 import { ReadRoutingCache } from './read-routing-cache.ts'
 
+/** The result of `client.read()`. */
 export interface ReadResult {
+  /** The records, in offset order. */
   readonly records: readonly ConsumerRecord[]
   /** Pass it as `from` to read the next page. */
   readonly nextOffset: Offset

@@ -69,7 +69,10 @@ const READ_OPTIONS = {
 const READ_SIGNATURE = { call: 'read', required: ['topic'] } as const
 
 /** Options of `client.read()`. Only `topic` is required. */
-export type ReadOptions = OptionsInput<typeof READ_OPTIONS> & { readonly topic: string }
+export type ReadOptions = OptionsInput<typeof READ_OPTIONS> & {
+  /** The topic to read. */
+  readonly topic: string
+}
 export type ResolvedReadOptions = ResolvedOptions<typeof READ_OPTIONS> & {
   readonly topic: string
   readonly maxWaitMs: number
