@@ -89,6 +89,7 @@ export type { UserAdmin, UserOptions } from './admin/user-admin.ts'
 export type { Client } from './client.ts'
 export type { BrokerView, PartitionView } from './cluster/cluster-view.ts'
 export type { StartPosition, StartPositions } from './cluster/start-position.ts'
+export type { AbortOptions } from './common/abort.ts'
 export type { Auth, PasswordAuth, TokenAuth } from './common/auth.ts'
 export type { CreateClientOptions } from './common/client-options.ts'
 export type {
