@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import type { BrokerListing, Drained } from '../client/admin/broker-admin.ts'
 import type { Client } from '../client/client.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { examples } from './terminal/help-text.ts'
 import { formatColumns, plural } from './terminal/output.ts'
 import { ProgressLine } from './terminal/progress-line.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
@@ -22,26 +23,27 @@ interface DrainOptions extends CommonOptions {
 
 export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(broker.command('list'))
-    .description('the brokers, and how much each of them does')
+    .description('list the brokers and their load')
     .option('--json', 'print one JSON object')
     .action((options: CommonOptions) => run(() => list(options, terminal)))
-  withConnectionOptions(broker.command('drain <broker>'))
+  withConnectionOptions(broker.command('drain').argument('<broker>', 'the id of the broker'))
     .description(
-      'move all replicas of a broker to others, so that it can be taken away, and keep new ones from it; waits until none is left',
+      'prepare a broker for decommissioning: cordon it, move all its replicas to other brokers, and wait until none is left',
     )
     .option('--at-once <count>', 'how many replicas may move at the same time', '10')
     .option('--dry-run', 'only show what would move')
+    .addHelpText('after', examples('vltava broker drain 4 --dry-run'))
     .action((id: string, options: DrainOptions) => run(() => drain(id, options, terminal)))
   const change = (kind: BrokerChange, description: string): void => {
-    withConnectionOptions(broker.command(`${kind} <broker>`))
+    withConnectionOptions(broker.command(kind).argument('<broker>', 'the id of the broker'))
       .description(description)
       .action((id: string, options: CommonOptions) =>
         run(() => changeBroker(kind, { id, options }, terminal)),
       )
   }
-  change('cordon', 'keep new replicas from a broker; what it hosts stays')
-  change('uncordon', 'let a broker have new replicas again, also after a drain')
-  change('unregister', 'take a broker that is drained and has stopped out of the cluster')
+  change('cordon', 'place no new replicas on a broker; its current replicas stay')
+  change('uncordon', 'allow new replicas on a broker again, after a cordon or a drain')
+  change('unregister', 'remove a drained and stopped broker from the cluster')
 }
 
 async function list(options: CommonOptions, terminal: Terminal): Promise<number> {

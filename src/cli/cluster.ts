@@ -14,6 +14,7 @@ import { howToTrustCaMessage, localClientTls } from './local/local-tls.ts'
 import { deleteClusterFiles, rejectUnrelatedTlsDirectory } from './local/own-files.ts'
 import { expectFreePorts, fetchReadyz } from './local/port-probe.ts'
 import { expectDistinctAddresses, parseUpSettings } from './local/up-settings.ts'
+import { examples } from './terminal/help-text.ts'
 import { clusterSecretAuth } from './terminal/login-options.ts'
 import { formatColumns, plural } from './terminal/output.ts'
 import { warnOfStaleMetadata } from './terminal/stale-warning.ts'
@@ -81,7 +82,7 @@ const parseDataDir = (path: string): string =>
 
 const DATA_DIR_OPTION = [
   '--data-dir <directory>',
-  'where the cluster lives',
+  'the directory of the local cluster',
   parseDataDir,
   DEFAULT_DATA_DIR,
 ] as const
@@ -89,19 +90,29 @@ const DATA_DIR_OPTION = [
 export function addClusterCommands(cluster: Command, terminal: Terminal, run: RunAction): void {
   cluster
     .command('up')
-    .description('start the brokers; again after a crash, starts those that are down')
-    .option('--brokers <count>', 'how many brokers, 1 to 9 (default 3)')
+    .description('start the brokers; if the cluster exists, start those that are down')
+    .option('--brokers <count>', 'the number of brokers, 1 to 9 (default: 3)')
     .option(...DATA_DIR_OPTION)
-    .option('--base-port <port>', 'the port of the first broker (default 7101, or what the cluster had)')
+    .option(
+      '--base-port <port>',
+      'the port of the first broker (default: 7101, or the port that the cluster had)',
+    )
     .option(
       '--set <name=value>',
-      'a setting of the brokers that this starts; may be repeated (see vltava serve --help)',
+      'a setting for the brokers that this command starts; may be repeated; "vltava serve --help" lists them',
       collectRepeatedOption,
       [],
     )
-    .option('--tls', 'make a local authority and certificates, and speak only TLS from now on')
-    .option('--locked', 'as --tls, and clients need a login and rules from now on')
-    .option('-d, --detach', 'return when the brokers are ready and leave them running')
+    .option('--tls', 'create a local CA and certificates, and require TLS from now on')
+    .option('--locked', 'like --tls, and also require authentication and ACLs from now on')
+    .option('-d, --detach', 'return when the brokers are ready, and leave them running in the background')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava cluster up --detach',
+        'vltava cluster up --brokers 5 --set broker.session.timeout.ms=5s',
+      ),
+    )
     .action((options: UpOptions) => run(() => up(options, terminal)))
   cluster
     .command('status')
@@ -110,21 +121,24 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
     .option('--json', 'print one JSON object')
     .action((options: { dataDir: string; json?: boolean }) => run(() => status(options, terminal)))
   cluster
-    .command('logs [broker]')
-    .description('show what the brokers logged, or one of them')
+    .command('logs')
+    .argument('[broker]', 'the id of a broker (default: all brokers)')
+    .description('show the logs of all brokers, or of one')
     .option(...DATA_DIR_OPTION)
-    .option('-f, --follow', 'go on with what they log from now on')
-    .option('-n, --lines <count>', 'how many lines of the past', '50')
-    .option('--json', 'print the lines as they stand in the files')
+    .option('-f, --follow', 'keep printing new lines')
+    .option('-n, --lines <count>', 'the number of earlier lines to print', '50')
+    .option('--json', 'print the JSON lines as they are in the log files')
+    .addHelpText('after', examples('vltava cluster logs 2 --follow'))
     .action((broker: string | undefined, options: LogsCommandOptions) =>
       run(() => logs(broker, options, terminal)),
     )
   cluster
     .command('down')
-    .description('stop the brokers; the data stays')
+    .description('stop the brokers and keep their data')
     .option(...DATA_DIR_OPTION)
-    .option('--delete-data', 'delete the files of the cluster afterwards; needs --yes')
-    .option('--yes', 'do it without asking')
+    .option('--delete-data', 'also delete the files of the cluster; requires --yes')
+    .option('--yes', 'confirm --delete-data')
+    .addHelpText('after', examples('vltava cluster down --delete-data --yes'))
     .action((options: { dataDir: string; deleteData?: boolean; yes?: boolean }) =>
       run(() => down(options, terminal)),
     )

@@ -5,12 +5,12 @@ import type { CommandEntry } from './terminal/command-entry.ts'
 export const COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'serve',
-    summary: 'run one node: broker, controller or both; alone, or with --peers as part of a cluster',
+    summary: 'run one node as a broker, a controller or both, standalone or (with --peers) in a cluster',
     load: async () => (await import('./serve.ts')).addServeCommand,
   },
   {
     usage: 'cluster',
-    summary: 'run a cluster of real processes on this machine',
+    summary: 'run a local cluster, with one process for each broker',
     load: async () => (await import('./cluster.ts')).addClusterCommands,
   },
   {
@@ -20,93 +20,93 @@ export const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'partition',
-    summary: 'choose the leaders of partitions and the roles of replicas, move replicas',
+    summary: 'elect partition leaders, promote and demote replicas, and reassign partitions',
     load: async () => (await import('./partition.ts')).addPartitionCommands,
   },
   {
     usage: 'group',
-    summary: 'see consumer groups and their lag, reset their positions, delete them',
+    summary: 'list consumer groups, show their lag, reset their committed offsets, and delete them',
     load: async () => (await import('./group.ts')).addGroupCommands,
   },
   {
     usage: 'broker',
-    summary: 'see the brokers, and take one away',
+    summary: 'list, cordon and decommission brokers',
     load: async () => (await import('./broker.ts')).addBrokerCommands,
   },
   {
     usage: 'config',
-    summary: 'show and change settings of topics and brokers while they are in use',
+    summary: 'show and change topic configs and dynamic broker settings, without a restart',
     load: async () => (await import('./config.ts')).addConfigCommands,
   },
   {
     usage: 'user',
-    summary: 'create, list and delete users, change passwords',
+    summary: 'create, list and delete users, and change their passwords',
     load: async () => (await import('./access/user.ts')).addUserCommands,
   },
   {
     usage: 'acl',
-    summary: 'add, list and remove access rules',
+    summary: 'add, list and remove ACLs',
     load: async () => (await import('./access/acl.ts')).addAclCommands,
   },
   {
     usage: 'quota',
-    summary: 'limit the rates of users, clients and addresses',
+    summary: 'set and show quotas for users, client ids and IP addresses',
     load: async () => (await import('./access/quota.ts')).addQuotaCommands,
   },
   {
     usage: 'token',
-    summary: 'create a short-lived token for some topics',
+    summary: 'create short-lived authentication tokens that are limited to some topics',
     load: async () => (await import('./access/token.ts')).addTokenCommands,
   },
   {
     usage: 'explain <topic/partition>',
-    summary: 'tell why a partition is led and replicated as it is: every change, with who saw what and when',
+    summary: "show every change of a partition's leader and ISR, with its time and its cause",
     load: async () => (await import('./explain.ts')).addExplainCommand,
   },
   {
     usage: 'quorum',
-    summary: 'see and change the controllers that vote',
+    summary: 'show the controller quorum and change its voters',
     load: async () => (await import('./quorum.ts')).addQuorumCommands,
   },
   {
     usage: 'produce <topic> [records...]',
-    summary: 'send records: those given here, or one per line from standard input or a file',
+    summary: 'send records from the arguments, or one per line from standard input or a file',
     load: async () => (await import('./produce.ts')).addProduceCommand,
   },
   {
     usage: 'consume <topics...>',
-    summary: 'read records; values go to standard output, each followed by the delimiter',
+    summary: 'read records and print their values to standard output, one per line by default',
     load: async () => (await import('./consume.ts')).addConsumeCommand,
   },
   {
     usage: 'demo',
     summary:
-      'start three brokers, kill the leader with SIGKILL while records stream in, and count what is lost; --list names more stories',
+      'start three brokers, kill the leader with SIGKILL while records stream in, and count lost records; --list shows more stories',
     load: async () => (await import('./demo.ts')).addDemoCommand,
   },
   {
     usage: 'bench',
-    summary: 'measure the rate and the latency of a cluster',
+    summary: 'measure the throughput and latency of a cluster',
     load: async () => (await import('./bench/bench.ts')).addBenchCommands,
   },
   {
     usage: 'chaos',
-    summary: 'find out what faults do to a cluster',
+    summary: 'inject faults into a local cluster and check its guarantees',
     load: async () => (await import('./chaos/chaos.ts')).addChaosCommands,
   },
   {
     usage: 'verify <history>',
-    summary: 'check a recorded history of clients for lost, repeated, reordered and invented records',
+    summary: 'check a recorded client history for lost, duplicated, reordered and phantom records',
     load: async () => (await import('./verify.ts')).addVerifyCommand,
   },
   {
     usage: 'log',
-    summary: 'look at the files of a node without changing them',
+    summary: 'inspect the data files of a node without changing them',
     load: async () => (await import('./log/log.ts')).addLogCommands,
   },
   {
     usage: 'completion <shell>',
-    summary: 'print a script that completes commands and options in bash, zsh or fish',
+    summary: 'print a shell completion script for bash, zsh or fish',
     load: async () => (await import('./completion.ts')).completionCommand(COMMANDS),
   },
 ]

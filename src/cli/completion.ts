@@ -1,5 +1,6 @@
 import { Command } from 'commander'
-import { type CommandEntry, type ConfigureCommand, commandName } from './terminal/command-entry.ts'
+import type { CommandEntry, ConfigureCommand } from './terminal/command-entry.ts'
+import { describeArguments, examples } from './terminal/help-text.ts'
 import { EXIT, type Terminal, UsageError } from './terminal/terminal.ts'
 
 interface Completions {
@@ -17,10 +18,18 @@ const SCRIPT_GENERATOR_BY_SHELL: Readonly<Record<string, (completions: readonly 
 
 export function completionCommand(entries: readonly CommandEntry[]): ConfigureCommand {
   return (command, terminal, run) => {
-    command
+    describeArguments(command, 'the shell: bash, zsh or fish')
       .addHelpText(
         'after',
-        '\nbash: source <(vltava completion bash)\nzsh:  source <(vltava completion zsh)\nfish: vltava completion fish | source\nPut the line into ~/.bashrc, ~/.zshrc or ~/.config/fish/config.fish to keep it.',
+        '\nTo keep completion, put the line for your shell into ~/.bashrc, ~/.zshrc or ~/.config/fish/config.fish.',
+      )
+      .addHelpText(
+        'after',
+        examples(
+          'source <(vltava completion bash)',
+          'source <(vltava completion zsh)',
+          'vltava completion fish | source',
+        ),
       )
       .action((shell: string) => run(() => printCompletionScript(shell, entries, terminal)))
   }
@@ -49,7 +58,7 @@ async function allCompletions(
   const program = new Command('vltava')
   for (const entry of entries) {
     const configure = await entry.load()
-    configure(program.command(commandName(entry)), terminal, async () => {})
+    configure(program.command(entry.usage), terminal, async () => {})
   }
   return collectCompletions(program, [])
 }

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import type { AlterConfigsOptions, ConfigDescription } from '../client/admin/config-calls.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { examples } from './terminal/help-text.ts'
 import { formatColumns } from './terminal/output.ts'
 import {
   EXIT,
@@ -28,24 +29,44 @@ interface AlterOptions extends ResourceOptions {
 export function addConfigCommands(config: Command, terminal: Terminal, run: RunAction): void {
   const withResource = (command: Command): Command =>
     withConnectionOptions(command)
-      .option('--topic <topic>', 'of this topic')
-      .option('--broker <id>', 'of this broker')
-      .option('--all-brokers', 'of all brokers that have no value of their own')
+      .option('--topic <topic>', 'select the configs of this topic')
+      .option('--broker <id>', 'select the settings of this broker')
+      .option(
+        '--all-brokers',
+        'select the cluster-wide defaults, which apply to brokers without their own value',
+      )
   withResource(config.command('describe'))
-    .description('show every setting of a topic or a broker, and what set it')
-    .option('--json', 'print one JSON array, with what is allowed and what each setting means')
+    .description('show every config of a topic or setting of a broker, with the source of its value')
+    .option('--json', 'print one JSON array, which includes allowed values and descriptions')
+    .addHelpText(
+      'after',
+      examples('vltava config describe --topic orders', 'vltava config describe --broker 2'),
+    )
     .action((options: ResourceOptions) => run(() => describe(options, terminal)))
   withResource(config.command('alter'))
-    .description('change settings of a topic or of brokers; those not named stay as they are')
-    .option('--set <name=value>', 'a new value; may be repeated', collectRepeatedOption, [])
+    .description('change topic configs or dynamic broker settings; the others keep their values')
     .option(
-      '--delete <name>',
-      'a setting that goes back to what counts without it; may be repeated',
+      '--set <name=value>',
+      'a new value, such as retention.ms=7d or segment.bytes=64MiB; may be repeated',
       collectRepeatedOption,
       [],
     )
-    .option('--validate-only', 'only check the change')
+    .option(
+      '--delete <name>',
+      'remove this override, so that the default applies again; may be repeated',
+      collectRepeatedOption,
+      [],
+    )
+    .option('--validate-only', 'validate the change without applying it')
     .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava config alter --topic orders --set retention.ms=30d --set retention.bytes=10GiB',
+        'vltava config alter --topic orders --delete retention.ms',
+        'vltava config alter --all-brokers --set replica.lag.time.max.ms=10s',
+      ),
+    )
     .action((options: AlterOptions) => run(() => alter(options, terminal)))
 }
 

@@ -15,6 +15,7 @@ import { recordToJson } from './records/record-json.ts'
 import { parseTokenOption, whenTokenOffsetsCommitted } from './records/tokens.ts'
 import { readTopics } from './records/topic-reader.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { describeArguments, examples } from './terminal/help-text.ts'
 import {
   EXIT,
   isOutputTty,
@@ -52,39 +53,53 @@ interface ConsumeOptions extends CommonOptions {
 }
 
 export function addConsumeCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(command)
+  withConnectionOptions(describeArguments(command, 'the topics to read'))
     .option(
       '-o, --from <position>',
-      'beginning, end, an offset, -N (the last N of each partition), or @TIME: @1h (ago), @2026-12-10T09:30 (default beginning)',
+      'where to start: beginning, end, an offset, -N for the last N records of each partition, or a time such as @1h (ago) or @2026-12-10T09:30 (default: beginning)',
     )
-    .option('--from-beginning', 'the same as --from beginning')
+    .option('--from-beginning', 'start at the beginning of each partition')
     .option(
       '-G, --group <name>',
-      'share the partitions with this group, and commit what was written; --from counts only without a stored position',
+      'join this consumer group and commit the offsets of printed records; --from applies only where there is no committed offset',
     )
     .option('-p, --partition <index>', 'read only this partition')
     .option(
       '--read-from <replica>',
-      'leader, any (another replica in sync, or an observer), or a broker id',
+      'the replica to read from: leader, any (another in-sync replica or an observer), or a broker id',
       'leader',
     )
-    .option('--after <token>', 'read a replica only once it has these records (see "produce --print-token")')
+    .option(
+      '--after <token>',
+      'read from a replica only once it has the records of this consistency token (see "produce --print-token")',
+    )
     .option(
       '--causal',
-      'print a record after those of its topic that it answers (see "produce --depends-on")',
+      'print a record only after the records of its topic that it depends on (see "produce --depends-on")',
     )
-    .option('-e, --exit-at-end', 'stop at the end as it is when the command starts')
+    .option('-e, --exit-at-end', 'stop at the end offsets that the partitions have when the command starts')
     .option('-c, --max-records <count>', 'stop after this many records')
-    .option('-n, --num <count>', 'the same as --max-records')
+    .option('-n, --num <count>', 'an alias of --max-records')
     .option(
       '--delimiter <text>',
-      'what to write behind each record; \\n \\t \\r \\0 \\xHH are understood',
+      'the text to print after each record; supports the escapes \\n \\t \\r \\0 \\xHH',
       '\\n',
     )
-    .option('-K, --key-separator <text>', 'write the key and this before the value')
-    .option('-f, --format <text>', `write each record in this form, such as '%k %s\\n': ${PLACEHOLDER_HELP}`)
-    .option('-Z, --null', 'write NULL for a key or value that is null, to tell it from an empty one')
-    .option('--json', 'print one JSON object per record; "produce --input json" takes them back')
+    .option('-K, --key-separator <text>', 'print the key and this separator before each value')
+    .option(
+      '-f, --format <text>',
+      `print each record in this format, such as '%k %s\\n': ${PLACEHOLDER_HELP}`,
+    )
+    .option('-Z, --null', 'print NULL for a null key or value, to distinguish it from an empty one')
+    .option('--json', 'print one JSON object per record, which "produce --input json" can read')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava consume orders --from -10 --exit-at-end',
+        "vltava consume orders --from @15m --format '%p/%o %k %s\\n'",
+        'vltava consume orders payments --group audit',
+      ),
+    )
     .action((topics: readonly string[], options: ConsumeOptions) =>
       run(() => consume(topics, options, terminal)),
     )

@@ -13,6 +13,7 @@ import { RecordSplitter } from './records/record-splitter.ts'
 import { DEMO_SCENARIOS, findScenarioByName, formatScenarioList } from './stories/catalog.ts'
 import type { DemoScenario } from './stories/story.ts'
 import { stripBom } from './terminal/bom-text.ts'
+import { examples } from './terminal/help-text.ts'
 import { formatByteSize, formatCount, formatSeconds, plural } from './terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 
@@ -30,7 +31,7 @@ interface DemoOptions {
 
 export function addDemoCommand(command: Command, terminal: Terminal, run: RunAction): void {
   // Commander's choices() feeds help and completion; argParser() replaces its validation to suggest the closest name.
-  const story = new Argument('[story]', 'play this story instead')
+  const story = new Argument('[story]', 'the story to play instead of the default demo')
     .choices(DEMO_SCENARIOS.map(({ name }) => name))
     .argParser(findScenarioByName)
   command
@@ -42,6 +43,7 @@ export function addDemoCommand(command: Command, terminal: Terminal, run: RunAct
     )
     .option('--json', 'print the result as one JSON object')
     .option('--keep', 'keep the data directory')
+    .addHelpText('after', examples('vltava demo', 'vltava demo split-brain'))
     .action((named: DemoScenario | undefined, options: DemoOptions) =>
       run(() => runDemoCommand(named, options, terminal)),
     )

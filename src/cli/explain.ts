@@ -9,6 +9,7 @@ import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { describeArguments, examples } from './terminal/help-text.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
@@ -26,12 +27,13 @@ interface ExplainOptions extends CommonOptions {
 }
 
 export function addExplainCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(command)
+  withConnectionOptions(describeArguments(command, 'the topic and partition, such as orders/0'))
     .option(
       '--since <time>',
-      'only what was seen since then: a time ago (90s, 15m, 2h, 3d), or a date or time',
+      'only changes since this time: a time ago (90s, 15m, 2h, 3d), or a date or time',
     )
     .option('--json', 'print the metadata records, one JSON object on each line')
+    .addHelpText('after', examples('vltava explain orders/0 --since 1h'))
     .action((name: string, options: ExplainOptions) => run(() => explain(name, options, terminal)))
 }
 

@@ -3,6 +3,7 @@ import { printableLine } from '../base/printable.ts'
 import type { GroupDescription } from '../client/admin/group-description.ts'
 import type { ResetTarget } from '../client/admin/group-reset.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { examples } from './terminal/help-text.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
@@ -29,10 +30,10 @@ interface DeleteOptions extends CommonOptions {
 const LAG_STATUS_HELP = `
 Verdicts:
   ok              no record has waited for 10 s
-  catching up     one has, and the lag is not known to grow
-  falling behind  one has, and the lag grew in the last 30 s
+  catching up     a record has waited that long, and the lag is not known to grow
+  falling behind  a record has waited that long, and the lag grew in the last 30 s
   stalled         a record has waited for 30 s without a commit, or cannot be read
-  stopped         no connected member reads
+  stopped         no connected member is reading
 
 The lag and verdict of a group with members leave out the topics that none of them reads any more.`
 
@@ -41,30 +42,38 @@ export function addGroupCommands(group: Command, terminal: Terminal, run: RunAct
     .description('list the consumer groups')
     .option('--json', 'print one JSON array')
     .action((options: CommonOptions) => run(() => list(options, terminal)))
-  withConnectionOptions(group.command('describe <group>'))
-    .description('show members, positions, lag in records and seconds, and a verdict')
+  withConnectionOptions(group.command('describe').argument('<group>', 'the name of the consumer group'))
+    .description('show the members, committed offsets, lag in records and seconds, and a verdict')
     .option('--json', 'print one JSON object')
     .addHelpText('after', LAG_STATUS_HELP)
     .action((name: string, options: CommonOptions) => run(() => describe(name, options, terminal)))
-  withConnectionOptions(group.command('reset <group>'))
-    .description('move the positions of a group that has no members')
+  withConnectionOptions(group.command('reset').argument('<group>', 'the name of the consumer group'))
+    .description('reset the committed offsets of a group that has no members')
     .option(
       '--to <position>',
-      'beginning, end, an offset, -N (N before the end), or @TIME: @1h (ago), @2026-12-10T09:30',
+      'the new offset: beginning, end, an offset, -N for N records before the end, or a time such as @1h (ago) or @2026-12-10T09:30',
     )
-    .option('--by <count>', 'move each position: 1 skips a record, -100 repeats a hundred')
+    .option('--by <count>', 'shift each committed offset: 1 skips a record, -100 repeats a hundred')
     .option(
       '-t, --topic <topic[/partition]>',
-      'only this topic or partition; may be repeated; makes a missing group (default: all topics with positions)',
+      'only this topic or partition; may be repeated; creates the group if it is missing (default: all topics with committed offsets)',
       collectRepeatedOption,
     )
-    .option('--dry-run', 'print the new positions and change nothing')
+    .option('--dry-run', 'print the new offsets and change nothing')
     .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava group reset billing --to @1h --dry-run',
+        'vltava group reset billing --topic orders/3 --by 1',
+      ),
+    )
     .action((name: string, options: ResetOptions) => run(() => reset(name, options, terminal)))
-  withConnectionOptions(group.command('delete <group>'))
-    .description('delete a group that has no members, with its positions')
-    .option('--yes', 'needed: the positions cannot be brought back')
+  withConnectionOptions(group.command('delete').argument('<group>', 'the name of the consumer group'))
+    .description('delete a group that has no members, with its committed offsets')
+    .option('--yes', 'confirm that the committed offsets are deleted permanently; required')
     .option('--json', 'print one JSON object')
+    .addHelpText('after', examples('vltava group delete billing --yes'))
     .action((name: string, options: DeleteOptions) => run(() => remove(name, options, terminal)))
 }
 

@@ -22,7 +22,7 @@ async function buildProgram(
   setExitCode: (code: number) => void,
 ): Promise<Command> {
   const program = new Command('vltava')
-    .description('A replicated log in the manner of Kafka: broker, commands and client in one package.')
+    .description('A Kafka-style replicated log: broker, CLI and client in one package.')
     .version(VERSION, '-V, --version')
     .showSuggestionAfterError()
     .configureOutput({
@@ -39,7 +39,7 @@ async function buildProgram(
   }
   program.addHelpText(
     'after',
-    '\nStart here:\n  vltava demo            see a cluster lose its leader and no record\n  vltava demo --list     more failures to watch, each a story of a few seconds\n  vltava cluster up      run three brokers on this machine\n',
+    '\nStart here:\n  vltava demo            watch a cluster lose its leader without losing a record\n  vltava demo --list     more failures to watch, each a story of a few seconds\n  vltava cluster up      run three brokers on this machine\n',
   )
   inheritSettings(program)
   return program

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { LeaderElection } from '../client/admin/admin.ts'
 import { addReassignCommand } from './reassign.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { examples } from './terminal/help-text.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
@@ -31,27 +32,40 @@ interface ElectOptions extends CommonOptions {
 }
 
 export function addPartitionCommands(partition: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(partition.command('elect <topic>'))
+  withConnectionOptions(partition.command('elect').argument('<topic>', 'the name of the topic'))
     .description('elect another leader for the partitions of a topic')
-    .option('--partition <number>', 'which partition (default: all)')
-    .option('--preferred', 'the first replica of each partition')
-    .option('--to <broker>', 'this replica, which must be in sync')
+    .option('--partition <number>', 'only this partition (default: all)')
+    .option('--preferred', 'elect the preferred replica, which is the first in the list of replicas')
+    .option('--to <broker>', 'elect the replica on this broker, which must be in sync')
     .option(
       '--unclean',
-      'for partitions without a leader: a replica that may lack acknowledged records; with --to: this one',
+      'for partitions without a leader, elect a replica that may lack acknowledged records; --to chooses which',
     )
-    .option('--yes', 'needed with --unclean: records may be lost')
+    .option('--yes', 'confirm that records may be lost; required with --unclean')
     .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava partition elect orders --preferred',
+        'vltava partition elect orders --partition 0 --to 2',
+      ),
+    )
     .action((name: string, options: ElectOptions) => run(() => elect(name, options, terminal)))
-  withConnectionOptions(partition.command('promote <topic/partition>'))
-    .description('make an observer a voter: it joins the in-sync replicas once it has caught up')
-    .requiredOption('--broker <id>', 'which replica')
+  withConnectionOptions(
+    partition.command('promote').argument('<topic/partition>', 'the topic and partition, such as orders/0'),
+  )
+    .description('promote an observer to a voter, which joins the ISR once it has caught up')
+    .requiredOption('--broker <id>', 'the broker that hosts the replica')
+    .addHelpText('after', examples('vltava partition promote orders/0 --broker 4'))
     .action((name: string, options: RoleOptions) =>
       run(() => changeRole({ name, role: 'voter' }, options, terminal)),
     )
-  withConnectionOptions(partition.command('demote <topic/partition>'))
-    .description('make a replica an observer: it gets records asynchronously and is not waited for')
-    .requiredOption('--broker <id>', 'which replica')
+  withConnectionOptions(
+    partition.command('demote').argument('<topic/partition>', 'the topic and partition, such as orders/0'),
+  )
+    .description('demote a replica to an observer, which replicates asynchronously and never delays a write')
+    .requiredOption('--broker <id>', 'the broker that hosts the replica')
+    .addHelpText('after', examples('vltava partition demote orders/0 --broker 4'))
     .action((name: string, options: RoleOptions) =>
       run(() => changeRole({ name, role: 'observer' }, options, terminal)),
     )

@@ -10,6 +10,7 @@ import { type RecordReader, recordReader } from './records/record-reader.ts'
 import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
 import { crlfToLf, detectBom, looksLikeUtf16, stripBom } from './terminal/bom-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { describeArguments, examples } from './terminal/help-text.ts'
 import { printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
@@ -40,21 +41,27 @@ interface ProduceOptions extends CommonOptions {
 }
 
 export function addProduceCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(command)
+  withConnectionOptions(
+    describeArguments(
+      command,
+      'the name of the topic',
+      'the records to send; without any, they are read from --file or standard input',
+    ),
+  )
     .option('-f, --file <file>', 'read this file instead of standard input')
     .option(
       '--input <form>',
-      'bytes: lines exactly as they are (default for standard input); text: the same without a byte-order mark, and UTF-16 as UTF-8 (default for --file); json: records as "consume --json" prints them, one on each line or in an array',
+      'the input format: bytes sends lines unchanged; text also removes a byte-order mark and converts UTF-16 to UTF-8; json reads records as "consume --json" prints them, one per line or in an array (default: text with --file, otherwise bytes)',
     )
     .option('--strip-cr', 'remove the carriage return of each Windows line end (CRLF) in the input')
     .option(
       '--acks <level>',
-      'all: on disk on every in-sync replica; 1: written by the leader; 0: do not ask',
+      'the acknowledgement level: all waits until every in-sync replica has the record on disk, 1 until the leader has written it, and 0 does not wait',
       'all',
     )
     .option(...COMPRESSION_OPTION)
     .option('-k, --key <text>', 'the key of all records')
-    .option('-K, --key-separator <text>', 'what stands between key and value; a line without it has no key')
+    .option('-K, --key-separator <text>', 'the separator between key and value; a line without it has no key')
     .option(
       '-H, --header <name=value>',
       'a header of all records; may be repeated',
@@ -65,15 +72,33 @@ export function addProduceCommand(command: Command, terminal: Terminal, run: Run
       '-Z, --null',
       'send null for an empty key or value; a null value deletes a key of a compacted topic',
     )
-    .option('--delimiter <text>', 'what stands between records; \\n \\t \\r \\0 \\xHH are understood', '\\n')
+    .option(
+      '--delimiter <text>',
+      'the separator between records; supports the escapes \\n \\t \\r \\0 \\xHH',
+      '\\n',
+    )
     .option('-p, --partition <index>', 'send all records to this partition')
-    .option('--delivery-timeout <ms>', 'how long a record may take in all, in milliseconds (default 120000)')
+    .option(
+      '--delivery-timeout <ms>',
+      'the time limit for delivering a record, including retries, such as 30s; a plain number is in milliseconds (default: 2m)',
+    )
     .option(
       '--print-token',
-      'print a token of the acknowledged records, for --depends-on and "consume --after"',
+      'print a consistency token for the acknowledged records, for --depends-on and "consume --after"',
     )
-    .option('--depends-on <token>', 'the records that these answer; "consume --causal" prints those first')
+    .option(
+      '--depends-on <token>',
+      'a consistency token for the records that these depend on; "consume --causal" prints those first',
+    )
     .option('--json', 'print the summary as one JSON object on standard output')
+    .addHelpText(
+      'after',
+      examples(
+        "vltava produce orders 'first record' 'second record'",
+        'vltava produce orders --file orders.txt --key-separator : -H source=import',
+        'vltava consume orders -e --json | vltava produce orders-copy --input json',
+      ),
+    )
     .action((topic: string, records: readonly string[], options: ProduceOptions) =>
       run(() => produce({ topic, records, options, terminal })),
     )

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { examples } from './terminal/help-text.ts'
 import { formatColumns, formatCount, formatSeconds } from './terminal/output.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
@@ -14,24 +15,25 @@ interface VoterCommandOptions extends CommonOptions {
 
 export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(quorum.command('describe'))
-    .description('the voters and learners, and how far each of them is')
+    .description('show the voters and learners, and their replication progress')
     .option('--json', 'print one JSON object')
     .action((options: CommonOptions) => run(() => describe(options, terminal)))
-  withConnectionOptions(quorum.command('add-voter <node>'))
-    .description('give a vote to a controller that follows the quorum; waits until it has caught up')
-    .option('--directory <id>', 'the directory that gets the vote (default: the one the node has)')
+  withConnectionOptions(quorum.command('add-voter').argument('<node>', 'the node id of the controller'))
+    .description('make a controller that follows the quorum a voter, and wait until it has caught up')
+    .option('--directory <id>', "the directory id of the new voter (default: the node's current one)")
     .option('--json', 'print one JSON object')
+    .addHelpText('after', examples('vltava quorum add-voter 4'))
     .action((node: string, options: VoterCommandOptions) =>
       run(() => changeVoter({ kind: 'add', node, options }, terminal)),
     )
-  withConnectionOptions(quorum.command('remove-voter <node>'))
-    .description('take the vote of a controller; it goes on to follow while it runs')
-    .option('--directory <id>', 'the directory that loses the vote (default: the one that votes)')
+  withConnectionOptions(quorum.command('remove-voter').argument('<node>', 'the node id of the controller'))
+    .description('remove a controller from the voters; it keeps following the quorum while it runs')
+    .option('--directory <id>', 'the directory id of the voter to remove (default: the one that is a voter)')
     .option('--json', 'print one JSON object')
     .action((node: string, options: VoterCommandOptions) =>
       run(() => changeVoter({ kind: 'remove', node, options }, terminal)),
     )
-  withConnectionOptions(quorum.command('transfer <node>'))
+  withConnectionOptions(quorum.command('transfer').argument('<node>', 'the node id of the controller'))
     .description('make another voter the active controller')
     .option('--json', 'print one JSON object')
     .action((node: string, options: CommonOptions) => run(() => transferLeadership(node, options, terminal)))

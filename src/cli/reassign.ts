@@ -12,6 +12,7 @@ import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
 import { readBoundedFile } from '../server/security/bounded-file.ts'
 import { parseThrottle, removeThrottleIfUnused, setThrottle, type ThrottleState } from './move-throttle.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { examples } from './terminal/help-text.ts'
 import { table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
@@ -34,21 +35,31 @@ interface ReassignOptions extends CommonOptions {
 }
 
 export function addReassignCommand(partition: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(partition.command('reassign [topic/partition]'))
-    .description('move the replicas of partitions to other brokers, show how far that is, or cancel it')
-    .option('--replicas <brokers>', 'the wanted replicas with commas, the preferred leader first')
+  withConnectionOptions(
+    partition.command('reassign').argument('[topic/partition]', 'the topic and partition, such as orders/0'),
+  )
+    .description('move the replicas of partitions to other brokers, show the progress, or cancel the move')
+    .option('--replicas <brokers>', 'the target brokers, comma-separated, with the preferred leader first')
     .option(
       '--file <plan.json>',
-      'many at once: {"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,3]}]}',
+      'a JSON plan for many partitions: {"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,3]}]}',
     )
-    .option('--cancel', 'go back to the replicas of before')
+    .option('--cancel', 'cancel the reassignment and return to the previous replicas')
     .option('--list', 'show the reassignments in progress')
     .option(
       '--throttle <bytes>',
-      'bytes per second that each broker gives and takes at most for replicas that are added; --verify and --cancel take it away',
+      'the most bytes per second that each broker sends and receives for new replicas, such as 10MiB; --verify and --cancel remove the throttle',
     )
     .option('--verify', 'show the reassignments in progress, and remove the throttle when there are none')
     .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava partition reassign orders/0 --replicas 2,3,4 --throttle 10MiB',
+        'vltava partition reassign --verify',
+        'vltava partition reassign orders/0 --cancel',
+      ),
+    )
     .action((name: string | undefined, options: ReassignOptions) =>
       run(() => reassign(name, options, terminal)),
     )

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { VERSION } from '../base/version.ts'
-import { NODE_SETTINGS } from '../metadata/settings/node-settings.ts'
+import { NODE_SETTINGS, type NodeSettingName } from '../metadata/settings/node-settings.ts'
 import { readClusterSecret } from '../server/cluster-secret.ts'
 import { expandTilde, type NodeConfig, readConfig } from '../server/config.ts'
 import { readConfigFile } from '../server/config-file.ts'
@@ -8,6 +8,8 @@ import type { ConfigSource } from '../server/config-sources.ts'
 import { createLogger } from '../server/logger.ts'
 import { createNodeEnvironment } from '../server/node-environment.ts'
 import { NodeServer } from '../server/node-server.ts'
+import { environmentVariable } from '../server/setting-names.ts'
+import { examples } from './terminal/help-text.ts'
 import { parseSetOptions } from './terminal/set-option.ts'
 import { EXIT, type RunAction, type Terminal } from './terminal/terminal.ts'
 import { collectRepeatedOption } from './terminal/text-options.ts'
@@ -32,29 +34,60 @@ interface ServeOptions {
 }
 
 export function addServeCommand(command: Command, terminal: Terminal, run: RunAction): void {
+  const env = (name: NodeSettingName): string => `env: ${environmentVariable(name)}`
   command
     .option('--config <file>', 'a YAML or JSON file of settings')
-    .option('--node-id <id>', 'the id of this node (default 1)')
-    .option('--data-dir <directory>', 'the data directory; needed here, in the file or as VLTAVA_LOG_DIR')
-    .option('--host <address>', 'the address to listen on (default 127.0.0.1)')
-    .option('--port <port>', 'the port for WebSocket and HTTP; 0 takes a free one (default 7101)')
+    .option('--node-id <id>', `the id of this node (default: 1, ${env('node.id')})`)
+    .option(
+      '--data-dir <directory>',
+      `the data directory; required, unless the config file or the environment sets it (${env('log.dir')})`,
+    )
+    .option('--host <address>', `the address to listen on (default: 127.0.0.1, ${env('listener.host')})`)
+    .option(
+      '--port <port>',
+      `the port for WebSocket and HTTP; 0 picks a free port (default: 7101, ${env('listener.port')})`,
+    )
     .option(
       '--kafka-port <port>',
-      "the port for Kafka's clients; -1: none (default 9092 or a free one; with peers none)",
+      `the port for Kafka clients; -1 turns the listener off (default: 9092 or a free port; off with --peers, ${env('kafka.listener.port')})`,
     )
     .option(
       '--peers <list>',
-      'all controllers as id@host:port with commas; without it the node is a cluster of its own',
+      `all controllers as id@host:port, comma-separated; without it the node is a single-node cluster (${env('controller.quorum.voters')})`,
     )
-    .option('--roles <roles>', 'broker, controller or broker,controller (default)')
-    .option('--advertised-url <url>', 'where others reach this node (default ws://<host>:<port>)')
-    .option('--cluster-secret-file <file>', 'the secret that the nodes share; or VLTAVA_CLUSTER_SECRET')
-    .option('--log-level <level>', 'debug, info, warn, error or silent (default info)')
-    .option('--set <name=value>', 'any other setting; may be repeated', collectRepeatedOption, [])
+    .option(
+      '--roles <roles>',
+      `the roles of this node: broker, controller or both (default: broker,controller, ${env('process.roles')})`,
+    )
+    .option(
+      '--advertised-url <url>',
+      `the URL at which clients and other nodes reach this node (default: ws://<host>:<port>, ${env('advertised.url')})`,
+    )
+    .option(
+      '--cluster-secret-file <file>',
+      `a file with the secret that all nodes share; VLTAVA_CLUSTER_SECRET can hold the secret itself (${env('cluster.secret.file')})`,
+    )
+    .option(
+      '--log-level <level>',
+      `the lowest level to log: debug, info, warn, error or silent (default: info, ${env('log.level')})`,
+    )
+    .option(
+      '--set <name=value>',
+      'any other setting, such as log.journal.bytes=128MiB; may be repeated',
+      collectRepeatedOption,
+      [],
+    )
+    .addHelpText(
+      'after',
+      examples(
+        'vltava serve --data-dir ./data',
+        'vltava serve --config node.yaml --set broker.session.timeout.ms=5s',
+      ),
+    )
     .addHelpText(
       'after',
       () =>
-        `\nSettings for --set, the file and the environment (VLTAVA_ and the name in capitals):\n${settingsHelp()}\n`,
+        `\nSettings for --set, the config file and the environment (VLTAVA_ and the name in capitals).\nDurations and sizes take a unit, such as 30s or 64MiB:\n${settingsHelp()}\n`,
     )
     .action((options: ServeOptions) => run(() => serve(options, terminal)))
 }

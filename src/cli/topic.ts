@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { offlineReason } from '../client/cluster/cluster-view.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { examples } from './terminal/help-text.ts'
 import { formatByteSize, formatSeconds, plural, table } from './terminal/output.ts'
 import {
   EXIT,
@@ -47,40 +48,56 @@ interface CreateOptions extends CommonOptions {
 }
 
 export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(topic.command('create <topic>'))
+  withConnectionOptions(topic.command('create').argument('<topic>', 'the name of the topic'))
     .description('create a topic')
-    .option('-p, --partitions <count>', 'how many partitions', '1')
+    .option('-p, --partitions <count>', 'the number of partitions', '1')
     .option(
       '-r, --replication-factor <count>',
-      'replicas of each partition (default: 3, or the number of brokers if less)',
+      'the number of replicas of each partition (default: 3, or the number of brokers if less)',
     )
-    .option('--observers <count>', 'asynchronous replicas of each partition, beside those', '0')
-    .option('-c, --config <name=value>', 'a setting of the topic; may be repeated', collectRepeatedOption, [])
-    .option('--if-not-exists', 'do nothing where there is a topic of this name')
+    .option('--observers <count>', 'the number of additional, asynchronous replicas of each partition', '0')
+    .option(
+      '-c, --config <name=value>',
+      'a topic config, such as retention.ms=7d or segment.bytes=64MiB; may be repeated',
+      collectRepeatedOption,
+      [],
+    )
+    .option('--if-not-exists', 'succeed without a change if the topic exists')
     .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava topic create orders --partitions 6',
+        'vltava topic create events -c retention.ms=7d -c segment.bytes=64MiB',
+        'vltava topic create profiles -c cleanup.policy=compact --if-not-exists',
+      ),
+    )
     .action((name: string, options: CreateOptions) => run(() => create(name, options, terminal)))
-  withConnectionOptions(topic.command('alter <topic>'))
-    .description('give a topic more partitions; keys may go to other partitions from then on')
-    .requiredOption('--partitions <count>', 'how many in all; never fewer than there are')
+  withConnectionOptions(topic.command('alter').argument('<topic>', 'the name of the topic'))
+    .description('add partitions to a topic; keys may map to different partitions afterwards')
+    .requiredOption('--partitions <count>', 'the new total number of partitions, which cannot decrease')
+    .addHelpText('after', examples('vltava topic alter orders --partitions 12'))
     .action((name: string, options: AlterOptions) => run(() => alter(name, options, terminal)))
   withConnectionOptions(topic.command('list'))
     .description('list the topics')
-    .option('--internal', 'also the topic that stores the consumer groups')
+    .option('--internal', 'include the internal topic that stores the consumer groups')
     .option('--json', 'print one JSON array')
     .action((options: ListOptions) => run(() => list(options, terminal)))
-  withConnectionOptions(topic.command('describe <topic>'))
+  withConnectionOptions(topic.command('describe').argument('<topic>', 'the name of the topic'))
     .description('show partitions, leaders, in-sync replicas and offsets')
     .option('--json', 'print one JSON object')
     .action((name: string, options: CommonOptions) => run(() => describe(name, options, terminal)))
-  withConnectionOptions(topic.command('delete <topic>'))
+  withConnectionOptions(topic.command('delete').argument('<topic>', 'the name of the topic'))
     .description('delete a topic with all its records')
-    .option('--yes', 'needed: the records cannot be brought back')
+    .option('--yes', 'confirm that the records are deleted permanently; required')
+    .addHelpText('after', examples('vltava topic delete orders --yes'))
     .action((name: string, options: DeleteOptions) => run(() => remove(name, options, terminal)))
-  withConnectionOptions(topic.command('delete-records <topic>'))
-    .description('delete the records of a partition below an offset')
-    .requiredOption('--partition <number>', 'which partition')
-    .requiredOption('--before <offset>', 'the first offset to keep, or "end" to delete all that is committed')
-    .option('--yes', 'needed: the records cannot be brought back')
+  withConnectionOptions(topic.command('delete-records').argument('<topic>', 'the name of the topic'))
+    .description('delete the records of a partition before an offset')
+    .requiredOption('--partition <number>', 'the partition')
+    .requiredOption('--before <offset>', 'the first offset to keep, or "end" to delete all committed records')
+    .option('--yes', 'confirm that the records are deleted permanently; required')
+    .addHelpText('after', examples('vltava topic delete-records orders --partition 0 --before 1000 --yes'))
     .action((name: string, options: DeleteRecordsOptions) =>
       run(() => deleteRecords(name, options, terminal)),
     )

@@ -10,6 +10,7 @@ import { type CheckedHistory, checkHistory, type HistoryStatistics } from '../hi
 import { type HistoryFile, HistoryParser } from '../history/history-file.ts'
 import { VltavaError } from '../model/errors.ts'
 import { stripBom } from './terminal/bom-text.ts'
+import { describeArguments, examples } from './terminal/help-text.ts'
 import { formatColumns, formatCount, formatSeconds, plural } from './terminal/output.ts'
 import {
   EXIT,
@@ -34,17 +35,21 @@ interface VerifyOptions {
 }
 
 export function addVerifyCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  command
-    .option('--allow <names>', 'findings that are no errors, separated by commas: duplicate,poll-skip')
-    .option('--forbid <names>', 'findings that are errors although they are allowed otherwise')
-    .option('--allow-torn-tail', 'leave out a last line that was cut off while it was written')
-    .option('--ww-edges', 'use the order of writes in the search for cycles')
-    .option('--final-lag-ms <ms>', 'how late a poll of the final phase may be')
+  describeArguments(command, 'a file of JSON lines, or - for standard input')
+    .option('--allow <names>', 'findings to tolerate, comma-separated, such as duplicate,poll-skip')
+    .option('--forbid <names>', 'findings to treat as errors although they are tolerated by default')
+    .option('--allow-torn-tail', 'ignore a last line that was only partly written')
+    .option('--ww-edges', 'include write-write dependencies in the search for cycles')
+    .option(
+      '--final-lag-ms <ms>',
+      'how late a poll of the final phase may be, such as 5s; a plain number is in milliseconds',
+    )
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
-      `\n<history> is a file of JSON lines, or - for standard input. Exit code: 0 nothing found, 1 errors found, 2 unreadable.\nNames of findings: ${CHECK_NAMES.join(', ')}.`,
+      `\nThe exit code is 0 without errors, 1 with errors, and 2 if the history is unreadable.\n\nThe findings are ${CHECK_NAMES.join(', ')}.`,
     )
+    .addHelpText('after', examples('vltava verify chaos-7.jsonl --allow duplicate'))
     .action((path: string, options: VerifyOptions) => run(() => verify(path, options, terminal)))
 }
 

@@ -3,6 +3,7 @@ import type { AclFilter, Client } from '../../client/node.ts'
 import { ACL_OPERATIONS, type Acl, aclKey } from '../../model/acls.ts'
 import { formatDistinguishedName, parseDistinguishedName } from '../../model/distinguished-name.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { examples } from '../terminal/help-text.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption } from '../terminal/text-options.ts'
@@ -12,58 +13,76 @@ interface Options extends CommonOptions, AclOptions {
   readonly yes?: boolean
 }
 
-const HELP = `
-Principals, hosts, resources and operations may be repeated. Examples:
-  vltava acl add --allow-principal shop --producer --topic 'orders.*'
-  vltava acl add --allow-principal billing --consumer --topic orders.eu --group billing
-  vltava acl list --topic orders.eu
-  vltava acl remove --principal shop --yes`
+const HELP = '\nThe options for principals, hosts, resources and operations may be repeated.'
 
 function withAclOptions(command: Command): Command {
   return withConnectionOptions(command)
     .option(
       '--allow-principal <name>',
-      "alice, User:alice, User:CN=billing, or '*' for everybody",
+      "the principal of an allow ACL: alice, User:alice, User:CN=billing, or '*' for everybody",
       collectRepeatedOption,
     )
     .option(
       '--deny-principal <name>',
-      'the same for a rule that denies, which always wins',
+      'the principal of a deny ACL, which overrides every allow ACL',
       collectRepeatedOption,
     )
-    .option('--allow-host <address>', 'only from this IP address', collectRepeatedOption)
-    .option('--deny-host <address>', 'the same for --deny-principal', collectRepeatedOption)
-    .option('--topic <name>', "a name, 'prefix*', or '*' for all", collectRepeatedOption)
-    .option('--group <name>', 'the same for groups', collectRepeatedOption)
-    .option('--transactional-id <name>', 'the same for transactional ids', collectRepeatedOption)
-    .option('--cluster', 'the cluster itself')
-    .option('--operation <name>', ACL_OPERATIONS.join(', '), collectRepeatedOption)
-    .option('--producer', 'write, describe and create the topics')
-    .option('--consumer', 'read and describe the topics, and read in the groups')
+    .option(
+      '--allow-host <address>',
+      'the IP address to which an allow ACL is limited',
+      collectRepeatedOption,
+    )
+    .option('--deny-host <address>', 'the IP address to which a deny ACL is limited', collectRepeatedOption)
+    .option('--topic <name>', "a topic name, 'prefix*', or '*' for all topics", collectRepeatedOption)
+    .option('--group <name>', "a group name, 'prefix*', or '*' for all groups", collectRepeatedOption)
+    .option(
+      '--transactional-id <name>',
+      "a transactional id, 'prefix*', or '*' for all ids",
+      collectRepeatedOption,
+    )
+    .option('--cluster', 'the cluster as the resource')
+    .option('--operation <name>', `an operation: ${ACL_OPERATIONS.join(', ')}`, collectRepeatedOption)
+    .option('--producer', 'the operations of a producer: write, describe and create on the topics')
+    .option(
+      '--consumer',
+      'the operations of a consumer: read and describe on the topics, and read on the groups',
+    )
     .option('--json', 'print one JSON array')
     .addHelpText('after', HELP)
 }
 
 function withFilterOptions(command: Command): Command {
   return withAclOptions(command)
-    .option('--principal <name>', 'rules that allow or deny this principal', collectRepeatedOption)
+    .option('--principal <name>', 'select the ACLs that allow or deny this principal', collectRepeatedOption)
     .option(
       '--resource-pattern-type <type>',
-      'literal, prefixed, any (both), or match (all that cover the name)',
+      'the pattern type: literal, prefixed, any (both), or match (all ACLs that apply to the name)',
     )
 }
 
 export function addAclCommands(acl: Command, terminal: Terminal, run: RunAction): void {
   withAclOptions(acl.command('add').alias('create'))
-    .description('add rules')
-    .option('--resource-pattern-type <type>', 'literal or prefixed, in place of a * behind each name')
+    .description('add ACLs')
+    .option(
+      '--resource-pattern-type <type>',
+      'the pattern type: literal or prefixed, as an alternative to a * after each name',
+    )
+    .addHelpText(
+      'after',
+      examples(
+        "vltava acl add --allow-principal shop --producer --topic 'orders.*'",
+        'vltava acl add --allow-principal billing --consumer --topic orders.eu --group billing',
+      ),
+    )
     .action((options: Options) => run(() => add(options, terminal)))
   withFilterOptions(acl.command('list'))
-    .description('list rules; a name finds all rules that cover it')
+    .description('list ACLs; a resource name selects all ACLs that apply to it')
+    .addHelpText('after', examples('vltava acl list --topic orders.eu'))
     .action((options: Options) => run(() => list(options, terminal)))
   withFilterOptions(acl.command('remove').alias('delete'))
-    .description('remove rules; a name finds only the rules with this very name')
-    .option('--yes', 'needed: without it the rules are only shown')
+    .description('remove ACLs; a resource name selects only the ACLs with exactly that name')
+    .option('--yes', 'confirm the removal; without it, the matching ACLs are only listed')
+    .addHelpText('after', examples('vltava acl remove --principal shop --yes'))
     .action((options: Options) => run(() => remove(options, terminal)))
 }
 

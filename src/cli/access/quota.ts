@@ -11,6 +11,7 @@ import {
   toQuotaValueList,
 } from '../../model/quotas.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { examples } from '../terminal/help-text.ts'
 import { jsonLine, table } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption, parseChoice, parsePair } from '../terminal/text-options.ts'
@@ -24,32 +25,36 @@ interface QuotaOptions extends CommonOptions {
 const ENTITY_TYPES = ['user', 'client-id', 'ip'] as const
 
 const HELP = `
-Quotas, for each broker alone:
-  producer_byte_rate, consumer_byte_rate   bytes a second, such as 1048576 or 1MiB
+Quotas, which each broker enforces separately:
+  producer_byte_rate, consumer_byte_rate   bytes per second, such as 1048576 or 1MiB
   request_percentage                       share of the broker's time
-  connection_creation_rate                 new connections a second, only for an ip
-
-Example:
-  vltava quota set --name user=shop producer_byte_rate=10MiB`
+  connection_creation_rate                 new connections per second, only for an ip`
 
 export function addQuotaCommands(quota: Command, terminal: Terminal, run: RunAction): void {
   const withEntity = (command: Command): Command =>
     withConnectionOptions(command)
       .option(
         '--name <type=name>',
-        'user=alice, client-id=shop (or both), or ip=10.0.0.7',
+        'the entity: user=alice, client-id=shop (or both, by repeating the option), or ip=10.0.0.7',
         collectRepeatedOption,
       )
       .option(
         '--default <type>',
-        'each user, client-id or ip without a quota of its own',
+        'the default for each user, client-id or ip that has no quota of its own',
         collectRepeatedOption,
       )
-  withEntity(quota.command('set [quota=value...]'))
-    .description('set or delete quotas; the others stay as they are')
+  withEntity(quota.command('set').argument('[quota=value...]', 'the quotas to set'))
+    .description('set or delete quotas; the others keep their values')
     .option('--delete <quota>', 'a quota to delete; may be repeated', collectRepeatedOption)
     .option('--json', 'print one JSON object')
     .addHelpText('after', HELP)
+    .addHelpText(
+      'after',
+      examples(
+        'vltava quota set --name user=shop producer_byte_rate=10MiB',
+        'vltava quota set --default ip connection_creation_rate=50',
+      ),
+    )
     .action((pairs: readonly string[], options: QuotaOptions) =>
       run(() => setQuotas(pairs, options, terminal)),
     )

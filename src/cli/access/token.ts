@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import type { Scope } from '../../model/login.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { examples } from '../terminal/help-text.ts'
 import { jsonLine } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption, parseDuration } from '../terminal/text-options.ts'
@@ -16,12 +17,17 @@ interface TokenOptions extends CommonOptions {
 
 export function addTokenCommands(token: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(token.command('create'))
-    .description('print a token that has a part of your rights for a short time')
+    .description('print a short-lived token that has a subset of your permissions')
     .option('--read <topic>', "a topic or 'prefix*' to read; may be repeated", collectRepeatedOption)
-    .option('--write <topic>', 'the same for writing', collectRepeatedOption)
-    .option('--group <group>', 'the same for a group to read in', collectRepeatedOption)
-    .option('--lifetime <time>', 'such as 60s, 15m or 2h', '15m')
+    .option('--write <topic>', "a topic or 'prefix*' to write to; may be repeated", collectRepeatedOption)
+    .option(
+      '--group <group>',
+      "a consumer group or 'prefix*' to join; may be repeated",
+      collectRepeatedOption,
+    )
+    .option('--lifetime <time>', 'how long the token is valid, such as 60s, 15m or 2h', '15m')
     .option('--json', 'print one JSON object')
+    .addHelpText('after', examples("vltava token create --read 'prices.*' --lifetime 1h"))
     .action((options: TokenOptions) => run(() => create(options, terminal)))
 }
 

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { examples } from '../terminal/help-text.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { expandHome, randomPassword, readPassword } from '../terminal/secret-file.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
@@ -17,14 +18,18 @@ export function addUserCommands(user: Command, terminal: Terminal, run: RunActio
     ['create', 'create a user'],
     ['update', "change a password, which ends the user's connections and tokens"],
   ] as const) {
-    withConnectionOptions(user.command(`${verb} <name>`))
+    withConnectionOptions(user.command(verb).argument('<name>', 'the name of the user'))
       .description(description)
       .option(
         '--new-password-file <file>',
-        'with the new password; -: standard input (default: draw and print one)',
+        'a file with the new password, or - for standard input (default: generate and print a random password)',
       )
-      .option('--mechanism <name>', `only ${SCRAM_MECHANISMS.join(' or ')} (default: both)`)
+      .option(
+        '--mechanism <name>',
+        `store credentials only for ${SCRAM_MECHANISMS.join(' or ')} (default: both)`,
+      )
       .option('--json', 'print one JSON object')
+      .addHelpText('after', examples(`vltava user ${verb} alice --new-password-file alice.txt`))
       .action((name: string, options: UserOptions) =>
         run(() => createOrUpdate({ verb, name }, options, terminal)),
       )
@@ -33,10 +38,11 @@ export function addUserCommands(user: Command, terminal: Terminal, run: RunActio
     .description('list the users')
     .option('--json', 'print one JSON array')
     .action((options: UserOptions) => run(() => list(options, terminal)))
-  withConnectionOptions(user.command('delete <name>'))
+  withConnectionOptions(user.command('delete').argument('<name>', 'the name of the user'))
     .description('delete a user, which ends its connections and tokens')
-    .option('--yes', 'needed: the clients of this user stop')
+    .option('--yes', 'confirm that the clients of this user are disconnected; required')
     .option('--json', 'print one JSON object')
+    .addHelpText('after', examples('vltava user delete alice --yes'))
     .action((name: string, options: UserOptions) => run(() => remove(name, options, terminal)))
 }
 

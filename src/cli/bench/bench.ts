@@ -6,6 +6,7 @@ import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { BlockedProducerReporter } from '../terminal/blocked-producer-reporter.ts'
 import { withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { examples } from '../terminal/help-text.ts'
 import { formatByteSize, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import {
@@ -39,18 +40,32 @@ interface BenchCommand<Options> {
 }
 
 export function addBenchCommands(bench: Command, terminal: Terminal, run: RunAction): void {
-  withWriteOptions(bench.command('produce <topic>'))
-    .description('send records, and measure the rate and the time until they are acknowledged')
-    .option('--rate <count>', 'records per second of all producers (default: as many as the cluster takes)')
+  withWriteOptions(
+    bench.command('produce').argument('<topic>', 'the topic to write to, which is created if it is missing'),
+  )
+    .description('send records, and measure the throughput and the time until they are acknowledged')
+    .option(
+      '--rate <count>',
+      'records per second, for all producers together (default: as many as the cluster accepts)',
+    )
+    .addHelpText('after', examples('vltava bench produce load --size 1KiB --duration 30s'))
     .action((topic: string, options: WriteOptions) =>
       run(() => benchWrite('produce', { topic, options, terminal })),
     )
-  withRunLimitOptions(bench.command('consume <topic>'), 'default: at the present end of the topic')
-    .description('read a topic from its beginning, and measure the rate')
+  withRunLimitOptions(
+    bench.command('consume').argument('<topic>', 'the topic to read'),
+    'default: at the current end of the topic',
+  )
+    .description('read a topic from its beginning, and measure the throughput')
     .action((topic: string, options: BenchOptions) => run(() => benchConsume({ topic, options, terminal })))
-  withWriteOptions(bench.command('latency <topic>'))
+  withWriteOptions(
+    bench
+      .command('latency')
+      .argument('<topic>', 'the topic to write to and read, which is created if it is missing'),
+  )
     .description('send records at a fixed rate, and measure the time until a consumer has them')
-    .option('--rate <count>', 'records per second of all producers', '1000')
+    .option('--rate <count>', 'records per second, for all producers together', '1000')
+    .addHelpText('after', examples('vltava bench latency probe --rate 5000'))
     .action((topic: string, options: WriteOptions) =>
       run(() => benchWrite('latency', { topic, options, terminal })),
     )
@@ -64,7 +79,7 @@ function withRunLimitOptions(command: Command, defaultEnd: string): Command {
 }
 
 function withWriteOptions(command: Command): Command {
-  return withRunLimitOptions(command, `default without --records: ${DEFAULT_DURATION}`)
+  return withRunLimitOptions(command, `default: ${DEFAULT_DURATION}, unless --records is given`)
     .option('-p, --partitions <count>', `partitions of a new topic (default: ${DEFAULT_PARTITIONS})`)
     .option(
       '-r, --replication-factor <count>',
@@ -72,17 +87,21 @@ function withWriteOptions(command: Command): Command {
     )
     .option(
       '-c, --config <name=value>',
-      'a config of a new topic; may be repeated',
+      'a config of a new topic, such as retention.ms=1h; may be repeated',
       collectRepeatedOption,
       [],
     )
-    .option('--append', 'write to the topic although it holds records')
-    .option('-s, --size <bytes>', 'the size of each value', '100')
+    .option('--append', 'allow writing to a topic that already has records')
+    .option('-s, --size <bytes>', 'the size of each value, such as 1KiB; a plain number is in bytes', '100')
     .option('--keys <count>', 'cycle through this many distinct keys (default: no keys)')
     .option('--producers <count>', 'how many producers, each with its own connections', '1')
-    .option('--acks <level>', 'all, 1 or 0', 'all')
+    .option('--acks <level>', 'the acknowledgement level: all, 1 or 0', 'all')
     .option(...COMPRESSION_OPTION)
-    .option('--linger <ms>', 'how long a record waits for others to share its batch', '0')
+    .option(
+      '--linger <ms>',
+      'how long a record waits for others to share its batch, such as 5ms; a plain number is in milliseconds',
+      '0',
+    )
 }
 
 function benchWrite(kind: WriteBenchmarkKind, call: BenchCommand<WriteOptions>): Promise<number> {

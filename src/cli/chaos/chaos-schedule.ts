@@ -11,9 +11,10 @@ export const FAULTS = {
   'kill-all': 'SIGKILL to all nodes at once, as when the power fails',
   pause: 'SIGSTOP to a node, SIGCONT later',
   'pause-kill': 'SIGSTOP to some nodes, SIGKILL and restart of another one meanwhile, then SIGCONT',
-  partition: 'cuts links between nodes, and of clients to nodes: halves, one alone, a bridge, one way only',
+  partition:
+    'cuts the network of nodes and clients into halves, around one node, with a bridge, or in one direction',
   reset: 'resets connections, at once or in the middle of a message, and refuses new ones for a while',
-  slow: 'delays links and narrows them',
+  slow: 'adds latency to links and limits their bandwidth',
   restart: 'SIGTERM to a node, which is started again when it has stopped',
 } as const satisfies Partial<Record<FaultName | FaultAlias, string>>
 

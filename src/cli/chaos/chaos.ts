@@ -7,6 +7,7 @@ import { silentLog } from '../../base/log.ts'
 import { expandTilde } from '../../server/config.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
+import { examples } from '../terminal/help-text.ts'
 import { formatColumns, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
@@ -23,23 +24,25 @@ const PROGRESS_LINE_COLUMNS = 100
 export function addChaosCommands(group: Command, terminal: Terminal, run: RunAction): void {
   group
     .command('run')
-    .description(
-      'start a cluster of real processes, write and read, inject faults, and check everything that was seen',
-    )
+    .description('start a local cluster, produce and consume while injecting faults, and verify the history')
     .option('--duration <time>', 'how long faults are injected, such as 500ms, 60s, 2m or 1h', '60s')
-    .option('--faults <names>', 'which faults, with commas, or all', 'all')
+    .option('--faults <names>', 'the faults to inject, comma-separated, or all', 'all')
     .option('--interval <time>', 'mean time between the starts of two faults', '3s')
-    .option('--seed <number>', 'draws the schedule of the faults (default: a new one, which is printed)')
+    .option('--seed <number>', 'the seed of the fault schedule (default: a random seed, which is printed)')
     .option('--brokers <count>', 'how many nodes, 1 to 9', '3')
     .option('--partitions <count>', 'how many partitions, 1 to 64', '4')
     .option('--producers <count>', 'how many producers, 1 to 64', '3')
     .option('--consumers <count>', 'how many consumers, 0 to 64', '2')
     .option('--set <name=value>', 'a setting of all nodes; may be repeated', collectRepeatedOption, [])
-    .option('--history <file>', 'where the history goes (default ./chaos-<seed>.jsonl); it is kept')
-    .option('--data-dir <directory>', 'where the nodes live; it is kept (default: a temporary directory)')
-    .option('--keep', 'keep the temporary directory also after a clean run')
+    .option('--history <file>', 'the file for the history, which is kept (default: ./chaos-<seed>.jsonl)')
+    .option(
+      '--data-dir <directory>',
+      'the directory for the nodes, which is kept (default: a temporary directory)',
+    )
+    .option('--keep', 'keep the temporary directory even after a clean run')
     .option('--json', 'print the result as one JSON object')
     .addHelpText('after', () => `\n${helpText()}\n`)
+    .addHelpText('after', examples('vltava chaos run --duration 2m --faults kill,partition --seed 7'))
     .action((options: RawChaosOptions) => run(() => chaos(options, terminal)))
 }
 
@@ -47,14 +50,15 @@ function helpText(): string {
   const faults = formatColumns(Object.entries(FAULTS).map(([name, what]) => [`  ${name}`, what]))
   return `Faults:
 ${faults}
---faults also takes the names of vltava/testing: break for reset, slow-link for slow.
+
+--faults also accepts the names of vltava/testing: break for reset, slow-link for slow.
 
 The exit code is 0 only if the run was clean: nothing acknowledged was lost, nothing was read that was not written, order
 and offsets were kept, all replicas came back with the same bytes, all partitions took records again, and no node
-crashed or reported an error. No record may stand in a log twice.
+crashed or reported an error. No log may contain a record twice.
 
 The seed reproduces the schedule of the faults, not how it interleaves with the cluster.
-"vltava verify <file>" judges the history again.`
+"vltava verify <file>" checks the history again.`
 }
 
 /** Makes a path option absolute; null if it is missing or blank. */

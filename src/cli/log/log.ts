@@ -1,34 +1,44 @@
 // vltava log dump | verify: read-only inspection of a node's files. Safe while the node is running.
 import type { Command } from 'commander'
+import { examples } from '../terminal/help-text.ts'
 import type { RunAction, Terminal } from '../terminal/terminal.ts'
 import { dumpLog, type LogDumpOptions } from './log-dump.ts'
 import { type LogVerifyOptions, verifyLogs } from './log-verify.ts'
 
 export function addLogCommands(log: Command, terminal: Terminal, run: RunAction): void {
   log
-    .command('dump <path>')
-    .description('print what is in a segment, an index, a small file, or a directory')
+    .command('dump')
+    .argument(
+      '<path>',
+      'a data directory, the directory of a partition, or a file in them (.log, .index, .timeindex, meta.json, recovery-points, leader-epochs and so on)',
+    )
+    .description('print the contents of a segment, an index, a state file or a directory')
     .option('--records', 'print each record of the batches as well')
-    .option('--from <offset>', 'leave out what lies before this offset', '0')
+    .option('--from <offset>', 'start at this offset', '0')
     .option('--limit <count>', 'stop after this many lines')
     .option('--json', 'print one JSON object per line')
     .addHelpText(
       'after',
-      '\n<path> is a file of a data directory (<base offset>.log, .index, .timeindex, meta.json, recovery-points,\n' +
-        'leader-epochs and so on), the directory of a partition, or a whole data directory. Files are told apart by\n' +
-        'their names. The node may be running; the end of its active segments may then be in flight.\n' +
-        'Exit code: 0 all of it was readable, 1 something is damaged, 2 wrong use.',
+      '\nThe type of a file is recognized by its name. The node may be running, in which case its active segments\n' +
+        'may end in a write that is still in progress.\n\n' +
+        'The exit code is 0 if everything was readable, 1 if something is damaged, and 2 for a usage error.',
     )
+    .addHelpText('after', examples('vltava log dump /srv/vltava'))
     .action((path: string, options: LogDumpOptions) => run(() => dumpLog(path, options, terminal)))
   log
-    .command('verify <path>')
-    .description('check every batch, index and small file of a data directory or a partition')
+    .command('verify')
+    .argument(
+      '<path>',
+      'the log.dir of a node, or the directory of one partition in it (topics/<topic id>/<partition>)',
+    )
+    .description('check every batch, index and state file of a data directory or a partition')
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
-      '\n<path> is the log.dir of a node, or topics/<topic id>/<partition> inside of it. Nothing is changed, and the\n' +
-        'node may be running. Warnings and notes are no damage: what they tell is made again by itself.\n' +
-        'Exit code: 0 no damage, 1 damage, 2 wrong use.',
+      '\nNothing is changed, and the node may be running. Warnings and notes do not count as damage, because the\n' +
+        'node rebuilds what they refer to.\n\n' +
+        'The exit code is 0 without damage, 1 with damage, and 2 for a usage error.',
     )
+    .addHelpText('after', examples('vltava log verify /srv/vltava'))
     .action((path: string, options: LogVerifyOptions) => run(() => verifyLogs(path, options, terminal)))
 }

@@ -28,9 +28,9 @@ export function withConnectionOptions(command: Command): Command {
     .optionsGroup('Connection:')
     .option(
       '-b, --bootstrap <urls>',
-      `brokers to start from, with commas; VLTAVA_BOOTSTRAP (default ${DEFAULT_BOOTSTRAP})`,
+      `the bootstrap brokers, comma-separated (default: ${DEFAULT_BOOTSTRAP}, env: VLTAVA_BOOTSTRAP)`,
     )
-    .option('--bootstrap-server <urls>', 'the same as --bootstrap')
+    .option('--bootstrap-server <urls>', 'an alias of --bootstrap')
   return addAuthOptions(addTlsOptions(command)).optionsGroup('Options:')
 }
 

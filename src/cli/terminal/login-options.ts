@@ -18,14 +18,20 @@ export interface AuthOptions {
 
 export function addAuthOptions(command: Command): Command {
   return command
-    .option('--user <name>', 'log in as this user; VLTAVA_USER')
-    .option('--password-file <file>', 'with the password of --user; VLTAVA_PASSWORD_FILE, or VLTAVA_PASSWORD')
+    .option('--user <name>', 'authenticate as this user (env: VLTAVA_USER)')
+    .option(
+      '--password-file <file>',
+      'a file with the password of --user; VLTAVA_PASSWORD can hold the password itself (env: VLTAVA_PASSWORD_FILE)',
+    )
     .option(
       '--sasl-mechanism <name>',
-      'SCRAM-SHA-512 for a user that has only this one; VLTAVA_SASL_MECHANISM',
+      'the SCRAM mechanism; set SCRAM-SHA-512 for a user that has no other (env: VLTAVA_SASL_MECHANISM)',
     )
-    .option('--token-file <file>', 'log in with this token; VLTAVA_TOKEN_FILE')
-    .option('--cluster-secret-file <file>', 'log in as a super user with the secret of the nodes')
+    .option('--token-file <file>', 'authenticate with the token in this file (env: VLTAVA_TOKEN_FILE)')
+    .option(
+      '--cluster-secret-file <file>',
+      'authenticate as a super user with the cluster secret in this file',
+    )
     .addOption(new Option('--password <text>').hideHelp())
 }
 

@@ -125,7 +125,11 @@ export function parseDuration(
   )
 }
 
-export const COMPRESSION_OPTION = ['-z, --compression <codec>', COMPRESSION_TYPES.join(', '), 'none'] as const
+export const COMPRESSION_OPTION = [
+  '-z, --compression <codec>',
+  `the compression codec: ${COMPRESSION_TYPES.join(', ')}`,
+  'none',
+] as const
 
 export function parseCompression(text: string): CompressionType {
   const compression = COMPRESSION_TYPES.find((type) => type === text)

@@ -18,10 +18,16 @@ export interface TlsOptions {
 
 export function addTlsOptions(command: Command): Command {
   return command
-    .option('--ca <file>', 'use TLS and trust this authority (PEM); VLTAVA_CA')
-    .option('--tls-cert <file>', 'a client certificate (PEM); VLTAVA_TLS_CERT')
-    .option('--tls-key <file>', 'its private key; VLTAVA_TLS_KEY')
-    .option('--tls-servername <name>', "the name in the brokers' certificates; VLTAVA_TLS_SERVERNAME")
+    .option('--ca <file>', 'use TLS and trust the CA in this PEM file (env: VLTAVA_CA)')
+    .option('--tls-cert <file>', 'a PEM file with the client certificate (env: VLTAVA_TLS_CERT)')
+    .option(
+      '--tls-key <file>',
+      'a PEM file with the private key of the client certificate (env: VLTAVA_TLS_KEY)',
+    )
+    .option(
+      '--tls-servername <name>',
+      "the name to expect in the brokers' certificates (env: VLTAVA_TLS_SERVERNAME)",
+    )
 }
 
 export function localCaFileOf(dataDir: string): string {

@@ -1,0 +1,15 @@
+// Parts of `--help` that Commander has no method for. docs/reference/cli.md is generated from the same text.
+import type { Command } from 'commander'
+import { assert } from '../../base/assert.ts'
+
+/** A section for `addHelpText('after', ...)`. A test checks that each command in it parses. */
+export function examples(...lines: readonly string[]): string {
+  return `\nExamples:\n${lines.map((line) => `  ${line}`).join('\n')}`
+}
+
+/** Describes the arguments that a command got from its `usage` in the table of commands, in their order. */
+export function describeArguments(command: Command, ...descriptions: readonly string[]): Command {
+  assert(descriptions.length === command.registeredArguments.length, 'each argument has one description')
+  for (const [i, argument] of command.registeredArguments.entries()) argument.description = descriptions[i]!
+  return command
+}
