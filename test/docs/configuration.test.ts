@@ -28,7 +28,7 @@ function defaultOf(row: NodeSetting): string {
 }
 
 function changeOf(name: NodeSettingName, row: NodeSetting): string {
-  if (isDynamicSetting(name)) return 'live'
+  if (isDynamicSetting(name)) return 'dynamic'
   return row.clusterWide ? 'restart, same on all nodes' : 'restart'
 }
 
@@ -56,13 +56,13 @@ const DIFFERENCES: readonly Difference[] = [
     name: 'min.insync.replicas',
     ours: ofTopic('min.insync.replicas'),
     kafka: '1',
-    reason: 'One copy is no replication.',
+    reason: 'A single copy does not survive the loss of a broker.',
   },
   {
     name: 'flush.messages',
     ours: ofTopic('flush.messages'),
     kafka: 'none',
-    reason: 'A power loss of all brokers loses nothing.',
+    reason: 'No acknowledged record is lost if all brokers lose power.',
   },
   {
     name: 'broker.session.timeout.ms',
@@ -74,7 +74,7 @@ const DIFFERENCES: readonly Difference[] = [
     name: 'broker.heartbeat.interval.ms',
     ours: ofNode('broker.heartbeat.interval.ms'),
     kafka: '2 s',
-    reason: 'The session is shorter.',
+    reason: 'The session timeout is shorter.',
   },
   {
     name: 'offsets.topic.num.partitions',
@@ -86,7 +86,7 @@ const DIFFERENCES: readonly Difference[] = [
     name: 'group.initial.rebalance.delay.ms',
     ours: ofNode('group.initial.rebalance.delay.ms'),
     kafka: '3 s',
-    reason: 'A classic group reads sooner. Members that start later cost one more rebalance.',
+    reason: 'A classic group starts reading sooner. Members that join later cause one more rebalance.',
   },
   {
     name: 'replica.fetch.max.bytes',
@@ -99,14 +99,15 @@ const DIFFERENCES: readonly Difference[] = [
     option: 'batchBytes',
     ours: readableValue(producer.batchBytes, 'bytes'),
     kafka: '16 KiB',
-    reason: 'Each replica fsyncs each batch, so larger ones carry more. They grow only under load.',
+    reason:
+      'Each replica fsyncs each batch, so larger batches give more throughput. Batches grow only under load.',
   },
   {
     name: 'linger.ms',
     option: 'lingerMs',
     ours: readableValue(producer.lingerMs, 'ms'),
     kafka: '5 ms',
-    reason: 'Records gather behind the batch under way anyway.',
+    reason: 'Records accumulate anyway while a batch is in flight.',
   },
   {
     name: 'max.request.size',
@@ -120,7 +121,7 @@ const DIFFERENCES: readonly Difference[] = [
     option: 'retryBackoffMs',
     ours: readableValue(producer.retryBackoffMs, 'ms'),
     kafka: '100 ms',
-    reason: 'A failover takes some hundred milliseconds.',
+    reason: 'A failover takes only a few hundred milliseconds.',
   },
   {
     name: 'auto.offset.reset',
@@ -161,7 +162,7 @@ describe('docs/reference/configuration.md', () => {
     expectGenerated({
       path,
       name: 'topic-settings',
-      body: table(['Setting', 'Default', 'Allowed', 'Meaning'], rows),
+      body: table(['Config', 'Default', 'Allowed', 'Meaning'], rows),
     })
   })
 

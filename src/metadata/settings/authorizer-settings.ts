@@ -7,7 +7,7 @@ export const AUTHORIZER_SETTINGS = {
     form: 'name',
     synonyms: { true: 'on', false: 'off' },
     pattern: { regex: /^(on|off)$/, meaning: 'on or off' },
-    doc: 'Whether this node enforces the rules. Then a client may do only what a rule allows. Set it on controllers too.',
+    doc: 'Whether this node enforces ACLs, so that a client may do only what an ACL allows. Set it on controllers too.',
     clusterWide: false,
   },
   'super.users': {
@@ -20,7 +20,7 @@ export const AUTHORIZER_SETTINGS = {
       regex: /^(?!.*[,\s]User:)(User:[^;*\s][^;]*(;|$))*$/,
       meaning: 'principals with semicolons between them, such as User:admin;User:CN=ops,O=Shop',
     },
-    doc: 'Principals that no rule binds.',
+    doc: 'Principals that are exempt from ACLs.',
     clusterWide: false,
   },
 } as const

@@ -18,16 +18,16 @@ export const CONNECTION_SETTINGS = {
   'max.connections.per.ip': {
     ...LIMIT_SETTING_TEMPLATE,
     usedAs: 'connections.perAddressMax',
-    doc: 'Connections of clients from one address, on both ports together; no limit by default. Other nodes never count.',
+    doc: 'The most client connections from one IP address, on both ports together. There is no limit by default. Other nodes do not count.',
   },
   'max.connections.per.user': {
     ...LIMIT_SETTING_TEMPLATE,
     usedAs: 'connections.perUserMax',
-    doc: 'Connections of one user that has logged in; no limit by default.',
+    doc: 'The most connections of one authenticated user. There is no limit by default.',
   },
   'max.connection.creation.rate': {
     ...LIMIT_SETTING_TEMPLATE,
     usedAs: 'connections.perSecondMax',
-    doc: 'New connections of clients in a second; no limit by default.',
+    doc: 'The most new client connections per second. There is no limit by default.',
   },
 } as const

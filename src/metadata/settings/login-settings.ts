@@ -9,7 +9,7 @@ export const LOGIN_SETTINGS = {
     form: 'name',
     synonyms: { false: 'off' },
     pattern: { regex: /^(off|optional|required)$/, meaning: 'off, optional or required' },
-    doc: 'Whether clients of both protocols log in. optional serves the others as User:ANONYMOUS. A verified certificate always counts as a login.',
+    doc: 'Whether native and Kafka clients must authenticate. With optional, unauthenticated clients are User:ANONYMOUS. A verified client certificate always counts as authentication.',
   },
   'sasl.enabled.mechanisms': {
     ...TEXT_SETTING_BASE,
@@ -20,7 +20,7 @@ export const LOGIN_SETTINGS = {
       regex: /^((SCRAM-SHA-256|SCRAM-SHA-512|PLAIN|OAUTHBEARER)(,|$))+$/,
       meaning: 'some of SCRAM-SHA-256, SCRAM-SHA-512, PLAIN and OAUTHBEARER, with commas',
     },
-    doc: 'The ways to log in. PLAIN is offered only over TLS. Tokens need OAUTHBEARER.',
+    doc: 'The SASL mechanisms that clients can use. PLAIN is offered only over TLS. Tokens need OAUTHBEARER.',
   },
   'sasl.oauthbearer.jwks.endpoint.url': {
     ...TEXT_SETTING_BASE,
@@ -28,14 +28,17 @@ export const LOGIN_SETTINGS = {
       regex: /^(https:\/\/[^\s/@]+(\/\S*)?|file:\/.+|http:\/\/(localhost|127\.0\.0\.1|\[::1\])(:\d+)?\/\S*)$/,
       meaning: 'an https:// or file:// URL, or http:// on loopback',
     },
-    doc: 'The public keys (JWKS) of an identity provider whose JWTs log in. It needs the issuer and the audience.',
+    doc: 'The public keys (JWKS) of an identity provider whose JWTs are accepted. Also set the expected issuer and audience.',
   },
-  'sasl.oauthbearer.expected.issuer': { ...TEXT_SETTING_BASE, doc: 'The claim iss that a JWT must have.' },
+  'sasl.oauthbearer.expected.issuer': {
+    ...TEXT_SETTING_BASE,
+    doc: 'The value that the iss claim of a JWT must have.',
+  },
   'sasl.oauthbearer.expected.audience': {
     ...TEXT_SETTING_BASE,
     form: 'claims',
     isList: true,
-    doc: 'A JWT must have one of these in its claim aud; with commas.',
+    doc: 'Comma-separated audiences. The aud claim of a JWT must contain one of them.',
   },
   'sasl.oauthbearer.sub.claim.name': {
     ...TEXT_SETTING_BASE,
@@ -46,6 +49,6 @@ export const LOGIN_SETTINGS = {
     ...TEXT_SETTING_BASE,
     form: 'name',
     pattern: { regex: /^(anyone|login)$/, meaning: 'anyone or login' },
-    doc: 'The readers of /metrics. login needs a password (Basic, over TLS), a JWT or a certificate, and the right to describe the cluster. Default: login if logins are required or the authorizer is on.',
+    doc: 'Who can read /metrics. With login, a reader needs a password (HTTP Basic, over TLS), a JWT or a certificate, and permission to describe the cluster. The default is login if authentication is required or the authorizer is on.',
   },
 } as const

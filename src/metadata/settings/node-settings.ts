@@ -86,7 +86,7 @@ export const NODE_SETTINGS = {
   'node.id': readOnlySetting(
     null,
     { unit: 'count', fallback: 1, min: 0, max: 2 ** 31 - 1 },
-    'The id of this node; never re-used in a cluster.',
+    'The id of this node. Never reuse an id within a cluster.',
   ),
   'process.roles': {
     type: 'text',
@@ -103,33 +103,33 @@ export const NODE_SETTINGS = {
   'log.dir': {
     type: 'text',
     fallback: null,
-    doc: 'The data directory. One process at a time.',
+    doc: 'The data directory. Only one process can use it at a time.',
     clusterWide: false,
   },
   'listener.host': {
     type: 'text',
     fallback: '127.0.0.1',
     form: 'host',
-    doc: 'The address to listen on. Anything but loopback needs TLS and logins, or a trusted network.',
+    doc: 'The address to listen on. Any address other than loopback needs TLS and authentication, or a trusted network.',
     clusterWide: false,
   },
   'listener.port': readOnlySetting(
     null,
     { unit: 'count', fallback: 7101, min: 0, max: 65_535 },
-    'The one port for WebSocket and HTTP; 0 takes a free one.',
+    'The port for both WebSocket and HTTP. 0 picks a free port.',
   ),
   'advertised.url': {
     type: 'text',
     fallback: null,
     form: 'url',
     pattern: { regex: /^wss?:\/\/[^\s/]+$/, meaning: 'a URL such as ws://host:7101' },
-    doc: 'Where clients and other nodes reach this node; by default ws://<listener.host>:<listener.port>. A node that listens on all addresses (0.0.0.0, ::) takes its own entry in controller.quorum.voters; without one, each client gets the address that it used.',
+    doc: 'The URL at which clients and other nodes reach this node; by default ws://<listener.host>:<listener.port>. A node that listens on all addresses (0.0.0.0, ::) uses its own entry in controller.quorum.voters. Without such an entry, each client is given the address that it connected to.',
     clusterWide: false,
   },
   'kafka.listener.port': readOnlySetting(
     null,
     { unit: 'count', fallback: -1, min: -1, max: 65_535 },
-    "The port for Kafka's clients, on listener.host; 0 takes a free one, -1 none. Give it to all brokers or to none. Unless it is set, vltava serve without peers tries 9092, and local clusters take free ports.",
+    'The port for Kafka clients, on listener.host. 0 picks a free port, and -1 turns the listener off. Set it on all brokers or on none. If it is not set, vltava serve without peers tries 9092, and local clusters pick free ports.',
   ),
   'kafka.advertised.host': {
     type: 'text',
@@ -139,13 +139,13 @@ export const NODE_SETTINGS = {
       regex: /^(?![0.:]+$)([\w.-]{1,253}|(?=.*:.*:)[\da-fA-F:.]{2,45})$/,
       meaning: 'a name or an address that clients can dial, without a port',
     },
-    doc: "The host at which Kafka's clients reach this broker; by default that of advertised.url.",
+    doc: 'The host at which Kafka clients reach this broker; by default the host of advertised.url.',
     clusterWide: false,
   },
   'kafka.advertised.port': readOnlySetting(
     null,
     { unit: 'count', fallback: 0, min: 0, max: 65_535 },
-    "The port at which Kafka's clients reach this broker; 0: the one on which it listens.",
+    'The port at which Kafka clients reach this broker. 0 means the port that it listens on.',
   ),
   ...LOGIN_SETTINGS,
   'auto.create.topics.enable': {
@@ -154,19 +154,19 @@ export const NODE_SETTINGS = {
     form: 'name',
     synonyms: { on: 'true', off: 'false' },
     pattern: { regex: /^(true|false)$/, meaning: 'true or false' },
-    doc: 'Whether a Kafka client makes a topic by asking for it, with min(3, brokers) replicas. Native clients never do.',
+    doc: 'Whether a topic is created when a Kafka client requests it, with min(3, brokers) replicas. Native clients never create topics this way.',
     clusterWide: false,
   },
   'num.partitions': readOnlySetting(
     'broker.defaultPartitions',
     { unit: 'count', fallback: 1, min: 1, max: PARTITIONS_PER_TOPIC_MAX },
-    'Partitions of a topic that a Kafka client makes without naming their number.',
+    'The number of partitions of a topic that a Kafka client creates without giving a number.',
   ),
   'broker.rack': {
     type: 'text',
     fallback: null,
     pattern: RACK_PATTERN,
-    doc: 'The rack, room or zone of this broker: brokers that share one fail together. Where every broker names one, the replicas of a new partition are spread over as many as possible.',
+    doc: 'The rack or availability zone of this broker, shared by brokers that can fail together. If every broker has one, the replicas of a new partition are spread over as many racks as possible.',
     clusterWide: false,
   },
   'controller.quorum.voters': {
@@ -178,19 +178,19 @@ export const NODE_SETTINGS = {
       regex: /^\d+@[^\s,@]+:\d+(,\d+@[^\s,@]+:\d+)*$/,
       meaning: 'a list such as 1@127.0.0.1:7101,2@127.0.0.1:7102',
     },
-    doc: 'The controllers as id@host:port. Without it this node is a cluster of its own.',
+    doc: 'The controllers, as id@host:port. Without it, this node is a single-node cluster.',
     clusterWide: true,
   },
   'cluster.secret.file': {
     type: 'text',
     fallback: null,
-    doc: 'A file with the secret that the nodes of the cluster share. Its holder can speak for any node.',
+    doc: 'A file with the secret that all nodes of the cluster share. Anyone who has the secret can act as any node.',
     clusterWide: true,
   },
   'cluster.secret': {
     type: 'text',
     fallback: null,
-    doc: 'The secret itself; meant for the environment (VLTAVA_CLUSTER_SECRET). Arguments are visible to other users.',
+    doc: 'The cluster secret itself. Set it in the environment (VLTAVA_CLUSTER_SECRET), because other users can see arguments.',
     clusterWide: true,
   },
   ...TLS_SETTINGS,
@@ -199,7 +199,7 @@ export const NODE_SETTINGS = {
     fallback: '',
     form: 'origins',
     isList: true,
-    doc: 'Origins of web pages that may connect, such as https://console.example.com, with commas. Pages of this very host and port may connect as well, if the host is localhost or an IP address.',
+    doc: "The origins of web pages that may connect, comma-separated, such as https://console.example.com. Pages served from the node's own host and port may also connect, if the host is localhost or an IP address.",
     clusterWide: false,
   },
   'console.enable': {
@@ -217,78 +217,78 @@ export const NODE_SETTINGS = {
     fallback: 'info',
     form: 'name',
     pattern: { regex: /^(debug|info|warn|error|silent)$/, meaning: 'debug, info, warn, error or silent' },
-    doc: 'The least severe events to log.',
+    doc: 'The lowest level of events to log.',
     clusterWide: false,
   },
   'broker.heartbeat.interval.ms': readOnlySetting(
     'broker.heartbeatIntervalMs',
     { unit: 'ms', fallback: 500, min: 10, max: 60_000 },
-    'How often a broker tells the controller that it lives.',
+    'How often a broker sends a heartbeat to the controller.',
   ),
   'broker.session.timeout.ms': readOnlySetting(
     'controller.sessionTimeoutMs',
     { unit: 'ms', fallback: 3_000, min: 50, max: 600_000 },
-    'A broker silent for this long is fenced.',
+    'A broker that sends no heartbeat for this long is fenced.',
   ),
   'broker.disconnect.grace.ms': readOnlySetting(
     'controller.disconnectGraceMs',
     { unit: 'ms', fallback: 250, min: 0, max: 60_000 },
-    'A broker whose link to the active controller closed is fenced after this unless the same run came back.',
+    'A broker whose connection to the active controller closed is fenced after this time, unless the same process reconnects.',
   ),
   'controller.quorum.election.timeout.ms': readOnlySetting(
     'controller.electionTimeoutMs',
     { unit: 'ms', fallback: 1_000, min: 50, max: 60_000 },
-    'A controller that heard of no leader for one to two times this starts an election.',
+    'A controller starts an election if it hears from no leader for between one and two times this timeout.',
   ),
   'controller.quorum.heartbeat.interval.ms': readOnlySetting(
     'controller.quorumHeartbeatIntervalMs',
     { unit: 'ms', fallback: 100, min: 5, max: 10_000 },
-    'How often the leader of the quorum shows that it lives.',
+    'How often the leader of the quorum sends a heartbeat.',
   ),
   'metadata.log.max.record.bytes.between.snapshots': readOnlySetting(
     'controller.bytesBetweenSnapshots',
     { unit: 'bytes', fallback: 20 * MIB, min: 1_024, max: 1_024 * MIB },
-    'Bytes of new metadata records after which a controller makes a snapshot and drops the log before the one before it. The default is a 128th of the memory limit where that is less.',
+    'The bytes of new metadata records after which a controller takes a snapshot. It then deletes the log up to the previous snapshot. The default is capped at 1/128 of the memory limit.',
   ),
   'metadata.log.max.snapshot.interval.ms': readOnlySetting(
     'controller.snapshotIntervalMs',
     { unit: 'ms', fallback: 3_600_000, min: 0, max: 365 * DAY_MS },
-    'Time after which the next committed change makes a snapshot due whatever its size; 0 for never.',
+    'The time after which the next committed change triggers a snapshot, whatever its size. 0 turns this off.',
   ),
   'leader.imbalance.check.interval.seconds': dynamicSetting(
     'controller.balanceIntervalMs',
     { unit: 's', fallback: 300, min: 0, max: DAY_MS / 1_000 },
-    'How often the active controller moves leaderships back to preferred replicas that are in sync; 0: never.',
+    'How often the active controller moves leadership back to preferred replicas that are in sync. 0 turns this off.',
   ),
   'replica.lag.time.max.ms': dynamicSetting(
     'broker.replicaLagTimeMaxMs',
     { unit: 'ms', fallback: 30_000, min: 100, max: DAY_MS },
-    'A follower that was not at the log end for this long leaves the in-sync set.',
+    'A follower that has not caught up with the log end for this long is removed from the ISR.',
   ),
   'replica.fetch.wait.max.ms': dynamicSetting(
     'broker.replicaFetchWaitMaxMs',
     { unit: 'ms', fallback: 500, min: 1, max: 30_000 },
-    'How long a fetch of a follower parks at the leader.',
+    "The longest time that a follower's fetch waits at the leader for new records.",
   ),
   'replica.fetch.max.bytes': dynamicSetting(
     'broker.replicaFetchMaxBytes',
     { unit: 'bytes', fallback: 4 * MIB, min: 1_024, max: 16 * MIB },
-    'Bytes of one partition in one fetch of a follower.',
+    "The most bytes per partition in a follower's fetch.",
   ),
   'replica.fetch.response.max.bytes': dynamicSetting(
     'broker.replicaFetchResponseMaxBytes',
     { unit: 'bytes', fallback: 10 * MIB, min: 1_024, max: 16 * MIB },
-    'Bytes of one whole fetch of a follower.',
+    "The most bytes in a follower's whole fetch.",
   ),
   'leader.replication.throttled.rate': dynamicByteRateSetting(
     'broker.leaderThrottledBytesPerSecond',
     1_024,
-    'Bytes per second that this broker, as the leader, gives to replicas that a reassignment adds, until they are in sync; no limit by default. Other replicas are never held up.',
+    'The bytes per second that this broker, as a leader, sends to replicas that a reassignment adds, until they are in sync. There is no limit by default. Other replicas are never throttled.',
   ),
   'follower.replication.throttled.rate': dynamicByteRateSetting(
     'broker.followerThrottledBytesPerSecond',
     1_024,
-    'Bytes per second that this broker copies for replicas that a reassignment adds to it, until they are in sync; no limit by default. Its other replicas are never held up.',
+    'The bytes per second that this broker fetches for replicas that a reassignment adds to it, until they are in sync. There is no limit by default. Its other replicas are never throttled.',
   ),
   'replica.high.watermark.checkpoint.interval.ms': readOnlySetting(
     'broker.checkpointIntervalMs',
@@ -298,7 +298,7 @@ export const NODE_SETTINGS = {
   'log.retention.check.interval.ms': dynamicSetting(
     'broker.retentionCheckIntervalMs',
     { unit: 'ms', fallback: 300_000, min: 100, max: DAY_MS },
-    'How often logs are looked at for records to delete by age or size, and for segments older than segment.ms.',
+    'How often logs are checked for records to delete by age or size, and for segments older than segment.ms.',
   ),
   'producer.id.expiration.ms': {
     ...readOnlySetting(
@@ -311,17 +311,17 @@ export const NODE_SETTINGS = {
   'offsets.topic.num.partitions': readOnlySetting(
     'groups.topicPartitions',
     { unit: 'count', fallback: 16, min: 1, max: 1_000 },
-    'Partitions of __consumer_offsets, which the first group makes. Their number never changes afterwards.',
+    'The number of partitions of __consumer_offsets, which is created for the first consumer group. The number never changes afterwards.',
   ),
   'offsets.topic.replication.factor': readOnlySetting(
     'groups.topicReplicationFactor',
     { unit: 'count', fallback: 0, min: 0, max: REPLICAS_MAX },
-    'Replicas of __consumer_offsets when it is made; 0: min(3, registered brokers). A reassignment adds more later.',
+    'The replication factor with which __consumer_offsets is created. 0 means min(3, registered brokers). A reassignment can add replicas later.',
   ),
   'offsets.commit.timeout.ms': readOnlySetting(
     'groups.commitTimeoutMs',
     { unit: 'ms', fallback: 5_000, min: 10, max: 300_000 },
-    'How long a request of a group waits for the in-sync replicas.',
+    'How long a request of a consumer group waits for the in-sync replicas.',
   ),
   'offsets.retention.minutes': readOnlySetting(
     'groups.retentionMs',
@@ -331,12 +331,12 @@ export const NODE_SETTINGS = {
   'offsets.retention.check.interval.ms': readOnlySetting(
     'groups.retentionCheckIntervalMs',
     { unit: 'ms', fallback: 600_000, min: 100, max: DAY_MS },
-    'How often expired positions are deleted, and groups without members and positions.',
+    'How often expired committed offsets are deleted, along with groups that have neither members nor offsets.',
   ),
   'group.consumer.heartbeat.interval.ms': readOnlySetting(
     'groups.heartbeatIntervalMs',
     { unit: 'ms', fallback: 5_000, min: 10, max: 600_000 },
-    'How often a member sends a heartbeat, at least three times in a session. Assignments do not wait for it.',
+    'How often a group member sends a heartbeat; at least three times per session timeout. Assignments do not wait for a heartbeat.',
   ),
   'group.consumer.session.timeout.ms': readOnlySetting(
     'groups.sessionTimeoutMs',
@@ -346,7 +346,7 @@ export const NODE_SETTINGS = {
   'group.consumer.disconnect.grace.ms': readOnlySetting(
     'groups.disconnectGraceMs',
     { unit: 'ms', fallback: 1_000, min: 0, max: 3_600_000 },
-    'A member whose connection closed is removed after this, unless it is static, is a Kafka client or came back.',
+    'A member whose connection closed is removed after this time, unless it reconnects, is static or is a Kafka client.',
   ),
   'group.consumer.failover.grace.ms': readOnlySetting(
     'groups.failoverGraceMs',
@@ -356,22 +356,22 @@ export const NODE_SETTINGS = {
   'group.initial.rebalance.delay.ms': readOnlySetting(
     'groups.initialRebalanceDelayMs',
     { unit: 'ms', fallback: 500, min: 0, max: 600_000 },
-    'How long the first members of a classic group wait for another one before they divide the partitions.',
+    'How long the first members of a classic group wait for more members before partitions are assigned.',
   ),
   'group.min.session.timeout.ms': readOnlySetting(
     'groups.sessionTimeoutMinMs',
     { unit: 'ms', fallback: 6_000, min: 1, max: DAY_MS },
-    'The shortest session that a member of a classic group may ask for.',
+    'The shortest session timeout that a member of a classic group may request.',
   ),
   'group.max.session.timeout.ms': readOnlySetting(
     'groups.sessionTimeoutMaxMs',
     { unit: 'ms', fallback: 1_800_000, min: 1, max: 7 * DAY_MS },
-    'The longest session that a member of a classic group may ask for.',
+    'The longest session timeout that a member of a classic group may request.',
   ),
   'log.tail.cache.bytes': readOnlySetting(
     'storage.tailCacheBytes',
     { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 64 * 1024 * MIB },
-    'Memory for recent records of all partitions. The default is an eighth of what the process may use where that is less.',
+    'Memory for the recent records of all partitions. The default is capped at 1/8 of the memory limit.',
   ),
   'log.journal.bytes': readOnlySetting(
     'journal.fileBytes',
@@ -381,7 +381,7 @@ export const NODE_SETTINGS = {
   'log.journal.buffer.bytes': readOnlySetting(
     'journal.bufferBytes',
     { unit: 'bytes', fallback: 16 * MIB, min: 8 * 1024, max: 4 * 1024 * MIB },
-    'Memory for records that are in the journal but not yet in their segments. As much disk space is reserved. The default is a 32nd of what the process may use where that is less.',
+    'Memory for records that are in the journal but not yet in their segments. The same amount of disk space is reserved. The default is capped at 1/32 of the memory limit.',
   ),
   'log.journal.append.max.bytes': readOnlySetting(
     'journal.appendMaxBytes',
@@ -396,63 +396,63 @@ export const NODE_SETTINGS = {
   'log.producer.state.bytes': readOnlySetting(
     'storage.producerStateBytes',
     { unit: 'bytes', fallback: 128 * MIB, min: 0, max: 64 * 1024 * MIB },
-    'Memory for the idempotent producers of all partitions, about 40 bytes for each producer and partition. The default is a 32nd of what the process may use where that is less.',
+    'Memory for the state of idempotent producers, about 40 bytes per producer and partition. The default is capped at 1/32 of the memory limit.',
   ),
   'queued.max.response.bytes': readOnlySetting(
     'fetch.responsesMaxBytes',
     { unit: 'bytes', fallback: 256 * MIB, min: MIB, max: 64 * 1024 * MIB },
-    'Memory for the fetch responses of all consumers and followers, until they are sent. The default is a sixteenth of what the process may use where that is less.',
+    'Memory for the fetch responses of all consumers and followers, until they are sent. The default is capped at 1/16 of the memory limit.',
   ),
   'log.disk.usage.warn.percent': dynamicSetting(
     'disk.warnPercent',
     { unit: 'percent', fallback: 85, min: 1, max: 100 },
-    'Used space of the disk from which on a warning is logged.',
+    'The disk usage at which a warning is logged.',
   ),
   'log.disk.usage.max.percent': dynamicSetting(
     'disk.maxPercent',
     { unit: 'percent', fallback: 95, min: 1, max: 100 },
-    'Used space of the disk from which on no records are taken (DISK_FULL). Reads, deletion and the metadata log go on. 100: no limit.',
+    'The disk usage at which new records are refused with DISK_FULL. Reads, deletion and the metadata log continue. 100 means no limit.',
   ),
   'log.disk.reserve.bytes': dynamicSetting(
     'disk.reserveBytes',
     { unit: 'bytes', fallback: 10 * 1024 * MIB, min: 0, max: 1024 * 1024 * MIB },
-    'Not more than this must stay free, however large the disk is; the warning comes at three times as much.',
+    'The most disk space that must stay free, however large the disk is. The warning starts at three times this amount.',
   ),
   'log.disk.check.interval.ms': readOnlySetting(
     'disk.checkIntervalMs',
     { unit: 'ms', fallback: 1_000, min: 10, max: 600_000 },
-    'How often to look how full the disk is.',
+    'How often free disk space is checked.',
   ),
   'log.scrub.interval.ms': readOnlySetting(
     'scrub.intervalMs',
     { unit: 'ms', fallback: 7 * DAY_MS, min: 0, max: 24 * DAY_MS },
-    'How often all logs are read to find damage; 0 turns that off.',
+    'How often all logs are read to find damage (the scrub). 0 turns this off.',
   ),
   'log.scrub.bytes.per.second': dynamicSetting(
     'scrub.bytesPerSecond',
     { unit: 'bytes', fallback: 8 * MIB, min: 1_024, max: 1024 * MIB },
-    'How fast the scrub reads at most.',
+    'The most bytes per second that the scrub reads.',
   ),
   'log.cleaner.backoff.ms': dynamicSetting(
     'cleaner.backoffMs',
     { unit: 'ms', fallback: 15_000, min: 1, max: DAY_MS },
-    'How long the log cleaner sleeps when no compacted log is due.',
+    'How long the log cleaner sleeps when no log needs compaction.',
   ),
   'log.cleaner.dedupe.buffer.size': dynamicSetting(
     'cleaner.dedupeBufferBytes',
     { unit: 'bytes', fallback: 128 * MIB, min: MIB, max: 2 ** 31 - 1 },
-    'Memory for the keys of a log while it is compacted, about 40 bytes for each of 20 bytes. The rest waits for the next run. The default is a 32nd of the memory limit where that is less.',
+    'Memory for the keys of a log during compaction, about 40 bytes for a key of 20 bytes. Keys that do not fit wait for the next run. The default is capped at 1/32 of the memory limit.',
   ),
   'log.cleaner.io.max.bytes.per.second': dynamicByteRateSetting(
     'cleaner.ioMaxBytesPerSecond',
     MIB,
-    'Bytes that the log cleaner reads and writes in a second; no limit by default.',
+    'The bytes per second that the log cleaner reads and writes. There is no limit by default.',
   ),
   ...CONNECTION_SETTINGS,
   'controlled.shutdown.timeout.ms': dynamicSetting(
     'broker.controlledShutdownTimeoutMs',
     { unit: 'ms', fallback: 5_000, min: 0, max: 600_000 },
-    'How long a stopping broker waits for its leaderships to move, and at most 2 s for a majority of the controllers. The rest of the stop comes after it: Docker kills after 10 s.',
+    'How long a stopping broker waits for its partitions to get new leaders. It waits at most 2 s for a majority of the controllers. The rest of the shutdown follows this wait, and Docker kills a container after 10 s.',
   ),
 } as const satisfies Readonly<Record<string, NodeSetting>>
 

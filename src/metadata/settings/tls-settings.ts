@@ -5,20 +5,20 @@ const filePathSetting = (doc: string) => ({ type: 'text', fallback: null, doc, c
 
 export const TLS_SETTINGS = {
   'ssl.certificate.location': filePathSetting(
-    "A PEM file with the certificate of this node and its intermediates (Kafka's ssl.keystore.location with ssl.keystore.type=PEM). It turns TLS on for both ports. A change of the three files needs no restart.",
+    "A PEM file with the certificate of this node and its intermediates (Kafka's ssl.keystore.location with ssl.keystore.type=PEM). It turns on TLS for both ports. The certificate, key and CA files are reloaded when they change, without a restart.",
   ),
   'ssl.key.location': filePathSetting(
     'A PEM file with the private key, without a passphrase. It may be the file of the certificate.',
   ),
   'ssl.ca.location': filePathSetting(
-    "A PEM file with the root or intermediate CAs that sign other nodes and clients (Kafka's ssl.truststore.location). Without it, nodes trust the CAs of Node. The identity provider may have a certificate of either.",
+    "A PEM file with the root or intermediate CAs that sign the certificates of other nodes and clients (Kafka's ssl.truststore.location). Without it, nodes trust the CAs of Node.js. The identity provider's certificate may come from either set.",
   ),
   'ssl.client.auth': {
     type: 'text',
     fallback: 'none',
     form: 'name',
     pattern: { regex: /^(none|requested|required)$/, meaning: 'none, requested or required' },
-    doc: 'Whether callers with TLS show a certificate of ssl.ca.location: none, requested or required. Nodes show their own.',
+    doc: 'Whether TLS clients must present a certificate signed by a CA in ssl.ca.location. Nodes present their own certificate.',
     clusterWide: false,
   },
   'security.inter.broker.protocol': {
@@ -28,7 +28,7 @@ export const TLS_SETTINGS = {
     // Nodes always authenticate each other with the cluster secret instead of SASL.
     synonyms: { sasl_ssl: 'ssl', sasl_plaintext: 'plaintext' },
     pattern: { regex: /^(ssl|plaintext)$/, meaning: 'SSL or PLAINTEXT' },
-    doc: 'How this node dials others: SSL, the default with a certificate, or PLAINTEXT while some of them have none.',
+    doc: 'How this node connects to other nodes. SSL is the default if it has a certificate. Use PLAINTEXT while some nodes have none.',
     clusterWide: false,
   },
   'allow.plaintext.listeners': {
@@ -37,7 +37,7 @@ export const TLS_SETTINGS = {
     form: 'name',
     synonyms: { on: 'true', off: 'false' },
     pattern: { regex: /^(true|false)$/, meaning: 'true or false' },
-    doc: 'true: the ports also serve callers without TLS. false: a node with a certificate gives them only /healthz and /readyz, and a node without one starts only on loopback. The default is false with a certificate, logins, users or rules.',
+    doc: 'With true, the ports also accept connections without TLS. With false, a node with a certificate serves them only /healthz and /readyz, and a node without one starts only on loopback. The default is false if there is a certificate, authentication, users or ACLs.',
     clusterWide: false,
   },
 } as const

@@ -42,9 +42,7 @@ export const TOPIC_SETTINGS = {
     min: 1,
     max: REPLICAS_MAX,
     default: 2,
-    doc:
-      'How many in-sync replicas, the leader included, an acks=all record needs before it is acknowledged. ' +
-      'A topic with fewer replicas than this needs all of them.',
+    doc: 'The number of in-sync replicas, including the leader, that must have an acks=all record before it is acknowledged. A topic with fewer replicas than this needs all of them.',
   },
   'max.message.bytes': {
     type: 'integer',
@@ -52,7 +50,7 @@ export const TOPIC_SETTINGS = {
     min: 1024,
     max: BATCH_ABSOLUTE_MAX_BYTES,
     default: MAX_MESSAGE_BYTES_DEFAULT,
-    doc: 'The largest record batch that is accepted, compressed as it arrives.',
+    doc: 'The largest record batch that is accepted, measured after compression.',
   },
   'cleanup.policy': {
     type: 'choice',
@@ -68,7 +66,7 @@ export const TOPIC_SETTINGS = {
     min: -1,
     max: Number.MAX_SAFE_INTEGER,
     default: 7 * DAY_MS,
-    doc: 'With `delete`: a segment whose latest record is older than this is removed. -1: no limit.',
+    doc: 'With `delete`: a segment is deleted when its latest record is older than this. -1 means no limit.',
   },
   'retention.bytes': {
     type: 'integer',
@@ -76,9 +74,7 @@ export const TOPIC_SETTINGS = {
     min: -1,
     max: Number.MAX_SAFE_INTEGER,
     default: -1,
-    doc:
-      'With `delete`: the oldest segments of a partition are removed while the others still have at least this many ' +
-      'bytes. -1: no limit.',
+    doc: 'With `delete`: the oldest segments of a partition are deleted as long as the remaining ones hold at least this many bytes. -1 means no limit.',
   },
   'segment.bytes': {
     type: 'integer',
@@ -86,9 +82,7 @@ export const TOPIC_SETTINGS = {
     min: 16 * 1024,
     max: 2 ** 31 - 1,
     default: 1024 ** 3,
-    doc:
-      'A segment file is closed and the next one begun before it would grow beyond this. Kafka starts at 1 MiB; ' +
-      'the lower bound here is meant for trying out how segments roll, as each segment costs three files.',
+    doc: "A new segment starts before the active one would exceed this size. Kafka's minimum is 1 MiB. Smaller values are meant for experiments, because each segment needs three files.",
   },
   'segment.ms': {
     type: 'integer',
@@ -96,9 +90,7 @@ export const TOPIC_SETTINGS = {
     min: 1,
     max: Number.MAX_SAFE_INTEGER,
     default: 7 * DAY_MS,
-    doc:
-      'The next segment is begun at the latest when the first record of the active one is so old, so that retention ' +
-      'and compaction can take it.',
+    doc: 'A new segment starts when the first record of the active one reaches this age, so that retention and compaction can process it.',
   },
   'index.interval.bytes': {
     type: 'integer',
@@ -106,7 +98,7 @@ export const TOPIC_SETTINGS = {
     min: 0,
     max: 2 ** 31 - 1,
     default: 4096,
-    doc: 'How many bytes of batches lie between two entries of the offset index; 0 indexes every batch. A change counts from the next start of a broker.',
+    doc: 'The bytes of batches between two entries of the offset index. 0 indexes every batch. A change applies when a broker next starts.',
   },
   'file.delete.delay.ms': {
     type: 'integer',
@@ -122,9 +114,7 @@ export const TOPIC_SETTINGS = {
     min: 1,
     max: Number.MAX_SAFE_INTEGER,
     default: 1,
-    doc:
-      'With 1 a record counts as replicated only once it is fsynced on the replica that counts it. Larger values ' +
-      'fsync after this many records and count written records, as Kafka does: replication alone protects the records.',
+    doc: 'With 1, a replica counts a record as replicated only after it has fsynced it. With a larger value, it fsyncs after this many records and counts records once they are written, as Kafka does. Replication alone then protects them.',
   },
   'unclean.leader.election.enable': {
     type: 'choice',
@@ -153,7 +143,7 @@ export const TOPIC_SETTINGS = {
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     default: 0,
-    doc: 'With `compact`: a record stays uncompacted for at least so long.',
+    doc: 'With `compact`: the shortest time that a record stays uncompacted.',
   },
   'max.compaction.lag.ms': {
     type: 'integer',
