@@ -229,9 +229,11 @@ export class Fetcher {
         )
     }
     // Exclude topics that have used up their part of `maxBufferedBytes`, or they would take the space of other topics.
-    const request = session.nextRequest((topicId) =>
-      budgets.isTopicFull(this.#topicsById.get(topicId)!.subscription.bufferedBytes),
-    )
+    const request = session.nextRequest((topicId) => {
+      // A removed topic stays in the session until this request.
+      const topic = this.#topicsById.get(topicId)
+      return topic === undefined || budgets.isTopicFull(topic.subscription.bufferedBytes)
+    })
     this.#send({ session, request, maxBytes, reservedBytes, sentAtMs: this.#nowMs() }, maxWaitMs)
   }
 

@@ -55,6 +55,23 @@ describe.each([null, 'billing'])('GroupConsumer: topics, with the group %s', (gr
   )
 })
 
+describe('GroupConsumer: a rebalance', () => {
+  it(
+    'takes a whole topic from a member during a long poll -> it goes on with its other topic',
+    staged({}, async (stage, sim) => {
+      const first = work(stage.member({ topics }))
+      await first.consumer.ready()
+      await sim.sleep(1_100)
+      const second = work(stage.member({ topics }))
+      await sim.until(() => second.consumer.assignment().length === 1)
+      await sim.sleep(1_000)
+      for (const topic of topics) await stage.fill(1, { topic })
+      await sim.until(() => first.done.length + second.done.length === 2)
+      expect([first.done.length, second.done.length]).toEqual([1, 1])
+    }),
+  )
+})
+
 describe('GroupConsumer: a failed partition', () => {
   it(
     'the only one of its topic -> told once while another topic is read, and again when none is',
