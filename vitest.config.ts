@@ -58,7 +58,7 @@ const GROUPS: readonly Group[] = [
     slow: [
       'broker/{coordinator/group-coordinator,fetch/unread-responses}',
       'cli/{access/access,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
-      'client/group/{fetching,fetching-isolation,model,retries,topics}',
+      'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
       'client/producer/producer-idempotence',
       'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
       'guard/{acl/clients,authentication/locked-cluster,quotas/clients}',

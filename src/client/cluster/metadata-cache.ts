@@ -30,6 +30,7 @@ export class MetadataCache {
   readonly #options: MetadataCacheOptions
   readonly #topicRefCounts = new Map<string, number>()
   readonly #listeners = new Set<() => void>()
+  readonly #notificationListeners = new Set<(change: MetadataChange) => void>()
   readonly #brokersToTryLast = new Set<NodeId>()
   #isRefreshInFlight = false
   /** Set if the metadata request in flight omits a newly used topic or predates a known change. */
@@ -81,6 +82,12 @@ export class MetadataCache {
   onUpdate(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
+  }
+
+  /** Calls back with every notification of a broker, even one about topics that are not cached. Returns an unsubscribe function. */
+  onNotification(listener: (change: MetadataChange) => void): () => void {
+    this.#notificationListeners.add(listener)
+    return () => this.#notificationListeners.delete(listener)
   }
 
   /** Tracks the topic's metadata until a matching `release`. */
@@ -145,6 +152,7 @@ export class MetadataCache {
   /** Applies a broker's notification. It has no details of added partitions or changed configs, so those cause a refresh. */
   applyMetadataChange(change: MetadataChange): void {
     if (this.#isClosed) return
+    for (const listener of this.#notificationListeners) listener(change)
     if (this.view.needsRefreshAfter(change)) this.#requestNewerMetadata()
     const changed = this.view.applyMetadataChange(change)
     if (changed.size === 0) return

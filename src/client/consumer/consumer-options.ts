@@ -1,8 +1,10 @@
-import type { VltavaError } from '../../model/errors.ts'
+import { isRegExp } from '../../base/type-checks.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { isStartPositions, START_POSITION_HINT, type StartPositions } from '../cluster/start-position.ts'
+import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
   booleanOption,
   choiceOption,
@@ -145,11 +147,7 @@ export const CONSUMER_OPTIONS = {
    */
   onProblem: callbackOption<(problem: ConsumerProblem) => void>(),
   /** Aborting it closes the consumer; a running loop then ends without an error. Default: none. */
-  signal: customOption<AbortSignal | null>({
-    fallback: null,
-    allowed: 'an AbortSignal or null',
-    check: (value) => value === null || value instanceof AbortSignal,
-  }),
+  signal: SIGNAL_OPTION,
 } as const
 
 const CONSUMER_SIGNATURE = { call: 'consumer', required: ['topic'] } as const
@@ -168,6 +166,10 @@ export interface ConsumerSetup<Options, Instance> {
 
 export function resolveConsumerOptions(given: ConsumerOptions): ResolvedConsumerOptions {
   const { topic, ...rest } = requireObject(given, CONSUMER_SIGNATURE)
+  if (isRegExp(topic)) {
+    const detail = `consumer: option "topic" takes one name. For a pattern, write topics: ${String(topic)}.`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
   // Unlike producers, consumers may use internal topics.
   if (!requireTopicName(topic, 'consumer').startsWith('__')) checkTopicName(topic)
   return { topic, ...resolveOptions(CONSUMER_OPTIONS, rest, CONSUMER_SIGNATURE) }

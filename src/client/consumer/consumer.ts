@@ -5,6 +5,7 @@ import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { parseSeekTarget, startingPositions } from '../cluster/start-position.ts'
+import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
 import { closedError, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
@@ -34,6 +35,15 @@ export type { ConsumerBatch }
  * `metadataMaxAgeMs`, or, if everything is paused or the buffer is full, when fetching resumes.
  *
  * The consumer sends no request before its first use.
+ *
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * const client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * await using consumer = client.consumer({ topic: 'orders', from: new Date(Date.now() - 3_600_000) })
+ * for await (const { partition, offset } of consumer) console.log(partition, offset)
+ * ```
  */
 export class Consumer implements AsyncIterable<ConsumerRecord> {
   readonly #context: ClientContext
@@ -120,18 +130,18 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   /**
    * Resolves once the start offset of every partition is known. From then on, `from: 'end'` misses no record.
    * @throws VltavaError the consumer's fatal error or that of a failed partition; after `requestTimeoutMs`, the error that
-   * prevents the offset lookup (the consumer keeps retrying); CLOSED
+   * prevents the offset lookup (the consumer keeps retrying); ABORTED, which leaves the consumer open; CLOSED
    */
-  async ready(): Promise<void> {
-    await this.#awaitStartOffsets()
+  async ready(options?: AbortOptions): Promise<void> {
+    await this.#callAbort(options, 'ready').step(() => this.#awaitStartOffsets())
   }
 
   /**
    * The offset of the next record of each partition; waits until all are known.
    * @throws VltavaError as `ready` does.
    */
-  async positions(): Promise<ReadonlyMap<PartitionIndex, Offset>> {
-    const states = await this.#awaitStartOffsets()
+  async positions(options?: AbortOptions): Promise<ReadonlyMap<PartitionIndex, Offset>> {
+    const states = await this.#callAbort(options, 'positions').step(() => this.#awaitStartOffsets())
     return new Map(
       states
         .map(({ partition, position }) => [partition, position.offset] as const)
@@ -145,8 +155,8 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    * partitions, so add a position for each partition created since.
    * @throws VltavaError as `ready` does.
    */
-  async checkpoint(): Promise<ReadonlyMap<PartitionIndex, EpochPosition>> {
-    const states = await this.#awaitStartOffsets()
+  async checkpoint(options?: AbortOptions): Promise<ReadonlyMap<PartitionIndex, EpochPosition>> {
+    const states = await this.#callAbort(options, 'checkpoint').step(() => this.#awaitStartOffsets())
     const positions = states.map(({ partition, position: { offset, leaderEpoch } }) => {
       return [partition, { offset, leaderEpoch }] as const
     })
@@ -157,11 +167,12 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    * Each partition's current high watermark. A loop that reaches these offsets has read every record that the leaders knew to be
    * committed at the time of the call. The loop may also receive records of partitions added later.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; after `requestTimeoutMs`, LEADER_NOT_AVAILABLE or another leader error;
-   * CLOSED
+   * ABORTED, CLOSED
    */
-  async endOffsets(): Promise<ReadonlyMap<PartitionIndex, Offset>> {
+  async endOffsets(options?: AbortOptions): Promise<ReadonlyMap<PartitionIndex, Offset>> {
     if (this.#isClosed) throw closedError('consumer')
-    const { calls, metadata } = this.#context
+    const { metadata } = this.#context
+    const calls = this.#context.calls.withAbort(this.#callAbort(options, 'endOffsets'))
     const { topic, from, partitions: chosen, requestTimeoutMs } = this.#options
     const offsets = await calls.allOffsets(topic, {
       deadlineMs: calls.deadlineMs(requestTimeoutMs),
@@ -244,6 +255,10 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   /** `await using consumer = client.consumer(...)` closes the consumer at the end of the block. */
   [ASYNC_DISPOSE](): Promise<void> {
     return this.close()
+  }
+
+  #callAbort(options: AbortOptions | undefined, call: string): CallAbort {
+    return new CallAbort(this.#context.abortListeners, resolveSignal(options, call), call)
   }
 
   async #awaitStartOffsets(): Promise<readonly PartitionState[]> {

@@ -3,6 +3,7 @@
 import type { Timer } from '../../base/clock.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
 import type { StartPosition } from '../cluster/start-position.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TokenPosition, TopicIdentity } from '../common/token.ts'
@@ -163,7 +164,7 @@ export class Assignment {
     this.#reader.forgetCausalState(state)
     if (partitions.size === 0) {
       this.#fetcher.removeTopic(fetch)
-      this.#unassignedTopicIdentities.set(topic, this.topicIdentity(topic))
+      this.#rememberIdentity(topic)
       this.#topics.delete(topic)
     }
     this.#fetcher.wake()
@@ -338,6 +339,15 @@ export class Assignment {
     const added = { fetch, partitions: new Map() }
     this.#topics.set(name, added)
     return added
+  }
+
+  /** Keeps only the latest identities, because a pattern may match any number of short-lived topics. */
+  #rememberIdentity(topic: string): void {
+    const identities = this.#unassignedTopicIdentities
+    const identity = this.topicIdentity(topic)
+    identities.delete(topic)
+    identities.set(topic, identity)
+    if (identities.size > TOPICS_PER_GROUP_MAX) identities.delete(identities.keys().next().value!)
   }
 
   #subscription({ topic }: OwnedPartition): SubscriptionState {

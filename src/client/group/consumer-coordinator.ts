@@ -24,6 +24,7 @@ export class ConsumerCoordinator {
   readonly #startOffsetResolver: StartOffsetResolver | null
   readonly #onClosed: () => void
   #isStarted = false
+  #isMembershipStarted = false
   #hasJoined = false
   #isReading = false
   #notConsumingSinceMs = 0
@@ -37,9 +38,15 @@ export class ConsumerCoordinator {
     this.#context = context
     this.#assignment = assignment
     this.#onClosed = onClosed
-    const topicWatcher = new TopicWatcher(context, () => {
-      if (group === null && topicWatcher.hasMetadataForAllTopics)
-        this.#rebalancer.assign(topicWatcher.partitions())
+    const topicWatcher = new TopicWatcher(context, {
+      onChanged: () => {
+        if (group === null && topicWatcher.hasMetadataForAllTopics)
+          this.#rebalancer.assign(topicWatcher.partitions())
+      },
+      onSubscriptionChanged: () => {
+        this.#rebalancer.dropUnsubscribedTopics()
+        this.#sendSubscription()
+      },
     })
     const membership = group === null ? null : this.#createMembership(group)
     const committer = membership && new OffsetCommitter(context, membership, assignment)
@@ -55,6 +62,10 @@ export class ConsumerCoordinator {
       committer,
       startOffsetResolver,
     })
+  }
+
+  get topicWatcher(): TopicWatcher {
+    return this.#topicWatcher
   }
 
   get isClosing(): boolean {
@@ -170,7 +181,7 @@ export class ConsumerCoordinator {
     return groupHealth(this.#context, this.#assignment, {
       isOpen: !this.isClosing,
       fatalError: this.#fatalError,
-      missingTopicError: this.#topicWatcher.missingTopicError,
+      topicError: this.#topicWatcher.missingTopicError ?? this.#topicWatcher.listingError,
       memberId: this.#membership?.memberId ?? null,
       memberEpoch: this.#membership?.memberEpoch ?? 0,
       retryState,
@@ -196,6 +207,7 @@ export class ConsumerCoordinator {
   #createMembership(groupId: string): Membership {
     return new Membership(this.#context, groupId, {
       rebalanceTimeoutMs: rebalanceMaxMs(this.#context.options.revokeTimeoutMs),
+      subscribedTopics: () => this.#topicWatcher.topics,
       ownedPartitions: () => this.#rebalancer.ownedOrTargetPartitions(),
       onAssignment: (partitions, missingTopics) => {
         this.#hasJoined = true
@@ -211,8 +223,16 @@ export class ConsumerCoordinator {
     this.#isStarted = true
     this.#notConsumingSinceMs = this.#context.clock.monotonicMs()
     this.#scheduleStallCheck()
-    this.#membership?.start()
+    this.#sendSubscription()
     this.#topicWatcher.start()
+  }
+
+  /** Joins only once the patterns are matched: a static member that returned with fewer topics would lose its partitions. */
+  #sendSubscription(): void {
+    if (!this.#topicWatcher.isSubscriptionKnown || this.isClosing) return
+    if (this.#isMembershipStarted) this.#membership?.heartbeatNow()
+    else this.#membership?.start()
+    this.#isMembershipStarted = true
   }
 
   #scheduleStallCheck(): void {

@@ -3,11 +3,13 @@
 // - ConsumerCoordinator: group membership, rebalances, offset commits, startup and shutdown.
 // - PollLoop or HandlerScheduler: delivery to a `for await` loop or to the handlers of `run`.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { parseSeekTarget } from '../cluster/start-position.ts'
+import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
 import { isNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
@@ -33,6 +35,15 @@ const invalidArgumentError = (detail: string): VltavaError => new VltavaError('I
  *
  * A group processes every record at least once: an offset is committed only after the records before it are processed. Only one
  * loop or `run` can read at a time. The consumer joins on first use and stays a member until closed, however slow your code is.
+ *
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * const client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * await using consumer = client.consumer({ group: 'audit', topics: /^orders\./, from: 'beginning' })
+ * await consumer.run(({ topic, offset }) => console.log(topic, offset), { concurrency: 8 })
+ * ```
  */
 export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   readonly #context: GroupContext
@@ -62,8 +73,9 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     return this.#context.options.group
   }
 
+  /** The topics given by name, then those that currently match a pattern. Patterns are first matched on first use. */
   get topics(): readonly string[] {
-    return this.#context.options.topics
+    return this.#coordinator.topicWatcher.topics
   }
 
   /** True as soon as `close` is called, the signal aborts, or a fatal error occurs. */
@@ -75,8 +87,8 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    * Reads record by record. A record counts as processed when the loop requests the next one. If you exit the loop, the current
    * record is delivered again, unless the loop body called `commit()`. Exiting does not close the consumer.
    * @throws VltavaError (from the loop) as a Consumer's loop does; the fatal errors UNRELEASED_INSTANCE_ID, FENCED_INSTANCE_ID,
-   * INCONSISTENT_GROUP_PROTOCOL and HANDLER_FAILED (from a callback); the coordinator's error if the first join keeps failing for
-   * `requestTimeoutMs`.
+   * INCONSISTENT_GROUP_PROTOCOL, GROUP_MAX_SIZE_REACHED (a pattern matches too many topics) and HANDLER_FAILED (from a callback);
+   * the coordinator's error if the first join keeps failing for `requestTimeoutMs`.
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord> {
     return this.#startPollLoop<ConsumerRecord>({
@@ -99,13 +111,17 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   async run(handler: RecordHandler, options: RunOptions = {}): Promise<void> {
     if (typeof handler !== 'function')
       throw invalidArgumentError(`run: the handler must be a function, got ${showValue(handler)}.`)
+    const runOptions = resolveRunOptions(options, this.#context.options.topics)
     const scheduler = new HandlerScheduler(this.#context, this.#assignment, {
-      ...resolveRunOptions(options, this.topics),
+      ...runOptions,
       handler,
       hasEnded: () => this.#coordinator.hasConsumptionEnded(),
     })
     this.#coordinator.beginReading()
     try {
+      // A dead letter that the consumer read again would fail again, and circle for ever.
+      const { deadLetterTopic } = runOptions.retry
+      if (deadLetterTopic !== null) this.#coordinator.topicWatcher.exclude(deadLetterTopic)
       await scheduler.run()
     } finally {
       // Commit now: if `run` throws, the process may exit before the next auto-commit.
@@ -117,10 +133,15 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   /**
    * Joins the group and resolves once the start offsets of every topic are fixed. From then on, `from: 'end'` misses no record.
    * Partitions that other members must release first are assigned later.
-   * @throws VltavaError as the record loop does; after `requestTimeoutMs`, the error that is blocking the consumer; CLOSED
+   * @throws VltavaError as the record loop does; after `requestTimeoutMs`, the error that is blocking the consumer; ABORTED,
+   * which leaves the consumer open; CLOSED
    */
-  ready(): Promise<void> {
-    return this.#coordinator.ready()
+  ready(options?: AbortOptions): Promise<void> {
+    try {
+      return this.#callAbort(options, 'ready').step(() => this.#coordinator.ready())
+    } catch (error) {
+      return Promise.reject(error)
+    }
   }
 
   /** The partitions that the consumer currently owns. */
@@ -129,8 +150,8 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   }
 
   /** The oldest unprocessed offset of each owned partition. Throws as `ready` does. */
-  async positions(): Promise<readonly TopicPosition[]> {
-    await this.#coordinator.awaitPositions()
+  async positions(options?: AbortOptions): Promise<readonly TopicPosition[]> {
+    await this.#callAbort(options, 'positions').step(() => this.#coordinator.awaitPositions())
     return this.#assignment
       .partitions()
       .flatMap((owned) =>
@@ -139,23 +160,21 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   }
 
   /**
-   * The high watermark of every partition of the topics, whether owned or not.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; a leader's error after `requestTimeoutMs`; CLOSED
+   * The high watermark of every partition of the topics, whether owned or not. Patterns are matched anew for this call.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; a leader's error after `requestTimeoutMs`; ABORTED, CLOSED
    */
-  async endOffsets(): Promise<readonly (TopicPartition & { readonly offset: Offset })[]> {
+  async endOffsets(
+    options?: AbortOptions,
+  ): Promise<readonly (TopicPartition & { readonly offset: Offset })[]> {
     this.#coordinator.checkUsable()
-    const { client, options } = this.#context
-    const deadlineMs = client.calls.deadlineMs(options.requestTimeoutMs)
-    const ends = this.topics.toSorted().map(async (topic) => {
-      const offsets = await client.calls.allOffsets(topic, {
-        deadlineMs,
-        queriesFor: ({ partitions }) =>
-          new Map(partitions.map(({ partition }) => [partition, { type: 'latest' }])),
-      })
-      return [...offsets]
-        .map(([partition, { highWatermark }]) => ({ topic, partition, offset: highWatermark }))
-        .toSorted((a, b) => a.partition - b.partition)
-    })
+    const { requestTimeoutMs, topicPatterns } = this.#context.options
+    const calls = this.#context.client.calls.withAbort(this.#callAbort(options, 'endOffsets'))
+    const deadlineMs = calls.deadlineMs(requestTimeoutMs)
+    const topics =
+      topicPatterns.length === 0
+        ? this.topics
+        : await this.#coordinator.topicWatcher.listTopics(calls, deadlineMs)
+    const ends = topics.toSorted().map((topic) => this.#endOffsetsOf(topic, calls, deadlineMs))
     return (await Promise.all(ends)).flat()
   }
 
@@ -164,17 +183,20 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    * marks its current record or batch as processed, so do not call it from a timer. That does not apply during `onAssigned` and
    * `onRevoked`, nor to a running handler of `run`.
    * @throws VltavaError STALE_MEMBER_EPOCH if a partition was reassigned; OFFSET_OUT_OF_RANGE after a seek beyond the log end;
-   * the coordinator's error after `requestTimeoutMs`; INVALID_ARGUMENT without a group or with an argument; CLOSED
+   * the coordinator's error after `requestTimeoutMs`; INVALID_ARGUMENT without a group or with offsets; ABORTED, after
+   * which the offsets may still be committed; CLOSED
    */
-  async commit(...given: readonly never[]): Promise<void> {
+  async commit(options?: AbortOptions, ...rest: readonly never[]): Promise<void> {
     // Kafka's clients accept offsets here. Ignoring them would commit other offsets than the caller intended, so reject them.
-    if (given.length > 0)
+    if (rest.length > 0 || !isOnlyAbortOptions(options))
       throw invalidArgumentError(
         'commit: takes no offsets; it stores the processed positions. For another position, seek first.',
       )
     if (this.group === null)
       throw invalidArgumentError('commit: only a group stores positions. Give the option "group".')
-    await this.#coordinator.commit(this.#loop?.current ?? null)
+    await this.#callAbort(options, 'commit').change(() =>
+      this.#coordinator.commit(this.#loop?.current ?? null),
+    )
   }
 
   /**
@@ -248,6 +270,31 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     return this.close()
   }
 
+  #callAbort(options: AbortOptions | undefined, call: string): CallAbort {
+    return new CallAbort(this.#context.client.abortListeners, resolveSignal(options, call), call)
+  }
+
+  async #endOffsetsOf(
+    topic: string,
+    calls: ClusterRequests,
+    deadlineMs: number,
+  ): Promise<readonly (TopicPartition & { readonly offset: Offset })[]> {
+    try {
+      const offsets = await calls.allOffsets(topic, {
+        deadlineMs,
+        queriesFor: ({ partitions }) =>
+          new Map(partitions.map(({ partition }) => [partition, { type: 'latest' }])),
+      })
+      return [...offsets]
+        .map(([partition, { highWatermark }]) => ({ topic, partition, offset: highWatermark }))
+        .toSorted((a, b) => a.partition - b.partition)
+    } catch (thrown) {
+      const isDeleted = toVltavaError(thrown).code === 'UNKNOWN_TOPIC_OR_PARTITION'
+      if (isDeleted && !this.#coordinator.topicWatcher.isNamed(topic)) return []
+      throw thrown
+    }
+  }
+
   #startPollLoop<T>({
     take,
     advance,
@@ -270,11 +317,25 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     this.#coordinator.checkUsable()
     if (!Array.isArray(given))
       throw invalidArgumentError(`${call}: needs a list of { topic, partition }, got ${showValue(given)}.`)
+    const { topicWatcher } = this.#coordinator
+    const { topics, topicPatterns } = this.#context.options
+    const isSelected = (topic: unknown): boolean =>
+      typeof topic === 'string' && (topicWatcher.isNamed(topic) || topicWatcher.isMatch(topic))
     for (const one of given as readonly (Partial<TopicPartition> | null | undefined)[]) {
       const isPartition = isNonNegativeInteger(one?.partition) && one.partition < PARTITIONS_PER_TOPIC_MAX
-      if (isPartition && this.topics.includes(one.topic ?? '')) continue
-      const detail = `${call}: needs { topic, partition } with one of the topics ${showValue(this.topics)}, got ${showValue(one)}.`
+      if (isPartition && isSelected(one.topic)) continue
+      const detail = `${call}: needs { topic, partition } with one of the topics ${showValue([...topics, ...topicPatterns])}, got ${showValue(one)}.`
       throw invalidArgumentError(detail)
     }
   }
+}
+
+/** Whether the argument is nothing or `{ signal }`. The prototype is checked because a Map of offsets has no keys of its own. */
+function isOnlyAbortOptions(given: unknown): boolean {
+  // `resolveSignal` has a better message for a bare signal.
+  if (given === undefined || given instanceof AbortSignal) return true
+  if (typeof given !== 'object' || given === null) return false
+  const prototype: unknown = Object.getPrototypeOf(given)
+  const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null
+  return isPlain && Object.keys(given).every((key) => key === 'signal')
 }

@@ -47,7 +47,7 @@ export interface GroupConsumerHealth {
 export interface GroupConsumerState extends Pick<GroupConsumerHealth, 'memberId' | 'memberEpoch'> {
   readonly isOpen: boolean
   readonly fatalError: VltavaError | null
-  readonly missingTopicError: VltavaError | null
+  readonly topicError: VltavaError | null
   /** The longest-running failure of requests to the coordinator. */
   readonly retryState: RetryState | null
   /** The monotonic time at which the application stopped reading records; null while it is reading. */
@@ -59,7 +59,7 @@ export function groupHealth(
   assignment: Assignment,
   status: GroupConsumerState,
 ): GroupConsumerHealth {
-  const { isOpen, fatalError, retryState, missingTopicError } = status
+  const { isOpen, fatalError, retryState, topicError } = status
   const partitions = partitionsHealth(context, assignment)
   const stalled = isOpen
     ? (findApplicationStall(context, assignment, status) ??
@@ -76,7 +76,7 @@ export function groupHealth(
     lagRecords: partitions.reduce((sum, { lagRecords }) => sum + (lagRecords ?? 0), 0),
     lagSeconds: partitions.reduce((max, { lagSeconds }) => Math.max(max, lagSeconds ?? 0), 0),
     bufferedBytes: assignment.bufferedBytes,
-    lastError: fatalError ?? missingTopicError ?? retryState?.error ?? partitionError,
+    lastError: fatalError ?? topicError ?? retryState?.error ?? partitionError,
     unmetDependencies: assignment.unmetDependencyCount,
     partitions,
   }
@@ -141,9 +141,9 @@ function findClusterStall(
   assignment: Assignment,
   status: GroupConsumerState & Pick<GroupConsumerHealth, 'partitions'>,
 ): Stall | null {
-  const { retryState, missingTopicError, partitions } = status
+  const { retryState, topicError, partitions } = status
   const { problemAfterMs } = options
-  if (missingTopicError !== null) return { reason: 'topic', detail: missingTopicError.message, record: null }
+  if (topicError !== null) return { reason: 'topic', detail: topicError.message, record: null }
   const stuck = partitions.find(
     (one) => !one.isPaused && (one.hasFailed || one.failingForMs >= problemAfterMs),
   )

@@ -1,3 +1,4 @@
+import { isRegExp } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ASSIGNORS, checkGroupId, GROUP_NAME_PATTERN } from '../../model/group-names.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -23,7 +24,7 @@ export interface Stall {
   /**
    * - `handler`: your code has not finished a record.
    * - `not-reading`: records are buffered, but no loop or `run` is reading them.
-   * - `topic`: a topic is missing.
+   * - `topic`: a topic is missing, or the topics cannot be listed to match a pattern.
    * - `partition`: a partition cannot be read.
    * - `coordinator`: joining the group or committing is failing.
    */
@@ -79,7 +80,8 @@ const GROUP_OPTIONS = {
   ...MEMBER_OPTIONS,
   ...FETCH_OPTIONS,
   /**
-   * Where to start in a topic without committed offsets. Partitions created later start at their beginning. Default `'end'`.
+   * Where to start in a topic without committed offsets. Partitions created later start at their beginning. So do the topics that
+   * match a pattern, except those that match when the group first starts. Default `'end'`.
    */
   from: customOption<StartPosition>({
     fallback: 'end',
@@ -109,20 +111,33 @@ const GROUP_OPTIONS = {
 const CONSUMER_SIGNATURE = { call: 'consumer', required: ['topics'] } as const
 
 /** Options of a multi-topic or group consumer. Only `topics` is required. */
-export type GroupConsumerOptions = OptionsInput<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
+export type GroupConsumerOptions = OptionsInput<typeof GROUP_OPTIONS> & {
+  /**
+   * The topics to read: a pattern, or a list of names and patterns; at most 1,000 topics in all. A matching topic that is created
+   * later is read from its beginning, and a deleted one is dropped. Patterns never select internal topics, topics that the client
+   * may not read, or the `deadLetterTopic` of `run`.
+   */
+  readonly topics: RegExp | readonly (string | RegExp)[]
+}
 export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
+  /** The topics that were given by name. */
   readonly topics: readonly string[]
+  readonly topicPatterns: readonly RegExp[]
   /** Not a public option: the topics that start at their beginning without committed offsets, regardless of `from`. */
   readonly topicsFromBeginning: readonly string[]
 }
 
 export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupOptions {
-  const { topics, ...rest } = given
-  if (!isTopics(topics)) {
+  const { topics: givenTopics, ...rest } = given
+  const selectors = isRegExp(givenTopics) ? [givenTopics] : givenTopics
+  if (!isTopics(selectors)) {
     const hint = 'topic' in given ? ` Write topics: [${showValue(given.topic)}] in place of topic.` : ''
-    const detail = `consumer: option "topics" must be a list of 1 to ${TOPICS_PER_GROUP_MAX} names, got ${showValue(topics)}.${hint}`
+    const detail = `consumer: option "topics" must be a list of 1 to ${TOPICS_PER_GROUP_MAX} names or RegExps, or one RegExp, got ${showValue(givenTopics)}.${hint}`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
+  const topics = selectors.filter((one) => typeof one === 'string')
+  // Matching writes to `lastIndex`, so use copies of the caller's objects.
+  const topicPatterns = selectors.filter(isRegExp).map((pattern) => new RegExp(pattern))
   for (const topic of topics) if (!topic.startsWith('__')) checkTopicName(topic)
   const options = resolveOptions(GROUP_OPTIONS, rest, CONSUMER_SIGNATURE)
   const [memberOption] =
@@ -130,10 +145,10 @@ export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupO
   if (options.group !== null) checkGroupId(options.group)
   else if (memberOption !== undefined)
     throw new VltavaError('INVALID_ARGUMENT', `consumer: option "${memberOption}" needs the option "group".`)
-  return { ...options, topics: [...new Set(topics)], topicsFromBeginning: [] }
+  return { ...options, topics: [...new Set(topics)], topicPatterns, topicsFromBeginning: [] }
 }
 
 function isTopics(value: unknown): boolean {
   if (!Array.isArray(value) || value.length === 0 || value.length > TOPICS_PER_GROUP_MAX) return false
-  return value.every((topic) => typeof topic === 'string')
+  return value.every((topic) => typeof topic === 'string' || isRegExp(topic))
 }

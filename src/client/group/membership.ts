@@ -19,6 +19,7 @@ import { type AssignedPartition, groupByTopic } from './owned-partition.ts'
 const LEAVE_TIMEOUT_MS = 2_000
 
 export interface MembershipListener {
+  subscribedTopics(): readonly string[]
   /** The partitions that the consumer reads, is about to read, or has not released yet. */
   ownedPartitions(): Iterable<AssignedPartition>
   onAssignment(partitions: readonly AssignedPartition[], missingTopics: readonly string[]): void
@@ -129,7 +130,7 @@ export class Membership implements MemberListener {
       this.#heartbeatConnection = { connection, stop: connection.onClose(() => this.heartbeatNow()) }
     }
     const { client, options } = this.#context
-    const { topics, instanceId, assignor } = options
+    const { instanceId, assignor } = options
     const request = {
       groupId: this.groupId,
       memberId: this.memberId,
@@ -137,7 +138,7 @@ export class Membership implements MemberListener {
       instanceId,
       clientId: client.settings.clientId,
       rack: client.settings.rack,
-      topics,
+      topics: this.#listener.subscribedTopics(),
       assignor,
       rebalanceTimeoutMs: this.#listener.rebalanceTimeoutMs,
       owned: groupByTopic(this.#listener.ownedPartitions()),

@@ -61,8 +61,10 @@ export class Rebalancer {
     return [...(this.#targetAssignment?.values() ?? []), ...this.#options.assignment.partitions()]
   }
 
-  assign(partitions: readonly AssignedPartition[]): void {
-    const { assignment, membership } = this.#options
+  assign(assigned: readonly AssignedPartition[]): void {
+    const { assignment, membership, topicWatcher } = this.#options
+    // The assignment may predate the last change of the subscription.
+    const partitions = assigned.filter(({ topic }) => topicWatcher.isSubscribed(topic))
     const before = this.#targetAssignment
     if (before?.size === partitions.length && partitions.every((one) => before.has(partitionKeyOf(one))))
       return
@@ -72,6 +74,11 @@ export class Rebalancer {
     const isFree = (one: AssignedPartition): boolean =>
       !this.#targetAssignment!.has(partitionKeyOf(one)) && assignment.find(one) === null
     if ([...(before?.values() ?? [])].some(isFree)) membership?.heartbeatNow()
+  }
+
+  /** Stops delivering topics that have left the subscription, without waiting for the coordinator to revoke them. */
+  dropUnsubscribedTopics(): void {
+    if (this.#targetAssignment !== null) this.assign([...this.#targetAssignment.values()])
   }
 
   /** Drops all partitions at once, without a commit: other members may already own them. */

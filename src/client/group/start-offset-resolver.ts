@@ -1,8 +1,13 @@
 // Finds where newly assigned partitions start: fetches the committed offsets, and commits initial ones for a topic that has none.
 // That commit precedes the first read, because a successor that looked up "the end" again would skip the records in between.
+//
+// For topics that match a pattern, `from` applies only while the group has no committed offsets at all. A match that lacks them
+// afterwards is newer than the group, even if this member has just started, so it is read from its beginning.
 import { queueMicrotask } from '../../base/async/microtask.ts'
-import { type EpochPosition, VltavaError } from '../../model/errors.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import { type EpochPosition, toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey, TopicId } from '../../model/ids.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
 import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
@@ -21,6 +26,14 @@ import type { TopicWatcher } from './topic-watcher.ts'
 const STARTS_AT_END_WARNING =
   'The group is new or its committed offsets have expired, so it skips the records before this offset. ' +
   "To read them, reset the group; to avoid this, set from: 'beginning'."
+
+/** Errors about a matched topic that has just left the subscription, or that the coordinator does not know as part of it yet. */
+const TOPIC_NOT_SUBSCRIBED_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'UNKNOWN_TOPIC_ID',
+  'TOPIC_AUTHORIZATION_FAILED',
+  'STALE_MEMBER_EPOCH',
+])
 
 interface PartitionStart extends AssignedPartition {
   readonly offset: Offset
@@ -50,7 +63,10 @@ export class StartOffsetResolver {
     if (this.#context.options.from === 'beginning') return committed
     const unstarted = new Map(partitions.map(({ topicId, topic }) => [topicId, topic]))
     for (const one of partitions) if (committed.has(partitionKeyOf(one))) unstarted.delete(one.topicId)
-    await Promise.all([...unstarted].map(([topicId, topic]) => this.#commitInitialOffsets(topic, topicId)))
+    // The matches go first, because a named topic's initial commit would make the group look as if it had started before.
+    if (unstarted.size > 0 && this.#topicWatcher.matches.size > 0) await this.#commitInitialOffsetsOfMatches()
+    const named = [...unstarted].filter(([, topic]) => this.#topicWatcher.isNamed(topic))
+    await Promise.all(named.map(([topicId, topic]) => this.#commitInitialOffsets(topic, topicId)))
     if (this.#pendingSkipWarnings.size > 0) await this.#warnOfSkippedRecords()
     return unstarted.size === 0 ? committed : await this.#fetchCommittedOffsets(partitions)
   }
@@ -81,11 +97,12 @@ export class StartOffsetResolver {
     if (onStartedAtEnd !== null && positions.length > 0) queueMicrotask(() => onStartedAtEnd(positions))
   }
 
+  /** @param partitions null for all of the group's offsets. */
   async #fetchCommittedOffsets(
-    partitions: readonly AssignedPartition[],
+    partitions: readonly AssignedPartition[] | null,
   ): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
     const { groupId } = this.#membership
-    const request = { groupId, topics: groupByTopic(partitions) }
+    const request = { groupId, topics: partitions && groupByTopic(partitions) }
     const { body } = await this.#membership.coordinator.sendOnce((connection, timeoutMs) =>
       connection.request(fetchPositions, request, { timeoutMs }),
     )
@@ -107,8 +124,40 @@ export class StartOffsetResolver {
     const atEnd = starts.filter(({ skippedOffsetsCount }) => skippedOffsetsCount > 0)
     // Check all partitions first: this member may own only ones added later, while the group has offsets for the others.
     if (atEnd.length > 0 && (await this.#fetchCommittedOffsets(starts)).size > 0) return
-    for (const start of atEnd) this.#pendingSkipWarnings.set(partitionKeyOf(start), start)
-    const positions = starts.map(({ offset, partition }) => ({
+    const { body } = await this.#sendInitialCommit(starts)
+    for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
+  }
+
+  /** If the group is new, commits all matches in one request, so that no other member sees only some of them as started. */
+  async #commitInitialOffsetsOfMatches(): Promise<void> {
+    if ((await this.#fetchCommittedOffsets(null)).size > 0) return
+    const lookups = [...this.#topicWatcher.matches.keys()].map((topic) => this.#lookUpMatchedTopic(topic))
+    const starts = (await Promise.all(lookups)).flat()
+    if (starts.length === 0) return
+    const { body } = await this.#sendInitialCommit(starts)
+    for (const { error } of body.positions)
+      if (error !== null && !TOPIC_NOT_SUBSCRIBED_ERRORS.has(error.code)) throw fromWireError(error)
+  }
+
+  async #lookUpMatchedTopic(topic: string): Promise<readonly PartitionStart[]> {
+    const { calls } = this.#context.client
+    try {
+      return await this.#lookUpStartOffsets(
+        await calls.topic(topic, calls.deadlineMs(COORDINATOR_TIMEOUT_MS)),
+      )
+    } catch (thrown) {
+      const error = toVltavaError(thrown)
+      if (error.retriable || !TOPIC_NOT_SUBSCRIBED_ERRORS.has(error.code)) throw error
+      return []
+    }
+  }
+
+  #sendInitialCommit(
+    starts: readonly PartitionStart[],
+  ): Promise<{ readonly body: ResponseOf<typeof commitPositions> }> {
+    for (const start of starts)
+      if (start.skippedOffsetsCount > 0) this.#pendingSkipWarnings.set(partitionKeyOf(start), start)
+    const positions = starts.map(({ topicId, offset, partition }) => ({
       topicId,
       partition,
       offset,
@@ -117,10 +166,9 @@ export class StartOffsetResolver {
     }))
     const { groupId, memberId, memberEpoch } = this.#membership
     const request = { groupId, member: { memberId, memberEpoch }, initial: true, positions }
-    const { body } = await this.#membership.coordinator.sendOnce((connection, timeoutMs) =>
+    return this.#membership.coordinator.sendOnce((connection, timeoutMs) =>
       connection.request(commitPositions, request, { timeoutMs }),
     )
-    for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
   }
 
   async #lookUpStartOffsets(snapshot: TopicSnapshot): Promise<readonly PartitionStart[]> {

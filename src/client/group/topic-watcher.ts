@@ -1,34 +1,107 @@
-// Tracks a consumer's topics in the metadata: which are missing, and which partitions were created after the consumer started.
-import type { VltavaError } from '../../model/errors.ts'
-import type { TopicId } from '../../model/ids.ts'
+// Tracks a consumer's topics in the metadata: which match its patterns, which are missing, and which partitions were created
+// after the consumer started. A named topic that does not exist is an error; a matched one just leaves the subscription.
+import { VltavaError } from '../../model/errors.ts'
+import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { StartPosition } from '../cluster/start-position.ts'
+import { type MatchedTopic, TopicMatcher, type TopicMatches } from '../consumer/topic-matcher.ts'
 import type { GroupContext } from './group-context.ts'
 import type { AssignedPartition } from './owned-partition.ts'
 
-type InitialTopicState = { readonly topicId: TopicId; readonly partitionsCount: number } | null
+export interface TopicWatcherListener {
+  /** Called when a topic appears, disappears or gains partitions. */
+  onChanged(): void
+  /** Called when the patterns have been matched for the first time, and whenever `topics` changes afterwards. */
+  onSubscriptionChanged(): void
+}
 
 export class TopicWatcher {
   readonly #context: GroupContext
-  readonly #onChanged: () => void
+  readonly #listener: TopicWatcherListener
+  /** null if the consumer has no patterns. */
+  readonly #matcher: TopicMatcher | null
+  readonly #namedTopics: ReadonlySet<string>
+  readonly #excludedTopics = new Set<string>()
   readonly #existingTopics = new Map<string, TopicView>()
   readonly #errorByMissingTopic = new Map<string, VltavaError>()
-  /** Each topic as the consumer first saw it; null if it was missing. */
-  readonly #initialStateByTopic = new Map<string, InitialTopicState>()
+  /** Each topic as the consumer first saw it; null if it was missing, or began to match later. */
+  readonly #initialStateByTopic = new Map<string, MatchedTopic | null>()
+  #matches: TopicMatches | null = null
+  #topics: readonly string[]
   #stopListening: (() => void) | null = null
 
-  /** @param onChanged called when a topic appears, disappears or gains partitions. */
-  constructor(context: GroupContext, onChanged: () => void) {
+  constructor(context: GroupContext, listener: TopicWatcherListener) {
+    const { client, options, fail } = context
     this.#context = context
-    this.#onChanged = onChanged
+    this.#listener = listener
+    this.#topics = options.topics
+    this.#namedTopics = new Set(options.topics)
+    this.#matcher =
+      options.topicPatterns.length === 0
+        ? null
+        : new TopicMatcher(client, {
+            isMatch: (topic) => this.isMatch(topic),
+            onMatches: (matches) => this.#setMatches(matches),
+            onFatal: fail,
+          })
+  }
+
+  /** The named topics, followed by the current matches. */
+  get topics(): readonly string[] {
+    return this.#topics
+  }
+
+  get matches(): TopicMatches {
+    return this.#matches ?? new Map()
+  }
+
+  /** False until the patterns have been matched for the first time. */
+  get isSubscriptionKnown(): boolean {
+    return this.#matcher === null || this.#matches !== null
   }
 
   get hasMetadataForAllTopics(): boolean {
-    return this.#existingTopics.size + this.#errorByMissingTopic.size === this.#context.options.topics.length
+    const knownCount = this.#existingTopics.size + this.#errorByMissingTopic.size
+    return this.isSubscriptionKnown && knownCount === this.#topics.length
   }
 
   get missingTopicError(): VltavaError | null {
     return this.#errorByMissingTopic.size === 0 ? null : [...this.#errorByMissingTopic.values()][0]!
+  }
+
+  /** Why the patterns could not be matched for `problemAfterMs`, so that new topics go unnoticed. */
+  get listingError(): VltavaError | null {
+    return this.#matcher?.errorLastingFor(this.#context.options.problemAfterMs) ?? null
+  }
+
+  isNamed(topic: string): boolean {
+    return this.#namedTopics.has(topic)
+  }
+
+  /** Whether the patterns select a topic of this name, which need not exist. A named topic does not count as a match. */
+  isMatch(topic: string): boolean {
+    if (topic.startsWith('__') || this.isNamed(topic) || this.#excludedTopics.has(topic)) return false
+    // Unlike `test`, `search` keeps no state between calls if the pattern has the flag g or y.
+    return this.#context.options.topicPatterns.some((pattern) => topic.search(pattern) >= 0)
+  }
+
+  isSubscribed(topic: string): boolean {
+    return this.isNamed(topic) || this.#matches?.has(topic) === true
+  }
+
+  /** From now on, the patterns do not select this topic. */
+  exclude(topic: string): void {
+    if (!this.isMatch(topic)) return
+    this.#excludedTopics.add(topic)
+    if (this.#matches?.has(topic)) this.#setMatches(this.#matches)
+  }
+
+  /** The named topics and the matches as of now, even if the consumer has not started. Requires patterns. */
+  async listTopics(calls: ClusterRequests, deadlineMs: number): Promise<readonly string[]> {
+    const topics = [...this.#namedTopics, ...(await this.#matcher!.listOnce(calls, deadlineMs)).keys()]
+    if (topics.length > TOPICS_PER_GROUP_MAX) throw this.#tooManyTopicsError(topics.length)
+    return topics
   }
 
   partitions(): readonly AssignedPartition[] {
@@ -41,8 +114,9 @@ export class TopicWatcher {
   startPosition({ topic, topicId, partition }: AssignedPartition): StartPosition {
     const { from, topicsFromBeginning } = this.#context.options
     const first = this.#initialStateByTopic.get(topic)
-    const isNew = first !== undefined && (first?.topicId !== topicId || partition >= first.partitionsCount)
-    return isNew || topicsFromBeginning.includes(topic) ? 'beginning' : from
+    if (topicsFromBeginning.includes(topic)) return 'beginning'
+    if (first === undefined) return this.isNamed(topic) ? from : 'beginning'
+    return first?.topicId === topicId && partition < first.partitionsCount ? from : 'beginning'
   }
 
   /** Refreshes metadata if the coordinator reports a known topic as missing, since brokers do not push topic deletions. */
@@ -55,17 +129,60 @@ export class TopicWatcher {
     const { client, options } = this.#context
     for (const topic of options.topics) client.metadata.retain(topic)
     this.#stopListening = client.metadata.onUpdate(() => this.#checkForTopicChanges())
+    this.#matcher?.start()
     this.#checkForTopicChanges()
   }
 
   close(): void {
     if (this.#stopListening === null) return
-    const { client, options } = this.#context
     this.#stopListening()
-    for (const topic of options.topics) client.metadata.release(topic)
+    this.#stopListening = null
+    this.#matcher?.close()
+    for (const topic of this.#topics) this.#context.client.metadata.release(topic)
   }
 
-  #checkForTopicChanges(): void {
+  #setMatches(listed: TopicMatches): void {
+    if (this.#stopListening === null) return
+    const { client, options, fail } = this.#context
+    const { metadata } = client
+    // A topic may have been excluded while the listing was in flight.
+    const matches = new Map([...listed].filter(([name]) => !this.#excludedTopics.has(name)))
+    const topics = [...options.topics, ...[...matches.keys()].toSorted()]
+    if (topics.length > TOPICS_PER_GROUP_MAX) {
+      fail(this.#tooManyTopicsError(topics.length))
+      return
+    }
+    const before = this.#matches
+    const removed = [...(before?.keys() ?? [])].filter((name) => !matches.has(name))
+    const added = [...matches].filter(([name]) => before?.has(name) !== true)
+    this.#matches = matches
+    this.#topics = topics
+    for (const name of removed) {
+      metadata.release(name)
+      this.#existingTopics.delete(name)
+      this.#initialStateByTopic.delete(name)
+    }
+    for (const [name, state] of added) {
+      metadata.retain(name)
+      this.#initialStateByTopic.set(name, before === null ? state : null)
+    }
+    const isCacheBehind = [...matches].some(([name, { topicId, partitionsCount }]) => {
+      const cached = metadata.view.topic(name)
+      return cached !== null && (cached.topicId !== topicId || cached.partitions.length < partitionsCount)
+    })
+    if (isCacheBehind) metadata.requestRefresh()
+    if (before !== null && removed.length + added.length === 0) return
+    this.#listener.onSubscriptionChanged()
+    this.#checkForTopicChanges(true)
+  }
+
+  #tooManyTopicsError(count: number): VltavaError {
+    const { topicPatterns } = this.#context.options
+    const detail = `With the matches of ${topicPatterns.join(', ')}, the consumer would read ${count} topics; at most ${TOPICS_PER_GROUP_MAX} are allowed. Narrow the pattern, or divide the topics among several groups.`
+    return new VltavaError('GROUP_MAX_SIZE_REACHED', detail)
+  }
+
+  #checkForTopicChanges(hasSubscriptionChanged = false): void {
     const { client, options, changeNotifier, fail } = this.#context
     // A topic authorization error is fatal even with `waitForTopics`, which only waits for missing topics to be created.
     const denied = options.topics
@@ -76,8 +193,9 @@ export class TopicWatcher {
       fail(failure)
       return
     }
-    if (options.topics.filter((name) => this.#updateTopicState(name)).length === 0) return
-    this.#onChanged()
+    const changed = this.#topics.filter((name) => this.#updateTopicState(name))
+    if (changed.length === 0 && !hasSubscriptionChanged) return
+    this.#listener.onChanged()
     changeNotifier.notify()
   }
 
@@ -97,6 +215,10 @@ export class TopicWatcher {
     metadata.requestRefresh()
     const unknown = metadata.view.unknownTopic(name)
     if (unknown === null || this.#errorByMissingTopic.has(name)) return false
+    if (!this.isNamed(name)) {
+      this.#matcher!.requestListing()
+      return false
+    }
     if (!this.#initialStateByTopic.has(name)) this.#initialStateByTopic.set(name, null)
     const nowMs = clock.monotonicMs()
     const error = unknownTopicError(name, { unknown, nowMs, waitMs: UNKNOWN_TOPIC_WAIT_MS })
