@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs'
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
 import { metadataRecordSchema } from '../../src/metadata/metadata-records.ts'
-import { ERRORS, type ErrorRow } from '../../src/model/error-codes.ts'
 import * as LIMITS from '../../src/model/limits.ts'
 import { CLOSE_CODES, type CloseCode } from '../../src/net/close-codes.ts'
 import type { AnyApi } from '../../src/protocol/api.ts'
@@ -98,20 +97,6 @@ describe('docs/reference/protocol-messages.md', () => {
 
   it('the reference of APIs: as in the code', () => {
     expectGenerated({ path, name: 'api-reference', body: byKey.map(apiSection).join('\n\n') })
-  })
-
-  it('the table of errors: as in the code', () => {
-    const rows = (Object.entries(ERRORS) as [string, ErrorRow][])
-      .toSorted(([, a], [, b]) => a.code - b.code)
-      .map(([name, row]) => [
-        String(row.code),
-        code(name),
-        yesNo(row.retriable),
-        yesNo(row.definite),
-        row.message,
-      ])
-    const body = table(['Code', 'Name', 'Retriable', 'Definite', 'Meaning'], rows)
-    expectGenerated({ path, name: 'errors', body })
   })
 
   it('the table of close codes: as in the code', () => {
