@@ -64,7 +64,9 @@ describe('docs/monitoring', () => {
   })
 
   it('the alerts: each metric that docs/operations/monitoring.md advises -> has a rule', () => {
-    const advised = /\| Alert on.*?\n\n/s.exec(read('operations/monitoring.md'))![0].match(/(?<=`)\w+_\w+(?=`)/g)!
+    const advised = /\| Alert on.*?\n\n/s
+      .exec(read('operations/monitoring.md'))![0]
+      .match(/(?<=`)\w+_\w+(?=`)/g)!
     expect(advised.filter((name) => !rules.some(({ expr }) => expr.includes(name)))).toEqual([])
   })
 })
