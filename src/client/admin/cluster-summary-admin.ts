@@ -79,7 +79,7 @@ export class ClusterSummaryAdmin {
     }, calls.deadlineMs(TIMEOUT_MS))
   }
 
-  /** Asks every broker about its logs of one topic, or with null, of all topics. */
+  /** Asks every broker for the sizes of the logs that it leads, of one topic or, with null, of all. */
   async logs(
     topic: string | null,
     options: AbortOptions = {},

@@ -5,7 +5,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
-import { type CallAbort, NEVER_ABORTED } from '../common/abort.ts'
+import { type CallAbort, neverAborted } from '../common/abort.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ClusterView, MetadataResponse } from './cluster-view.ts'
@@ -49,7 +49,7 @@ export class AnyBrokerSender {
    */
   async send<T>(args: AnyBrokerRequest<T>): Promise<T> {
     const { clock, connections, view } = this.#options
-    const { abort = NEVER_ABORTED } = args
+    const { abort = neverAborted() } = args
     const failures = new Map<string, string>()
     const tlsFailures: VltavaError[] = []
     let brokerError: VltavaError | null = null

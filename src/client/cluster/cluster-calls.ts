@@ -9,7 +9,7 @@ import { tlsFailureCause } from '../../net/tls.ts'
 import type { Api } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
-import { type CallAbort, NEVER_ABORTED } from '../common/abort.ts'
+import { type CallAbort, neverAborted } from '../common/abort.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
 import { type AnyBrokerSender, type BrokerRequest, metadataRequest } from './any-broker.ts'
@@ -64,7 +64,7 @@ export class ClusterRequests {
 
   constructor(
     options: ClusterRequestsOptions,
-    abort: CallAbort = NEVER_ABORTED,
+    abort: CallAbort = neverAborted(),
     backoffSleeper: InterruptibleSleep = new InterruptibleSleep(options.clock),
   ) {
     this.abort = abort

@@ -121,5 +121,7 @@ export class CallAbort {
   }
 }
 
-/** For calls without a signal. It holds no state. */
-export const NEVER_ABORTED: CallAbort = new CallAbort(new SharedAbortListeners(), null, '')
+/** For calls without a signal. */
+export function neverAborted(): CallAbort {
+  return new CallAbort(new SharedAbortListeners(), null, '')
+}
