@@ -104,8 +104,8 @@ afterEach(() => {
 
 /** Nodes send requests too; the client's connections are those that its pool hands out. */
 function recordRequests(): void {
-  const { dial } = Connections.prototype
-  const { request } = Connection.prototype
+  const dial = Reflect.get(Connections.prototype, 'dial')
+  const request = Reflect.get(Connection.prototype, 'request')
   const ofClient = new Set<Connection>()
   vi.spyOn(Connections.prototype, 'dial').mockImplementation(async function (this: Connections, address) {
     const connection = await dial.call(this, address)

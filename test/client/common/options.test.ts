@@ -204,6 +204,7 @@ describe('admin options', () => {
       observers: 0,
       configs: {},
       timeoutMs: 30_000,
+      signal: null,
     })
     expect(errorOf(() => resolveCreateTopic({ name: 't', partitions: 1.5 })).message).toContain(
       '"partitions"',
@@ -220,6 +221,7 @@ describe('admin options', () => {
       at: 'end',
       partitions: null,
       timeoutMs: 30_000,
+      signal: null,
     })
     expect(errorOf(() => resolveListOffsets({ topic: 't', at: 5 as never })).message).toContain('"at"')
     expect(errorOf(() => resolveListOffsets({ topic: 5 as never })).message).toContain('topic must be text')

@@ -6,7 +6,7 @@ import { failureOf, forged, play, topic, valuesOf } from './stage.ts'
 
 /** Calls back whenever a read request has been sent. */
 function onReadRequest(callback: () => void): void {
-  const { request } = Connection.prototype
+  const request = Reflect.get(Connection.prototype, 'request')
   const spy = vi.spyOn(Connection.prototype, 'request').mockImplementation(function (
     this: Connection,
     ...args
