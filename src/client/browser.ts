@@ -12,6 +12,7 @@ import { rejectNodeOnlyTlsOptions } from './common/tls-option.ts'
 
 export type { Log, LogFields } from '../base/log.ts'
 export type { Logger } from '../base/logger-adapter.ts'
+export type { Duration, Size } from '../base/units.ts'
 export type { Acl, AclOperation, AclPattern, AclPermission, AclResource } from '../model/acls.ts'
 export { ERRORS, type ErrorName, type ErrorRow } from '../model/error-codes.ts'
 export { type EpochPosition, VltavaError, type VltavaErrorOptions } from '../model/errors.ts'
@@ -92,6 +93,7 @@ export type { StartPosition, StartPositions } from './cluster/start-position.ts'
 export type { AbortOptions } from './common/abort.ts'
 export type { Auth, PasswordAuth, TokenAuth } from './common/auth.ts'
 export type { CreateClientOptions } from './common/client-options.ts'
+export type { OpenTelemetryApi } from './common/open-telemetry.ts'
 export type {
   ConsumerRecord,
   OnSettled,
@@ -113,6 +115,7 @@ export type { GroupConsumer } from './group/group-consumer.ts'
 export type { GroupConsumerHealth, HeldPartitionHealth } from './group/group-health.ts'
 export type { GroupConsumerOptions, Stall } from './group/group-options.ts'
 export type { TopicPosition } from './group/owned-partition.ts'
+export { PermanentError } from './group/permanent-error.ts'
 export type { HandlerContext, RecordHandler, RetryOptions, RunOptions } from './group/run-options.ts'
 export type { Producer } from './producer/producer.ts'
 export type { ProducerHealth } from './producer/producer-health.ts'
@@ -121,6 +124,18 @@ export type { ReadFrom } from './reads/replica-choice.ts'
 export type { ReadResult } from './session/one-shot-reader.ts'
 export type { ReadOptions } from './session/read-options.ts'
 export type { Session, SessionOptions } from './session/session.ts'
+export { bytes, type Codec } from './typed/codec.ts'
+export type { TopicCreateOptions } from './typed/create-options.ts'
+export { msgpack } from './typed/msgpack-codec.ts'
+export type { TypedRecord } from './typed/record-decoder.ts'
+export type { OutgoingRecord, SendOptions } from './typed/record-encoder.ts'
+export type { RecordStream, RecordsOptions } from './typed/record-stream.ts'
+export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/standard-schema.ts'
+export { json, text } from './typed/text-codecs.ts'
+export type { Topic, TopicOptions } from './typed/topic.ts'
+export type { Worker } from './typed/worker.ts'
+export type { WorkerHandler, WorkerRecord } from './typed/worker-handler.ts'
+export type { FailedAttempt, WorkerOptions, WorkerRetryOptions } from './typed/worker-options.ts'
 
 // The browser's global, declared here because the package is compiled with Node's types.
 declare const WebSocket: BrowserWebSocketConstructor
@@ -132,7 +147,7 @@ declare const WebSocket: BrowserWebSocketConstructor
  */
 export function createClient(options: CreateClientOptions): Client {
   const clock = createWebClock()
-  const { bootstrap, log, settings, tls } = resolveCreateClientOptions(
+  const { bootstrap, log, settings, tls, tracing } = resolveCreateClientOptions(
     options,
     createDefaultLog(clock, warnOnConsole),
   )
@@ -145,5 +160,5 @@ export function createClient(options: CreateClientOptions): Client {
     hashing: createWebHashing(),
     transport: new WebTransport({ clock, WebSocket }),
   }
-  return new Client({ bootstrap, environment, settings, requiresTls: tls.isRequired })
+  return new Client({ bootstrap, environment, settings, requiresTls: tls.isRequired }, { setting: tracing })
 }

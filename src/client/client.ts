@@ -1,23 +1,41 @@
 // The platform-independent client. node.ts and browser.ts supply the platform.
 
+import { ASYNC_DISPOSE } from '../base/async/dispose.ts'
+import { checkExistingTopicName } from '../model/topic-name.ts'
 import { Admin } from './admin/admin.ts'
 import type { ClientContext } from './cluster/client-context.ts'
 import { type ClientInit, closeClientContext, createClientContext } from './cluster/create-client-context.ts'
-import { closedError, resolveOptions } from './common/options.ts'
+import { closedError, requireTopicName, resolveOptions } from './common/options.ts'
 import { Consumer } from './consumer/consumer.ts'
 import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consumer-options.ts'
 import { GroupConsumer } from './group/group-consumer.ts'
-import { type GroupConsumerOptions, resolveGroupOptions } from './group/group-options.ts'
+import {
+  type GroupConsumerOptions,
+  type ResolvedGroupOptions,
+  resolveGroupOptions,
+} from './group/group-options.ts'
 import { CLOSE_OPTIONS, Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
 import type { TokenPositions } from './reads/token-positions.ts'
 import { OneShotReader, type ReadResult } from './session/one-shot-reader.ts'
 import type { ReadOptions } from './session/read-options.ts'
 import { Session, type SessionOptions } from './session/session.ts'
+import { Topic, type TopicClient, type TopicOptions } from './typed/topic.ts'
+import type { WithTombstones } from './typed/topic-codecs.ts'
+import { Tracing, type TracingOptions } from './typed/tracing.ts'
 
 /**
  * A client for one cluster, created by `createClient()`. It connects on first use, and its producers, consumers and admin calls
  * share one connection per broker.
+ * @example
+ * ```ts
+ * import { createClient, text } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const greetings = client.topic('greetings', { value: text() })
+ * await greetings.create({ ifNotExists: true })
+ * await greetings.send('ahoj')
+ * ```
  */
 export class Client {
   /** Manages topics, groups, access and the cluster. */
@@ -27,16 +45,37 @@ export class Client {
   readonly #consumers = new Set<Consumer>()
   readonly #groupConsumers = new Set<GroupConsumer>()
   readonly #oneShotReader: OneShotReader
-  #sessionProducer: Producer | null = null
+  readonly #topicClient: TopicClient
+  /** The producer of sessions and typed topics. */
+  #sharedProducer: Producer | null = null
   /** Stays true until group consumers have closed, because their last handlers may still use the client. */
   #isOpen = true
   #closing: Promise<void> | null = null
 
   /** Internal; use `createClient()`. */
-  constructor(init: ClientInit) {
+  constructor(init: ClientInit, tracing: TracingOptions = { setting: false }) {
     this.#context = createClientContext(init)
     this.#oneShotReader = new OneShotReader(this.#context)
     this.admin = new Admin(this.#context)
+    this.#topicClient = {
+      context: this.#context,
+      admin: this.admin,
+      tracing: new Tracing(tracing, init.environment.log, init.settings.clientId),
+      sharedProducer: () => (this.#sharedProducer ??= this.producer()),
+      createConsumer: (options) => this.consumer(options),
+      createGroupConsumer: (options, onClosed) => this.#createGroupConsumer(options, null, onClosed),
+    }
+  }
+
+  /**
+   * Defines a typed topic, whose codecs give its keys and values their types. It sends no request; `create()` creates the topic.
+   * @throws VltavaError INVALID_ARGUMENT for an invalid option; INVALID_TOPIC
+   */
+  topic<Value, Key = string, ValueInput = Value, KeyInput = Key, Tombstones extends boolean = false>(
+    name: string,
+    options: TopicOptions<Value, Key, ValueInput, KeyInput, Tombstones>,
+  ): Topic<WithTombstones<Value, Tombstones>, Key, WithTombstones<ValueInput, Tombstones>, KeyInput> {
+    return new Topic(this.#topicClient, checkExistingTopicName(requireTopicName(name, 'topic')), options)
   }
 
   /**
@@ -86,7 +125,7 @@ export class Client {
     this.#checkOpen()
     const session = new Session(
       {
-        producer: () => (this.#sessionProducer ??= this.producer()),
+        producer: this.#topicClient.sharedProducer,
         read: (input, tokenPositions) => this.#oneShotReader.read(input, tokenPositions),
         consumer: (input, tokenPositions) => this.#createConsumer(input, tokenPositions),
       },
@@ -101,7 +140,7 @@ export class Client {
     session: TokenPositions | null,
   ): Consumer | GroupConsumer {
     this.#checkOpen()
-    if (isForGroupConsumer(options)) return this.#createGroupConsumer(options, session)
+    if (isForGroupConsumer(options)) return this.#createGroupConsumer(resolveGroupOptions(options), session)
     const consumer = new Consumer(this.#context, {
       options: resolveConsumerOptions(options),
       session,
@@ -122,12 +161,24 @@ export class Client {
     await this.#closing
   }
 
-  #createGroupConsumer(options: GroupConsumerOptions, session: TokenPositions | null): GroupConsumer {
+  /** Closes the client at the end of an `await using` block. */
+  [ASYNC_DISPOSE](): Promise<void> {
+    return this.close()
+  }
+
+  #createGroupConsumer(
+    options: ResolvedGroupOptions,
+    session: TokenPositions | null,
+    onClosed?: () => void,
+  ): GroupConsumer {
     if (this.#closing !== null) throw closedError('client')
     const consumer = new GroupConsumer(this.#context, {
-      options: resolveGroupOptions(options),
+      options,
       session,
-      onClosed: (closed) => this.#groupConsumers.delete(closed),
+      onClosed: (closed) => {
+        this.#groupConsumers.delete(closed)
+        onClosed?.()
+      },
     })
     if (!consumer.isClosed) this.#groupConsumers.add(consumer)
     return consumer

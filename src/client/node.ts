@@ -7,6 +7,7 @@ import { createNodeClock } from '../platform/node/node-clock.ts'
 import { createNodeClientCpu } from '../platform/node/node-cpu.ts'
 import { createNodeRandom } from '../platform/node/node-crypto.ts'
 import { createNodeHashing } from '../platform/node/node-hashing.ts'
+import { requireOptional } from '../platform/node/optional-package.ts'
 import { warnOnConsole } from '../platform/web/web-console.ts'
 import { Client } from './client.ts'
 import { type CreateClientOptions, resolveCreateClientOptions } from './common/client-options.ts'
@@ -16,6 +17,11 @@ export { ERRORS } from '../model/error-codes.ts'
 export { VltavaError } from '../model/errors.ts'
 // The Node and browser entry points export the same types.
 export type * from './browser.ts'
+export { PermanentError } from './group/permanent-error.ts'
+export { bytes } from './typed/codec.ts'
+export { msgpack } from './typed/msgpack-codec.ts'
+export { ValidationError } from './typed/standard-schema.ts'
+export { json, text } from './typed/text-codecs.ts'
 
 /**
  * Creates a client, which connects on first use. A few `bootstrap` brokers are enough; the others are discovered.
@@ -23,7 +29,7 @@ export type * from './browser.ts'
  */
 export function createClient(options: CreateClientOptions): Client {
   const clock = createNodeClock()
-  const { bootstrap, log, settings, tls } = resolveCreateClientOptions(
+  const { bootstrap, log, settings, tls, tracing } = resolveCreateClientOptions(
     options,
     createDefaultLog(clock, warnOnConsole),
   )
@@ -42,5 +48,8 @@ export function createClient(options: CreateClientOptions): Client {
     hashing: createNodeHashing(),
     transport: tls.isRequired === true ? withCredentials(transport, () => credentials) : transport,
   }
-  return new Client({ bootstrap, environment, settings, requiresTls: tls.isRequired })
+  return new Client(
+    { bootstrap, environment, settings, requiresTls: tls.isRequired },
+    { setting: tracing, loadPackage: requireOptional },
+  )
 }

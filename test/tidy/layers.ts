@@ -67,7 +67,10 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
     ['files', 'segment', 'journal', 'append', 'upkeep', 'partition-log', 'directory', 'inspect', '.'],
   ],
   ['guard', ['common', 'acl', 'authentication', 'quotas', '.']],
-  ['client', ['common', 'cluster', 'reads', 'consumer', 'producer', 'group', 'session', 'admin', '.']],
+  [
+    'client',
+    ['common', 'cluster', 'reads', 'consumer', 'producer', 'group', 'session', 'admin', 'typed', '.'],
+  ],
   [
     'broker',
     ['common', 'cluster', 'partition', 'following', 'requests', 'upkeep', 'fetch', 'coordinator', '.'],
@@ -134,7 +137,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
       'src/client/node.ts',
     ],
   ],
-  ['msgpackr', ['src/protocol/wire/codec.ts']],
+  ['msgpackr', ['src/protocol/wire/codec.ts', 'src/client/typed/msgpack-codec.ts']],
   ['ws', ['src/net/node/']],
   ['pino', ['src/server/']],
   ['prom-client', ['src/server/metrics/']],

@@ -44,7 +44,7 @@ const isConfigMap = (value: unknown): boolean =>
   value !== null &&
   Object.values(value).every((text) => typeof text === 'string')
 
-const CREATE_TOPIC_OPTIONS = {
+export const CREATE_TOPIC_OPTIONS = {
   /** The number of partitions, 1 to 10,000. Default 1. */
   partitions: integerOption({ min: INT32_MIN, max: INT32_MAX, fallback: 1 }),
   /** Replicas per partition, at most one per broker. Default (null): 3, or the number of brokers if there are fewer. */

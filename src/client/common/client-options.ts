@@ -11,6 +11,7 @@ import { RACK_PATTERN } from '../../model/rack.ts'
 import type { Transport } from '../../net/transport.ts'
 import { CLIENT_ID_DEFAULT } from '../../protocol/hello.ts'
 import { AUTH_OPTION } from './auth.ts'
+import { type OpenTelemetryApi, TRACING_OPTION } from './open-telemetry.ts'
 import {
   customOption,
   integerOption,
@@ -88,6 +89,11 @@ const CREATE_CLIENT_OPTIONS = {
    * dead letters and stalls, go to `console.warn` (stderr), rate-limited.
    */
   log: LOG_OPTION,
+  /**
+   * Whether typed topics create OpenTelemetry spans. With `true`, they do once the application has set up an SDK. In bundles,
+   * browsers and Bun, pass the module `@opentelemetry/api` instead. Default true.
+   */
+  tracing: TRACING_OPTION,
 } as const
 
 const CREATE_CLIENT_SIGNATURE = { call: 'createClient', required: ['bootstrap'] } as const
@@ -103,6 +109,7 @@ export interface ResolvedCreateClientOptions {
   readonly bootstrap: string | readonly string[]
   readonly log: Log
   readonly settings: ResolvedClientSettings
+  readonly tracing: OpenTelemetryApi | boolean
 }
 
 export function resolveCreateClientOptions(
@@ -110,8 +117,18 @@ export function resolveCreateClientOptions(
   defaultLog: Log = silentLog,
 ): ResolvedCreateClientOptions {
   const { bootstrap, ...rest } = requireObject(options, CREATE_CLIENT_SIGNATURE)
-  const { log, tls, ...settings } = resolveOptions(CREATE_CLIENT_OPTIONS, rest, CREATE_CLIENT_SIGNATURE)
-  return { bootstrap, tls: resolveTls(tls), log: log === undefined ? defaultLog : toLog(log), settings }
+  const { log, tls, tracing, ...settings } = resolveOptions(
+    CREATE_CLIENT_OPTIONS,
+    rest,
+    CREATE_CLIENT_SIGNATURE,
+  )
+  return {
+    bootstrap,
+    tls: resolveTls(tls),
+    log: log === undefined ? defaultLog : toLog(log),
+    settings,
+    tracing,
+  }
 }
 
 export function resolveClientSettings(options: ClientSettings): ResolvedClientSettings {

@@ -63,6 +63,15 @@ export function customOption<T>(
   return { ...option, fallback: { value: option.fallback } }
 }
 
+/** An object of options that another call validates. `excluded` names those that the outer call sets itself. */
+export function nestedOptions<T extends object>(excluded: readonly string[]): Option<Partial<T>> {
+  return customOption<Partial<T>>({
+    fallback: {},
+    allowed: `an object without ${excluded.join(', ')}`,
+    check: (value) => typeof value === 'object' && value !== null && !excluded.some((name) => name in value),
+  })
+}
+
 /** An API method's name for error messages, optionally with its required options. */
 export type MethodSignature = string | { readonly call: string; readonly required: readonly string[] }
 

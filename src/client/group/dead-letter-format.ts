@@ -14,8 +14,6 @@ const ERROR_TEXT_MAX_CHARACTERS = 1_000
 /** The part of that limit that a long error message leaves to its cause. */
 const CAUSE_RESERVED_CHARACTERS = 300
 
-const utf8Decoder = /* @__PURE__ */ new TextDecoder()
-
 /** What the headers of a dead letter say about the record that failed. */
 export interface DeadLetterInfo {
   /** The topic that the record was first consumed from. */
@@ -99,7 +97,7 @@ export function withoutDeadLetterHeaders<Header extends ProducerHeader>(
 export function parseDeadLetter({ headers }: Pick<ConsumerRecord, 'headers'>): DeadLetterInfo | null {
   const text = (name: string): string | null => {
     const value = headers.findLast(({ key }) => key === HEADER_PREFIX + name)?.value ?? null
-    return value === null ? null : utf8Decoder.decode(value)
+    return value === null ? null : new TextDecoder().decode(value)
   }
   const integer = (name: string): number => {
     const digits = text(name) ?? ''

@@ -19,7 +19,7 @@ export interface HandlerContext {
 /** Processes one record. The record counts as processed when the handler returns or its promise resolves. */
 export type RecordHandler = (record: ConsumerRecord, context: HandlerContext) => unknown
 
-const RETRY_OPTIONS = {
+export const RETRY_OPTIONS = {
   /** Maximum handler calls per record, including the first. 1 to 1,000,000, default 3. */
   attempts: integerOption({ min: 1, max: 1_000_000, fallback: 3 }),
   /** Milliseconds before the first retry; doubles each time, plus up to 20% jitter. 0 to 3,600,000, default 100. */
@@ -37,7 +37,7 @@ const RETRY_OPTIONS = {
 export type RetryOptions = OptionsInput<typeof RETRY_OPTIONS>
 export type ResolvedRetryOptions = ResolvedOptions<typeof RETRY_OPTIONS>
 
-const RUN_OPTIONS = {
+export const RUN_OPTIONS = {
   /** Maximum concurrent handlers. Records with the same key run in order; keyless ones may not. 1 to 10,000, default 1. */
   concurrency: integerOption({ min: 1, max: 10_000, fallback: 1 }),
   /**

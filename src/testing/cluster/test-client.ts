@@ -6,6 +6,7 @@ import { type CreateClientOptions, resolveCreateClientOptions } from '../../clie
 import type { Transport } from '../../net/transport.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createSyncHashing } from '../../platform/node/node-hashing.ts'
+import { requireOptional } from '../../platform/node/optional-package.ts'
 
 /** The options of `createClient`, without `bootstrap`, which the cluster supplies. */
 export type TestClientOptions = Omit<CreateClientOptions, 'bootstrap'>
@@ -25,7 +26,7 @@ export function createTestClient(options: TestClientOptions, context: TestClient
   const { nodeSettings, defaultAuth, clock, random } = context
   const needsAuth = String(nodeSettings?.['login']).trim().toLowerCase() === 'required'
   const { auth = needsAuth ? defaultAuth : null } = options
-  const { bootstrap, settings, log } = resolveCreateClientOptions({
+  const { bootstrap, settings, log, tracing } = resolveCreateClientOptions({
     ...options,
     auth,
     bootstrap: context.bootstrap,
@@ -35,5 +36,8 @@ export function createTestClient(options: TestClientOptions, context: TestClient
     hashing: createSyncHashing(),
     transport: context.transport(),
   }
-  return new Client({ bootstrap, settings, environment: { ...platform, clock, random, log } })
+  return new Client(
+    { bootstrap, settings, environment: { ...platform, clock, random, log } },
+    { setting: tracing, loadPackage: requireOptional },
+  )
 }

@@ -1,0 +1,60 @@
+// The options of `topic.create()`, and their translation into topic configs.
+import { VltavaError } from '../../model/errors.ts'
+import { CREATE_TOPIC_OPTIONS, type CreateTopicOptions } from '../admin/admin-options.ts'
+import { SIGNAL_OPTION } from '../common/abort.ts'
+import { booleanOption, type Option, type OptionsInput, resolveOptions } from '../common/options.ts'
+import { durationOption, sizeOption, toBytes, toMs } from '../common/unit-options.ts'
+
+function orForever<T>(option: Option<T>): Option<T | 'forever'> {
+  const check = (value: unknown): boolean => value === 'forever' || option.check(value)
+  return { ...option, allowed: `${option.allowed}, or "forever"`, check }
+}
+
+const CREATE_OPTIONS = {
+  /** The number of partitions, which is the most workers that a group can use. 1 to 10,000, default 1. */
+  partitions: CREATE_TOPIC_OPTIONS.partitions,
+  /** Replicas per partition, at most one per broker. Default: 3, or the number of brokers if there are fewer. */
+  replicationFactor: CREATE_TOPIC_OPTIONS.replicationFactor,
+  /** How long records are kept, such as `'7d'` or `'forever'`. Sets `retention.ms`. Default: that config's default. */
+  retention: orForever(durationOption({ min: 1, fallback: null })),
+  /** How much data each partition keeps, such as `'10GiB'`. Sets `retention.bytes`. Default: no limit. */
+  retentionSize: sizeOption({ min: 1, fallback: null }),
+  /**
+   * Keeps only the last record of each key. Sets `cleanup.policy` to `compact`, or to `compact,delete` together with a retention
+   * limit. Default false.
+   */
+  compact: booleanOption(false),
+  /** Other topic configs by their Kafka names, such as `{ 'min.insync.replicas': '2' }`. Default: none. */
+  configs: CREATE_TOPIC_OPTIONS.configs,
+  /** Accepts an existing topic of this name, and leaves its partitions and configs as they are. Default false. */
+  ifNotExists: booleanOption(false),
+  /** Timeout including retries. `'100ms'` to `'5m'`, default `'30s'`. */
+  timeout: durationOption({ min: '100ms', max: '5m', fallback: '30s' }),
+  /** Aborts the call, which then rejects with ABORTED. Default: none. */
+  signal: SIGNAL_OPTION,
+} as const
+
+/** The options of `topic.create()`. All are optional. */
+export type TopicCreateOptions = OptionsInput<typeof CREATE_OPTIONS>
+
+export function toCreateTopicOptions(name: string, given: TopicCreateOptions): CreateTopicOptions {
+  const { retention, retentionSize, compact, configs, timeout, ...same } = resolveOptions(
+    CREATE_OPTIONS,
+    given,
+    'create',
+  )
+  const derived: Record<string, string> = {}
+  if (retention !== null) derived['retention.ms'] = retention === 'forever' ? '-1' : String(toMs(retention))
+  if (retentionSize !== null) derived['retention.bytes'] = String(toBytes(retentionSize))
+  const deletes = (retention !== null && retention !== 'forever') || retentionSize !== null
+  if (compact) derived['cleanup.policy'] = deletes ? 'compact,delete' : 'compact'
+  const repeated = Object.keys(derived).find((config) => config in configs)
+  if (repeated !== undefined)
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      `create: another option already sets "${repeated}". Remove it from configs.`,
+    )
+  // With `delete`, the default age limit would remove keys that only a size limit was meant to.
+  if (compact && deletes) derived['retention.ms'] ??= '-1'
+  return { name, ...same, configs: { ...derived, ...configs }, timeoutMs: toMs(timeout) }
+}

@@ -1,0 +1,13 @@
+// Codecs and schemas may be async, but most are not, and a promise for each step would double the cost of a record.
+
+export type MaybeAsync<T> = T | PromiseLike<T>
+
+export function isPromiseLike<T>(value: MaybeAsync<T>): value is PromiseLike<T> {
+  return typeof value === 'object' && value !== null && typeof (value as PromiseLike<T>).then === 'function'
+}
+
+/** For a promise that is awaited late, or never if another step fails first: its rejection does not count as unhandled. */
+export function mayBeUnawaited<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}

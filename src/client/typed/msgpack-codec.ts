@@ -1,0 +1,25 @@
+// In a file of its own, so that a bundle which does not use this codec can leave it out.
+import { Packr } from 'msgpackr/pack'
+import type { Codec } from './codec.ts'
+import { type StandardSchema, withSchema } from './standard-schema.ts'
+
+// Plain MessagePack that any language reads: no record extension, and undefined properties are left out, as in JSON.
+const PACKR_OPTIONS = {
+  useRecords: false,
+  variableMapSize: true,
+  encodeUndefinedAsNil: true,
+  skipValues: [undefined],
+  copyBuffers: true,
+} as const
+
+/** The codec for MessagePack, which is smaller than JSON and keeps dates, bytes and 64-bit bigints. Checks values as `json` does. */
+export function msgpack<Input, Value>(schema: StandardSchema<Input, Value>): Codec<Value, Input>
+/** The codec for MessagePack whose type is declared but not checked, as in `msgpack<Order>()`. */
+export function msgpack<Value = unknown>(): Codec<Value>
+export function msgpack(schema?: StandardSchema): Codec<unknown> {
+  const packr = new Packr(PACKR_OPTIONS)
+  // msgpackr adds a property to the array that it reads, and checks it with `instanceof`, so it gets a view of its own.
+  const parse = ({ buffer, byteOffset, length }: Uint8Array): unknown =>
+    packr.unpack(new Uint8Array(buffer, byteOffset, length))
+  return withSchema<Uint8Array>({ name: 'msgpack', serialize: (value) => packr.pack(value), parse }, schema)
+}

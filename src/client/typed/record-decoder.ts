@@ -1,0 +1,104 @@
+// Turns consumed records into typed ones.
+import { messageWithCauses } from '../../base/error-causes.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { stripPeriod } from '../common/options.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
+import type { TopicFormat } from './topic-codecs.ts'
+
+/** A record of a typed topic. */
+export interface TypedRecord<Value, Key = string> {
+  /** The name of the topic. */
+  readonly topic: string
+  /** The partition that holds the record. */
+  readonly partition: PartitionIndex
+  /** The record's offset in its partition. */
+  readonly offset: Offset
+  /** The record's timestamp, in milliseconds since 1970. */
+  readonly timestampMs: number
+  /** The decoded key; null if the record has none. */
+  readonly key: Key | null
+  /** The decoded value. */
+  readonly value: Value
+  /** The headers as text. The last of a repeated name wins; `raw.headers` has all of them, as bytes. */
+  readonly headers: Readonly<Record<string, string | undefined>>
+  /** The record as it is stored. */
+  readonly raw: ConsumerRecord
+}
+
+const NO_HEADERS: TypedRecord<unknown>['headers'] = Object.freeze({})
+
+export class RecordDecoder {
+  readonly #format: TopicFormat
+  readonly #utf8 = new TextDecoder('utf-8', { ignoreBOM: true })
+
+  constructor(format: TopicFormat) {
+    this.#format = format
+  }
+
+  /** Throws or rejects with DECODE_FAILED. */
+  decode(raw: ConsumerRecord): MaybeAsync<TypedRecord<unknown, unknown>> {
+    const key = this.#decodePart(raw, 'key')
+    if (isPromiseLike(key)) return key.then((decoded) => this.#decodeValue(raw, decoded))
+    return this.#decodeValue(raw, key)
+  }
+
+  decodeHeaders({ headers }: ConsumerRecord): TypedRecord<unknown>['headers'] {
+    if (headers.length === 0) return NO_HEADERS
+    const decoded: Record<string, string> = {}
+    // Assigning a string to `__proto__` has no effect, so a header of that name is only in `raw`.
+    for (const { key, value } of headers) if (value !== null) decoded[key] = this.#utf8.decode(value)
+    return decoded
+  }
+
+  #decodeValue(raw: ConsumerRecord, key: unknown): MaybeAsync<TypedRecord<unknown, unknown>> {
+    if (raw.value === null && !this.#format.tombstones)
+      throw decodeError(
+        raw,
+        'value',
+        'it is a tombstone. Define the topic with tombstones: true to read it as null',
+      )
+    const value = this.#decodePart(raw, 'value')
+    if (isPromiseLike(value)) return value.then((decoded) => this.#toRecord(raw, key, decoded))
+    return this.#toRecord(raw, key, value)
+  }
+
+  #decodePart(raw: ConsumerRecord, part: 'key' | 'value'): unknown {
+    const bytes = part === 'key' ? raw.key : raw.value
+    if (bytes === null) return null
+    try {
+      const decoded = (part === 'key' ? this.#format.key : this.#format.value).decode(bytes)
+      return isPromiseLike(decoded) ? withDecodeError(decoded, raw, part) : decoded
+    } catch (cause) {
+      throw decodeError(raw, part, messageWithCauses(cause), cause)
+    }
+  }
+
+  #toRecord(raw: ConsumerRecord, key: unknown, value: unknown): TypedRecord<unknown, unknown> {
+    const { topic, partition, offset, timestampMs } = raw
+    return { topic, partition, offset, timestampMs, key, value, headers: this.decodeHeaders(raw), raw }
+  }
+}
+
+async function withDecodeError(
+  decoding: PromiseLike<unknown>,
+  raw: ConsumerRecord,
+  part: string,
+): Promise<unknown> {
+  try {
+    return await decoding
+  } catch (cause) {
+    throw decodeError(raw, part, messageWithCauses(cause), cause)
+  }
+}
+
+function decodeError(
+  { topic, partition, offset }: ConsumerRecord,
+  part: string,
+  reason: string,
+  cause?: unknown,
+): VltavaError {
+  const detail = `Topic "${topic}", partition ${partition}, offset ${offset}: cannot decode the ${part}: ${stripPeriod(reason)}.`
+  return new VltavaError('DECODE_FAILED', detail, { cause })
+}

@@ -1,0 +1,176 @@
+// Turns typed keys and values into the records that a producer sends.
+import { messageWithCauses } from '../../base/error-causes.ts'
+import { isDate, isUint8Array } from '../../base/type-checks.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
+import { isNonNegativeInteger, requireObject, showValue, stripPeriod } from '../common/options.ts'
+import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
+import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
+import type { TopicFormat } from './topic-codecs.ts'
+
+/** The parts of a record besides its value. All are optional. */
+export interface RecordOptions<Key = string> {
+  /** Records with the same key go to the same partition, and are consumed in order. Default: no key. */
+  readonly key?: Key | null | undefined
+  /** Headers by name. Strings are stored as UTF-8, and `undefined` is left out. Default: none. */
+  readonly headers?: Readonly<Record<string, string | Uint8Array | undefined>> | undefined
+  /** The partition to write to. Default: chosen by the hash of the key; records without a key rotate through the partitions. */
+  readonly partition?: PartitionIndex | undefined
+  /** The record's timestamp, as a `Date` or in milliseconds since 1970. Default: now. */
+  readonly timestamp?: Date | number | undefined
+  /** A token of the records that this one causally depends on. Consumers with `causal: true` deliver it after them. */
+  readonly dependsOn?: string | null | undefined
+}
+
+/** The options of `topic.send()`. All are optional. */
+export interface SendOptions<Key = string> extends RecordOptions<Key> {
+  /** Aborts the call, which then rejects with ABORTED. The record may be stored unless the error is `definite`. Default: none. */
+  readonly signal?: AbortSignal | null | undefined
+}
+
+/** One of the records of `topic.sendAll()`. */
+export interface OutgoingRecord<Value, Key = string> extends RecordOptions<Key> {
+  /** The value to encode. */
+  readonly value: Value
+}
+
+type Encoded = Uint8Array | string | null
+
+/** The record's index in `sendAll`; null in `send`. */
+type RecordIndex = number | null
+
+/** Throws or rejects with INVALID_VALUE or INVALID_ARGUMENT. */
+export function encodeRecord(
+  format: TopicFormat,
+  value: unknown,
+  options: RecordOptions<unknown>,
+  index: RecordIndex,
+): MaybeAsync<ProducerRecord> {
+  checkOptionNames(options, index)
+  const { key = null, headers, partition, timestamp, dependsOn } = options
+  if (value === undefined || (value === null && !format.tombstones))
+    throw invalidValueError(format, partName('value', index), MISSING_VALUE_REASONS[String(value)]!)
+  if (partition !== undefined && !isNonNegativeInteger(partition))
+    throw invalidOptionError(index, `partition must be an integer from 0, got ${showValue(partition)}`)
+  const record = {
+    topic: format.topic,
+    key: null as Encoded,
+    value: null as Encoded,
+    headers: headers === undefined ? undefined : toHeaderList(headers, index),
+    partition,
+    timestampMs: timestamp === undefined ? undefined : toTimestampMs(timestamp, index),
+    dependsOn,
+  }
+  const encodedKey = encodePart(format, 'key', key, index)
+  const encodedValue = encodePart(format, 'value', value, index)
+  if (isPromiseLike(encodedKey) || isPromiseLike(encodedValue))
+    return mayBeUnawaited(withAwaitedParts(record, encodedKey, encodedValue))
+  record.key = encodedKey
+  record.value = encodedValue
+  return record
+}
+
+const MISSING_VALUE_REASONS: Readonly<Record<string, string>> = {
+  undefined: 'it is undefined',
+  null: 'null is a tombstone. Define the topic with tombstones: true to send it',
+}
+
+async function withAwaitedParts(
+  record: ProducerRecord,
+  encodedKey: MaybeAsync<Encoded>,
+  encodedValue: MaybeAsync<Encoded>,
+): Promise<ProducerRecord> {
+  const [key, value] = await Promise.all([encodedKey, encodedValue])
+  return { ...record, key, value }
+}
+
+function encodePart(
+  format: TopicFormat,
+  part: 'key' | 'value',
+  given: unknown,
+  index: RecordIndex,
+): MaybeAsync<Encoded> {
+  if (given === null) return null
+  try {
+    const encoded = (part === 'key' ? format.key : format.value).encode(given)
+    return isPromiseLike(encoded)
+      ? awaitPart(format, partName(part, index), encoded)
+      : requireEncoded(encoded)
+  } catch (cause) {
+    throw invalidValueError(format, partName(part, index), messageWithCauses(cause), cause)
+  }
+}
+
+function awaitPart(format: TopicFormat, name: string, encoding: PromiseLike<unknown>): Promise<Encoded> {
+  const encoded = Promise.resolve(encoding)
+    .then(requireEncoded)
+    .catch((cause: unknown) => {
+      throw invalidValueError(format, name, messageWithCauses(cause), cause)
+    })
+  return mayBeUnawaited(encoded)
+}
+
+/** A codec that returns null by mistake would otherwise delete the key. */
+function requireEncoded(encoded: unknown): Uint8Array | string {
+  if (typeof encoded === 'string' || isUint8Array(encoded)) return encoded
+  throw new TypeError(`the codec's encode must return a Uint8Array or a string, got ${showValue(encoded)}`)
+}
+
+/** Runs for every record, so it compares the names in place of consulting an option table. */
+function checkOptionNames(options: RecordOptions<unknown>, index: RecordIndex): void {
+  const ownName = index === null ? 'signal' : 'value'
+  for (const name in requireObject(options, index === null ? 'send' : 'sendAll: a record')) {
+    if (name === 'key' || name === ownName || name === 'headers') continue
+    if (name === 'partition' || name === 'timestamp' || name === 'dependsOn') continue
+    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}`
+    throw invalidOptionError(index, `there is no option ${showValue(name)}; there are ${known}`)
+  }
+}
+
+function toHeaderList(headers: NonNullable<RecordOptions['headers']>, index: RecordIndex): ProducerHeader[] {
+  // An array, a Map or a Headers object has no named properties, so its entries would be lost.
+  if (typeof headers !== 'object' || (headers as unknown) === null || Symbol.iterator in headers)
+    throw invalidOptionError(
+      index,
+      `headers must be a plain object such as { source: "web" }, got ${showValue(headers)}`,
+    )
+  const list: ProducerHeader[] = []
+  for (const key of Object.keys(headers)) {
+    const value = headers[key]
+    if (typeof value === 'string' || isUint8Array(value)) list.push({ key, value })
+    else if (value !== undefined)
+      throw invalidOptionError(
+        index,
+        `header ${showValue(key)} must be a string or a Uint8Array, got ${showValue(value)}`,
+      )
+  }
+  return list
+}
+
+function toTimestampMs(timestamp: Date | number, index: RecordIndex): number {
+  const timestampMs = isDate(timestamp) ? timestamp.getTime() : timestamp
+  if (isNonNegativeInteger(timestampMs)) return timestampMs
+  throw invalidOptionError(
+    index,
+    `timestamp must be a valid Date or whole milliseconds since 1970, got ${showValue(timestamp)}`,
+  )
+}
+
+const partName = (part: string, index: RecordIndex): string =>
+  index === null ? part : `${part} at index ${index}`
+
+function invalidValueError(
+  { topic }: TopicFormat,
+  part: string,
+  reason: string,
+  cause?: unknown,
+): VltavaError {
+  return new VltavaError('INVALID_VALUE', `Topic "${topic}": invalid ${part}: ${stripPeriod(reason)}.`, {
+    cause,
+  })
+}
+
+function invalidOptionError(index: RecordIndex, problem: string): VltavaError {
+  const call = index === null ? 'send' : `sendAll: the record at index ${index}`
+  return new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}.`)
+}

@@ -1,0 +1,199 @@
+// Reads a typed topic without a group. It imports no producer, group or admin code, so that pages that only read stay small.
+import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { abortedError, SIGNAL_OPTION } from '../common/abort.ts'
+import {
+  booleanOption,
+  nestedOptions,
+  type OptionsInput,
+  type ResolvedOptions,
+  resolveOptions,
+} from '../common/options.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import type { BatchCursor } from '../consumer/batch-cursor.ts'
+import type { Consumer } from '../consumer/consumer.ts'
+import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
+import { CONSUMER_OPTIONS, type ConsumerOptions, callbackOption } from '../consumer/consumer-options.ts'
+import { ConsumerIterator } from '../consumer/reader.ts'
+import { isPromiseLike } from './maybe-async.ts'
+import { RecordDecoder, type TypedRecord } from './record-decoder.ts'
+import type { TopicFormat } from './topic-codecs.ts'
+
+const NOT_NESTED = ['topic', 'from', 'partitions', 'signal', 'reuseBuffers'] as const
+
+const RECORDS_OPTIONS = {
+  /** Where to start: `'beginning'`, `'end'`, a `Date`, `{ last: n }`, an offset, or one of these for each partition. Default `'end'`. */
+  from: CONSUMER_OPTIONS.from,
+  /** The partitions to read. Default: all, including any added later. */
+  partitions: CONSUMER_OPTIONS.partitions,
+  /**
+   * Whether to wait for new records. With `false`, the loop ends after the records that the topic had when it began, and `from`
+   * defaults to `'beginning'`. Default true.
+   */
+  follow: booleanOption(true),
+  /** Called for a record that cannot be decoded, which is then skipped. Default: none, so the loop throws DECODE_FAILED. */
+  onDecodeError: callbackOption<(error: VltavaError, record: ConsumerRecord) => unknown>(),
+  /** Aborting it ends the loop. With `follow: false` the loop throws ABORTED, because the read is incomplete. Default: none. */
+  signal: SIGNAL_OPTION,
+  /** Other options of `client.consumer({ topic })`, such as `readFrom` or `after`. Default: none. */
+  consumer: nestedOptions<Omit<ConsumerOptions, (typeof NOT_NESTED)[number]>>(NOT_NESTED),
+} as const
+
+/** The options of `topic.records()`. All are optional. */
+export type RecordsOptions = OptionsInput<typeof RECORDS_OPTIONS>
+
+type AnyRecord = TypedRecord<unknown, unknown>
+
+/**
+ * The records of a typed topic, for one `for await` loop. Created by `topic.records()`. Leaving the loop closes it.
+ * @example
+ * ```ts
+ * import { createClient, json } from 'vltava/client'
+ *
+ * const client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const orders = client.topic('orders', { value: json<{ cents: number }>() })
+ * for await (const { offset, value } of orders.records({ follow: false })) console.log(offset, value.cents)
+ * await client.close()
+ * ```
+ */
+export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRecord<Value, Key>> {
+  readonly #options: ResolvedOptions<typeof RECORDS_OPTIONS>
+  readonly #consumer: Consumer
+  readonly #decoder: RecordDecoder
+  #batches: AsyncIterator<ConsumerBatch> | null = null
+  #cursor: BatchCursor | null = null
+  /** The offset at which to stop in the cursor's partition. */
+  #cursorEnd = Number.POSITIVE_INFINITY
+  /** Without `follow`: the end offset of each partition whose last batch has yet to arrive. */
+  #unreadEnds: Map<PartitionIndex, Offset> | null = null
+  /** The outcome of a record that needed waiting or failed; it resolves to null if the record is skipped. */
+  #slowRecord: Promise<AnyRecord | null> | null = null
+  #hasStarted = false
+  #isClosedByUser = false
+
+  /** Internal; use `topic.records()`. */
+  constructor(
+    format: TopicFormat,
+    given: RecordsOptions,
+    createConsumer: (options: ConsumerOptions) => Consumer,
+  ) {
+    this.#options = resolveOptions(RECORDS_OPTIONS, given, 'records')
+    const { partitions, follow, signal, consumer } = this.#options
+    const from = given.from ?? (follow ? 'end' : 'beginning')
+    this.#consumer = createConsumer({ ...consumer, topic: format.topic, from, partitions, signal })
+    this.#decoder = new RecordDecoder(format)
+  }
+
+  /**
+   * Reads record by record, in order within each partition.
+   * @throws VltavaError (from the loop) DECODE_FAILED, which names topic, partition and offset; or as a Consumer's loop does
+   */
+  [Symbol.asyncIterator](): AsyncIterableIterator<TypedRecord<Value, Key>> {
+    if (this.#hasStarted)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'records: a stream serves one loop. Call records() again for another.',
+      )
+    this.#hasStarted = true
+    return new ConsumerIterator({
+      nextIfReady: () => this.#nextInBatch(),
+      next: () => this.#next(),
+      onEnd: () => void this.close(),
+    }) as AsyncIterableIterator<TypedRecord<Value, Key>>
+  }
+
+  /** Resolves once the start offsets are known. From then on, `from: 'end'` misses no record. Throws as `Consumer.ready` does. */
+  ready(): Promise<void> {
+    return this.#consumer.ready()
+  }
+
+  /** Stops reading. A waiting loop ends without an error. */
+  close(): Promise<void> {
+    this.#isClosedByUser = true
+    return this.#consumer.close()
+  }
+
+  /** Closes the stream at the end of an `await using` block. */
+  [ASYNC_DISPOSE](): Promise<void> {
+    return this.close()
+  }
+
+  /** Returns null if the next record needs waiting. Never throws. */
+  #nextInBatch(): AnyRecord | null {
+    const cursor = this.#cursor
+    if (cursor === null || this.#consumer.isClosed) return null
+    let raw: ConsumerRecord | null = null
+    try {
+      if (!cursor.next() || cursor.offset >= this.#cursorEnd) {
+        this.#cursor = null
+        return null
+      }
+      raw = cursor.record()
+      const decoded = this.#decoder.decode(raw)
+      if (!isPromiseLike(decoded)) return decoded
+      this.#slowRecord = this.#awaitDecoding(decoded, raw)
+    } catch (thrown) {
+      this.#slowRecord = this.#awaitDecoding(Promise.reject(thrown), raw)
+    }
+    return null
+  }
+
+  async #awaitDecoding(
+    decoding: PromiseLike<AnyRecord>,
+    raw: ConsumerRecord | null,
+  ): Promise<AnyRecord | null> {
+    try {
+      return await decoding
+    } catch (thrown) {
+      const { onDecodeError } = this.#options
+      if (raw === null || onDecodeError === null) throw thrown
+      await onDecodeError(thrown as VltavaError, raw)
+      return null
+    }
+  }
+
+  async #next(): Promise<AnyRecord | null> {
+    for (;;) {
+      const slowRecord = this.#slowRecord
+      this.#slowRecord = null
+      const record = slowRecord === null ? this.#nextInBatch() : await slowRecord
+      if (record !== null) return record
+      if (slowRecord !== null || this.#slowRecord !== null) continue
+      if (this.#cursor === null && this.#unreadEnds?.size === 0) return null
+      if (this.#consumer.isClosed) return this.#endEarly()
+      await this.#advance().catch((thrown: unknown) => {
+        if (!this.#consumer.isClosed) throw thrown
+      })
+    }
+  }
+
+  async #advance(): Promise<void> {
+    const consumer = this.#consumer
+    if (!this.#options.follow && this.#unreadEnds === null) {
+      const starts = await consumer.positions()
+      const ends = [...(await consumer.endOffsets())]
+      // A start beyond the end counts as unread, so that the consumer reports it as out of range.
+      this.#unreadEnds = new Map(ends.filter(([partition, end]) => (starts.get(partition) ?? 0) !== end))
+      return
+    }
+    this.#batches ??= consumer.batches()
+    const next = await this.#batches.next()
+    if (next.done === true) return
+    const { partition, nextOffset } = next.value
+    this.#cursor = next.value.cursor()
+    if (this.#unreadEnds === null) return
+    this.#cursorEnd = this.#unreadEnds.get(partition) ?? 0
+    if (nextOffset < this.#cursorEnd) return
+    this.#unreadEnds.delete(partition)
+    consumer.pause([partition])
+  }
+
+  /** A read up to the end that was cut short must not look complete. */
+  #endEarly(): null {
+    const { follow, signal } = this.#options
+    if (follow || this.#isClosedByUser) return null
+    if (signal?.aborted === true) throw abortedError(signal, { call: 'records' })
+    throw new VltavaError('CLOSED', 'records: the client was closed before the end of the topic was reached.')
+  }
+}

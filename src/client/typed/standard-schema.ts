@@ -1,0 +1,117 @@
+// Validates values with any library that implements Standard Schema (https://standardschema.dev), such as Zod or Valibot.
+import { VltavaError } from '../../model/errors.ts'
+import { showValue } from '../common/options.ts'
+import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
+
+/** How many issues an error message lists. The error's `issues` has all of them. */
+const ISSUES_IN_MESSAGE_MAX = 5
+
+/** One reason why a value does not match its schema. */
+export interface SchemaIssue {
+  /** The schema library's description of the problem. */
+  readonly message: string
+  /** The keys that lead to the field; absent or empty for the value itself. */
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
+}
+
+type ValidationResult<Output> =
+  | { readonly value: Output; readonly issues?: undefined }
+  | { readonly issues: readonly SchemaIssue[] }
+
+/** A schema of Zod, Valibot, ArkType or any other library that implements version 1 of Standard Schema. */
+export interface StandardSchema<Input = unknown, Output = Input> {
+  /** The interface that the schema library provides. */
+  readonly '~standard': {
+    readonly version: 1
+    readonly validate: (value: unknown) => ValidationResult<Output> | PromiseLike<ValidationResult<Output>>
+    readonly types?: { readonly input: Input; readonly output: Output } | undefined
+  }
+}
+
+/** The `cause` of an INVALID_VALUE or DECODE_FAILED error when a value does not match its schema. */
+export class ValidationError extends Error {
+  override readonly name = 'ValidationError'
+  /** Every issue that the schema reported. */
+  readonly issues: readonly SchemaIssue[]
+
+  /** Internal. */
+  constructor(issues: readonly SchemaIssue[], note: string) {
+    const listed = issues.slice(0, ISSUES_IN_MESSAGE_MAX).map(describeIssue)
+    if (issues.length > listed.length) listed.push(`and ${issues.length - listed.length} more`)
+    super(listed.join('; ') + note)
+    this.issues = issues
+  }
+}
+
+/** A format without a schema. */
+export interface Format<Encoded> {
+  /** The name of the codec's function, for messages. */
+  readonly name: string
+  readonly serialize: (value: unknown) => Encoded
+  readonly parse: (encoded: Encoded | Uint8Array) => unknown
+}
+
+export interface FormatCodec<Encoded> {
+  readonly encode: (value: unknown) => MaybeAsync<Encoded>
+  readonly decode: (bytes: Uint8Array) => unknown
+}
+
+/**
+ * Adds a schema to a format. Records store the schema's input, and its transforms and defaults apply when they are read. `encode`
+ * validates what a consumer will get, so that it cannot store a record that the same schema would refuse to read.
+ */
+export function withSchema<Encoded>(
+  { name, serialize, parse }: Format<Encoded>,
+  schema: StandardSchema | undefined,
+): FormatCodec<Encoded> {
+  if (schema === undefined) return { encode: serialize, decode: parse }
+  const standard = (schema as Partial<StandardSchema> | null)?.['~standard']
+  if (typeof standard?.validate !== 'function') {
+    const detail = `${name}: needs a Standard Schema, such as one of Zod (3.24 or newer) or Valibot, got ${showValue(schema)}. Write ${name}<Type>() for values that are not checked.`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+  const conversionNote = ` (checked as a consumer will read it, after conversion by the ${name} codec)`
+  return {
+    encode: (value) => {
+      const encoded = serialize(value)
+      const isPlain = isPlainData(value)
+      const note = isPlain ? '' : conversionNote
+      const result = standard.validate(isPlain ? value : parse(encoded))
+      if (isPromiseLike(result)) return result.then((one) => outputOf(one, note)).then(() => encoded)
+      outputOf(result, note)
+      return encoded
+    },
+    decode: (bytes) => {
+      const result = standard.validate(parse(bytes))
+      return isPromiseLike(result) ? result.then((one) => outputOf(one, '')) : outputOf(result, '')
+    },
+  }
+}
+
+function outputOf(result: ValidationResult<unknown>, note: string): unknown {
+  if (result.issues !== undefined) throw new ValidationError(result.issues, note)
+  return result.value
+}
+
+/** Whether every format reads the value back as it is. It has been serialized, so it has no cycle. */
+function isPlainData(value: unknown): boolean {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true
+  if (typeof value !== 'object') return Number.isFinite(value)
+  if (Array.isArray(value)) {
+    for (const item of value) if (!isPlainData(item)) return false
+    return true
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false
+  for (const key in value) if (!isPlainData((value as Record<string, unknown>)[key])) return false
+  return true
+}
+
+/** Such as `items[0].cents: expected a number`. */
+function describeIssue({ path = [], message }: SchemaIssue): string {
+  const steps = Array.from(path, (step, index) => {
+    const key = typeof step === 'object' ? step.key : step
+    if (typeof key !== 'string' || !/^[A-Za-z_$][\w$]*$/.test(key)) return `[${showValue(key)}]`
+    return index === 0 ? key : `.${key}`
+  })
+  return steps.length === 0 ? message : `${steps.join('')}: ${message}`
+}

@@ -1,0 +1,164 @@
+import { VltavaError } from '../../model/errors.ts'
+import type { Admin, CreatedTopic } from '../admin/admin.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { AbortOptions } from '../common/abort.ts'
+import { customOption, type OptionsInput, resolveOptions, showValue } from '../common/options.ts'
+import type { Receipt } from '../common/records.ts'
+import type { Consumer } from '../consumer/consumer.ts'
+import type { ConsumerOptions } from '../consumer/consumer-options.ts'
+import type { GroupConsumer } from '../group/group-consumer.ts'
+import type { ResolvedGroupOptions } from '../group/group-options.ts'
+import { Producer } from '../producer/producer.ts'
+import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
+import { createFailureTopics } from './failure-topics.ts'
+import { RecordDecoder } from './record-decoder.ts'
+import type { OutgoingRecord, SendOptions } from './record-encoder.ts'
+import { RecordStream, type RecordsOptions } from './record-stream.ts'
+import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
+import { TopicSender } from './topic-sender.ts'
+import type { Tracing } from './tracing.ts'
+import { Worker } from './worker.ts'
+import { toRecordHandler, type WorkerHandler } from './worker-handler.ts'
+import { resolveWorkerOptions, type WorkerOptions } from './worker-options.ts'
+
+/** The options of `client.topic()`. Only `value` is required. */
+export interface TopicOptions<
+  Value,
+  Key = string,
+  ValueInput = Value,
+  KeyInput = Key,
+  Tombstones extends boolean = false,
+> extends TopicCodecs<Value, Key, ValueInput, KeyInput, Tombstones> {
+  /** The producer to send with, such as `client.producer({ compression: 'lz4' })`. Default: one that the client's topics share. */
+  readonly producer?: Producer | undefined
+}
+
+const TOPIC_OPTIONS = {
+  ...CODEC_OPTIONS,
+  producer: customOption<Producer | null>({
+    fallback: null,
+    allowed: 'a producer from client.producer()',
+    check: (value) => value instanceof Producer,
+  }),
+} as const
+
+/** What a topic needs of its client. */
+export interface TopicClient {
+  readonly context: ClientContext
+  readonly admin: Admin
+  readonly tracing: Tracing
+  readonly sharedProducer: () => Producer
+  readonly createConsumer: (options: ConsumerOptions) => Consumer
+  readonly createGroupConsumer: (options: ResolvedGroupOptions, onClosed: () => void) => GroupConsumer
+}
+
+/**
+ * A topic with typed keys and values, created by `client.topic()`. It holds no connection and needs no closing.
+ *
+ * `Value` and `Key` are the types that consumers get. `ValueInput` and `KeyInput` are the types that are sent; they differ only if
+ * a schema has defaults or transforms.
+ * @example
+ * ```ts
+ * import { createClient, json } from 'vltava/client'
+ * import { z } from 'zod'
+ *
+ * const Order = z.object({ customer: z.string(), cents: z.number().int() })
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const orders = client.topic('orders', { value: json(Order) })
+ * await orders.create({ partitions: 6, retention: '7d', ifNotExists: true })
+ * await orders.send({ customer: 'ada', cents: 1250 }, { key: 'ada' })
+ * for await (const { value } of orders.records({ follow: false })) console.log(value.cents)
+ * ```
+ */
+export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
+  /** The name of the topic. */
+  readonly name: string
+  readonly #client: TopicClient
+  readonly #format: TopicFormat
+  readonly #sender: TopicSender
+
+  /** Internal; use `client.topic()`. */
+  constructor(client: TopicClient, name: string, options: object) {
+    const { producer, ...codecs } = resolveOptions(
+      TOPIC_OPTIONS,
+      options as OptionsInput<typeof TOPIC_OPTIONS>,
+      'topic',
+    )
+    this.name = name
+    this.#client = client
+    this.#format = topicFormat(name, codecs)
+    this.#sender = new TopicSender({
+      format: this.#format,
+      producer: producer === null ? client.sharedProducer : () => producer,
+      abortListeners: client.context.abortListeners,
+      tracing: client.tracing,
+    })
+  }
+
+  /**
+   * Creates the topic in the cluster.
+   * @throws VltavaError TOPIC_ALREADY_EXISTS unless `ifNotExists` is set; otherwise as `admin.createTopic` does
+   */
+  async create(options: TopicCreateOptions = {}): Promise<CreatedTopic> {
+    return await this.#client.admin.createTopic(toCreateTopicOptions(this.name, options))
+  }
+
+  /**
+   * Sends one record. Records are sent in the order of the calls, so for throughput, call it many times and await them together.
+   * @returns the record's partition and offset, once it is acknowledged
+   * @throws VltavaError INVALID_VALUE, which names the invalid field; otherwise as `Producer.send` does
+   */
+  send(value: ValueInput, options: SendOptions<KeyInput> = {}): Promise<Receipt> {
+    return this.#sender.send(value, options)
+  }
+
+  /**
+   * Sends many records. It validates all of them before it sends any. It is not atomic: after any other error, some may be stored.
+   * @returns the receipts in the order of the records
+   * @throws VltavaError INVALID_VALUE, with the index of the record; or the error of the first record that failed, which is
+   * `definite` only if none of them was stored
+   */
+  sendAll(
+    records: Iterable<OutgoingRecord<ValueInput, KeyInput>>,
+    options: AbortOptions = {},
+  ): Promise<Receipt[]> {
+    return this.#sender.sendAll(records, options)
+  }
+
+  /**
+   * Starts a worker, which calls the handler for each record. The workers of one group share the partitions.
+   * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
+   */
+  consume(group: string, handler: WorkerHandler<Value, Key>, options: WorkerOptions = {}): Worker {
+    const client = this.#client
+    const { context, tracing } = client
+    const resolved = resolveWorkerOptions(this.name, group, options)
+    if (typeof handler !== 'function')
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        `consume: the handler must be a function, got ${showValue(handler)}.`,
+      )
+    return new Worker({
+      createConsumer: (onClosed) => client.createGroupConsumer(resolved.consumer, onClosed),
+      createTopics: (signal) => createFailureTopics(client, resolved, signal),
+      handler: toRecordHandler({
+        handler: handler as WorkerHandler<unknown, unknown>,
+        options: resolved,
+        decoder: new RecordDecoder(this.#format),
+        tracing,
+        log: context.environment.log,
+      }),
+      runOptions: resolved.run,
+      abortListeners: context.abortListeners,
+    })
+  }
+
+  /**
+   * Reads the topic in a `for await` loop, without a group and without committing offsets.
+   * @throws VltavaError INVALID_ARGUMENT, CLOSED
+   */
+  records(options: RecordsOptions = {}): RecordStream<Value, Key> {
+    return new RecordStream(this.#format, options, this.#client.createConsumer)
+  }
+}

@@ -1,0 +1,138 @@
+// Adapts a typed handler to `GroupConsumer.run`: decodes the record, traces the attempt, and reports its failure.
+import type { Log } from '../../base/log.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { describeThrown, parseReplayedRecord, withoutDeadLetterHeaders } from '../group/dead-letter-format.ts'
+import { isRetried } from '../group/handler-invoker.ts'
+import type { HandlerContext, RecordHandler } from '../group/run-options.ts'
+import { isPromiseLike } from './maybe-async.ts'
+import type { RecordDecoder, TypedRecord } from './record-decoder.ts'
+import type { Tracing } from './tracing.ts'
+import type { FailedAttempt, ResolvedWorkerOptions } from './worker-options.ts'
+
+/** The argument of a worker's handler. A replayed record has the topic, partition, offset and timestamp of the original. */
+export interface WorkerRecord<Value, Key = string> extends TypedRecord<Value, Key> {
+  /** The attempt number, from 1. It restarts if the record is replayed or moves to another worker. */
+  readonly attempt: number
+  /** Aborts if the worker loses the partition, or `shutdownTimeout` passes. The record is then delivered again. */
+  readonly signal: AbortSignal
+  /** Whether the record is a dead letter that was replayed to this group. */
+  readonly isReplay: boolean
+}
+
+/** Processes one record. The record counts as processed when the handler returns or its promise resolves. */
+export type WorkerHandler<Value, Key = string> = (record: WorkerRecord<Value, Key>) => unknown
+
+export interface WorkerHandlerParts {
+  readonly handler: WorkerHandler<unknown, unknown>
+  readonly options: ResolvedWorkerOptions
+  readonly decoder: RecordDecoder
+  readonly tracing: Tracing
+  readonly log: Log
+}
+
+export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
+  const { handler, options, decoder, tracing } = parts
+  const { topic, group, onError } = options
+  const deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext): unknown => {
+    const decoded = decoder.decode(source)
+    if (!isPromiseLike(decoded)) return handler(new Delivery(decoded, raw, context))
+    return decoded.then((record) => handler(new Delivery(record, raw, context)))
+  }
+  const deliverObserved = async (
+    source: ConsumerRecord,
+    raw: ConsumerRecord,
+    context: HandlerContext,
+  ): Promise<void> => {
+    const { partition, offset } = source
+    const { attempt } = context
+    try {
+      if (tracing.isEnabled) {
+        const traced = { topic: source.topic, partition, offset, headers: decoder.decodeHeaders(source) }
+        await tracing.process(traced, { group, attempt }, () => deliver(source, raw, context))
+      } else await deliver(source, raw, context)
+    } catch (thrown) {
+      const action = actionAfter(thrown, context, options)
+      await report(parts, thrown, { topic: source.topic, partition, offset, attempt, action, raw })
+      throw thrown
+    }
+  }
+  return (raw, context) => {
+    const source = raw.topic === topic ? raw : asOriginal(raw)
+    return (onError !== null || tracing.isEnabled ? deliverObserved : deliver)(source, raw, context)
+  }
+}
+
+/** A replayed record as it was first consumed, so that a handler which deduplicates by offset recognizes it. */
+function asOriginal(raw: ConsumerRecord): ConsumerRecord {
+  const letter = parseReplayedRecord(raw)
+  if (letter === null) return raw
+  const { topic, partition, offset, timestampMs } = letter
+  const { key, value, leaderEpoch } = raw
+  return {
+    topic,
+    partition,
+    offset,
+    leaderEpoch,
+    timestampMs,
+    key,
+    value,
+    headers: withoutDeadLetterHeaders(raw.headers),
+  }
+}
+
+function actionAfter(
+  thrown: unknown,
+  { attempt, signal }: HandlerContext,
+  { attempts, failureTopics }: ResolvedWorkerOptions,
+): FailedAttempt['action'] {
+  if (signal.aborted || isRetried(thrown, attempt, attempts)) return 'retry'
+  return failureTopics === null ? 'stop' : 'dead-letter'
+}
+
+async function report(
+  { options, log }: WorkerHandlerParts,
+  thrown: unknown,
+  failure: FailedAttempt,
+): Promise<void> {
+  const { group, onError } = options
+  try {
+    await onError?.(thrown, failure)
+  } catch (own) {
+    const { topic, partition, offset } = failure
+    log.warn('on-error-failed', { group, topic, partition, offset, error: describeThrown(own) })
+  }
+}
+
+/** A class with a getter, because creating an AbortSignal costs more than the rest of a delivery, and few handlers use it. */
+class Delivery implements WorkerRecord<unknown, unknown> {
+  declare readonly topic: string
+  declare readonly partition: PartitionIndex
+  declare readonly offset: Offset
+  declare readonly timestampMs: number
+  declare readonly key: unknown
+  declare readonly value: unknown
+  declare readonly headers: TypedRecord<unknown>['headers']
+  declare readonly raw: ConsumerRecord
+  declare readonly attempt: number
+  declare readonly isReplay: boolean
+  readonly #context: HandlerContext
+
+  constructor(record: TypedRecord<unknown, unknown>, raw: ConsumerRecord, context: HandlerContext) {
+    this.topic = record.topic
+    this.partition = record.partition
+    this.offset = record.offset
+    this.timestampMs = record.timestampMs
+    this.key = record.key
+    this.value = record.value
+    this.headers = record.headers
+    this.raw = raw
+    this.attempt = context.attempt
+    this.isReplay = record.raw !== raw
+    this.#context = context
+  }
+
+  get signal(): AbortSignal {
+    return this.#context.signal
+  }
+}

@@ -1,0 +1,177 @@
+// The options of `topic.consume()`, and their translation into those of a group consumer and its `run`.
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { checkTopicName } from '../../model/topic-name.ts'
+import { isStartPosition, type StartPosition } from '../cluster/start-position.ts'
+import { SIGNAL_OPTION } from '../common/abort.ts'
+import {
+  customOption,
+  nestedOptions,
+  type OptionsInput,
+  resolveOptions,
+  showValue,
+} from '../common/options.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { durationOption, sizeOption, toBytes, toMs } from '../common/unit-options.ts'
+import { callbackOption } from '../consumer/consumer-options.ts'
+import { deadLetterTopicName, retryTopicName } from '../group/dead-letter-format.ts'
+import {
+  type GroupConsumerOptions,
+  type ResolvedGroupOptions,
+  resolveGroupOptions,
+} from '../group/group-options.ts'
+import { RETRY_OPTIONS, RUN_OPTIONS, type RunOptions } from '../group/run-options.ts'
+
+/** Describes a failed attempt to `onError`. */
+export interface FailedAttempt {
+  /** The record's topic. For a replayed record, this and the next two fields name the original. */
+  readonly topic: string
+  /** The record's partition. */
+  readonly partition: PartitionIndex
+  /** The record's offset. */
+  readonly offset: Offset
+  /** The attempt that failed, from 1. */
+  readonly attempt: number
+  /** What follows: another attempt, a dead letter, or the end of the worker. */
+  readonly action: 'retry' | 'dead-letter' | 'stop'
+  /** The record as it is stored. */
+  readonly raw: ConsumerRecord
+}
+
+const WORKER_RETRY_OPTIONS = {
+  /** Maximum handler calls per record, including the first. 1 to 1,000,000, default 3. */
+  attempts: RETRY_OPTIONS.attempts,
+  /** The wait before the first retry. It doubles each time, plus up to 20% jitter. At most `'1h'`, default `'100ms'`. */
+  backoff: durationOption({ min: 0, max: '1h', fallback: '100ms' }),
+  /** The longest wait between attempts, before jitter. At most `'1h'`, default `'30s'`, or `backoff` if that is longer. */
+  maxBackoff: durationOption({ min: 0, max: '1h', fallback: '30s' }),
+} as const
+
+/** How a worker retries a record whose handler throws. */
+export type WorkerRetryOptions = OptionsInput<typeof WORKER_RETRY_OPTIONS>
+
+/** Options that the worker sets itself, or that need calls which it does not offer. */
+const NOT_NESTED = [
+  'group',
+  'topics',
+  'from',
+  'signal',
+  'revokeTimeoutMs',
+  'maxBufferedBytes',
+  'autoCommit',
+  'reuseBuffers',
+] as const
+
+const WORKER_OPTIONS = {
+  /** Where a group without committed offsets starts: `'beginning'`, `'end'`, a `Date` or `{ last: n }`. Default `'end'`. */
+  from: customOption<StartPosition>({
+    fallback: 'end',
+    allowed: '"beginning", "end", a Date, an offset or { last: n }',
+    check: isStartPosition,
+  }),
+  /** Maximum concurrent handlers. Records with the same key run in order; keyless ones may not. 1 to 10,000, default 1. */
+  concurrency: RUN_OPTIONS.concurrency,
+  /** How to retry when the handler throws, such as `{ attempts: 5, backoff: '1s' }`. Default: no retries. */
+  retry: customOption<WorkerRetryOptions>({
+    fallback: { attempts: 1 },
+    allowed: 'an object such as { attempts: 5, backoff: "1s" }',
+    check: (value) => typeof value === 'object' && value !== null,
+  }),
+  /**
+   * Where a record goes after its last attempt: with `true` to `dlq.<topic>.<group>`, or to the topic with this name. The worker
+   * creates that topic if it is missing, and also a retry topic, from which it reads replayed records. Default false: the worker
+   * stops at such a record.
+   */
+  deadLetter: customOption<boolean | string>({
+    fallback: false,
+    allowed: 'true, false or the name of a topic',
+    check: (value) => typeof value === 'boolean' || typeof value === 'string',
+  }),
+  /** Awaited after every failed attempt, with what the handler threw or a DECODE_FAILED error. Its own errors are logged. */
+  onError: callbackOption<(error: unknown, failure: FailedAttempt) => unknown>(),
+  /**
+   * How long `close()` and rebalances wait for running handlers. After that their `signal` aborts, and their records are delivered
+   * again. At most `'1h'`, default `'30s'`.
+   */
+  shutdownTimeout: durationOption({ min: 0, max: '1h', fallback: '30s' }),
+  /** The limit for fetched and unfinished records in memory. `'64KiB'` to `'1GiB'`, default `'16MiB'`. */
+  maxBuffered: sizeOption({ min: '64KiB', max: '1GiB', fallback: '16MiB' }),
+  /** How many records of a partition may be read ahead of its oldest unfinished one. 1 to 10,000, default 1,000. */
+  maxAheadRecords: RUN_OPTIONS.maxAheadRecords,
+  /** Aborting it closes the worker. Default: none. */
+  signal: SIGNAL_OPTION,
+  /** Other options of `client.consumer({ group })`, such as `instanceId`, `waitForTopics` or `onStalled`. Default: none. */
+  consumer: nestedOptions<Omit<GroupConsumerOptions, (typeof NOT_NESTED)[number]>>(NOT_NESTED),
+} as const
+
+/** The options of `topic.consume()`. All are optional. */
+export type WorkerOptions = OptionsInput<typeof WORKER_OPTIONS>
+
+export interface ResolvedWorkerOptions {
+  readonly topic: string
+  readonly group: string
+  readonly consumer: ResolvedGroupOptions
+  readonly run: RunOptions
+  readonly attempts: number
+  /** null without the option `deadLetter`. */
+  readonly failureTopics: { readonly deadLetter: string; readonly retry: string } | null
+  readonly onError: NonNullable<WorkerOptions['onError']> | null
+}
+
+export function resolveWorkerOptions(
+  topic: string,
+  group: string,
+  given: WorkerOptions,
+): ResolvedWorkerOptions {
+  if (typeof group !== 'string')
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      `consume: the first argument must be the name of a group, got ${showValue(group)}.`,
+    )
+  const options = resolveOptions(WORKER_OPTIONS, given, 'consume')
+  const { from, concurrency, maxAheadRecords, onError, signal } = options
+  const { attempts, backoff, maxBackoff } = resolveOptions(
+    WORKER_RETRY_OPTIONS,
+    options.retry,
+    'consume: retry',
+  )
+  const failureTopics = resolveFailureTopics(topic, group, options.deadLetter)
+  const retryTopics = failureTopics === null ? [] : [failureTopics.retry]
+  const consumer = resolveGroupOptions({
+    ...options.consumer,
+    group,
+    topics: [topic, ...retryTopics],
+    from,
+    signal,
+    revokeTimeoutMs: toMs(options.shutdownTimeout),
+    maxBufferedBytes: toBytes(options.maxBuffered),
+  })
+  const retry = {
+    attempts,
+    backoffMs: toMs(backoff),
+    backoffMaxMs: toMs(maxBackoff),
+    deadLetterTopic: failureTopics?.deadLetter ?? null,
+  }
+  return {
+    topic,
+    group,
+    consumer: { ...consumer, topicsFromBeginning: retryTopics },
+    run: { concurrency, maxAheadRecords, retry },
+    attempts,
+    failureTopics,
+    onError,
+  }
+}
+
+function resolveFailureTopics(
+  topic: string,
+  group: string,
+  option: boolean | string,
+): ResolvedWorkerOptions['failureTopics'] {
+  if (option === false) return null
+  const deadLetter = option === true ? deadLetterTopicName(topic, group) : checkTopicName(option)
+  const retry = retryTopicName(topic, group)
+  if (deadLetter !== topic && deadLetter !== retry) return { deadLetter, retry }
+  const detail = `consume: the worker reads "${deadLetter}", so it would get its own dead letters. Give deadLetter another name.`
+  throw new VltavaError('INVALID_ARGUMENT', detail)
+}
