@@ -71,7 +71,7 @@ async function example(name: string, commands: readonly string[]): Promise<strin
       await writeFile(join(data, SEGMENT), bytes)
     } else sessions.push(await session(command))
   }
-  const body = `\`\`\`\n${sessions.join('\n')}\`\`\``
+  const body = `\`\`\`text\n${sessions.join('\n')}\`\`\``
   expectGenerated({ path: 'docs/operations/tools.md', name, body })
   return body
 }
