@@ -30,6 +30,7 @@ const LEFT_OUT = [
   /^\.\/(consistency-token-waiter|replica-lag-poller)\.ts$/,
   /^\.\/(common\/)?tls-option\.ts$/,
   /^\.\.\/protocol\/wire\/api-table\.ts$/,
+  /^\.\/dead-letters\/dead-letters\.ts$/,
   /^fflate\/browser$/,
 ]
 

@@ -4,6 +4,7 @@
 import { type Log, silentLog } from '../../src/base/log.ts'
 import type { TLS_OPTION as RealTlsOption, ResolvedTls } from '../../src/client/common/tls-option.ts'
 import type { ConsistencyTokenWaiter as RealTokenWaiter } from '../../src/client/consumer/consistency-token-waiter.ts'
+import type { DeadLetterHost } from '../../src/client/dead-letters/letter-scan.ts'
 import type { UnknownFieldWarner as RealFieldWarner } from '../../src/client/producer/unknown-field-warner.ts'
 import type { AnyApi } from '../../src/protocol/api.ts'
 import { metadataChanged } from '../../src/protocol/cluster-metadata.ts'
@@ -46,6 +47,15 @@ export function createDefaultLog(): Log {
 /** Its warnings would go to the log. */
 export class UnknownFieldWarner implements Pick<RealFieldWarner, 'check'> {
   check(): void {}
+}
+
+/** The view of dead letters loads the real class on demand, and builds it from these parts. */
+export class DeadLetters {
+  readonly host: DeadLetterHost
+
+  constructor(host: DeadLetterHost) {
+    this.host = host
+  }
 }
 
 /** The page reads gzip batches, but writes none. */

@@ -65,15 +65,16 @@ groups:
         annotations:
           summary: "Broker {{ $labels.replica }} is {{ $value | humanizeDuration }} behind its leaders."
           description: "Check its disk and network, unless partitions are moving to it."
+      # Groups named vltava-replay.* store how far dead letters were replayed. They are no consumers.
       - alert: VltavaGroupBehind
-        expr: max by (job, group) (kafka_consumergroup_group_max_lag_seconds{job=~"vltava.*"}) > 300
+        expr: max by (job, group) (kafka_consumergroup_group_max_lag_seconds{job=~"vltava.*",group!~"vltava-replay[.].*"}) > 300
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "A record has waited {{ $value | humanizeDuration }} for group {{ $labels.group }}."
           description: "`vltava group describe` shows the partition and its member."
       - alert: VltavaGroupFallingBehind
-        expr: max by (job, group) (vltava_group_falling_behind{job=~"vltava.*"}) == 1
+        expr: max by (job, group) (vltava_group_falling_behind{job=~"vltava.*",group!~"vltava-replay[.].*"}) == 1
         for: 15m
         labels: { severity: warning }
         annotations:

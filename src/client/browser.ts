@@ -111,6 +111,23 @@ export type { Consumer } from './consumer/consumer.ts'
 export type { ConsumerBatch } from './consumer/consumer-batch.ts'
 export type { ConsumerHealth, PartitionHealth } from './consumer/consumer-health.ts'
 export type { ConsumerOptions, ConsumerProblem } from './consumer/consumer-options.ts'
+export type {
+  DeadLetterPosition,
+  DescribeDeadLettersOptions,
+  ListDeadLettersOptions,
+  ReplayDeadLettersOptions,
+  SkipDeadLettersOptions,
+  StreamDeadLettersOptions,
+} from './dead-letters/dead-letter-options.ts'
+export type {
+  DeadLetterList,
+  DeadLetters,
+  DeadLetterTopicDescription,
+  DeadLetterTopicListing,
+} from './dead-letters/dead-letters.ts'
+export type { DeadLetter } from './dead-letters/letter-scan.ts'
+export type { ReplayResult } from './dead-letters/replay-result.ts'
+export type { DeadLetterInfo } from './group/dead-letter-format.ts'
 export type { GroupConsumer } from './group/group-consumer.ts'
 export type { GroupConsumerHealth, HeldPartitionHealth } from './group/group-health.ts'
 export type { GroupConsumerOptions, Stall } from './group/group-options.ts'

@@ -8,6 +8,7 @@ import { type ClientInit, closeClientContext, createClientContext } from './clus
 import { closedError, requireTopicName, resolveOptions } from './common/options.ts'
 import { Consumer } from './consumer/consumer.ts'
 import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consumer-options.ts'
+import { DeadLetters } from './dead-letters/dead-letters.ts'
 import { GroupConsumer } from './group/group-consumer.ts'
 import {
   type GroupConsumerOptions,
@@ -40,6 +41,8 @@ import { Tracing, type TracingOptions } from './typed/tracing.ts'
 export class Client {
   /** Manages topics, groups, access and the cluster. */
   readonly admin: Admin
+  /** Lists and replays dead letters. */
+  readonly deadLetters: DeadLetters
   readonly #context: ClientContext
   readonly #producers = new Set<Producer>()
   readonly #consumers = new Set<Consumer>()
@@ -57,6 +60,11 @@ export class Client {
     this.#context = createClientContext(init)
     this.#oneShotReader = new OneShotReader(this.#context)
     this.admin = new Admin(this.#context)
+    this.deadLetters = new DeadLetters({
+      context: this.#context,
+      admin: this.admin,
+      read: (options) => this.read(options),
+    })
     this.#topicClient = {
       context: this.#context,
       admin: this.admin,

@@ -161,6 +161,12 @@ export const FETCH_SESSION_PARTITIONS_PER_BROKER_MAX = 200_000
 export const FETCH_SESSION_REQUESTS_MAX = 4
 /** Records returned by one read request, which reads from an offset without a consumer. */
 export const READ_RECORDS_MAX = 100_000
+/** Bytes of the dead letters that one `deadLetters.list()` returns: several of the largest records. */
+export const DEAD_LETTER_LIST_MAX_BYTES = 64 * 1024 * 1024
+/** Pairs of source topic and group that one scan of a dead-letter topic tracks. Each costs a request and a few map entries. */
+export const DEAD_LETTER_SOURCES_MAX = 10_000
+/** Positions of records without dead-letter headers that a replay reports; it only counts further ones. */
+export const REPLAY_REPORTED_RECORDS_MAX = 100
 /** Length of a consistency token. It must fit in a cookie of 4,096 bytes with name and attributes (RFC 6265, 6.1). */
 export const CONSISTENCY_TOKEN_MAX_CHARACTERS = 3_800
 /** Leader epochs per partition in a consistency token. Data loss in older epochs is not reported; reads stay ordered. */

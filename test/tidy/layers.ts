@@ -69,7 +69,19 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['guard', ['common', 'acl', 'authentication', 'quotas', '.']],
   [
     'client',
-    ['common', 'cluster', 'reads', 'consumer', 'producer', 'group', 'session', 'admin', 'typed', '.'],
+    [
+      'common',
+      'cluster',
+      'reads',
+      'consumer',
+      'producer',
+      'group',
+      'session',
+      'admin',
+      'dead-letters',
+      'typed',
+      '.',
+    ],
   ],
   [
     'broker',

@@ -1,0 +1,110 @@
+import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { checkTopicName } from '../../model/topic-name.ts'
+import { SIGNAL_OPTION } from '../common/abort.ts'
+import {
+  booleanOption,
+  customOption,
+  integerOption,
+  isNonNegativeInteger,
+  type Option,
+  type OptionsInput,
+  type OptionTable,
+  type ResolvedOptions,
+  resolveOptions,
+} from '../common/options.ts'
+import { deadLetterTopicName } from '../group/dead-letter-format.ts'
+
+/** Where a dead letter is in its dead-letter topic. */
+export interface DeadLetterPosition {
+  readonly partition: PartitionIndex
+  readonly offset: Offset
+}
+
+function nameOption(): Option<string | null> {
+  const check = (value: unknown): boolean => value === null || typeof value === 'string'
+  return customOption({ fallback: null, allowed: 'text or null', check })
+}
+
+function isPosition(value: unknown): boolean {
+  const { partition, offset } = (value ?? {}) as Partial<DeadLetterPosition>
+  return isNonNegativeInteger(partition) && isNonNegativeInteger(offset)
+}
+
+export const SELECTION_OPTIONS = {
+  /** The dead-letter topic. Default: the one that `deadLetter: true` creates for `topic` and `group`, which are then required. */
+  deadLetterTopic: nameOption(),
+  /** Selects only the letters from this source topic. */
+  topic: nameOption(),
+  /** Selects only the letters of this group. */
+  group: nameOption(),
+  /** Aborts the call, which then rejects with ABORTED. Default: none. */
+  signal: SIGNAL_OPTION,
+} as const
+
+export const STREAM_OPTIONS = {
+  ...SELECTION_OPTIONS,
+  /** Includes the letters that were already replayed or skipped. Default false. */
+  all: booleanOption(false),
+} as const
+
+export const LIST_OPTIONS = {
+  ...STREAM_OPTIONS,
+  /** Maximum number of letters. 1 to 100,000, default 100. */
+  limit: integerOption({ min: 1, max: 100_000, fallback: 100 }),
+} as const
+
+export const SKIP_OPTIONS = {
+  ...SELECTION_OPTIONS,
+  /** Maximum number of letters, from 1. Default: all that are pending. */
+  limit: customOption<number | null>({
+    fallback: null,
+    allowed: 'an integer from 1, or null for all',
+    check: (value) => value === null || (isNonNegativeInteger(value) && value > 0),
+  }),
+  /** Selects one letter by its partition and offset in the dead-letter topic. A letter from `list` will do. */
+  letter: customOption<DeadLetterPosition | null>({
+    fallback: null,
+    allowed: '{ partition, offset } or null',
+    check: (value) => value === null || isPosition(value),
+  }),
+  /** Returns what the call would do, and changes nothing. Default false. */
+  dryRun: booleanOption(false),
+} as const
+
+export const REPLAY_OPTIONS = {
+  ...SKIP_OPTIONS,
+  /** Writes to the source topic, so that every group sees the records. Default false: only the group that failed sees them. */
+  toSource: booleanOption(false),
+} as const
+
+/** Options of `deadLetters.describe()`. Give `deadLetterTopic`, or both `topic` and `group`. */
+export type DescribeDeadLettersOptions = OptionsInput<typeof SELECTION_OPTIONS>
+/** Options of `deadLetters.stream()`. Give `deadLetterTopic`, or both `topic` and `group`. */
+export type StreamDeadLettersOptions = OptionsInput<typeof STREAM_OPTIONS>
+/** Options of `deadLetters.list()`. Give `deadLetterTopic`, or both `topic` and `group`. */
+export type ListDeadLettersOptions = OptionsInput<typeof LIST_OPTIONS>
+/** Options of `deadLetters.skip()`. Give `deadLetterTopic`, or both `topic` and `group`. */
+export type SkipDeadLettersOptions = OptionsInput<typeof SKIP_OPTIONS>
+/** Options of `deadLetters.replay()`. Give `deadLetterTopic`, or both `topic` and `group`. */
+export type ReplayDeadLettersOptions = OptionsInput<typeof REPLAY_OPTIONS>
+
+export type Selection = ResolvedOptions<typeof SELECTION_OPTIONS> & { readonly deadLetterTopic: string }
+
+/** Resolves the options of a call, and the name of its dead-letter topic. */
+export function resolveSelection<Table extends OptionTable & typeof SELECTION_OPTIONS>(
+  table: Table,
+  given: OptionsInput<Table>,
+  call: string,
+): ResolvedOptions<Table> & Selection {
+  const options = resolveOptions(table, given, call)
+  const { deadLetterTopic, topic, group, signal } = options as ResolvedOptions<typeof SELECTION_OPTIONS>
+  if (topic !== null) checkTopicName(topic)
+  if (group !== null) checkGroupId(group)
+  const name =
+    deadLetterTopic ?? (topic === null || group === null ? null : deadLetterTopicName(topic, group))
+  if (name !== null) return { ...options, topic, group, signal, deadLetterTopic: checkTopicName(name) }
+  const detail = `${call}: give "deadLetterTopic", or the source "topic" and the "group" that failed.`
+  throw new VltavaError('INVALID_ARGUMENT', detail)
+}

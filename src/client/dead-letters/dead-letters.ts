@@ -1,0 +1,223 @@
+import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import { DEAD_LETTER_LIST_MAX_BYTES } from '../../model/limits.ts'
+import { recordSizeBytes } from '../../record/batch-builder.ts'
+import { type AbortOptions, CallAbort, SIGNAL_OPTION } from '../common/abort.ts'
+import { resolveOptions } from '../common/options.ts'
+import { hasDeadLetterPrefix, isProgressGroup } from './dead-letter-names.ts'
+import {
+  type DescribeDeadLettersOptions,
+  LIST_OPTIONS,
+  type ListDeadLettersOptions,
+  REPLAY_OPTIONS,
+  type ReplayDeadLettersOptions,
+  resolveSelection,
+  SELECTION_OPTIONS,
+  type Selection,
+  SKIP_OPTIONS,
+  type SkipDeadLettersOptions,
+  STREAM_OPTIONS,
+  type StreamDeadLettersOptions,
+} from './dead-letter-options.ts'
+import {
+  type DeadLetter,
+  type DeadLetterCall,
+  type DeadLetterHost,
+  findTopic,
+  isSelected,
+  startScan,
+} from './letter-scan.ts'
+import { topicProgressGroup } from './progress-groups.ts'
+import type { ReplayResult } from './replay-result.ts'
+import { type ReplayPlan, ReplayRun } from './replay-run.ts'
+
+/** The counts of a whole dead-letter topic. They count offsets, so a compacted topic has fewer records. */
+export interface DeadLetterTopicDescription {
+  readonly name: string
+  /** The letters that are yet to be replayed or skipped. */
+  readonly pending: number
+  /** All letters that the topic still holds. */
+  readonly total: number
+  /** How many letters were deleted while pending. The next replay reports them too, and resets this count. */
+  readonly expired: number
+}
+
+/** A row of `deadLetters.topics()`: the counts, or the reason that they could not be read. */
+export type DeadLetterTopicListing =
+  | (DeadLetterTopicDescription & { readonly error: null })
+  | { readonly name: string; readonly error: VltavaError }
+
+/** The result of `deadLetters.list()`. */
+export interface DeadLetterList {
+  /** Sorted by partition and offset. */
+  readonly letters: readonly DeadLetter[]
+  /** Whether there are more letters than `limit`, or than fit into 64 MiB. */
+  readonly hasMore: boolean
+}
+
+/**
+ * Lists and replays dead letters: `client.deadLetters`. Name a dead-letter topic with `deadLetterTopic`, or by the source `topic`
+ * and the `group` that failed. With `deadLetterTopic`, those two options select among its letters.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * const client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const { letters } = await client.deadLetters.list({ topic: 'orders', group: 'billing' })
+ * for (const { source } of letters) console.log(source?.offset, source?.error.message)
+ * const { count } = await client.deadLetters.replay({ topic: 'orders', group: 'billing' })
+ * console.log(`billing gets ${count} records again`)
+ * await client.close()
+ * ```
+ */
+export class DeadLetters {
+  readonly #host: DeadLetterHost
+
+  /** Internal; use `client.deadLetters`. */
+  constructor(host: DeadLetterHost) {
+    this.#host = host
+  }
+
+  /** Lists the topics whose name begins with `dlq.`, and any others that were replayed, with their counts. Sorted by name. */
+  async topics(options: AbortOptions = {}): Promise<readonly DeadLetterTopicListing[]> {
+    const { signal } = resolveOptions({ signal: SIGNAL_OPTION }, options, 'deadLetters.topics')
+    const call = this.#startCall(signal, 'deadLetters.topics')
+    const topics = await call.abort.step(() => call.admin.listTopics())
+    const groups = await listProgressGroups(call)
+    const listings: DeadLetterTopicListing[] = []
+    for (const { name } of topics) {
+      if (!hasDeadLetterPrefix(name) && !groups.includes(topicProgressGroup(name))) continue
+      try {
+        listings.push({ ...(await describeTopic(call, name, groups)), error: null })
+      } catch (thrown) {
+        const error = toVltavaError(thrown)
+        if (error.code === 'ABORTED' || error.code === 'CLOSED') throw error
+        listings.push({ name, error })
+      }
+    }
+    return listings
+  }
+
+  /**
+   * Counts the letters of a whole dead-letter topic. `topic` and `group` only name it here.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED, ABORTED
+   */
+  async describe(options: DescribeDeadLettersOptions): Promise<DeadLetterTopicDescription> {
+    const { deadLetterTopic, signal } = resolveSelection(SELECTION_OPTIONS, options, 'deadLetters.describe')
+    const call = this.#startCall(signal, 'deadLetters.describe')
+    return await describeTopic(call, deadLetterTopic, await listProgressGroups(call))
+  }
+
+  /** Returns the oldest pending letters, partition by partition. Throws as `describe` does. */
+  async list(options: ListDeadLettersOptions): Promise<DeadLetterList> {
+    const selection = resolveSelection(LIST_OPTIONS, options, 'deadLetters.list')
+    const letters: DeadLetter[] = []
+    let bytes = 0
+    for await (const letter of streamLetters(
+      this.#startCall(selection.signal, 'deadLetters.list'),
+      selection,
+    )) {
+      bytes += recordSizeBytes(letter)
+      if (letters.length === selection.limit || bytes > DEAD_LETTER_LIST_MAX_BYTES)
+        return { letters, hasMore: true }
+      letters.push(withOwnBytes(letter))
+    }
+    return { letters, hasMore: false }
+  }
+
+  /** Like `list`, but reads any number of letters page by page, up to the end of the topic as it was at the start. */
+  async *stream(options: StreamDeadLettersOptions): AsyncIterableIterator<DeadLetter> {
+    const selection = resolveSelection(STREAM_OPTIONS, options, 'deadLetters.stream')
+    yield* streamLetters(this.#startCall(selection.signal, 'deadLetters.stream'), selection)
+  }
+
+  /**
+   * Copies the pending letters to the retry topic of the group that failed, or with `toSource` to their source topic. Letters with
+   * the same key keep their order. Letters that arrive during the call wait for the next one.
+   *
+   * Progress is committed once the copies are acknowledged. After a failure the next call resumes, and may repeat some letters.
+   * @throws VltavaError UNRELEASED_INSTANCE_ID while another replay of the topic runs; UNKNOWN_TOPIC_OR_PARTITION, also if a letter
+   * has no retry topic; OFFSET_OUT_OF_RANGE if `letter` does not exist; TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED,
+   * ABORTED; or the error of a send. The message names the letter that failed, and says what was done until then.
+   */
+  async replay(options: ReplayDeadLettersOptions): Promise<ReplayResult> {
+    const plan = resolveSelection(REPLAY_OPTIONS, options, 'deadLetters.replay')
+    return await this.#run(
+      { ...plan, action: plan.toSource ? 'to-source' : 'to-group' },
+      'deadLetters.replay',
+    )
+  }
+
+  /**
+   * Gives up pending letters: moves the progress past them without copying them. They stay in the topic until retention ends.
+   * @throws VltavaError as `replay` does; INVALID_ARGUMENT if `letter` is not the oldest pending one of its source topic and group
+   */
+  async skip(options: SkipDeadLettersOptions): Promise<ReplayResult> {
+    const plan = resolveSelection(SKIP_OPTIONS, options, 'deadLetters.skip')
+    return await this.#run({ ...plan, action: 'skip' }, 'deadLetters.skip')
+  }
+
+  async #run(plan: ReplayPlan, name: string): Promise<ReplayResult> {
+    const call = this.#startCall(plan.signal, name)
+    return await new ReplayRun(call, plan, await findTopic(call, plan.deadLetterTopic)).run()
+  }
+
+  #startCall(signal: AbortSignal | null, name: string): DeadLetterCall {
+    return { ...this.#host, abort: new CallAbort(this.#host.context.abortListeners, signal, name) }
+  }
+}
+
+async function listProgressGroups({ admin, abort }: DeadLetterCall): Promise<readonly string[]> {
+  return (await abort.step(() => admin.groups.list())).map(({ group }) => group).filter(isProgressGroup)
+}
+
+/** Reads the letters only if sources have their own progress. Otherwise the offsets say it all. */
+async function describeTopic(
+  call: DeadLetterCall,
+  name: string,
+  progressGroups: readonly string[],
+): Promise<DeadLetterTopicDescription> {
+  const scan = await startScan(call, await findTopic(call, name))
+  const sourcePrefix = `${topicProgressGroup(name)}/`
+  const hasSourceProgress = progressGroups.some((group) => group.startsWith(sourcePrefix))
+  const counts = { pending: 0, total: 0, expired: 0 }
+  for (const scanned of scan.partitions) {
+    const { logStartOffset, committedOffset, endOffset } = scanned
+    const from = Math.max(logStartOffset, committedOffset)
+    counts.total += endOffset - logStartOffset
+    counts.expired += from - committedOffset
+    counts.pending += Math.max(0, endOffset - from)
+    if (!hasSourceProgress) continue
+    for await (const { letters } of scan.pages(scanned, { from, to: endOffset }))
+      counts.pending -= letters.filter(({ isPending }) => !isPending).length
+  }
+  return { name, ...counts }
+}
+
+async function* streamLetters(
+  call: DeadLetterCall,
+  selection: Selection & { readonly all: boolean },
+): AsyncGenerator<DeadLetter> {
+  const { deadLetterTopic, all } = selection
+  const scan = await startScan(call, await findTopic(call, deadLetterTopic))
+  for (const scanned of scan.partitions) {
+    const { partition, committedOffset, endOffset } = scanned
+    for await (const { letters, expired } of scan.pages(scanned, {
+      from: all ? 0 : committedOffset,
+      to: endOffset,
+    })) {
+      if (expired > 0)
+        call.context.environment.log.warn('dead-letters-expired', { deadLetterTopic, partition, expired })
+      for (const letter of letters) {
+        call.abort.throwIfAborted()
+        if ((all || letter.isPending) && isSelected(letter, selection)) yield letter
+      }
+    }
+  }
+}
+
+/** A record's bytes are views into its page. Without copies, a list that selects one letter of each page would keep all pages. */
+function withOwnBytes(letter: DeadLetter): DeadLetter {
+  const copy = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
+  const headers = letter.headers.map(({ key, value }) => ({ key, value: copy(value) }))
+  return { ...letter, key: copy(letter.key), value: copy(letter.value), headers }
+}

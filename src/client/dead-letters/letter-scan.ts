@@ -1,0 +1,196 @@
+// Reads a dead-letter topic up to the end offsets that it had when the scan began, and tells which letters are pending.
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
+import { fetchPositions } from '../../protocol/groups/positions.ts'
+import type { Admin } from '../admin/admin.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { PartitionOffsets } from '../cluster/cluster-calls.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
+import { Coordinator } from '../cluster/coordinator.ts'
+import type { CallAbort } from '../common/abort.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { type DeadLetterInfo, parseDeadLetter } from '../group/dead-letter-format.ts'
+import type { ReadResult } from '../session/one-shot-reader.ts'
+import type { ReadOptions } from '../session/read-options.ts'
+import type { Selection } from './dead-letter-options.ts'
+import { sourceProgressGroup, topicProgressGroup } from './progress-groups.ts'
+
+/** A replay commits after each page, so this is also the most that a crash makes it repeat. */
+const PAGE_RECORDS = 500
+
+/** A record of a dead-letter topic. Its `topic`, `partition`, `offset` and `timestampMs` are those in that topic. */
+export interface DeadLetter extends ConsumerRecord {
+  /** Where the record came from and why it failed; null for a record that has no dead-letter headers. */
+  readonly source: DeadLetterInfo | null
+  /** Whether the letter is yet to be replayed or skipped. */
+  readonly isPending: boolean
+}
+
+/** The parts of the client that dead-letter calls use. */
+export interface DeadLetterHost {
+  readonly context: ClientContext
+  readonly admin: Admin
+  readonly read: (options: ReadOptions) => Promise<ReadResult>
+}
+
+export interface DeadLetterCall extends DeadLetterHost {
+  readonly abort: CallAbort
+}
+
+export interface ScannedPartition {
+  readonly partition: PartitionIndex
+  readonly logStartOffset: Offset
+  /** The committed offset of the topic's progress group; 0 if it has none. */
+  readonly committedOffset: Offset
+  readonly endOffset: Offset
+}
+
+export interface LetterPage {
+  readonly letters: readonly DeadLetter[]
+  readonly nextOffset: Offset
+  /** Offsets before the letters that were deleted while they were pending. */
+  readonly expired: number
+}
+
+type CommittedOffsets = ReadonlyMap<PartitionIndex, Offset>
+
+/** A record that is no dead letter is in every selection, so that no filter hides it. */
+export function isSelected({ source }: DeadLetter, { topic, group }: Selection): boolean {
+  return (
+    source === null || ((topic ?? source.topic) === source.topic && (group ?? source.group) === source.group)
+  )
+}
+
+export async function findTopic({ context, abort }: DeadLetterCall, name: string): Promise<TopicView> {
+  return (await abort.step(() => context.calls.topic(name, context.calls.deadlineMs()))).topic
+}
+
+export class LetterScan {
+  readonly partitions: readonly ScannedPartition[]
+  readonly #call: DeadLetterCall
+  readonly #topic: TopicView
+  readonly #sourceOffsets = new Map<string, CommittedOffsets>()
+
+  constructor(call: DeadLetterCall, topic: TopicView, partitions: readonly ScannedPartition[]) {
+    this.#call = call
+    this.#topic = topic
+    this.partitions = partitions
+  }
+
+  /** Reads from `from` up to `to`. Offsets that were deleted, before the scan or during it, give a page without letters. */
+  async *pages(
+    { partition, committedOffset, logStartOffset }: ScannedPartition,
+    { from, to }: { readonly from: Offset; readonly to: Offset },
+  ): AsyncGenerator<LetterPage> {
+    let startOffset = logStartOffset
+    for (let offset = from; offset < to; ) {
+      if (offset < startOffset) {
+        const nextOffset = Math.min(startOffset, to)
+        yield {
+          letters: [],
+          nextOffset,
+          expired: Math.max(0, nextOffset - Math.max(offset, committedOffset)),
+        }
+        offset = nextOffset
+        continue
+      }
+      const page = await this.#read(partition, offset)
+      if (typeof page === 'number') {
+        startOffset = page
+        continue
+      }
+      const letters: DeadLetter[] = []
+      for (const record of page.records)
+        if (record.offset < to) letters.push(await this.#toLetter(record, committedOffset))
+      offset = Math.min(page.nextOffset, to)
+      yield { letters, nextOffset: offset, expired: 0 }
+    }
+  }
+
+  /** Returns a page that makes progress, or the new log start offset if retention has deleted `from`. */
+  async #read(partition: PartitionIndex, from: Offset): Promise<ReadResult | Offset> {
+    const { abort, read } = this.#call
+    const { name: topic } = this.#topic
+    try {
+      const page = await abort.step(() => read({ topic, partition, from, limit: PAGE_RECORDS }))
+      if (page.nextOffset > from) return page
+    } catch (thrown) {
+      if (toVltavaError(thrown).code !== 'OFFSET_OUT_OF_RANGE') throw thrown
+      const { logStartOffset } = (await fetchLogOffsets(this.#call, this.#topic)).get(partition)!
+      if (logStartOffset > from) return logStartOffset
+    }
+    const detail = `Partition ${partition} of "${topic}" lost its records from offset ${from} while they were being read. Try again.`
+    throw new VltavaError('LOG_TRUNCATED', detail)
+  }
+
+  async #toLetter(record: ConsumerRecord, committedOffset: Offset): Promise<DeadLetter> {
+    const { topic, partition, offset, leaderEpoch, timestampMs, key, value, headers } = record
+    const source = parseDeadLetter(record)
+    const isPending =
+      offset >= committedOffset &&
+      (source === null || offset >= ((await this.#offsetsOfSource(source)).get(partition) ?? 0))
+    return { topic, partition, offset, leaderEpoch, timestampMs, key, value, headers, source, isPending }
+  }
+
+  async #offsetsOfSource(source: DeadLetterInfo): Promise<CommittedOffsets> {
+    const group = sourceProgressGroup(this.#topic.name, source)
+    const known = this.#sourceOffsets.get(group)
+    if (known !== undefined) return known
+    if (this.#sourceOffsets.size >= DEAD_LETTER_SOURCES_MAX) {
+      const detail = `The pending letters of "${this.#topic.name}" name more than ${DEAD_LETTER_SOURCES_MAX} pairs of source topic and group. Replay or skip them in several runs.`
+      throw new VltavaError('POLICY_VIOLATION', detail)
+    }
+    const offsets = await fetchCommittedOffsets(this.#call, this.#topic, group)
+    this.#sourceOffsets.set(group, offsets)
+    return offsets
+  }
+}
+
+/** Fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end. */
+export async function startScan(call: DeadLetterCall, topic: TopicView): Promise<LetterScan> {
+  const group = topicProgressGroup(topic.name)
+  const committed = await fetchCommittedOffsets(call, topic, group)
+  const logs = await fetchLogOffsets(call, topic)
+  const partitions = topic.partitions.map(({ partition }): ScannedPartition => {
+    const { logStartOffset, highWatermark: endOffset, logEndOffset } = logs.get(partition)!
+    const committedOffset = committed.get(partition) ?? 0
+    if (committedOffset <= logEndOffset) return { partition, logStartOffset, committedOffset, endOffset }
+    const detail = `Replay has reached offset ${committedOffset} in partition ${partition} of "${topic.name}", but the log lost records and ends at ${logEndOffset}. Choose where to continue: vltava group reset ${group} --topic ${topic.name}/${partition} --to beginning`
+    throw new VltavaError('LOG_TRUNCATED', detail)
+  })
+  return new LetterScan(call, topic, partitions)
+}
+
+function fetchLogOffsets(
+  { context: { calls }, abort }: DeadLetterCall,
+  { name, partitions }: TopicView,
+): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
+  const queries = new Map(partitions.map(({ partition }) => [partition, { type: 'latest' } as const]))
+  return abort.step(() =>
+    calls.allOffsets(name, { deadlineMs: calls.deadlineMs(), queriesFor: () => queries }),
+  )
+}
+
+async function fetchCommittedOffsets(
+  { context, abort }: DeadLetterCall,
+  { topicId, partitions }: TopicView,
+  groupId: string,
+): Promise<CommittedOffsets> {
+  const request = { groupId, topics: [{ topicId, partitions: partitions.map(({ partition }) => partition) }] }
+  const coordinator = new Coordinator(context, groupId, { create: false })
+  try {
+    const { body } = await abort.step(() =>
+      coordinator.send(
+        (connection, timeoutMs) => connection.request(fetchPositions, request, { timeoutMs }),
+        context.calls.deadlineMs(),
+      ),
+    )
+    return new Map(body.positions.map(({ partition, offset }) => [partition, offset]))
+  } catch (thrown) {
+    if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND') return new Map()
+    throw thrown
+  } finally {
+    coordinator.close()
+  }
+}

@@ -1,0 +1,29 @@
+// Replay keeps its progress as committed offsets in the dead-letter topic, on two levels:
+// - The topic's group: every record before its offsets is done. Most topics need nothing else.
+// - A source's group, for one source topic and failed group: its letters before the offsets are done. It is used only when a
+//   replay leaves an earlier letter pending, as one that selects a single group of a shared topic does.
+// A letter is pending unless one of the two has passed it.
+import { crc32c } from '../../base/crc32c.ts'
+import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import type { DeadLetterInfo } from '../group/dead-letter-format.ts'
+import { PROGRESS_GROUP_PREFIX } from './dead-letter-names.ts'
+
+const CHECKSUM_CHARACTERS = 9
+/** Leaves room for a slash and a checksum, so that the names of the sources' groups can begin with the topic's group. */
+const TOPIC_GROUP_MAX_CHARACTERS = GROUP_NAME_MAX_CHARACTERS - 1 - CHECKSUM_CHARACTERS
+
+export function topicProgressGroup(deadLetterTopic: string): string {
+  return safeName(PROGRESS_GROUP_PREFIX + deadLetterTopic, TOPIC_GROUP_MAX_CHARACTERS)
+}
+
+export function sourceProgressGroup(deadLetterTopic: string, { topic, group }: DeadLetterInfo): string {
+  return safeName(`${topicProgressGroup(deadLetterTopic)}/${topic}/${group ?? ''}`, GROUP_NAME_MAX_CHARACTERS)
+}
+
+/** Headers may hold any text. The result is a valid group id that needs no quotes in a shell. */
+function safeName(name: string, maxCharacters: number): string {
+  const plain = name.replace(/[^\w./-]/g, '_')
+  if (plain === name && name.length <= maxCharacters) return name
+  const checksum = crc32c(new TextEncoder().encode(name)).toString(16).padStart(8, '0')
+  return `${plain.slice(0, maxCharacters - CHECKSUM_CHARACTERS)}-${checksum}`
+}

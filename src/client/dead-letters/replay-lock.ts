@@ -1,0 +1,155 @@
+// Lets one replay at a time work on a dead-letter topic. Every replay joins the topic's progress group under the same instance id:
+// the coordinator refuses a second one while the first is connected, hands over at once after a crash, and fences the commits of a
+// replay that was replaced.
+import { deferred } from '../../base/async/deferred.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { toBase64Url } from '../../base/bytes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import { groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
+import { commitPositions } from '../../protocol/groups/positions.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
+import { Coordinator } from '../cluster/coordinator.ts'
+import { topicProgressGroup } from './progress-groups.ts'
+
+const INSTANCE_ID = 'replay'
+/** How long `release` tries to leave the group. Failing that, the coordinator removes the member by itself. */
+const LEAVE_TIMEOUT_MS = 2_000
+/** The heartbeat interval while the coordinator has not assigned all partitions yet. */
+const ASSIGNMENT_POLL_MS = 100
+
+type Heartbeat = ResponseOf<typeof groupHeartbeat>
+
+export class ReplayLock {
+  readonly #context: ClientContext
+  readonly #topic: TopicView
+  readonly #groupId: string
+  readonly #memberId: string
+  readonly #coordinator: Coordinator
+  readonly #sleeper: InterruptibleSleep
+  readonly #acquired = deferred<void>()
+  readonly #onLost: (error: VltavaError) => void
+  #lastHeartbeat: Heartbeat | null = null
+  #stopWatchingConnection: (() => void) | null = null
+  #heartbeatLoop: Promise<void> = Promise.resolve()
+
+  /** @param onLost called if the lock cannot be acquired, or is lost later */
+  constructor(context: ClientContext, topic: TopicView, onLost: (error: VltavaError) => void) {
+    const id = new Uint8Array(16)
+    context.environment.random.fill(id)
+    this.#context = context
+    this.#topic = topic
+    this.#groupId = topicProgressGroup(topic.name)
+    this.#memberId = toBase64Url(id)
+    this.#coordinator = new Coordinator(context, this.#groupId, { create: true })
+    this.#sleeper = new InterruptibleSleep(context.environment.clock)
+    this.#onLost = onLost
+  }
+
+  acquire(): Promise<void> {
+    this.#heartbeatLoop = this.#runHeartbeatLoop().catch((thrown: unknown) => {
+      const error = this.#explain(thrown)
+      this.#acquired.reject(error)
+      if (!this.#sleeper.isStopped) this.#onLost(error)
+    })
+    return this.#acquired.promise
+  }
+
+  /** Commits offsets of the topic's progress group, or of a source's group, which has no members. Never moves one backwards. */
+  async commit(groupId: string, offsets: ReadonlyMap<PartitionIndex, Offset>): Promise<void> {
+    const { topicId } = this.#topic
+    const positions = [...offsets].map(([partition, offset]) => {
+      return { topicId, partition, offset, leaderEpoch: -1, rewind: false }
+    })
+    const isOwn = groupId === this.#groupId
+    const member = isOwn ? { memberId: this.#memberId, memberEpoch: this.#lastHeartbeat!.memberEpoch } : null
+    const coordinator = isOwn ? this.#coordinator : new Coordinator(this.#context, groupId, { create: true })
+    try {
+      await coordinator.send(async (connection, timeoutMs) => {
+        const request = { groupId, member, initial: false, positions }
+        const { body } = await connection.request(commitPositions, request, { timeoutMs })
+        for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
+      }, this.#context.calls.deadlineMs())
+    } catch (thrown) {
+      throw this.#explain(thrown)
+    }
+  }
+
+  /** Never rejects. */
+  async release(): Promise<void> {
+    this.#sleeper.stop()
+    await settledWithin(this.#context.environment.clock, [this.#leave()], LEAVE_TIMEOUT_MS)
+    this.#stopWatchingConnection?.()
+    this.#coordinator.close()
+  }
+
+  async #leave(): Promise<void> {
+    const deadlineMs = this.#context.calls.deadlineMs(LEAVE_TIMEOUT_MS)
+    // Wait for a join in flight, which could otherwise undo the leave.
+    if (this.#lastHeartbeat === null) await this.#heartbeatLoop
+    if (this.#lastHeartbeat === null) return
+    const request = { groupId: this.#groupId, memberId: this.#memberId, willReturn: false }
+    await this.#coordinator.send(
+      (connection, timeoutMs) => connection.request(leaveGroup, request, { timeoutMs }),
+      deadlineMs,
+    )
+  }
+
+  async #runHeartbeatLoop(): Promise<void> {
+    const { calls, environment } = this.#context
+    const assignedByMs = calls.deadlineMs()
+    while (!this.#sleeper.isStopped) {
+      const response = await this.#coordinator.send(
+        (connection, timeoutMs) => this.#heartbeat(connection, timeoutMs),
+        calls.deadlineMs(),
+      )
+      this.#lastHeartbeat = response
+      const isAssigned = (response.assignment[0]?.partitions.length ?? 0) >= this.#topic.partitions.length
+      if (isAssigned) this.#acquired.resolve()
+      else if (response.missingTopics.length > 0 || environment.clock.monotonicMs() >= assignedByMs) {
+        const detail = `Group "${this.#groupId}" did not get the partitions of "${this.#topic.name}". The topic must exist, and only replays may use that group.`
+        throw new VltavaError('STALE_MEMBER_EPOCH', detail)
+      }
+      await this.#sleeper.sleep(isAssigned ? response.heartbeatIntervalMs : ASSIGNMENT_POLL_MS)
+    }
+  }
+
+  async #heartbeat(connection: Connection, timeoutMs: number): Promise<Heartbeat> {
+    if (this.#sleeper.isStopped) throw new VltavaError('CLOSED')
+    // A disconnected member can be replaced, so reconnect at once. This also ends the replay when its client is closed.
+    this.#stopWatchingConnection?.()
+    this.#stopWatchingConnection = connection.onClose(() => this.#sleeper.wake())
+    const { clientId, rack, requestTimeoutMs } = this.#context.settings
+    const { memberEpoch = 0, assignment = [] } = this.#lastHeartbeat ?? {}
+    const request = {
+      groupId: this.#groupId,
+      memberId: this.#memberId,
+      memberEpoch,
+      instanceId: INSTANCE_ID,
+      clientId,
+      rack,
+      topics: [this.#topic.name],
+      assignor: null,
+      rebalanceTimeoutMs: requestTimeoutMs,
+      owned: assignment.map(({ topicId, partitions }) => ({ topicId, partitions })),
+    }
+    return (await connection.request(groupHeartbeat, request, { timeoutMs })).body
+  }
+
+  #explain(thrown: unknown): VltavaError {
+    const cause = toVltavaError(thrown)
+    const { name } = this.#topic
+    if (cause.code === 'UNRELEASED_INSTANCE_ID') {
+      const detail = `Another replay of "${name}" is running. Wait until it ends; "vltava group describe ${this.#groupId}" shows its host.`
+      return new VltavaError(cause.code, detail, { cause, retriable: true })
+    }
+    if (!/^(FENCED_INSTANCE_ID|FENCED_MEMBER_EPOCH|UNKNOWN_MEMBER_ID)$/.test(cause.code)) return cause
+    const detail = `This replay of "${name}" lost contact with the cluster, and another may have taken over. Run it again.`
+    return new VltavaError(cause.code, detail, { cause })
+  }
+}

@@ -1,0 +1,61 @@
+import type { DeadLetterPosition } from './dead-letter-options.ts'
+
+/** What `deadLetters.replay()` or `deadLetters.skip()` did, or would do in a dry run. */
+export interface ReplayResult {
+  readonly deadLetterTopic: string
+  readonly dryRun: boolean
+  /** The number of letters that were replayed or skipped. */
+  readonly count: number
+  /** The topics that received the copies. Empty after `skip`. */
+  readonly destinations: readonly { readonly topic: string; readonly count: number }[]
+  /** Whether `limit` ended the call before the last selected letter. */
+  readonly hasMore: boolean
+  /**
+   * Whether the single `letter` was replayed, but is still pending because earlier letters of its source topic and group are. A
+   * later replay copies it again.
+   */
+  readonly staysPending: boolean
+  /** How many records were deleted, usually by retention, before the progress had passed them. An upper bound on a shared topic. */
+  readonly expired: number
+  /** How many records were passed over because they have no dead-letter headers. They stay in the topic. */
+  readonly unrecognized: number
+  /** The positions of the first 100 of those records. */
+  readonly unrecognizedAt: readonly DeadLetterPosition[]
+}
+
+const NAMED_ITEMS_MAX = 5
+
+function counted(count: number, noun: string): string {
+  return `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`
+}
+
+function firstItems(items: readonly string[]): string {
+  return items.slice(0, NAMED_ITEMS_MAX).join(', ') + (items.length > NAMED_ITEMS_MAX ? ' and more' : '')
+}
+
+export function describeExpired(expired: number): string {
+  return `Retention or a deletion removed up to ${counted(expired, 'letter')} that had not been replayed.`
+}
+
+/** The result in sentences, for the CLI, the console and errors. The first gives the count; any others need attention. */
+export function describeReplay(result: ReplayResult, action: 'replay' | 'skip'): readonly string[] {
+  const { dryRun, count, destinations, hasMore, staysPending, expired, unrecognized, unrecognizedAt } = result
+  const verb = dryRun ? `Would ${action}` : { replay: 'Replayed', skip: 'Skipped' }[action]
+  const topics = destinations.map((one) =>
+    destinations.length > 1 ? `${one.topic} (${one.count})` : one.topic,
+  )
+  const lines = [
+    `${verb} ${counted(count, 'letter')}${topics.length > 0 ? ` to ${firstItems(topics)}` : ''}.`,
+  ]
+  if (hasMore) lines.push('More letters are pending.')
+  if (staysPending && action === 'replay')
+    lines.push('It stays pending, because earlier letters of its group are. A later replay sends it again.')
+  if (expired > 0) lines.push(describeExpired(expired))
+  if (unrecognized > 0) {
+    const places = firstItems(unrecognizedAt.map(({ partition, offset }) => `${partition}/${offset}`))
+    lines.push(
+      `${dryRun ? 'Would pass' : 'Passed'} over ${counted(unrecognized, 'record')} without dead-letter headers, at partition/offset ${places}.`,
+    )
+  }
+  return lines
+}

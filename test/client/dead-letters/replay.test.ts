@@ -1,0 +1,346 @@
+import { describe, expect, it } from 'vitest'
+import { topicProgressGroup } from '../../../src/client/dead-letters/progress-groups.ts'
+import type { Client, ProducerRecord } from '../../../src/index.ts'
+import { type Simulation, simulate } from '../../../src/testing/index.ts'
+import { errorOf, logOfWarnings } from '../group/stage.ts'
+import { BILLING, DLQ, letter, RETRY, recordsOf, sendAll, valuesOf } from './letters.ts'
+
+const SHARED = 'failed'
+const MAIL_RETRY = 'retry.orders.mail'
+const numbered = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i))
+
+function scenario(
+  body: (client: Client, sim: Simulation) => Promise<void>,
+  { brokers = 1, seed = 1 } = {},
+): () => Promise<void> {
+  const topics = [
+    ...[DLQ, RETRY, MAIL_RETRY].map((name) => ({ name, partitions: 1 })),
+    ...['orders', SHARED].map((name) => ({ name, partitions: 3 })),
+  ]
+  const settings = { 'offsets.topic.num.partitions': 1 }
+  return async () => {
+    await simulate({ seed, brokers, topics, settings, faults: [] }, (sim) => body(sim.client(), sim))
+  }
+}
+
+const valuesIn = async (client: Client, topic: string, partition = 0) =>
+  valuesOf(await recordsOf(client, topic, partition))
+const pendingIn = async (client: Client, deadLetterTopic = DLQ) =>
+  valuesOf((await client.deadLetters.list({ deadLetterTopic, limit: 10_000 })).letters)
+const fill = (client: Client, values: readonly string[], key: string | null = null) =>
+  sendAll(
+    client,
+    values.map((value) => letter(value, { key })),
+  )
+
+/** Bytes that no codec can shrink. */
+function noise(length: number): Uint8Array {
+  let state = 1
+  return Uint8Array.from({ length }, () => {
+    state = (Math.imul(state, 1_103_515_245) + 12_345) >>> 0
+    return state >>> 24
+  })
+}
+
+describe('deadLetters.replay', () => {
+  it(
+    'by default -> verbatim copies in the retry topic; a second run copies only new letters',
+    scenario(async (client) => {
+      const headers = [{ key: 'trace', value: 't' }]
+      await sendAll(client, [letter('a', { key: 'k', headers }), letter(null, { key: 'k' })])
+      const { letters } = await client.deadLetters.list(BILLING)
+      expect(letters[0]).toMatchObject({
+        ...{ topic: DLQ, offset: 0, isPending: true },
+        source: { ...BILLING, offset: 7, attempts: 3, error: { name: 'TypeError', message: 'boom' } },
+      })
+      expect(await client.deadLetters.replay(BILLING)).toMatchObject({
+        count: 2,
+        destinations: [{ topic: RETRY, count: 2 }],
+      })
+      const contents = async (topic: string) =>
+        (await recordsOf(client, topic)).map(({ key, value, headers: all }) => ({ key, value, all }))
+      expect(await contents(RETRY)).toEqual(await contents(DLQ))
+      await fill(client, ['c'])
+      expect(await client.deadLetters.topics()).toEqual([
+        { name: DLQ, pending: 1, total: 3, expired: 0, error: null },
+      ])
+      expect((await client.deadLetters.replay({ deadLetterTopic: DLQ })).count).toBe(1)
+      expect((await client.deadLetters.replay(BILLING)).count).toBe(0)
+      expect(await valuesIn(client, RETRY)).toEqual(['a', '', 'c'])
+      const all = await client.deadLetters.list({ ...BILLING, all: true, limit: 2 })
+      expect([all.letters.map(({ isPending }) => isPending), all.hasMore]).toEqual([[false, false], true])
+      expect(await client.admin.groups.list()).toMatchObject([{ group: `vltava-replay.${DLQ}`, members: 0 }])
+    }),
+  )
+
+  it(
+    'toSource -> by key or to the old partition, with all headers but those of the dead letter',
+    scenario(async (client) => {
+      const { partition, token } = await client.producer().send({ topic: 'orders', key: 'k', value: 'first' })
+      const other = (partition + 1) % 3
+      await sendAll(client, [
+        letter('keyed', {
+          key: 'k',
+          source: { partition: other },
+          headers: [{ key: 'h', value: '1' }],
+          dependsOn: token,
+        }),
+        letter('keyless', { source: { partition: other } }),
+        letter('gone', { source: { partition: 9, group: null } }),
+      ])
+      expect((await client.deadLetters.replay({ deadLetterTopic: DLQ, toSource: true })).count).toBe(3)
+      const keyed = (await recordsOf(client, 'orders', partition)).findLast(({ key }) => key !== null)!
+      expect([valuesOf([keyed]), keyed.headers.map(({ key }) => key)]).toEqual([
+        ['keyed'],
+        ['h', 'vltava-depends-on'],
+      ])
+      expect(await valuesIn(client, 'orders', other)).toContain('keyless')
+      expect(await valuesIn(client, RETRY)).toEqual([])
+    }),
+  )
+
+  it.each([
+    ['no retry topic', 'plain'],
+    ['no group', null],
+  ])('%s -> stops at the letter and names --to-source, also in a dry run; skip passes it', (_name, group) =>
+    scenario(async (client) => {
+      await sendAll(client, [letter('a'), letter('b', { source: { group } }), letter('c')])
+      for (const dryRun of [true, false]) {
+        const error = await errorOf(client.deadLetters.replay({ deadLetterTopic: DLQ, dryRun }))
+        expect(error).toMatchObject({ code: 'UNKNOWN_TOPIC_OR_PARTITION', definite: dryRun })
+        expect(error!.message).toMatch(
+          /offset 1 of partition 0.*--to-source.*--letter 0\/1.* 1 letter to retry/,
+        )
+        expect(await pendingIn(client)).toEqual(dryRun ? ['a', 'b', 'c'] : ['b', 'c'])
+      }
+      await client.deadLetters.skip({ deadLetterTopic: DLQ, letter: { partition: 0, offset: 1 } })
+      await client.deadLetters.replay({ deadLetterTopic: DLQ })
+      expect(await valuesIn(client, RETRY)).toEqual(['a', 'c'])
+    })(),
+  )
+
+  it(
+    'a send fails -> no later letter of its key is sent, and the next run goes on in order',
+    scenario(async (client) => {
+      const limit = (bytes: number) =>
+        client.admin.alterConfigs({ topic: RETRY, set: { 'max.message.bytes': String(bytes) } })
+      await limit(2_000)
+      await sendAll(client, [
+        letter('1', { key: 'k' }),
+        letter(noise(5_000), { key: 'k' }),
+        letter('3', { key: 'k' }),
+      ])
+      expect((await errorOf(client.deadLetters.replay(BILLING)))?.code).toMatch(/TOO_LARGE/)
+      expect(await valuesIn(client, RETRY)).toEqual(['1'])
+      await limit(10_000)
+      await client.admin.describeTopic(RETRY)
+      await client.deadLetters.replay(BILLING)
+      expect((await recordsOf(client, RETRY)).map(({ value }) => value!.length)).toEqual([1, 5_000, 1])
+    }),
+  )
+
+  it(
+    'a letter that fits its source only compressed -> arrives, ahead of the next with its key',
+    scenario(async (client) => {
+      await client.admin.createTopic({ name: 'small', configs: { 'max.message.bytes': '100000' } })
+      const producer = client.producer({ compression: 'lz4' })
+      for (const value of ['x'.repeat(3_000_000), 'y'])
+        await producer.send(letter(value, { key: 'k', source: { topic: 'small' } }))
+      await client.deadLetters.replay({ deadLetterTopic: DLQ, toSource: true })
+      expect((await valuesIn(client, 'small')).map(({ length }) => length)).toEqual([3_000_000, 1])
+    }),
+  )
+
+  it(
+    'every copy fails again -> the run ends at the end offset of its start',
+    scenario(async (client) => {
+      await fill(client, numbered(20), 'k')
+      const failing = client.consumer({ group: 'billing', topics: [RETRY], from: 'beginning' })
+      const running = failing.run(() => Promise.reject(new Error('again')), {
+        retry: { attempts: 1, deadLetterTopic: DLQ },
+      })
+      await failing.ready()
+      expect((await client.deadLetters.replay(BILLING)).count).toBe(20)
+      await failing.close()
+      await running
+      expect((await client.deadLetters.describe(BILLING)).pending).toBeGreaterThan(0)
+    }),
+  )
+
+  it(
+    'two at once -> the second is refused, and each letter is copied once',
+    scenario(async (client, sim) => {
+      await fill(client, numbered(50), 'k')
+      const errors = await Promise.all(
+        [client, sim.client()].map((one) => errorOf(one.deadLetters.replay(BILLING))),
+      )
+      expect(errors.filter(Boolean)).toMatchObject([
+        { code: 'UNRELEASED_INSTANCE_ID', message: expect.stringContaining('Another replay') },
+      ])
+      expect(await valuesIn(client, RETRY)).toEqual(numbered(50))
+    }),
+  )
+
+  it.each([
+    ['an abort', 'ABORTED'],
+    ['a closed client', 'CLOSED'],
+  ])('%s -> the call ends, and the next one resumes at once', (_name, code) =>
+    scenario(async (client, sim) => {
+      await fill(client, numbered(60), 'k')
+      const [first, stop] = [sim.client(), new AbortController()]
+      const ended = errorOf(first.deadLetters.replay({ ...BILLING, signal: stop.signal }))
+      for await (const { offset } of client.consumer({ topic: RETRY, from: 'beginning' }))
+        if (offset === 10) break
+      if (code === 'ABORTED') stop.abort()
+      else await first.close()
+      expect(await ended).toMatchObject({
+        code,
+        definite: false,
+        message: expect.stringContaining('Until then: Replayed'),
+      })
+      expect((await client.deadLetters.replay(BILLING)).count).toBeGreaterThan(0)
+      const copies = await valuesIn(client, RETRY)
+      expect(code === 'ABORTED' ? copies : copies.slice(-60)).toEqual(numbered(60))
+    })(),
+  )
+
+  it(
+    'the coordinator and leader dies meanwhile -> the replay keeps its lock and copies each letter once',
+    scenario(
+      async (client, sim) => {
+        await fill(client, numbered(60), 'k')
+        const replay = client.deadLetters.replay(BILLING)
+        for await (const { offset } of sim.client().consumer({ topic: RETRY, from: 'beginning' }))
+          if (offset === 10) break
+        await sim.cluster.kill((await client.admin.groups.describe(topicProgressGroup(DLQ))).coordinator)
+        expect((await replay).count).toBe(60)
+        expect([await valuesIn(client, RETRY), await pendingIn(client)]).toEqual([numbered(60), []])
+      },
+      { brokers: 3 },
+    ),
+  )
+
+  it(
+    'deleted letters and foreign records -> reported by describe, the result and the log, and passed',
+    scenario(async (_client, sim) => {
+      const warnings: string[] = []
+      const client = sim.client({ log: logOfWarnings((event) => warnings.push(event)) })
+      await sendAll(client, [
+        ...numbered(4).map((value) => letter(value)),
+        { topic: DLQ, value: 'odd' },
+        letter('z'),
+      ])
+      await client.deadLetters.replay({ ...BILLING, limit: 1 })
+      await client.admin.deleteRecords({ topic: DLQ, partition: 0, before: 3 })
+      expect(await client.deadLetters.describe(BILLING)).toEqual({
+        name: DLQ,
+        pending: 3,
+        total: 3,
+        expired: 2,
+      })
+      const { letters } = await client.deadLetters.list(BILLING)
+      expect(letters.map(({ source }) => source?.group ?? null)).toEqual(['billing', null, 'billing'])
+      expect(await client.deadLetters.replay(BILLING)).toMatchObject({
+        ...{ count: 2, expired: 2, unrecognized: 1 },
+        unrecognizedAt: [{ partition: 0, offset: 4 }],
+      })
+      expect(await client.deadLetters.describe(BILLING)).toMatchObject({ pending: 0, expired: 0 })
+      expect(warnings).toEqual(['dead-letters-expired', 'dead-letters-not-replayed'])
+    }),
+  )
+
+  it(
+    'letters are deleted during a listing -> it continues after them',
+    scenario(async (client) => {
+      await fill(client, numbered(700))
+      const offsets: number[] = []
+      for await (const { offset } of client.deadLetters.stream(BILLING))
+        if (offsets.push(offset) === 1)
+          await client.admin.deleteRecords({ topic: DLQ, partition: 0, before: 698 })
+      expect(offsets.slice(499)).toEqual([499, 698, 699])
+    }),
+  )
+
+  it(
+    'one letter -> done if it is the oldest pending one, otherwise it stays pending; an old one is sent again',
+    scenario(async (client) => {
+      await fill(client, ['a', 'b', 'c'])
+      const at = (offset: number, partition = 0) => ({ ...BILLING, letter: { partition, offset } })
+      expect(await client.deadLetters.replay(at(1))).toMatchObject({ count: 1, staysPending: true })
+      expect((await errorOf(client.deadLetters.skip(at(1))))?.code).toBe('INVALID_ARGUMENT')
+      for (const _twice of [1, 2])
+        expect(await client.deadLetters.replay(at(0))).toMatchObject({ count: 1, staysPending: false })
+      expect((await errorOf(client.deadLetters.replay(at(3))))?.code).toBe('OFFSET_OUT_OF_RANGE')
+      expect((await errorOf(client.deadLetters.replay(at(0, 1))))?.code).toBe('UNKNOWN_TOPIC_OR_PARTITION')
+      expect([await valuesIn(client, RETRY), await pendingIn(client)]).toEqual([
+        ['b', 'a', 'a'],
+        ['b', 'c'],
+      ])
+    }),
+  )
+
+  it.each([1, 2, 3])(
+    'seed %i: a shared topic, with filters, limits and dry runs in any order -> each letter once',
+    (seed) =>
+      scenario(
+        async (client, sim) => {
+          const groups = ['billing', 'mail']
+          const pending = new Set<string>()
+          for (let round = 0; round < 12; round++) {
+            const added = numbered(sim.random.below(8)).map((i): ProducerRecord => {
+              const group = groups[sim.random.below(2)]!
+              pending.add(`${group} ${round}.${i}`)
+              return letter(`${group} ${round}.${i}`, {
+                deadLetterTopic: SHARED,
+                key: `k${sim.random.below(5)}`,
+                source: { group },
+              })
+            })
+            await sendAll(client, added)
+            const group = round === 11 ? undefined : groups[sim.random.below(3)]
+            const limit = round === 11 ? null : [null, 1, 3][sim.random.below(3)]!
+            const options = { deadLetterTopic: SHARED, group, limit }
+            const selected = valuesOf((await client.deadLetters.list({ ...options, limit: 1_000 })).letters)
+            const expected = selected.slice(0, limit ?? undefined)
+            for (const dryRun of [true, false])
+              expect(await client.deadLetters.replay({ ...options, dryRun })).toMatchObject({
+                count: expected.length,
+                hasMore: expected.length < selected.length,
+              })
+            for (const value of expected) expect(pending.delete(value)).toBe(true)
+            expect((await pendingIn(client, SHARED)).toSorted()).toEqual([...pending].toSorted())
+            expect((await client.deadLetters.topics()).find(({ name }) => name === SHARED)).toMatchObject({
+              pending: pending.size,
+            })
+          }
+          const all = valuesOf(
+            (await client.deadLetters.list({ deadLetterTopic: SHARED, all: true })).letters,
+          )
+          for (const group of groups)
+            expect((await valuesIn(client, `retry.orders.${group}`)).toSorted()).toEqual(
+              all.filter((value) => value.startsWith(group)).toSorted(),
+            )
+        },
+        { seed },
+      )(),
+  )
+
+  it(
+    'bad options -> a quick error that names them',
+    scenario(async ({ deadLetters }) => {
+      for (const [options, message] of [
+        [{ topic: 'orders' }, 'give "deadLetterTopic"'],
+        [{ ...BILLING, limit: 0 }, '"limit"'],
+        [{ ...BILLING, letter: { partition: 0, offset: -1 } }, '"letter"'],
+        [{ topic: 'orders', group: 'nobody' }, 'dlq.orders.nobody'],
+        [{ ...BILLING, signal: AbortSignal.abort() }, 'no effect'],
+      ] as const)
+        expect((await errorOf(deadLetters.replay(options)))?.message).toContain(message)
+    }),
+  )
+
+  it('the longest topic names -> valid and different progress groups', () => {
+    const groups = ['a', 'b'].map((last) => topicProgressGroup('x'.repeat(248) + last))
+    expect([new Set(groups).size, groups[0]!.length]).toEqual([2, 239])
+  })
+})
