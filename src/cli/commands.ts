@@ -29,6 +29,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./group.ts')).addGroupCommands,
   },
   {
+    usage: 'dlq',
+    summary: 'list dead letters, replay them or skip them',
+    load: async () => (await import('./dlq.ts')).addDlqCommands,
+  },
+  {
     usage: 'broker',
     summary: 'list, cordon and decommission brokers',
     load: async () => (await import('./broker.ts')).addBrokerCommands,

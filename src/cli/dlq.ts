@@ -1,0 +1,232 @@
+import type { Command } from 'commander'
+import { printableLine } from '../base/printable.ts'
+import type { Client } from '../client/client.ts'
+import { hasDeadLetterPrefix } from '../client/dead-letters/dead-letter-names.ts'
+import type { DeadLetterPosition } from '../client/dead-letters/dead-letter-options.ts'
+import type { DeadLetter } from '../client/dead-letters/letter-scan.ts'
+import { describeExpired, describeReplay } from '../client/dead-letters/replay-result.ts'
+import { deadLetterTopicName } from '../client/group/dead-letter-format.ts'
+import { encodeBytes, recordToJson } from './records/record-json.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { formatCount, jsonLine, plural, table } from './terminal/output.ts'
+import { EXIT, printToStderr, type RunAction, type Terminal, UsageError, write } from './terminal/terminal.ts'
+import { parseOptionalInteger } from './terminal/text-options.ts'
+
+/** Rows that share their column widths. A longer listing is printed as several tables, so that it needs no more memory. */
+const ROWS_PER_TABLE = 1_000
+const DEFAULT_TABLE_LIMIT = 100
+const ERROR_MAX_CHARACTERS = 100
+const KEY_MAX_CHARACTERS = 40
+
+interface SelectionOptions extends CommonOptions {
+  readonly topic?: string
+  readonly group?: string
+  readonly limit?: string
+}
+
+interface ListOptions extends SelectionOptions {
+  readonly all?: boolean
+}
+
+interface ReplayOptions extends SelectionOptions {
+  readonly letter?: string
+  readonly dryRun?: boolean
+  readonly toSource?: boolean
+  readonly yes?: boolean
+}
+
+interface Selection {
+  readonly deadLetterTopic: string
+  readonly topic: string | undefined
+  readonly group: string | undefined
+}
+
+const ADDRESS_HELP = `
+Name the dead-letter topic, or the source topic and the group that failed. These are the same:
+  vltava dlq COMMAND dlq.orders.billing
+  vltava dlq COMMAND --topic orders --group billing
+After the name of a shared dead-letter topic, --topic and --group select among its letters.`
+
+export function addDlqCommands(dlq: Command, terminal: Terminal, run: RunAction): void {
+  const subcommand = (name: string, description: string): Command =>
+    withConnectionOptions(dlq.command(`${name} [dead-letter-topic]`))
+      .description(description)
+      .option('-t, --topic <topic>', 'the source topic of the letters')
+      .option('-g, --group <group>', 'the group that failed')
+      .addHelpText('after', ADDRESS_HELP.replaceAll('COMMAND', name))
+  const withRunOptions = (command: Command): Command =>
+    command
+      .option('--limit <count>', 'at most this many letters (default: all that are pending)')
+      .option('--letter <partition/offset>', 'only the letter at this position, as "dlq list" shows it')
+      .option('--dry-run', 'print what would happen and change nothing')
+      .option('--json', 'print one JSON object')
+  subcommand(
+    'list',
+    'list the pending letters of a dead-letter topic; without one, list the dead-letter topics',
+  )
+    .option('--all', 'include the letters that were replayed or skipped')
+    .option('--limit <count>', `at most this many letters (default ${DEFAULT_TABLE_LIMIT}; with --json, all)`)
+    .option('--json', 'print each letter as a line of JSON, with value and headers; the topics as one array')
+    .action((name: string | undefined, options: ListOptions) => run(() => list(name, options, terminal)))
+  withRunOptions(
+    subcommand('replay', 'deliver the pending letters again, to the group that failed').option(
+      '--to-source',
+      'write them to their source topic instead, for every group',
+    ),
+  ).action((name: string | undefined, options: ReplayOptions) =>
+    run(() => advance('replay', name, options, terminal)),
+  )
+  withRunOptions(subcommand('skip', 'give up pending letters without replaying them'))
+    .option('--yes', 'needed to skip more than one --letter')
+    .action((name: string | undefined, options: ReplayOptions) =>
+      run(() => advance('skip', name, options, terminal)),
+    )
+}
+
+function parseLimit({ limit }: SelectionOptions): number | null {
+  return parseOptionalInteger(limit, { option: '--limit', min: 1, max: Number.MAX_SAFE_INTEGER })
+}
+
+function parseLetter({ letter }: ReplayOptions): DeadLetterPosition | null {
+  if (letter === undefined) return null
+  const match = /^(\d{1,9})\/(\d{1,15})$/.exec(letter)
+  if (match !== null) return { partition: Number(match[1]), offset: Number(match[2]) }
+  throw new UsageError(`--letter must be partition/offset, such as 0/17, got ${JSON.stringify(letter)}`)
+}
+
+/** Checks the address without the cluster, and returns the name of the dead-letter topic. */
+function requireAddress(name: string | undefined, { topic, group }: SelectionOptions): string {
+  if (name !== undefined) return name
+  if (topic !== undefined && group !== undefined) return deadLetterTopicName(topic, group)
+  throw new UsageError(
+    'name a dead-letter topic, or give both --topic and --group; "vltava dlq list" shows the topics',
+  )
+}
+
+/** Catches the name of a source topic in place of its dead-letter topic. All its records would be reported as no dead letters. */
+async function select(client: Client, name: string, { topic, group }: SelectionOptions): Promise<Selection> {
+  const selection = { deadLetterTopic: name, topic, group }
+  if (hasDeadLetterPrefix(name)) return selection
+  const names = (await client.admin.listTopics()).map((one) => one.name)
+  const derived = names.find((one) => one.startsWith(`dlq.${name}.`))
+  if (derived === undefined || !names.includes(name)) return selection
+  for await (const { source } of client.deadLetters.stream({ deadLetterTopic: name, all: true })) {
+    if (source !== null) return selection
+    break
+  }
+  throw new UsageError(
+    `"${name}" is a source topic; name its dead-letter topic, such as ${derived}, or use --topic ${name} with --group`,
+  )
+}
+
+async function list(name: string | undefined, options: ListOptions, terminal: Terminal): Promise<number> {
+  const limit = parseLimit(options) ?? (options.json === true ? null : DEFAULT_TABLE_LIMIT)
+  if ((name ?? options.topic ?? options.group ?? options.all ?? options.limit) === undefined)
+    return await listTopics(options, terminal)
+  const address = requireAddress(name, options)
+  await withClient(options, terminal, async (client) => {
+    const selection = await select(client, address, options)
+    const letters = client.deadLetters.stream({ ...selection, all: options.all })
+    const hasMore = await printLetters(letters, { ...options, limit }, terminal)
+    const { pending, total, expired } = await client.deadLetters.describe(selection)
+    if (hasMore)
+      printToStderr(terminal, `Stopped after ${plural(limit!, 'letter')}; raise --limit to see more.`)
+    printToStderr(terminal, `${address} holds ${plural(total, 'letter')}, ${formatCount(pending)} pending.`)
+    if (expired > 0) printToStderr(terminal, describeExpired(expired))
+  })
+  return EXIT.done
+}
+
+async function listTopics(options: CommonOptions, terminal: Terminal): Promise<number> {
+  const topics = await withClient(options, terminal, ({ deadLetters }) => deadLetters.topics())
+  const rows = topics.map((one) =>
+    one.error === null ? [one.name, one.pending, one.total, one.expired] : [one.name, null, null, null],
+  )
+  if (options.json === true) terminal.stdout.write(jsonLine(topics))
+  else if (rows.length > 0) terminal.stdout.write(table('TOPIC PENDING TOTAL EXPIRED', rows))
+  else
+    printToStderr(
+      terminal,
+      'There is no topic named dlq.*. To list another dead-letter topic, give its name.',
+    )
+  for (const { name, error } of topics)
+    if (error !== null) printToStderr(terminal, `${name}: ${error.message}`)
+  return topics.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done
+}
+
+/** @returns whether the limit ended the listing */
+async function printLetters(
+  letters: AsyncIterable<DeadLetter>,
+  { json, all, limit }: Omit<ListOptions, 'limit'> & { readonly limit: number | null },
+  { stdout }: Terminal,
+): Promise<boolean> {
+  const rows: (string | number | null)[][] = []
+  const header = `LETTER${all === true ? ' STATE' : ''} TIME SOURCE GROUP ATTEMPTS KEY ERROR`
+  const flush = (): Promise<void> => write(stdout, table(header, rows.splice(0)))
+  let printed = 0
+  try {
+    for await (const letter of letters) {
+      if (printed++ === limit) return true
+      const { source, isPending } = letter
+      if (json === true) await write(stdout, jsonLine({ ...recordToJson(letter), source, isPending }))
+      else if (rows.push(letterRow(letter, all === true)) === ROWS_PER_TABLE) await flush()
+    }
+    return false
+  } finally {
+    if (rows.length > 0) await flush()
+  }
+}
+
+function letterRow(letter: DeadLetter, showsState: boolean): (string | number | null)[] {
+  const { partition, offset, timestampMs, key, source, isPending } = letter
+  const time = new Date(timestampMs)
+  const { text: keyText, encoding } = encodeBytes(key)
+  const error = source && [source.error.name, source.error.message].filter(Boolean).join(': ')
+  return [
+    `${partition}/${offset}`,
+    ...(showsState ? [isPending ? 'pending' : 'done'] : []),
+    Number.isNaN(time.getTime()) ? timestampMs : time.toISOString().replace(/\.\d+Z$/, 'Z'),
+    source && `${source.topic}/${source.partition}@${source.offset}`,
+    source?.group ?? null,
+    source?.attempts ?? null,
+    keyText && shorten(encoding === 'base64' ? `base64:${keyText}` : keyText, KEY_MAX_CHARACTERS),
+    shorten(error ?? '(not a dead letter)', ERROR_MAX_CHARACTERS),
+  ]
+}
+
+function shorten(text: string, maxCharacters: number): string {
+  // Copy by joining: a slice would keep the whole text of a large key in memory.
+  const start = [...printableLine(text.slice(0, maxCharacters + 1))]
+  return start.length > maxCharacters ? `${start.slice(0, maxCharacters - 3).join('')}...` : start.join('')
+}
+
+async function advance(
+  action: 'replay' | 'skip',
+  name: string | undefined,
+  options: ReplayOptions,
+  terminal: Terminal,
+): Promise<number> {
+  const address = requireAddress(name, options)
+  const { dryRun, toSource, yes, json } = options
+  const letter = parseLetter(options)
+  const { interrupted: signal } = terminal
+  const common = { limit: parseLimit(options), letter, dryRun, signal }
+  if (action === 'skip' && letter === null && dryRun !== true && yes !== true)
+    throw new UsageError(
+      'skipped letters are not replayed; add --yes if you mean it, or --letter for a single one',
+    )
+  // An interrupt must not close the client: the replay still has to commit its progress.
+  const uninterrupted = { ...terminal, interrupted: new AbortController().signal }
+  const result = await withClient(options, uninterrupted, async (client) => {
+    const selected = { ...(await select(client, address, options)), ...common }
+    return action === 'skip'
+      ? client.deadLetters.skip(selected)
+      : client.deadLetters.replay({ ...selected, toSource })
+  }).catch((thrown: unknown) => {
+    if (signal.aborted && thrown instanceof Error) printToStderr(terminal, thrown.message)
+    throw thrown
+  })
+  if (json === true) terminal.stdout.write(jsonLine(result))
+  for (const line of describeReplay(result, action)) printToStderr(terminal, line)
+  return EXIT.done
+}
