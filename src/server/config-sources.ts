@@ -4,6 +4,7 @@ import { environmentVariable } from './setting-names.ts'
 
 export type ConfigSource = Readonly<Record<string, string | number | boolean | null | undefined>>
 
+/** The places that `readConfig()` takes settings from. */
 export interface ConfigSources {
   /** From the command line; highest precedence. Keys are setting names. */
   readonly flags: ConfigSource
@@ -11,7 +12,9 @@ export interface ConfigSources {
   readonly environment: ConfigSource
   /** The content of the configuration file, with its path for messages. */
   readonly file: {
+    /** The name of the file in error messages. */
     readonly path: string
+    /** The settings in the file, by name. */
     readonly values: ConfigSource
     /** The 1-based line of each key, for error messages. */
     readonly lines?: Readonly<Record<string, number>>

@@ -40,7 +40,9 @@ export interface NodeConfig extends StaticSettings {
   readonly secretSource?: string
   /** Flags and environment variables that match no setting, logged as warnings; absent if there are none. */
   readonly unknownNames?: readonly UnknownSettingName[]
+  /** The roles that `process.roles` gives the node. */
   readonly roles: { readonly broker: boolean; readonly controller: boolean }
+  /** Whether ACLs are enforced, and the super users. */
   readonly rules: AuthorizerSettings
   /** The controller quorum voters; null for a single-node cluster. */
   readonly peers: readonly PeerAddress[] | null
@@ -94,6 +96,13 @@ function checkSettingNamesInFile(file: ConfigSources['file']): void {
 /**
  * Reads and validates all settings. Precedence: command line, environment, file, default.
  * @throws VltavaError INVALID_CONFIG naming the source, the setting, the value and what is allowed; INVALID_ARGUMENT.
+ * @example
+ * ```ts
+ * import { readConfig } from 'vltava/server'
+ *
+ * const config = readConfig({ flags: { 'log.dir': './data' }, environment: process.env, file: null })
+ * console.log(config.integers['listener.port'], config.texts['log.dir'])
+ * ```
  */
 export function readConfig(sources: ConfigSources): NodeConfig {
   checkSources(sources)

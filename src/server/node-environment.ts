@@ -24,19 +24,29 @@ import { NodeFileSystem } from '../storage/files/node-file-system.ts'
 
 /** The injected dependencies of one node process. All its I/O, time and randomness go through them. */
 export interface Environment {
+  /** Time and timers. */
   readonly clock: Clock
+  /** Random numbers for ids, jitter and secrets. */
   readonly random: Random
+  /** Holds the data directory. */
   readonly fileSystem: FileSystem
+  /** Opens connections to other nodes. */
   readonly transport: Transport
+  /** Accepts connections from clients and other nodes. */
   readonly listeners: ListenerFactory
   /** Creates TCP listeners for Kafka clients; absent on an in-memory network. */
   readonly frameListeners?: FrameListenerFactory
   /** The connection and memory limits that all listeners share; absent on an in-memory network. */
   readonly listenerCapacity?: ListenerCapacity
+  /** The identity and limits of the process, and its exit after a fatal error. */
   readonly process: Process
+  /** Checksums and compression codecs. */
   readonly cpu: ChecksumsAndCodecs
+  /** Cryptographic hashes for authentication. */
   readonly hashing: Hashing
+  /** Message authentication codes that prove the cluster secret. */
   readonly mac: Mac
+  /** Receives the events of the node. */
   readonly log: Log
   /** Tunes the garbage collector of the whole process until the node cancels it. */
   readonly tuneHeap?: () => Timer

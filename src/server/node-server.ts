@@ -46,8 +46,11 @@ const LOOPBACK_URL = 'ws://self:1'
 const GUESSED_URL_WARNING =
   'This node listens on all addresses, and nothing but this URL says where others reach it. If they do not, set advertised.url (--advertised-url).'
 
+/** The options of `NodeServer.start()`. */
 export interface NodeServerOptions extends Pick<KafkaListenerOptions, 'defaultKafkaPort'> {
+  /** The clock, network, disk and logger of the node, from `createNodeEnvironment()`. */
   readonly environment: Environment
+  /** The settings of the node, from `readConfig()`. */
   readonly config: NodeConfig
   /** The cluster secret. A single node may pass null, and then generates a random one. */
   readonly secret: Uint8Array | null
@@ -73,7 +76,23 @@ interface NodeComponents extends Roles {
   readonly heapTuning: Timer | undefined
 }
 
-/** A running broker, controller or combined node. */
+/**
+ * A running broker, controller or combined node.
+ * @example
+ * ```ts
+ * import { createLogger, createNodeEnvironment, NodeServer, readConfig } from 'vltava/server'
+ *
+ * const flags = { 'log.dir': './data', 'listener.port': 0 }
+ * const server = await NodeServer.start({
+ *   environment: createNodeEnvironment(createLogger('warn')),
+ *   config: readConfig({ flags, environment: process.env, file: null }),
+ *   secret: null,
+ *   software: 'my-service/1.0',
+ * })
+ * console.log(`listening at ${server.url}`)
+ * await server.stop()
+ * ```
+ */
 export class NodeServer {
   /** The advertised URL. */
   readonly url: string
@@ -128,6 +147,7 @@ export class NodeServer {
     }
   }
 
+  /** The port that the node listens on. Read it when `listener.port` is 0. */
   get port(): number {
     return this.#components.listeners[0]!.port
   }
@@ -137,14 +157,17 @@ export class NodeServer {
     return this.#components.kafka?.address ?? null
   }
 
+  /** The open data directory. Only tests of the broker need it. */
   get directory(): LogDirectory {
     return this.#components.directory
   }
 
+  /** The broker role; null if the node has none. Only tests of the broker need it. */
   get broker(): BrokerNode | null {
     return this.#components.broker
   }
 
+  /** The controller role; null if the node has none. Only tests of the broker need it. */
   get controller(): ControllerNode | null {
     return this.#components.controller
   }

@@ -6,7 +6,9 @@ import type { ScramCredential, ScramMechanism } from '../../model/users.ts'
 import { keysFromPassword, NEW_CREDENTIAL_PARAMS, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import type { Option } from './options.ts'
 
+/** Authenticates with a user name and a password. */
 export interface PasswordAuth {
+  /** The name of the user. */
   readonly user: string
   /** Used for SCRAM; never sent to the broker. */
   readonly password: string
@@ -14,11 +16,13 @@ export interface PasswordAuth {
   readonly mechanism?: ScramMechanism | undefined
 }
 
+/** Authenticates with a token. */
 export interface TokenAuth {
   /** A cluster-issued token or a JWT. A function is called for each new connection, and before the token expires. */
   readonly token: string | (() => string | Promise<string>)
 }
 
+/** The `auth` option of a client. */
 export type Auth = PasswordAuth | TokenAuth
 
 const isNonEmptyString = (value: unknown): boolean => typeof value === 'string' && value !== ''

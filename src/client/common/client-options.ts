@@ -98,7 +98,7 @@ const CREATE_CLIENT_OPTIONS = {
 
 const CREATE_CLIENT_SIGNATURE = { call: 'createClient', required: ['bootstrap'] } as const
 
-/** Only `bootstrap` is required. */
+/** The options of `createClient()`. Only `bootstrap` is required. */
 export type CreateClientOptions = OptionsInput<typeof CREATE_CLIENT_OPTIONS> & {
   /** Broker addresses (`host:port`, `ws://host:port` or `wss://host:port`), as an array or a comma-separated string. */
   readonly bootstrap: string | readonly string[]

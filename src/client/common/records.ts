@@ -3,7 +3,9 @@ import type { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { RecordHeader } from '../../record/batch-builder.ts'
 
+/** A header of a record to send. */
 export interface ProducerHeader {
+  /** The name of the header. */
   readonly key: string
   /** Strings are encoded as UTF-8. */
   readonly value: string | Uint8Array | null
@@ -11,6 +13,7 @@ export interface ProducerHeader {
 
 /** A record for `send` and `enqueue`. Unknown fields are ignored, with one warning for each. */
 export interface ProducerRecord {
+  /** The topic to write to. */
   readonly topic: string
   /** Strings are encoded as UTF-8. Records with the same key go to the same partition. Default null: no key. */
   readonly key?: string | Uint8Array | null | undefined
@@ -28,6 +31,7 @@ export interface ProducerRecord {
 
 /** A replica that has stored a record. */
 export interface ReceiptReplica {
+  /** The broker that hosts the replica. */
   readonly id: NodeId
   /** Whether the replica has fsynced the record. */
   readonly flushed: boolean
@@ -35,7 +39,9 @@ export interface ReceiptReplica {
 
 /** The acknowledgement of a produced record, like Kafka's `RecordMetadata`. */
 export interface Receipt {
+  /** The topic that the record was written to. */
   readonly topic: string
+  /** The partition that the record was written to. */
   readonly partition: PartitionIndex
   /** The record's offset in the partition. -1 with `acks: 0`, since the broker sends no response. */
   readonly offset: Offset
@@ -64,14 +70,20 @@ export type OnSettled = (error: VltavaError | null, receipt: Receipt | null) => 
  * they are Buffers, whose `slice()` does not copy. With the option `reuseBuffers`, they are valid only until the loop requests the next record or batch.
  */
 export interface ConsumerRecord {
+  /** The topic that holds the record. */
   readonly topic: string
+  /** The partition that holds the record. */
   readonly partition: PartitionIndex
+  /** The record's offset in its partition. */
   readonly offset: Offset
   /** The epoch of the leader that wrote the record. To resume after it, start at `{ offset: offset + 1, leaderEpoch }`. */
   readonly leaderEpoch: LeaderEpoch
   /** Milliseconds since 1970. */
   readonly timestampMs: number
+  /** The key; null if the record has none. */
   readonly key: Uint8Array | null
+  /** The value; null for a tombstone. */
   readonly value: Uint8Array | null
+  /** The headers, in the order in which they were sent. */
   readonly headers: readonly RecordHeader[]
 }

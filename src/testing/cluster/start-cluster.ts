@@ -51,6 +51,7 @@ const START_CLUSTER_OPTIONS = {
   settings: settingsOption,
 } as const
 
+/** The options of `startCluster()`. All are optional. */
 export type StartClusterOptions = OptionsInput<typeof START_CLUSTER_OPTIONS>
 
 /**
@@ -58,6 +59,16 @@ export type StartClusterOptions = OptionsInput<typeof START_CLUSTER_OPTIONS>
  * done, or declare it with `await using`.
  * @throws VltavaError INVALID_ARGUMENT for an invalid option or unknown setting; INVALID_CONFIG for an invalid setting value;
  * REQUEST_TIMED_OUT if the nodes are not ready within 30 s
+ * @example
+ * ```ts
+ * import { text } from 'vltava/client'
+ * import { startCluster } from 'vltava/testing'
+ *
+ * await using cluster = await startCluster({ brokers: 1 })
+ * const greetings = cluster.client().topic('greetings', { value: text() })
+ * await greetings.create()
+ * await greetings.send('hello')
+ * ```
  */
 export async function startCluster(options: StartClusterOptions = {}): Promise<TestCluster> {
   const resolved = resolveOptions(START_CLUSTER_OPTIONS, options, 'startCluster')

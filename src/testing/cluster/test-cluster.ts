@@ -57,7 +57,23 @@ export interface TestClusterConfig {
   readonly disk?: (id: NodeId) => MemoryFileSystemOptions
 }
 
-/** An in-process cluster for tests. Create one with `startCluster()`. */
+/**
+ * An in-process cluster for tests. Create one with `startCluster()`.
+ * @example
+ * ```ts
+ * import { text } from 'vltava/client'
+ * import { startCluster } from 'vltava/testing'
+ *
+ * await using cluster = await startCluster()
+ * const client = cluster.client()
+ * const orders = client.topic('orders', { value: text() })
+ * await orders.create()
+ *
+ * const { partitions } = await client.admin.describeTopic('orders')
+ * await cluster.kill(partitions[0]!.leader!)
+ * await orders.send('3 apples') // Resolves once another broker has taken over.
+ * ```
+ */
 export class TestCluster {
   /** The real-time clock that nodes and clients use. */
   readonly clock: Clock

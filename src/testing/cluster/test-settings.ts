@@ -21,6 +21,7 @@ const CLUSTER_MANAGED_SETTINGS = [
   'cluster.secret.file',
 ] as const
 
+/** The name of any node setting, except those that the test cluster sets itself, such as `node.id` and `log.dir`. */
 export type TestSettingName = Exclude<NodeSettingName, (typeof CLUSTER_MANAGED_SETTINGS)[number]>
 /** Node settings by name, such as `{ 'broker.session.timeout.ms': 1_000 }`. */
 export type TestSettings = { readonly [Name in TestSettingName]?: string | number | undefined }

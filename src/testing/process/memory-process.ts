@@ -7,7 +7,10 @@ export class MemoryMachine {
   #processesStarted = 0
   readonly #startTimeByPid = new Map<number, string>()
 
-  /** @param pid a free process id; default: a new one */
+  /**
+   * Registers a running process.
+   * @param pid a free process id; default: a new one
+   */
   start(pid?: number): ProcessIdentity {
     this.#processesStarted++
     const identity = {
@@ -20,10 +23,12 @@ export class MemoryMachine {
     return identity
   }
 
+  /** Marks a process as terminated. */
   stop(identity: ProcessIdentity): void {
     if (this.isRunning(identity)) this.#startTimeByPid.delete(identity.pid)
   }
 
+  /** Whether a process was started since the last reboot, and not stopped. */
   isRunning(identity: ProcessIdentity): boolean {
     return identity.bootId === this.#bootId && this.#startTimeByPid.get(identity.pid) === identity.startTime
   }

@@ -7,7 +7,17 @@ export interface LoggedEvent {
   readonly fields: LogFields
 }
 
-/** A logger for tests that collects all events in `events`, including those of child loggers. */
+/**
+ * A logger for tests that collects all events in `events`, including those of child loggers.
+ * @example
+ * ```ts
+ * import { RecordingLog, startCluster } from 'vltava/testing'
+ *
+ * const log = new RecordingLog()
+ * await using cluster = await startCluster({ brokers: 1, log })
+ * console.log(log.events.filter(({ level }) => level === 'warn'))
+ * ```
+ */
 export class RecordingLog implements Log {
   /** Oldest first. */
   readonly events: LoggedEvent[]

@@ -11,11 +11,13 @@ const RESTART_DELAY_MS = 500
 
 /** The argument of a simulated process's `main`. Await only promises from this object: they never settle after a kill. */
 export interface SimulationProcess {
+  /** The name that was passed to `sim.process()`. */
   readonly name: string
   /** 1 on the first start, incremented by each restart. */
   readonly run: number
+  /** The virtual time. Its timers end with the process. */
   readonly clock: SimulationClock
-  /** Seeded random numbers. Use them instead of `Math.random`. */
+  /** Seeded random numbers, instead of `Math.random`: `random.below(n)` returns an integer from 0 to n - 1. */
   readonly random: Random
   /** Creates a client that dies with the process. */
   client(options?: TestClientOptions): Client
@@ -28,6 +30,7 @@ export interface SimulationProcess {
 /** The entry point of a process. The process has finished once this returns or resolves. */
 export type ProcessMain = (process: SimulationProcess) => Promise<void> | void
 
+/** The options of `sim.process()`. */
 export interface ProcessOptions {
   /**
    * What happens if `main` throws: `'fail'` (the default) fails the simulation, `'restart'` restarts the process after 500 ms.
@@ -50,6 +53,7 @@ interface ProcessRun {
 
 /** The handle that `sim.process()` returns, to inspect, crash and restart the process. */
 export class ScenarioProcess {
+  /** The name that was passed to `sim.process()`. */
   readonly name: string
   readonly #dependencies: ScenarioProcessDependencies
   #startCount = 0
@@ -61,6 +65,7 @@ export class ScenarioProcess {
     this.name = dependencies.name
   }
 
+  /** Whether the process is running now. */
   get isRunning(): boolean {
     return this.#currentRun !== null
   }

@@ -28,9 +28,11 @@ export type Scenario<T> = (sim: Simulation) => Promise<T> | T
 export interface SimulationReport<T> {
   /** The scenario's return value. */
   readonly value: T
+  /** The seed of the run. */
   readonly seed: number
   /** SHA-256 of the trace. Equal for all runs with the same seed, options and code. */
   readonly digest: string
+  /** The number of simulated events. */
   readonly events: number
   /** Virtual milliseconds from the start of the cluster to the end of the scenario. */
   readonly virtualMs: number

@@ -91,9 +91,7 @@ const SCENARIO_OPTIONS = {
 
 const SIMULATE_OPTIONS = { seed: seedOption, ...SCENARIO_OPTIONS } as const
 const SIMULATE_MANY_OPTIONS = {
-  /** How many consecutive seeds to run, 1 to 1,000,000. */
   seeds: { allowed: 'an integer from 1 to 1000000', check: isValidSeedCount } as Option<number>,
-  /** The first seed. 0 to 2^32-1, default 1. */
   from: { ...seedOption, fallback: { value: 1 } } as Option<number>,
   ...SCENARIO_OPTIONS,
 } as const
@@ -104,11 +102,16 @@ function isValidSeedCount(value: unknown): boolean {
 
 /** The options shared by `simulate` and `simulateMany`. */
 export type ScenarioOptions = OptionsInput<typeof SCENARIO_OPTIONS>
-/** Only `seed` is required: an integer from 0 to 2^32-1. The same seed gives the same run, event by event. */
-export type SimulateOptions = ScenarioOptions & { readonly seed: number }
-/** Only `seeds` is required. */
+/** The options of `simulate()`. Only `seed` is required. */
+export type SimulateOptions = ScenarioOptions & {
+  /** An integer from 0 to 2^32-1. The same seed gives the same run, event by event. */
+  readonly seed: number
+}
+/** The options of `simulateMany()`. Only `seeds` is required. */
 export type SimulateManyOptions = ScenarioOptions & {
+  /** How many consecutive seeds to run, 1 to 1,000,000. */
   readonly seeds: number
+  /** The first seed. 0 to 2^32-1, default 1. */
   readonly from?: number | undefined
 }
 

@@ -18,6 +18,16 @@ import {
  * @param scenario the test function. Fault injection starts when it is called.
  * @throws SimulationError if the scenario throws, times out, or uses real time or I/O. It includes the seed, the call that
  * reproduces the failure, and the original error as `cause`. VltavaError INVALID_ARGUMENT or INVALID_CONFIG for bad options.
+ * @example
+ * ```ts
+ * import { simulate } from 'vltava/testing'
+ *
+ * const report = await simulate({ seed: 7, topics: [{ name: 'orders' }] }, async (sim) => {
+ *   const { offset } = await sim.client().producer().send({ topic: 'orders', value: '3 apples' })
+ *   return offset
+ * })
+ * console.log(report.value, report.virtualMs)
+ * ```
  */
 export async function simulate<T>(
   options: SimulateOptions,
@@ -35,8 +45,11 @@ export async function simulate<T>(
 
 /** The totals of `simulateMany`, over all seeds. */
 export interface SimulationSummary {
+  /** The number of seeds that were run. */
   readonly seeds: number
+  /** The number of simulated events. */
   readonly events: number
+  /** The sum of the virtual milliseconds of all runs. */
   readonly virtualMs: number
   /** How many times each fault was injected. */
   readonly faults: Readonly<Record<string, number>>
@@ -45,6 +58,20 @@ export interface SimulationSummary {
 /**
  * Runs a scenario once for each of `seeds` consecutive seeds, starting at `from`, and stops at the first failure.
  * @throws SimulationError for the first failing seed; VltavaError like `simulate`
+ * @example
+ * ```ts
+ * import assert from 'node:assert/strict'
+ * import { simulateMany } from 'vltava/testing'
+ *
+ * await simulateMany({ seeds: 20, topics: [{ name: 'orders' }] }, async (sim) => {
+ *   const producer = sim.client().producer()
+ *   for (let n = 0; n < 10; n++) {
+ *     const { offset } = await producer.send({ topic: 'orders', value: `order ${n}` })
+ *     assert.equal(offset, n) // No retry has stored a duplicate.
+ *     await sim.sleep(500)
+ *   }
+ * })
+ * ```
  */
 export async function simulateMany<T>(
   options: SimulateManyOptions,

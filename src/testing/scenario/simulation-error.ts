@@ -15,6 +15,7 @@ export interface SimulationErrorDetails {
 /** Thrown when a simulation fails. Running the same seed again reproduces the failure. */
 export class SimulationError extends Error {
   override readonly name = 'SimulationError'
+  /** The seed of the run that failed. */
   readonly seed: number
   /** Virtual milliseconds from the start of the cluster to the failure. */
   readonly virtualMs: number
@@ -23,6 +24,7 @@ export class SimulationError extends Error {
   /** The last lines of the trace, oldest first. */
   readonly trace: readonly string[]
 
+  /** Internal; `simulate()` throws these errors. */
   constructor(details: SimulationErrorDetails) {
     const { description, options, virtualMs, events, recentNonIoTraceLines } = details
     const repro = formatReproductionCall(options)

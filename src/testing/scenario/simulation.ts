@@ -24,6 +24,7 @@ export interface SimulationDependencies {
   readonly onFailure: (what: string, cause: unknown) => void
 }
 
+/** The options of `sim.until()`. */
 export interface UntilOptions {
   /** Describes the condition in the timeout error. Default: its source code. */
   readonly what?: string
@@ -31,11 +32,30 @@ export interface UntilOptions {
   readonly timeoutMs?: number
 }
 
-/** The `sim` argument of a scenario: clients, processes, virtual time and manual faults. */
+/**
+ * The `sim` argument of a scenario: clients, processes, virtual time and manual faults.
+ * @example
+ * ```ts
+ * import { simulate } from 'vltava/testing'
+ *
+ * await simulate({ seed: 1, topics: [{ name: 'orders' }] }, async (sim) => {
+ *   const seen = new Set<number>() // Outlives the process, as a database would.
+ *   sim.process('indexer', async (process) => {
+ *     const records = process.client().consumer({ topic: 'orders', from: 'beginning' })
+ *     for await (const { offset } of records) seen.add(offset)
+ *   })
+ *   await sim.client().producer().send({ topic: 'orders', value: '3 apples' })
+ *   await sim.quiesce()
+ *   await sim.until(() => seen.size === 1)
+ * })
+ * ```
+ */
 export class Simulation {
+  /** The seed of the run. */
   readonly seed: number
+  /** The virtual time. Use it instead of `Date` and `setTimeout`. */
   readonly clock: SimulationClock
-  /** Seeded random numbers. Use them instead of `Math.random`. */
+  /** Seeded random numbers, instead of `Math.random`: `random.below(n)` returns an integer from 0 to n - 1. */
   readonly random: Random
   /** Injects broker and network faults manually. */
   readonly cluster: ScenarioCluster
