@@ -6,6 +6,7 @@ import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 interface Manifest {
   readonly name: string
   readonly exports: Readonly<Record<string, string | { readonly default: string }>>
+  readonly files: readonly string[]
   readonly scripts: Readonly<Record<string, string>>
 }
 

@@ -48,9 +48,11 @@ function withoutCodeBlocks(text: string): string {
   return text.replaceAll(/^ *```[\s\S]*?^ *```$/gm, (block) => block.replaceAll(/[^\n]/g, ''))
 }
 
-/** Where the links of a text lead, images included. */
+/** Where the links of a text lead: inline links, images, link definitions, and the `src` and `href` of HTML. */
 export function linkTargets(text: string): readonly string[] {
-  return [...withoutCodeBlocks(text).matchAll(/\]\(([^)\s]+)\)/g)].map(([, target]) => target!)
+  const prose = withoutCodeBlocks(text).replaceAll(/`[^`\n]*`/g, 'code')
+  const links = /\]\(([^)\s]+)(?: "[^"]*")?\)|^\[[^\]^]+\]: (\S+)|\b(?:src|href)="([^"]+)"/gm
+  return [...prose.matchAll(links)].map(([, inline, defined, html]) => inline ?? defined ?? html!)
 }
 
 /** The anchors of its headings, as GitHub makes them. */

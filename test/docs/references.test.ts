@@ -1,11 +1,13 @@
 // Holds what the documents point at to what is there: files, links, commands of npm, and words that may not stay.
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 import { MACHINE_DIRECTORIES, UNFINISHED_MARKS } from '../tidy/shape-rules.ts'
 import { documentPaths, readDocument } from './documents.ts'
+import { MANIFEST } from './entries.ts'
 import { anchors, codeBlocks, linkTargets, table, withSection } from './markdown.ts'
+import { packedAmong } from './packed-files.ts'
 
 const FOLDERS = ['src', 'test', 'bin', 'benchmarks', 'scripts', 'docs', 'examples'] as const
 /** Such as `src/net/` or `test/docs/readme.test.ts`; the end of a sentence does not belong to it. */
@@ -19,23 +21,66 @@ function missingPaths(text: string): readonly string[] {
     .filter((path) => !existsSync(join(REPOSITORY_ROOT, path)))
 }
 
+const exists = (path: string): boolean => existsSync(join(REPOSITORY_ROOT, path))
+
+/** @returns the file or directory, relative to the root of the repository; null for a link to another site. */
+function pathOfLink(page: string, target: string): string | null {
+  if (/^[a-z]+:/.test(target)) return null
+  const [file] = target.split('#') as [string]
+  return file === '' ? page : posix.join(posix.dirname(page), file)
+}
+
 /** @returns why a link leads nowhere; null when it leads somewhere or to another site. */
 function problemOfLink(page: string, target: string): string | null {
-  if (/^[a-z]+:/.test(target)) return null
-  const [file, anchor] = target.split('#') as [string, string | undefined]
-  const path = file === '' ? page : posix.join(posix.dirname(page), file)
-  if (!existsSync(join(REPOSITORY_ROOT, path))) return `${target}: there is no ${path}`
-  if (anchor === undefined || anchors(readDocument(path)).has(anchor)) return null
+  const path = pathOfLink(page, target)
+  if (path === null) return null
+  if (path.startsWith('../') || !exists(path)) return `${target}: there is no ${path}`
+  const anchor = target.split('#')[1]
+  if (anchor === undefined || (path.endsWith('.md') && anchorsOf(path).has(anchor))) return null
   return `${target}: ${path} has no such heading`
 }
 
-const { scripts } = JSON.parse(readFileSync(join(REPOSITORY_ROOT, 'package.json'), 'utf8')) as {
-  readonly scripts: Readonly<Record<string, string>>
+const knownAnchors = new Map(documents.map(({ path, text }) => [path, anchors(text)]))
+const anchorsOf = (path: string): ReadonlySet<string> => knownAnchors.get(path) ?? anchors(readDocument(path))
+
+/** The paths that a page links to, without the dead ones. */
+function linkedPaths(page: string): readonly string[] {
+  return linkTargets(readDocument(page))
+    .flatMap((target) => pathOfLink(page, target) ?? [])
+    .filter((path) => !path.startsWith('../') && exists(path))
+}
+
+/** The file itself, or the files directly in a directory. */
+function filesAt(path: string): readonly string[] {
+  if (!statSync(join(REPOSITORY_ROOT, path)).isDirectory()) return [path]
+  return readdirSync(join(REPOSITORY_ROOT, path), { withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map(({ name }) => posix.join(path, name))
+}
+
+/** Such as `docs/guides/testing.md#limits`, but not the end of a relative import of a test. */
+const DOCUMENT_NAMES =
+  /(?<![\w./-])(?:docs\/[\w/-]+\.\w+|(?:benchmarks\/)?README\.md|CONTRIBUTING\.md|SECURITY\.md)(?:#[\w-]+)?/g
+
+function problemsOfNamedDocuments(text: string): readonly string[] {
+  return [...text.matchAll(DOCUMENT_NAMES)].flatMap(([name]) => problemOfLink('README.md', name) ?? [])
+}
+
+/** Everything that can name a document in a comment or a message. Tests are left out, because they name wrong ones on purpose. */
+function sourcePaths(): readonly string[] {
+  return ['src', 'console', 'bin', 'scripts', 'benchmarks', 'examples', 'docs/monitoring'].flatMap(
+    (directory) =>
+      readdirSync(join(REPOSITORY_ROOT, directory), { recursive: true, encoding: 'utf8' })
+        .map((path) => `${directory}/${path.replaceAll('\\', '/')}`)
+        .filter(
+          (path) => /\.(?:[cm]?[jt]sx?|html|json|ya?ml)$/.test(path) && !path.includes('/node_modules/'),
+        ),
+  )
 }
 
 function missingScripts(text: string): readonly string[] {
   const named = [...text.matchAll(/npm run ([\w-]+)/g)].map(([, name]) => name!)
-  return named.filter((name) => scripts[name] === undefined)
+  return named.filter((name) => MANIFEST.scripts[name] === undefined)
 }
 
 const REFUSED = new RegExp(
@@ -56,6 +101,37 @@ describe('documents', () => {
     expect(
       findings(({ path, text }) => linkTargets(text).flatMap((target) => problemOfLink(path, target) ?? [])),
     ).toEqual([])
+  })
+
+  it('their links in the packed package: lead to packed files', () => {
+    const pages = documents.map(({ path }) => path)
+    const packed = packedAmong([...new Set([...pages, ...pages.flatMap(linkedPaths).flatMap(filesAt)])])
+    expect(packed).toContain('docs/reference/guarantees.md')
+    const isDead = (linked: string): boolean => !filesAt(linked).some((file) => packed.has(file))
+    expect(
+      findings(({ path }) => (packed.has(path) ? linkedPaths(path).filter(isDead) : [])),
+      'add it to "files" in package.json, or name it without a link',
+    ).toEqual([])
+  })
+
+  it('each page of the manual and each example: is reachable from the README', () => {
+    const reached = new Set(['README.md'])
+    // A Set also iterates over the elements that are added meanwhile.
+    for (const page of reached) {
+      const linked = linkedPaths(page).map((path) =>
+        path.endsWith('.md') ? path : posix.join(path, 'README.md'),
+      )
+      for (const path of linked.filter(exists)) reached.add(path)
+    }
+    const pages = documents.map(({ path }) => path).filter((path) => !path.startsWith('docs/adr/'))
+    expect(pages.filter((path) => !reached.has(path))).toEqual([])
+  })
+
+  it('those that comments and messages in the source name: exist, with their headings', () => {
+    const problems = sourcePaths().flatMap((path) =>
+      problemsOfNamedDocuments(readDocument(path)).map((problem) => `${path}: ${problem}`),
+    )
+    expect(problems).toEqual([])
   })
 
   it('the scripts of npm they name: exist', () => {
@@ -84,6 +160,20 @@ describe('the checks of documents', () => {
     )
   })
 
+  it('a document or a heading that a comment names and that does not exist -> found', () => {
+    const text =
+      "// See docs/reference/protocol.md#produce, docs/GONE.md and README.md#gone. import '../docs/tour.ts'"
+    expect(problemsOfNamedDocuments(text)).toEqual([
+      'docs/GONE.md: there is no docs/GONE.md',
+      'README.md#gone: README.md has no such heading',
+    ])
+  })
+
+  it('the packed files: exclude the source and what an example has installed', () => {
+    const paths = ['docs/a.md', 'src/index.ts', 'examples/a/main.ts', 'examples/a/node_modules/b/index.js']
+    expect([...packedAmong(paths)].sort()).toEqual(['docs/a.md', 'examples/a/main.ts', 'package.json'])
+  })
+
   it('headings: their anchors are those of GitHub', () => {
     const text = '# One: two-three\n## `four` (5)\n## One: two-three\n```sh\n# not a heading\n```\n'
     expect([...anchors(text)]).toEqual(['one-two-three', 'four-5', 'one-two-three-1'])
@@ -99,6 +189,11 @@ describe('the checks of documents', () => {
 
   it('links in code blocks: no links', () => {
     expect(linkTargets('[a](b.md) ![c](d.png)\n```ts\nlist[0](x)\n```\n')).toEqual(['b.md', 'd.png'])
+  })
+
+  it('links with a title, definitions and HTML: found; code in a line: no link', () => {
+    const text = '[`a`](b.md "B") `list[0](x)` <img src="c.png">\n[d]: e.md\n'
+    expect(linkTargets(text)).toEqual(['b.md', 'c.png', 'e.md'])
   })
 
   it('a generated section: replaced between its comments, and nothing else', () => {
