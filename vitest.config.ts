@@ -41,7 +41,7 @@ const GROUPS: readonly Group[] = [
     name: 'docs-and-structure',
     files: ['docs/*', 'public-exports', 'simulation/mutants/*', 'testing/guide', 'tidy'],
     slow: [
-      'docs/{acceptance,consuming,readme,samples,security}',
+      'docs/{acceptance,client-api,consuming,readme,samples,security}',
       'public-exports',
       'simulation/mutants/*',
       'testing/guide',

@@ -12,6 +12,9 @@ import { expect } from 'vitest'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 import { type GeneratedSection, withSection } from './markdown.ts'
 
+/** Its pages are generated whole. */
+export const API_DIRECTORY = 'docs/reference/client'
+
 /** Every document, relative to the root of the repository. */
 export function documentPaths(): readonly string[] {
   const inDocs = readdirSync(join(REPOSITORY_ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
@@ -46,4 +49,10 @@ export function expectGenerated(section: GeneratedSection): void {
   }
   const hint = `${section.path}, section "${section.name}": made from the code; run the tests with UPDATE_DOCS=1`
   expect(text, hint).toBe(expected)
+}
+
+/** Compares a whole page with what the code says now; with UPDATE_DOCS=1 it writes the page instead. */
+export function expectGeneratedPage(path: string, expected: string): void {
+  if (process.env['UPDATE_DOCS'] === '1') writeFileSync(join(REPOSITORY_ROOT, path), expected)
+  expect(readDocument(path), `${path}: made from the code; run the tests with UPDATE_DOCS=1`).toBe(expected)
 }

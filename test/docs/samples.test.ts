@@ -1,6 +1,6 @@
 // Checks every code sample of the documents and of the TSDoc comments, and reports problems by file and line.
 import { describe, expect, it } from 'vitest'
-import { documentPaths, readDocument } from './documents.ts'
+import { API_DIRECTORY, documentPaths, readDocument } from './documents.ts'
 import { problemsOfSamples } from './samples/check-samples.ts'
 import { samplesOfAllSources, samplesOfDocument, samplesOfSource } from './samples/sample.ts'
 
@@ -13,7 +13,9 @@ function problemsOfPage(...blocks: readonly (readonly [language: string, text: s
 
 describe('samples', () => {
   it('of all documents and all TSDoc comments: pass the check of their language', async () => {
-    const ofDocuments = documentPaths().flatMap((path) => samplesOfDocument(path, readDocument(path)))
+    // The blocks of the API reference are signatures, or copies of the examples in the source.
+    const written = documentPaths().filter((path) => !path.startsWith(`${API_DIRECTORY}/`))
+    const ofDocuments = written.flatMap((path) => samplesOfDocument(path, readDocument(path)))
     const ofSources = samplesOfAllSources()
     expect(ofDocuments.length).toBeGreaterThan(40)
     expect(ofSources.length).toBeGreaterThan(0)

@@ -1,0 +1,205 @@
+// The pages of the client API reference, and which exports belong to each.
+import type { Export } from './public-api.ts'
+
+export interface Page {
+  /** In docs/reference/client/. */
+  readonly file: string
+  readonly title: string
+  /** For the table in the index. */
+  readonly purpose: string
+  readonly intro: string
+  /** Matches the source files of its exports. An export belongs to the last page that matches. */
+  readonly sources: RegExp
+  /** The exports that open the page, in order. Each must have an `@example`, unless it is a type of options. */
+  readonly main: readonly string[]
+  /** Lists methods in a table, without a section for each. */
+  readonly isCompact?: true
+}
+
+/** The name of an instance in signatures, where it is not the last word of the class's name. */
+export const RECEIVERS: Readonly<Record<string, string>> = {
+  AclAdmin: 'admin.acls',
+  BrokerAdmin: 'admin.brokers',
+  DeadLetters: 'deadLetters',
+  GroupAdmin: 'admin.groups',
+  QuorumAdmin: 'admin.quorum',
+  QuotaAdmin: 'admin.quotas',
+  ScenarioCluster: 'sim.cluster',
+  Simulation: 'sim',
+  TokenAdmin: 'admin.tokens',
+  UserAdmin: 'admin.users',
+}
+
+const guide = (title: string, file: string): string => `[${title}](../../guides/${file}.md)`
+
+export const PAGES: readonly Page[] = [
+  {
+    file: 'client.md',
+    title: 'Client',
+    purpose: 'Connect to a cluster, with authentication, TLS and logging.',
+    intro: `A client holds the connections to one cluster. Everything else is created from it. For a walkthrough, see ${guide('the guide to the client', 'client')}.`,
+    sources: /^src\/(?:client\/(?:client|node|common\/.*)|base\/.*|model\/ids)\.ts$/,
+    main: ['createClient', 'Client'],
+  },
+  {
+    file: 'topic.md',
+    title: 'Typed topic',
+    purpose: 'Create a topic, and send and read typed values.',
+    intro: `A typed topic encodes and validates values with [a codec](codecs.md). For a walkthrough, see ${guide('Producing', 'producing')}.`,
+    sources: /^src\/client\/typed\//,
+    main: ['Topic', 'TopicOptions'],
+  },
+  {
+    file: 'codecs.md',
+    title: 'Codecs',
+    purpose: 'Encode values as JSON, text, bytes, MessagePack or a format of your own.',
+    intro: `A codec converts the keys or values of [a typed topic](topic.md) to bytes and back. For a walkthrough, see ${guide('Serialization', 'serialization')}.`,
+    sources: /^src\/client\/typed\/(?:codec|\w+-codecs?|standard-schema)\.ts$/,
+    main: ['json', 'text', 'bytes', 'msgpack', 'Codec'],
+  },
+  {
+    file: 'worker.md',
+    title: 'Worker',
+    purpose: 'Process each record in a consumer group, with concurrency, retries and dead letters.',
+    intro: `[\`topic.consume()\`](topic.md#topicconsume) starts a worker, and takes [these options](#workeroptions). For a walkthrough, see ${guide('Consuming', 'consuming')}.`,
+    sources: /^src\/client\/typed\/worker/,
+    main: ['Worker', 'WorkerOptions'],
+  },
+  {
+    file: 'dead-letters.md',
+    title: 'Dead letters',
+    purpose: 'List the records that workers gave up on, and replay them.',
+    intro: `\`client.deadLetters\` does from code what \`vltava dlq\` does from a shell. For a walkthrough, see ${guide('Dead letters', 'dead-letters')}.`,
+    sources: /^src\/client\/(?:dead-letters\/|group\/dead-letter-)/,
+    main: ['DeadLetters'],
+  },
+  {
+    file: 'producer.md',
+    title: 'Producer',
+    purpose: 'Send bytes or strings to any topic, with control over batching, acks and compression.',
+    intro: `[\`client.producer()\`](client.md#clientproducer) creates a producer, and takes [these options](#produceroptions). For a walkthrough, see ${guide('Producing', 'producing')}.`,
+    sources: /^src\/(?:client\/(?:producer\/|common\/records)|record\/)/,
+    main: ['Producer', 'ProducerOptions'],
+  },
+  {
+    file: 'consumer.md',
+    title: 'Consumer',
+    purpose: 'Read one topic without a group, from a position that you choose.',
+    intro: `[\`client.consumer({ topic })\`](client.md#clientconsumer) creates a standalone consumer, and takes [these options](#consumeroptions). For a walkthrough, see ${guide('Consuming', 'consuming')}.`,
+    sources: /^src\/client\/(?:consumer\/|cluster\/start-position|common\/topic-partition)/,
+    main: ['Consumer', 'ConsumerOptions'],
+  },
+  {
+    file: 'group-consumer.md',
+    title: 'Group consumer',
+    purpose: 'Read several topics in a consumer group, with control over commits and rebalances.',
+    intro: `[\`client.consumer({ group, topics })\`](client.md#clientconsumer) creates a group consumer, and takes [these options](#groupconsumeroptions). For a walkthrough, see ${guide('Consuming', 'consuming')}.`,
+    sources: /^src\/client\/group\/(?!dead-letter-)/,
+    main: ['GroupConsumer', 'GroupConsumerOptions'],
+  },
+  {
+    file: 'session.md',
+    title: 'Sessions and reads',
+    purpose: 'Read your own writes from any replica, in a single request.',
+    intro: `A session gives one user read-your-writes and monotonic reads on any replica. For a walkthrough, see ${guide('Reading from replicas', 'reading-from-replicas')}.`,
+    sources: /^src\/client\/(?:session|reads)\//,
+    main: ['Session'],
+  },
+  {
+    file: 'admin.md',
+    title: 'Admin',
+    purpose: 'Manage topics, configs, partitions and replicas.',
+    intro: '`client.admin` does from code what [the commands](../cli.md) do from a shell.',
+    sources: /^src\/client\/(?:admin\/|cluster\/cluster-)/,
+    main: ['Admin'],
+  },
+  {
+    file: 'admin-groups.md',
+    title: 'Admin: consumer groups',
+    purpose: 'List groups, see their lag, and reset their committed offsets.',
+    intro: '`client.admin.groups` does from code what `vltava group` does from a shell.',
+    sources: /^src\/client\/admin\/group-/,
+    main: ['GroupAdmin'],
+  },
+  {
+    file: 'admin-access.md',
+    title: 'Admin: users, ACLs, quotas and tokens',
+    purpose: 'Manage authentication, permissions and rate limits.',
+    intro:
+      'These calls manage who may connect and what they may do. For the setup, see [Security](../../operations/security.md).',
+    sources: /^src\/(?:client\/admin\/(?:user|acl|quota|token|permissions)|model\/(?:users|acls|quotas))/,
+    main: ['UserAdmin', 'AclAdmin', 'QuotaAdmin', 'TokenAdmin'],
+  },
+  {
+    file: 'admin-cluster.md',
+    title: 'Admin: brokers and the controller quorum',
+    purpose: 'Drain and decommission brokers, and change the voters.',
+    intro: 'These calls do from code what `vltava broker` and `vltava quorum` do from a shell.',
+    sources: /^src\/client\/admin\/(?:broker|drain|quorum)-/,
+    main: ['BrokerAdmin', 'QuorumAdmin'],
+  },
+  {
+    file: 'errors.md',
+    title: 'Errors',
+    purpose: 'Tell errors apart, and know whether a retry can help.',
+    intro: '[The table of error codes](../errors.md) says what each code means.',
+    sources: /^src\/(?:model\/error|client\/group\/permanent-error)/,
+    main: ['VltavaError', 'PermanentError'],
+  },
+  {
+    file: 'reader.md',
+    title: 'Reader',
+    purpose: 'Read a topic in a browser, with a small bundle.',
+    intro: `\`vltava/client/reader\` is a small client that only reads. The index lists [all its exports](../client-api.md#vltavaclientreader). For a walkthrough, see ${guide('Browsers', 'browsers')}.`,
+    sources: /^src\/client\/reader\b/,
+    main: ['createReader', 'Reader'],
+  },
+  {
+    file: 'testing.md',
+    title: 'Test cluster',
+    purpose: 'Run a cluster inside a test, and kill or cut off its brokers.',
+    intro: `These are exports of \`vltava/testing\`. For a walkthrough, see ${guide('Testing', 'testing')}.`,
+    sources: /^src\/testing\//,
+    main: ['startCluster', 'TestCluster'],
+  },
+  {
+    file: 'simulation.md',
+    title: 'Simulation',
+    purpose: 'Run your own code under seeded faults on virtual time.',
+    intro: `These are exports of \`vltava/testing\`. For a walkthrough, see ${guide('Testing', 'testing')}.`,
+    sources: /^src\/(?:testing\/scenario\/|platform\/node\/nondeterministic)/,
+    main: ['simulate', 'simulateMany', 'Simulation'],
+  },
+  {
+    file: 'test-doubles.md',
+    title: 'Test doubles',
+    purpose: 'Replace the clock, network, file system or log with one in memory.',
+    intro:
+      'These exports of `vltava/testing` are the parts that [test clusters](testing.md) and [simulations](simulation.md) are built from. Most tests do not need them.',
+    sources: /^src\/(?:testing\/process\/|net\/memory-|storage\/files\/memory-)/,
+    main: ['ManualClock', 'RecordingLog'],
+    isCompact: true,
+  },
+  {
+    file: 'server.md',
+    title: 'Server',
+    purpose: 'Run a node inside your own process.',
+    intro: `These are the exports of \`vltava/server\`. For a walkthrough, see ${guide('Embedding', 'embedding')}.`,
+    sources: /^src\/(?:server\/|metadata\/settings\/)/,
+    main: ['NodeServer', 'readConfig'],
+  },
+]
+
+/** Exports that share their source file with those of another page. */
+const PAGE_BY_NAME: Readonly<Record<string, string>> = {
+  AlterBrokerConfigsOptions: 'admin-cluster.md',
+  ValidationError: 'errors.md',
+  SchemaIssue: 'errors.md',
+  ConsumerRecord: 'consumer.md',
+}
+
+export function pageOf({ name, path }: Export): Page | undefined {
+  return PAGES.findLast(({ file, sources }) =>
+    name in PAGE_BY_NAME ? file === PAGE_BY_NAME[name] : sources.test(path),
+  )
+}
