@@ -6,10 +6,12 @@ import { Empty } from './ui/states.tsx'
 const loadRecords = async () => (await import('./records/records-view.tsx')).RecordsView
 const loadGroups = async () => (await import('./groups/groups-view.tsx')).GroupsView
 const loadGroup = async () => (await import('./groups/group-view.tsx')).GroupView
+const loadDeadLetters = async () => (await import('./dead-letters/dead-letters-view.tsx')).DeadLettersView
 
 export const RecordsView = lazy(loadRecords)
 export const GroupsView = lazy(loadGroups)
 export const GroupView = lazy(loadGroup)
+export const DeadLettersView = lazy(loadDeadLetters)
 
 /** Long enough for the first view to render. */
 const PRELOAD_AFTER_MS = 1_500
@@ -18,7 +20,7 @@ const PRELOAD_AFTER_MS = 1_500
 export function preloadViews(): void {
   setTimeout(() => {
     // Ignore errors here: a view reports its load failure when it is rendered.
-    for (const load of [loadRecords, loadGroups, loadGroup]) load().catch(() => {})
+    for (const load of [loadRecords, loadGroups, loadGroup, loadDeadLetters]) load().catch(() => {})
   }, PRELOAD_AFTER_MS)
 }
 

@@ -1,5 +1,6 @@
 import { useCallback } from 'preact/hooks'
 import type { Client, GroupListing, GroupVerdict } from '../../src/client/browser.ts'
+import { isProgressGroup } from '../../src/client/dead-letters/dead-letter-names.ts'
 import { largestLag, sumOfLags } from '../../src/model/group-lag.ts'
 import { useClient } from './client.ts'
 import { type Polled, pollIntervalMs, usePoll } from './poll.ts'
@@ -22,7 +23,7 @@ export interface GroupLags {
   readonly offsetCount: number
 }
 
-/** Polls the lag of all consumer groups, with one request per broker. */
+/** Polls the lag of all consumer groups, with one request per broker. The groups that store replay's progress are left out. */
 export function useGroupLags(): Polled<GroupLags> {
   const client = useClient()
   return usePoll(
@@ -36,6 +37,7 @@ async function loadLags(client: Client): Promise<GroupLags> {
   // Deduplicate: two brokers may report the same group while its coordinator changes.
   const groups = new Map<string, GroupLag>()
   for (const { groupId: group, ...row } of brokers.flatMap(({ answer }) => answer?.groups ?? [])) {
+    if (isProgressGroup(group)) continue
     const lags = row.topics.length === 0 ? [{ lag: null, lagMs: null }] : row.topics
     groups.set(group, {
       group,

@@ -4,11 +4,12 @@ import { printableLine } from '../../src/base/printable.ts'
 import type { Client, ConsumerRecord } from '../../src/client/browser.ts'
 import { useClient } from '../app/client.ts'
 import { useTimeZone } from '../app/preferences.ts'
-import { href } from '../app/route.ts'
+import { href, navigate } from '../app/route.ts'
 import { CopyButton } from '../ui/copy.tsx'
 import { Dialog } from '../ui/dialog.tsx'
 import { byteSize, plural, timeFormat } from '../ui/format.ts'
 import { ErrorNotice } from '../ui/states.tsx'
+import { isDeadLetter } from './logic/dead-letters.ts'
 import { decodeUtf8, detectFormats, formatBytes, toHex } from './logic/formats.ts'
 import { toJsonLine } from './logic/json-lines.ts'
 import { SHOWN_HEADERS_MAX } from './logic/limits.ts'
@@ -33,6 +34,7 @@ export function RecordDialog({ topic, recordId, known, onSendAgain, onClose }: R
   useEffect(() => {
     if (known === null) readOne(client, topic, recordId).then(setRecord, setError)
   }, [client, topic, recordId, known])
+  const isLetter = record !== null && isDeadLetter(record)
   const link = (): string =>
     new URL(href(['topics', topic, 'records'], { record: recordId }), location.href).href
   return (
@@ -46,7 +48,15 @@ export function RecordDialog({ topic, recordId, known, onSendAgain, onClose }: R
             {record && <CopyButton label="Copy as JSON line" text={() => toJsonLine(record)} />}
           </div>
           <div class="row">
-            {record && onSendAgain && (
+            {isLetter && (
+              <button
+                type="button"
+                onClick={() => navigate(['topics', topic, 'dead-letters'], { replay: recordId })}
+              >
+                Replay…
+              </button>
+            )}
+            {record && !isLetter && onSendAgain && (
               <button type="button" onClick={() => onSendAgain(record)}>
                 Send again…
               </button>

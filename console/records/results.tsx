@@ -1,10 +1,12 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ConsumerRecord } from '../../src/client/browser.ts'
+import { hasDeadLetterPrefix } from '../../src/client/dead-letters/dead-letter-names.ts'
 import { href } from '../app/route.ts'
 import { count, plural } from '../ui/format.ts'
 import { Badge } from '../ui/page.tsx'
 import { Empty, ErrorNotice } from '../ui/states.tsx'
+import { isDeadLetter } from './logic/dead-letters.ts'
 import { toJsonLines } from './logic/json-lines.ts'
 import { BUFFER_ROWS_MAX, TAIL_RENDERED_ROWS } from './logic/limits.ts'
 import type { ReaderState, RecordReader } from './logic/reader.ts'
@@ -65,6 +67,12 @@ export function Results({ topic, params, reader, onOpen, actions }: ResultsProps
       </div>
       <ErrorNotice error={state.error}>The records could not be read.</ErrorNotice>
       <Unreachable partitions={state.unreachable} />
+      {!hasDeadLetterPrefix(topic) && rows.some(isDeadLetter) && (
+        <p>
+          This topic holds dead letters.{' '}
+          <a href={href(['topics', topic, 'dead-letters'])}>Show and replay them</a>
+        </p>
+      )}
       {rows.length > 0 && (
         <RecordTable rows={isLive && isActive ? rows.slice(0, TAIL_RENDERED_ROWS) : rows} onOpen={onOpen} />
       )}

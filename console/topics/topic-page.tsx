@@ -1,12 +1,13 @@
 import { Fragment, type VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import type { TopicHealthSnapshot } from '../../src/client/admin/cluster-summary-admin.ts'
+import { hasDeadLetterPrefix } from '../../src/client/dead-letters/dead-letter-names.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
 import { useClient } from '../app/client.ts'
 import { useOperations } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
-import { RecordsView } from '../lazy-views.tsx'
+import { DeadLettersView, RecordsView } from '../lazy-views.tsx'
 import { Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { TopicConfigs } from './configs.tsx'
@@ -14,6 +15,7 @@ import { Partitions } from './partitions.tsx'
 import { AddPartitions, DeleteTopic, EmptyTopic } from './topic-dialogs.tsx'
 
 const TABS = [
+  { path: 'dead-letters', label: 'Dead letters', needsOneOf: ['read'], View: DeadLettersView },
   { path: 'records', label: 'Records', needsOneOf: ['read', 'write'], View: RecordsView },
   { path: 'partitions', label: 'Partitions', needsOneOf: ['describe'], View: Partitions },
   { path: 'settings', label: 'Settings', needsOneOf: ['describe-configs'], View: TopicConfigs },
@@ -42,7 +44,13 @@ export function TopicPage({
     polled.refresh()
     setChanges((count) => count + 1)
   }
-  const tabs = TABS.filter(({ needsOneOf }) => needsOneOf.some((operation) => allowed.includes(operation)))
+  // The records view links to the tab of a dead-letter topic with another name.
+  const hasDeadLetters = hasDeadLetterPrefix(topic) || tab === 'dead-letters'
+  const tabs = TABS.filter(
+    ({ path, needsOneOf }) =>
+      (path !== 'dead-letters' || hasDeadLetters) &&
+      needsOneOf.some((operation) => allowed.includes(operation)),
+  )
   const shown = tabs.find(({ path }) => path === tab) ?? tabs[0]
   const buttons = ACTIONS.filter(
     ({ needs }) => found && topic !== OFFSETS_TOPIC && allowed.includes(needs),

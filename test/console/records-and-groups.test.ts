@@ -1,9 +1,10 @@
-// The two views share a file, and so one browser and one cluster.
+// These views share a file, and so one browser and one cluster.
 import { readFileSync } from 'node:fs'
 import type { Locator, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import type { Client, ProducerRecord } from '../../src/client/node.ts'
 import type { TestCluster } from '../../src/testing/index.ts'
+import { DLQ, letter, RETRY, recordsOf, valuesOf } from '../client/dead-letters/letters.ts'
 import { consoleUrl } from './chromium.ts'
 import { cellsOf, describeInChromium, eventually, startConsoleCluster } from './harness.ts'
 
@@ -163,6 +164,58 @@ describeInChromium('console: records and groups', (open) => {
     expect(
       records.map(({ key, value, headers }) => [[...key!], Buffer.from(value!).toString(), headers[0]?.key]),
     ).toEqual(Array(4).fill([[0, 255], '{"id": 9007199254740993}', 'h']))
+  })
+
+  it('dead letters: errors and sources as text; one, then all -> replayed to the group, whose progress is no group', async () => {
+    for (const name of [DLQ, RETRY]) await client.admin.createTopic({ name })
+    await send([
+      letter('a', { key: 'order-7', thrown: new Error(MARKUP, { cause: new Error('a\u202eb') }) }),
+      letter('b'),
+      { topic: DLQ, value: 'odd' },
+    ])
+    const page = await open(consoleUrl(cluster, `/topics/${DLQ}`))
+    const dialog = page.getByRole('dialog')
+    await shows(page, 'Pending3Total3')
+    await shows(page, `orders/0@7billing3order-7Error: ${MARKUP}Caused by`)
+    await shows(page, 'a\\u202eb')
+    await shows(page, 'not a dead letter')
+    expect(await page.locator('main img').count()).toBe(0)
+    if (process.env['SHOT']) await page.screenshot({ path: process.env['SHOT'] })
+    await page.locator('tbody a').first().click()
+    await button(dialog, 'Replay…').waitFor()
+    expect(await button(dialog, 'Send again…').count()).toBe(0)
+    await button(dialog, 'Replay…').click()
+    await button(dialog, 'Replay').click()
+    await shows(page, `Replayed 1 letter to ${RETRY}.`)
+    await shows(page, 'Pending2Total3')
+    await button(page, 'Replay all…').click()
+    await button(dialog, 'Replay').click()
+    await shows(page, 'Passed over 1 record without dead-letter headers, at partition/offset 0/2.')
+    await shows(page, 'No pending letters')
+    await button(page, 'All').click()
+    await eventually(() => column(page, 'Dead letters', 6)).toEqual(['Replay… done', 'Replay… done', 'done'])
+    expect(valuesOf(await recordsOf(client, RETRY))).toEqual(['a', 'b'])
+    await client.admin.groups.reset({ group: 'visible', topics: [RETRY], to: 'end' })
+    onTestFinished(() => client.admin.groups.delete('visible'))
+    await page.goto(consoleUrl(cluster, '/groups'))
+    await eventually(() => column(page, 'Groups', 0)).toEqual(['visible'])
+  })
+
+  it('dead letters under another name, without a retry topic -> an error; to the source -> compressed to fit', async () => {
+    await client.admin.createTopic({ name: 'failed' })
+    await client.admin.createTopic({ name: 'small', configs: { 'max.message.bytes': '10000' } })
+    const value = 'x'.repeat(50_000)
+    await send([letter(value, { deadLetterTopic: 'failed', source: { topic: 'small' } })])
+    const page = await open(consoleUrl(cluster, '/topics/failed'))
+    const dialog = page.getByRole('dialog')
+    await page.getByRole('link', { name: 'Show and replay them' }).click()
+    await button(page, 'Replay all…').click()
+    await button(dialog, 'Replay').click()
+    await shows(page, '"retry.small.billing" does not exist')
+    await field(dialog, 'Deliver to').selectOption('source')
+    await button(dialog, 'Replay').click()
+    await shows(page, 'Replayed 1 letter to small.')
+    expect(valuesOf(await recordsOf(client, 'small'))).toEqual([value])
   })
 
   it('a first visit: a running group -> its members; once they stop, a preview and the reset', async () => {

@@ -1,0 +1,158 @@
+// The view to inspect and replay the letters of a dead-letter topic.
+import type { VNode } from 'preact'
+import { useCallback, useMemo, useState } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
+import type { DeadLetter, DeadLetterList, DeadLetterTopicDescription } from '../../src/client/browser.ts'
+import { describeExpired, describeReplay } from '../../src/client/dead-letters/replay-result.ts'
+import { usePoll } from '../app/poll.ts'
+import { useTimeZone } from '../app/preferences.ts'
+import { href, setQuery, useRoute } from '../app/route.ts'
+import { formatRecordId, preview } from '../records/record-table.tsx'
+import { count, timeFormat } from '../ui/format.ts'
+import { Badge, Stat } from '../ui/page.tsx'
+import { Empty, Loaded } from '../ui/states.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { ReplayDialog } from './replay-dialog.tsx'
+import { useDeadLetters } from './use-dead-letters.ts'
+
+const LISTED_LETTERS_MAX = 500
+/** Longer than elsewhere, because counting a shared topic reads its pending letters. */
+const POLL_MS = 5_000
+const SHOWN_TEXT_MAX_CHARACTERS = 300
+
+type Snapshot = DeadLetterTopicDescription & DeadLetterList
+
+export function DeadLettersView({ topic }: { readonly topic: string }): VNode {
+  const deadLetters = useDeadLetters()
+  const { query } = useRoute()
+  const all = query.has('all')
+  const [report, setReport] = useState<readonly string[]>([])
+  const load = async (last: Snapshot | null): Promise<Snapshot> => {
+    const counts = await deadLetters.describe({ deadLetterTopic: topic })
+    // Read the letters again only when the counts have changed.
+    if (last?.pending === counts.pending && last.total === counts.total && last.expired === counts.expired)
+      return last
+    return {
+      ...counts,
+      ...(await deadLetters.list({ deadLetterTopic: topic, all, limit: LISTED_LETTERS_MAX })),
+    }
+  }
+  const polled = usePoll(useCallback(load, [deadLetters, topic, all, report]), POLL_MS)
+  const [replayed, partition, offset] = /^(?:all|(\d+)-(\d+))$/.exec(query.get('replay') ?? '') ?? []
+  return (
+    <>
+      {report.length > 0 && (
+        <div class={report.length > 1 ? 'notice warn' : 'notice good'} role="alert">
+          <strong>{report[0]}</strong>
+          {report.slice(1).join(' ')}
+        </div>
+      )}
+      <Loaded polled={polled}>{(snapshot) => <Letters snapshot={snapshot} all={all} />}</Loaded>
+      {replayed !== undefined && (
+        <ReplayDialog
+          key={replayed}
+          topic={topic}
+          letter={offset === undefined ? null : { partition: Number(partition), offset: Number(offset) }}
+          onReplayed={(result) => setReport(describeReplay(result, 'replay'))}
+          onClose={() => setQuery({ replay: null })}
+        />
+      )}
+    </>
+  )
+}
+
+function Letters({ snapshot, all }: { readonly snapshot: Snapshot; readonly all: boolean }): VNode {
+  const { pending, total, expired, letters, hasMore } = snapshot
+  const timeZone = useTimeZone()
+  const columns = useMemo(() => letterColumns(timeZone), [timeZone])
+  return (
+    <>
+      <dl class="stats">
+        <Stat label="Pending" tone={pending > 0 ? 'warn' : 'plain'}>
+          {count(pending)}
+        </Stat>
+        <Stat label="Total">{count(total)}</Stat>
+      </dl>
+      {expired > 0 && <div class="notice warn">{describeExpired(expired)}</div>}
+      <div class="heading">
+        <div class="segments">
+          <button type="button" aria-pressed={!all} onClick={() => setQuery({ all: null, page: null })}>
+            Pending
+          </button>
+          <button type="button" aria-pressed={all} onClick={() => setQuery({ all: '1', page: null })}>
+            All
+          </button>
+        </div>
+        <button
+          type="button"
+          class="primary"
+          disabled={pending === 0}
+          onClick={() => setQuery({ replay: 'all' })}
+        >
+          Replay all…
+        </button>
+      </div>
+      {letters.length === 0 ? (
+        <Empty title={all ? 'No dead letters' : 'No pending letters'}>
+          A record appears here when its last attempt has failed.
+        </Empty>
+      ) : (
+        <Table label="Dead letters" columns={columns} rows={letters} keyOf={formatRecordId} />
+      )}
+      {hasMore && <small>These are the first {count(letters.length)}. “vltava dlq list” shows more.</small>}
+    </>
+  )
+}
+
+/** Headers may hold text of any length, with control characters. */
+function headerText(text: string | null | undefined): string {
+  return printableLine((text ?? '').slice(0, SHOWN_TEXT_MAX_CHARACTERS))
+}
+
+function recordLink(topic: string, place: Pick<DeadLetter, 'partition' | 'offset'>, text: string): VNode {
+  return <a href={href(['topics', topic, 'records'], { record: formatRecordId(place) })}>{text}</a>
+}
+
+function letterColumns(timeZone: string): readonly Column<DeadLetter>[] {
+  const time = timeFormat(timeZone)
+  return [
+    {
+      title: `Time (${timeZone})`,
+      cell: (letter) => recordLink(letter.topic, letter, time(letter.timestampMs)),
+    },
+    {
+      title: 'Source',
+      cell: ({ source }) =>
+        source &&
+        recordLink(source.topic, source, `${headerText(source.topic)}/${source.partition}@${source.offset}`),
+    },
+    { title: 'Group', cell: ({ source }) => headerText(source?.group) },
+    { title: 'Attempts', isNumber: true, cell: ({ source }) => source?.attempts },
+    { title: 'Key', cell: ({ key }) => <span class="name mono">{preview(key, 'no key')}</span> },
+    { title: 'Error', cell: errorCell },
+    {
+      title: 'Action',
+      cell: (letter) => (
+        <>
+          {letter.source && (
+            <button type="button" class="small" onClick={() => setQuery({ replay: formatRecordId(letter) })}>
+              Replay…
+            </button>
+          )}{' '}
+          {!letter.isPending && <Badge tone="plain">done</Badge>}
+        </>
+      ),
+    },
+  ]
+}
+
+function errorCell({ source }: DeadLetter): VNode {
+  if (source === null) return <i class="muted">not a dead letter</i>
+  const { name, message, cause } = source.error
+  return (
+    <span class="name">
+      {headerText(name === null ? message : `${name}: ${message}`)}
+      {cause !== null && <div class="muted">Caused by {headerText(cause)}</div>}
+    </span>
+  )
+}
