@@ -115,7 +115,7 @@ export const PAGES: readonly Page[] = [
   },
   {
     file: 'admin-groups.md',
-    title: 'Admin: consumer groups',
+    title: 'Admin for consumer groups',
     purpose: 'List groups, see their lag, and reset their committed offsets.',
     intro: '`client.admin.groups` does from code what `vltava group` does from a shell.',
     sources: /^src\/client\/admin\/group-/,
@@ -123,7 +123,7 @@ export const PAGES: readonly Page[] = [
   },
   {
     file: 'admin-access.md',
-    title: 'Admin: users, ACLs, quotas and tokens',
+    title: 'Admin for users, ACLs, quotas and tokens',
     purpose: 'Manage authentication, permissions and rate limits.',
     intro:
       'These calls manage who may connect and what they may do. For the setup, see [Security](../../operations/security.md).',
@@ -132,7 +132,7 @@ export const PAGES: readonly Page[] = [
   },
   {
     file: 'admin-cluster.md',
-    title: 'Admin: brokers and the controller quorum',
+    title: 'Admin for brokers and the controller quorum',
     purpose: 'Drain and decommission brokers, and change the voters.',
     intro: 'These calls do from code what `vltava broker` and `vltava quorum` do from a shell.',
     sources: /^src\/client\/admin\/(?:broker|drain|quorum)-/,

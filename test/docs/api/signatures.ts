@@ -54,6 +54,16 @@ function throwsLine(text: string): string {
   return `**Throws** ${withPeriod(text).replace(/^VltavaError\b( (?=[a-z]))?/, (_, prose?: string) => (prose ? `${link}: ` : link))}`
 }
 
+/** @param parameter null for the result. */
+function listItem(parameter: string | null, text: string, table: string): readonly string[] {
+  const label = parameter === null ? 'Returns' : `${code(parameter)}:`
+  // The comment on a small object of options starts with the name of the option.
+  const isAboutOneOption = parameter !== null && /^`\w+`: /.test(text)
+  if (isAboutOneOption && table === '') return [`- \`${parameter}.${withPeriod(text).slice(1)}`]
+  if (text !== '' && !isAboutOneOption) return [`- ${label} ${withPeriod(text)}`, table]
+  return table === '' ? [] : [parameter === null ? 'The result has these fields:' : `${code(parameter)} has these fields:`, table]
+}
+
 function parametersOf(context: Context, signature: ts.Signature) {
   const { checker } = context
   return signature.parameters.map((symbol) => {
@@ -74,7 +84,7 @@ function parametersOf(context: Context, signature: ts.Signature) {
 /** @param callee such as `producer.send` or `new ManualClock` */
 export function renderSignature(context: Context, callee: string, signature: ts.Signature): Rendered {
   const doc = docOfMember(context.checker, signature.declaration)
-  const parameters = parametersOf(context, signature)
+  const parameters = parametersOf(context, signature).filter(({ text }) => !text.endsWith('never[]'))
   const isConstructor = callee.startsWith('new ')
   const result = partOf(context, signature.getReturnType(), signature.declaration, 'result')
   const start = `${callee}${signature.declaration ? context.types.typeParameters(signature.declaration) : ''}(`
@@ -82,19 +92,12 @@ export function renderSignature(context: Context, callee: string, signature: ts.
   const oneLine = start + parameters.map((one) => one.code).join(', ') + end
   const broken = [start, ...parameters.map((one) => `  ${one.code},`), end].join('\n')
 
-  const item = (label: string, { mentions, table }: Part, text: string): readonly string[] => {
-    const links = [...new Set(mentions)].map((one) => linkTo(code(one.name), one)).join(', ')
-    if (links === '' && text === '') return table === '' ? [] : [`- ${label}:`, table]
-    // The comment on a small object of options starts with the name of the option.
-    if (/^`\w+`: /.test(text))
-      return table === '' ? [`- ${label.slice(0, -1)}.${text.slice(1)}`] : [`- ${label}:`, table]
-    const line = text === '' || links === '' ? `${label}: ${links}${text}` : `${label} (${links}): ${text}`
-    return [`- ${line}`, table]
-  }
   const items = [
-    ...parameters.flatMap((one) => item(code(one.name), one, withPeriod(doc.params.get(one.name) ?? ''))),
-    ...(isConstructor ? [] : item('Returns', result, withPeriod(doc.returns))),
+    ...parameters.flatMap(({ name, table }) => listItem(name, doc.params.get(name) ?? '', table)),
+    ...(isConstructor ? [] : listItem(null, doc.returns, result.table)),
   ]
+  const mentions = [...new Set([...parameters, ...(isConstructor ? [] : [result])].flatMap((one) => one.mentions))]
+  const links = mentions.map((one) => linkTo(code(one.name), one))
   return {
     blocks: [
       codeBlock(oneLine.length <= LINE_WIDTH || parameters.length === 0 ? oneLine : broken),
@@ -103,9 +106,10 @@ export function renderSignature(context: Context, callee: string, signature: ts.
         .filter((block) => block !== '')
         .join('\n\n')
         .replaceAll(/^(- .*)\n\n(?=- )/gm, '$1\n'),
+      links.length === 0 ? '' : `**Types** ${links.join(', ')}`,
       ...doc.throws.map(throwsLine),
       ...exampleBlocks(doc.examples),
     ],
-    mentions: [...parameters, result].flatMap(({ mentions }) => mentions),
+    mentions,
   }
 }

@@ -16,9 +16,12 @@ export interface TypeText {
   readonly mentions: readonly Export[]
 }
 
-/** The annotation of a property, parameter or alias, or the return type of a function. */
+/** The type of a property, parameter or alias, the return type of a function, or the `T` of `name: customOption<T>(...)`. */
 export function annotationOf(declaration: ts.Node | undefined): ts.TypeNode | undefined {
-  return (declaration as { readonly type?: ts.TypeNode } | undefined)?.type
+  if (declaration === undefined || !ts.isPropertyAssignment(declaration))
+    return (declaration as { readonly type?: ts.TypeNode } | undefined)?.type
+  const { initializer } = declaration
+  return ts.isCallExpression(initializer) ? initializer.typeArguments?.[0] : undefined
 }
 
 export class TypePrinter {
@@ -161,7 +164,7 @@ function tidy(text: string): string {
   return text
     .replaceAll(/\s+/g, ' ')
     .replaceAll(/ & \{ readonly \[flavour\]\?: [^}]*\}/g, '')
-    .replaceAll(/<ArrayBufferLike>|readonly (?=\w+\??:)| \| undefined(?=;)/g, '')
+    .replaceAll(/<ArrayBufferLike>|readonly (?=\w+\??:)| \| undefined(?=;|\) =>)/g, '')
     .replaceAll('; }', ' }')
     .replaceAll('"', "'")
 }
