@@ -1,6 +1,6 @@
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import { type Scope, scopesValidationError } from '../../model/login.ts'
-import { createToken } from '../../protocol/security/login.ts'
+import { createToken } from '../../protocol/security/create-token.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { booleanOption, integerOption, type Option, resolveOptions } from '../common/options.ts'
 import { REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'

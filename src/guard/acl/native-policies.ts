@@ -30,7 +30,8 @@ import {
   describeQuotas,
   describeUsers,
 } from '../../protocol/security/access-admin.ts'
-import { createToken, logIn } from '../../protocol/security/login.ts'
+import { createToken } from '../../protocol/security/create-token.ts'
+import { logIn } from '../../protocol/security/login.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'

@@ -33,7 +33,8 @@ import {
   describeQuotas,
   describeUsers,
 } from '../security/access-admin.ts'
-import { createToken, logIn } from '../security/login.ts'
+import { createToken } from '../security/create-token.ts'
+import { logIn } from '../security/login.ts'
 import { describePermissions } from '../security/permissions.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'

@@ -1,32 +1,17 @@
-// Encodes and decodes msgpack. Received bytes are checked by structure-scan.ts, decoded by msgpackr, then validated by a schema.
-import { Packr, RESERVE_START_SPACE } from 'msgpackr/pack'
+// Encodes and decodes msgpack. Received bytes are checked by structure-scan.ts, decoded by msgpack.ts, then validated by a schema.
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Schema, SchemaError, type Wire } from '../../schema/schema.ts'
 import type { Api } from '../api.ts'
+import { pack, unpack } from './msgpack.ts'
 import { scanStructure } from './structure-scan.ts'
 
-// `useRecords: false` makes each message decodable on its own. Integers from 2^32 on are written as float64, which is exact up to
-// 2^53. A received int64 becomes a number if that is exact, else a bigint, which every schema rejects.
-const PACKR_OPTIONS = {
-  useRecords: false,
-  encodeUndefinedAsNil: true,
-  useToJSON: false,
-  // The cast is needed because the type declarations of msgpackr 2.1 lack the documented value 'auto'.
-  int64AsType: 'auto' as 'number',
-} as const
-
-const packr = new Packr(PACKR_OPTIONS)
-
-/** Encodes a value, leaving `reservedBytes` (0 to 255) in front for the caller to fill. The result's ArrayBuffer is shared. */
-export function pack(value: Wire, reservedBytes = 0): Uint8Array {
-  return packr.pack(value, RESERVE_START_SPACE | reservedBytes)
-}
+export { pack }
 
 /** Decodes bytes that passed `scanStructure`. Decoded byte strings are views on them. */
 function unpackScanned(bytes: Uint8Array): unknown {
   try {
-    return packr.unpack(bytes)
+    return unpack(bytes)
   } catch (error) {
     throw new VltavaError('PROTOCOL_VIOLATION', 'The bytes are not a msgpack value.', { cause: error })
   }

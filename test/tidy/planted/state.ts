@@ -141,7 +141,7 @@ export const PLANTED_STATE: readonly Planted[] = [
     rule: 'module-state',
     name: 'a lasting object of a package -> allowed where its row says',
     files: {
-      'src/protocol/wire/codec.ts': 'const packr = new Packr({ useRecords: false })',
+      'src/protocol/wire/msgpack.ts': 'const packr = new Packr({ useRecords: false })',
       'src/protocol/wire/frame.ts': 'const packr = new Packr({ useRecords: false })',
     },
     findings: [
