@@ -76,6 +76,7 @@ describe('package: exports', () => {
     expect(Object.keys(manifest.exports)).toEqual([
       '.',
       './client',
+      './client/reader',
       './server',
       './testing',
       './package.json',

@@ -61,6 +61,17 @@ export interface RequestOptions {
   readonly onUploadProgress?: () => void
 }
 
+/** The part of a connection that the sender of a simple request needs. */
+export interface RequestChannel {
+  readonly isOpen: boolean
+  request<A extends AnyApi>(
+    api: A,
+    body: RequestOf<A>,
+    options: Pick<RequestOptions, 'timeoutMs'>,
+  ): Promise<ReceivedMessage<ResponseOf<A>>>
+  onClose(callback: (reason: CloseReason) => void): void
+}
+
 export interface Dispatcher {
   dispatch(connection: Connection, frame: Frame): void
 }

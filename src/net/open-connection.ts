@@ -9,7 +9,7 @@ import type { RequestOf, ResponseOf } from '../protocol/api.ts'
 import { authenticate, CLIENT_ID_DEFAULT, hello } from '../protocol/hello.ts'
 import { logIn } from '../protocol/security/login.ts'
 import { checkClusterId } from './cluster-id-check.ts'
-import { Connection, type PeerIdentity } from './connection.ts'
+import { Connection, type PeerIdentity, type RequestChannel } from './connection.ts'
 import {
   checkClusterSecret,
   computeProof,
@@ -35,7 +35,7 @@ export interface PeerCredentials extends PeerIdentity {
 }
 
 /** Authenticates a client after its hello. `remainingMs` returns the time until the handshake deadline. */
-export type LogIn = (connection: Connection, remainingMs: () => number) => Promise<void>
+export type LogIn = (connection: RequestChannel, remainingMs: () => number) => Promise<void>
 
 export interface OpenOptions {
   readonly transport: Transport

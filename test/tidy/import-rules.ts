@@ -173,6 +173,7 @@ function chainsFrom(graph: Graph, start: string): ReadonlyMap<string, readonly s
 }
 
 export const BROWSER_ENTRY = 'src/client/browser.ts'
+export const READER_ENTRY = 'src/client/reader.ts'
 
 /** Globals that browsers lack unless a bundler polyfills them. */
 const NODE_GLOBALS: ReadonlySet<string> = new Set([
@@ -189,7 +190,7 @@ const NODE_GLOBALS: ReadonlySet<string> = new Set([
   'clearImmediate',
 ])
 
-/** Code reachable from the browser entry must not use Node's globals, built-in modules or Node-only packages. */
+/** Code reachable from the browser or reader entry must not use Node's globals, built-in modules or Node-only packages. */
 export function browserReach(tree: SourceTree): readonly Finding[] {
   const rule = 'browser-reach'
   if (!tree.modules.has(BROWSER_ENTRY)) {
@@ -197,7 +198,8 @@ export function browserReach(tree: SourceTree): readonly Finding[] {
   }
   const findings: Finding[] = []
   const graph = importGraph(tree, (load) => !load.typeOnly)
-  for (const [path, chain] of chainsFrom(graph, BROWSER_ENTRY)) {
+  const readerChains = tree.modules.has(READER_ENTRY) ? chainsFrom(graph, READER_ENTRY) : []
+  for (const [path, chain] of new Map([...readerChains, ...chainsFrom(graph, BROWSER_ENTRY)])) {
     const module = tree.modules.get(path)!
     const by = `the browser loads this by ${chain.join(' -> ')}`
     for (const { line, specifier, typeOnly } of loadsOf(module)) {

@@ -80,6 +80,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'admin',
       'dead-letters',
       'typed',
+      'reader',
       '.',
     ],
   ],
@@ -149,7 +150,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
       'src/client/node.ts',
     ],
   ],
-  ['msgpackr', ['src/protocol/wire/codec.ts', 'src/client/typed/msgpack-codec.ts']],
+  ['msgpackr', ['src/protocol/wire/msgpack.ts', 'src/client/typed/msgpack-codec.ts']],
   ['ws', ['src/net/node/']],
   ['pino', ['src/server/']],
   ['prom-client', ['src/server/metrics/']],
@@ -177,6 +178,7 @@ export const COMPOSITION_ROOTS: readonly string[] = [
   'src/testing/',
   'src/client/node.ts',
   'src/client/browser.ts',
+  'src/client/reader.ts',
   'src/index.ts',
 ]
 
@@ -192,6 +194,7 @@ export const PACKAGE_ENTRIES: readonly string[] = [
   'src/index.ts',
   'src/client/node.ts',
   'src/client/browser.ts',
+  'src/client/reader.ts',
   'src/server/index.ts',
   'src/testing/index.ts',
 ]

@@ -101,9 +101,9 @@ const EXEMPTIONS: readonly Exemption[] = [
     reason: 'they make the certificates of a local cluster',
   },
   {
-    paths: ['src/client/browser.ts'],
+    paths: ['src/client/browser.ts', 'src/client/reader.ts'],
     names: ['WebSocket'],
-    reason: 'the entry for browsers binds what the page offers, as the entry for Node binds the adapters',
+    reason: 'the entries for browsers bind what the page offers, as the entry for Node binds the adapters',
   },
 ]
 

@@ -2,26 +2,32 @@
 
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
+import type { Connection, RequestChannel } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import { type CallAbort, neverAborted } from '../common/abort.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ClusterView, MetadataResponse } from './cluster-view.ts'
-import type { BrokerAddress, Connections } from './connections.ts'
+import type { BrokerAddress } from './connections.ts'
 import { isAuthenticationError, retryAction } from './retry.ts'
 
-export type BrokerRequest<T> = (connection: Connection, timeoutMs: number) => Promise<T>
+export type BrokerRequest<T, C = Connection> = (connection: C, timeoutMs: number) => Promise<T>
 
-export interface AnyBrokerOptions extends Pick<ClientEnvironment, 'clock' | 'random'> {
-  readonly connections: Connections
+interface ConnectionPool<C> {
+  dial(address: BrokerAddress): Promise<C>
+  connectedTo(address: BrokerAddress): C | null
+  isBackingOff(address: BrokerAddress): boolean
+}
+
+export interface AnyBrokerOptions<C> extends Pick<ClientEnvironment, 'clock' | 'random'> {
+  readonly connections: ConnectionPool<C>
   readonly view: ClusterView
   readonly bootstrapUrls: readonly string[]
 }
 
-export interface AnyBrokerRequest<T> {
-  readonly request: BrokerRequest<T>
+export interface AnyBrokerRequest<T, C> {
+  readonly request: BrokerRequest<T, C>
   /** Timeout per broker, so that one unresponsive broker does not use up the whole deadline. */
   readonly attemptTimeoutMs: number
   /** The overall deadline, on the monotonic clock. */
@@ -34,10 +40,10 @@ export interface AnyBrokerRequest<T> {
   readonly abort?: CallAbort
 }
 
-export class AnyBrokerSender {
-  readonly #options: AnyBrokerOptions
+export class AnyBrokerSender<C = Connection> {
+  readonly #options: AnyBrokerOptions<C>
 
-  constructor(options: AnyBrokerOptions) {
+  constructor(options: AnyBrokerOptions<C>) {
     this.#options = options
   }
 
@@ -47,7 +53,7 @@ export class AnyBrokerSender {
    * @throws VltavaError the last broker's error. If none was reached: BOOTSTRAP_UNREACHABLE, or CONNECTION_FAILED once the
    * cluster is known, listing each address and its error.
    */
-  async send<T>(args: AnyBrokerRequest<T>): Promise<T> {
+  async send<T>(args: AnyBrokerRequest<T, C>): Promise<T> {
     const { clock, connections, view } = this.#options
     const { abort = neverAborted() } = args
     const failures = new Map<string, string>()
@@ -128,7 +134,7 @@ export class AnyBrokerSender {
 export function metadataRequest(
   view: ClusterView,
   topics: readonly string[] | null,
-): BrokerRequest<MetadataResponse> {
+): BrokerRequest<MetadataResponse, RequestChannel> {
   return async (connection, timeoutMs) => {
     const { body } = await connection.request(clusterMetadata, { topics }, { timeoutMs })
     // Even a stale first response completes the bootstrap and lists other brokers to try.

@@ -10,7 +10,7 @@ import { toBase64Url } from '../../base/bytes.ts'
 import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { LOGIN_TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
-import type { Connection } from '../../net/connection.ts'
+import type { RequestChannel } from '../../net/connection.ts'
 import type { LogIn } from '../../net/open-connection.ts'
 import { logIn } from '../../protocol/security/login.ts'
 import { type Auth, requireHashing, type TokenAuth } from '../common/auth.ts'
@@ -75,7 +75,7 @@ export class ClientLogin {
   }
 
   /** @returns the monotonic time at which the authentication expires */
-  async #sendToken(token: string, connection: Connection, timeoutMs: number): Promise<number> {
+  async #sendToken(token: string, connection: RequestChannel, timeoutMs: number): Promise<number> {
     const { body } = await connection.request(
       logIn,
       { mechanism: 'OAUTHBEARER', message: buildOAuthBearerMessage(token) },
@@ -84,7 +84,7 @@ export class ClientLogin {
     return this.#options.environment.clock.monotonicMs() + (body.lifetimeMs ?? Number.POSITIVE_INFINITY)
   }
 
-  #renewBeforeExpiry(connection: Connection, provider: () => unknown, firstExpiresAtMs: number): void {
+  #renewBeforeExpiry(connection: RequestChannel, provider: () => unknown, firstExpiresAtMs: number): void {
     const { environment, timeoutMs } = this.#options
     const { clock, log } = environment
     let expiresAtMs = firstExpiresAtMs

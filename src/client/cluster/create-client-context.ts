@@ -1,35 +1,17 @@
 // Constructs and connects the parts that every kind of client needs to reach a cluster.
-import { VERSION } from '../../base/version.ts'
-import { toSecureUrl, withForcedTls } from '../../net/tls-transport.ts'
 import { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import { AnyBrokerSender } from './any-broker.ts'
-import { parseBootstrap } from './bootstrap.ts'
 import { type ClientContext, FetchSessionIds } from './client-context.ts'
+import { CLIENT_SOFTWARE, type ClientInit, resolveBootstrap } from './client-init.ts'
 import { ClusterRequests } from './cluster-calls.ts'
 import { ClusterView } from './cluster-view.ts'
 import { Connections } from './connections.ts'
 import { MetadataCache } from './metadata-cache.ts'
 
-export const CLIENT_SOFTWARE = `vltava-client/${VERSION}`
-
-export interface ClientInit extends Pick<ClientContext, 'environment' | 'settings'> {
-  readonly bootstrap: string | readonly string[]
-  /** Whether to force TLS on every connection. Default: true if `auth` is set and every bootstrap address uses TLS. */
-  readonly requiresTls?: boolean | undefined
-}
-
 export function createClientContext(init: ClientInit): ClientContext {
   const { settings } = init
-  const givenUrls = parseBootstrap(init.bootstrap)
-  // Programs written for release 0.1.0 may bootstrap through a TLS proxy and then connect to brokers in plaintext. By default,
-  // forbid that only if credentials are set.
-  const requiresTls =
-    init.requiresTls ?? (settings.auth !== null && givenUrls.every((url) => url === toSecureUrl(url)))
-  const environment = requiresTls
-    ? { ...init.environment, transport: withForcedTls(init.environment.transport) }
-    : init.environment
+  const { environment, bootstrapUrls } = resolveBootstrap(init)
   const { clock, random, log } = environment
-  const bootstrapUrls = requiresTls ? givenUrls.map(toSecureUrl) : givenUrls
   const view = new ClusterView()
   const connections = new Connections({
     environment,

@@ -34,7 +34,7 @@ export interface ClientEnvironment {
   readonly transport: Transport
 }
 
-const CLIENT_OPTIONS = {
+export const CLIENT_OPTIONS = {
   /** Timeout for connecting to one broker, including the handshake. 100 to 60,000 ms, default 5,000. */
   connectTimeoutMs: integerOption({ min: 100, max: 60_000, fallback: 5_000 }),
   /**

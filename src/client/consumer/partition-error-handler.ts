@@ -1,7 +1,7 @@
 // Handles a consumer's partition-level errors: retry with backoff, fail the partition, or reset its position (REP-13, REP-33).
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
@@ -11,6 +11,13 @@ import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
 type ErrorHandlerOptions = FetchOptions & { readonly topic: string }
+
+type PositionedPartition = Pick<PartitionState, 'partition' | 'position'>
+
+interface EpochEnd {
+  readonly epoch: LeaderEpoch
+  readonly endOffset: Offset
+}
 
 export class PartitionErrorHandler {
   readonly #context: ClientContext
@@ -86,10 +93,7 @@ export class PartitionErrorHandler {
       }
     }
     if (autoOffsetReset === 'none') {
-      const detail =
-        `Topic "${topic}" partition ${partition}: offset ${fetchOffset} is outside of the log: ${error.message} ` +
-        'Seek to another offset, or set autoOffsetReset to "earliest" or "latest".'
-      this.#subscription.fail(state, new VltavaError('OFFSET_OUT_OF_RANGE', detail, { cause: error }))
+      this.#subscription.fail(state, offsetOutOfRangeError(topic, state, error))
     } else if (position.hasBufferedRecords) {
       this.#retryAfterBufferDrains(state)
     } else {
@@ -102,10 +106,7 @@ export class PartitionErrorHandler {
    * An unclean election or a restored disk has lost records that were already consumed (REP-13). Continuing would miss the
    * records written in their place. `end` is the leader's highest epoch up to `lastFetchedEpoch`, with its end offset.
    */
-  handleLogDivergence(
-    state: PartitionState,
-    end: { readonly epoch: LeaderEpoch; readonly endOffset: Offset },
-  ): void {
+  handleLogDivergence(state: PartitionState, end: EpochEnd): void {
     const { partition, position } = state
     if (position.hasBufferedRecords) {
       this.#retryAfterBufferDrains(state)
@@ -113,17 +114,11 @@ export class PartitionErrorHandler {
     }
     const { topic, autoOffsetReset } = this.#options
     const { fetchOffset, lastFetchedEpoch } = position
-    // If the leader's log does not contain `lastFetchedEpoch` at all, every record of that epoch is lost.
-    const validEndOffset = end.epoch < lastFetchedEpoch ? position.epochStartOffset : fetchOffset
-    const divergence = { offset: Math.min(end.endOffset, validEndOffset), leaderEpoch: end.epoch }
     if (autoOffsetReset === 'none') {
-      const detail =
-        `Topic "${topic}" partition ${partition}: what was read before offset ${fetchOffset} (leader epoch ${lastFetchedEpoch}) is not in ` +
-        `the log any more, which holds leader epoch ${end.epoch} up to offset ${end.endOffset}. Records were lost; others may stand ` +
-        `in their place. Seek to the divergence of this error (offset ${divergence.offset}) to read those.`
-      this.#subscription.fail(state, new VltavaError('LOG_TRUNCATED', detail, { divergence }))
+      this.#subscription.fail(state, logTruncatedError(topic, state, end))
       return
     }
+    const divergence = divergencePoint(position, end)
     const { offset: divergenceOffset, leaderEpoch } = divergence
     const where = {
       topic,
@@ -193,11 +188,44 @@ export function retriableIfCorrupt(error: VltavaError): VltavaError {
 
 export function withPartitionContext(
   topic: string,
-  { partition, position }: PartitionState,
+  { partition, position }: PositionedPartition,
   error: VltavaError,
 ): VltavaError {
   const at = position.fetchOffset < 0 ? '' : `, at offset ${position.fetchOffset}`
   const detail = `Topic "${topic}" partition ${partition}${at}: ${error.message}`
   const { definite, retriable } = error
   return new VltavaError(error.code, detail, { definite, retriable, cause: error })
+}
+
+export function offsetOutOfRangeError(
+  topic: string,
+  { partition, position: { fetchOffset } }: PositionedPartition,
+  error: VltavaError,
+): VltavaError {
+  const detail =
+    `Topic "${topic}" partition ${partition}: offset ${fetchOffset} is outside of the log: ${error.message} ` +
+    'Seek to another offset, or set autoOffsetReset to "earliest" or "latest".'
+  return new VltavaError('OFFSET_OUT_OF_RANGE', detail, { cause: error })
+}
+
+/** The last position at which the consumed records and the leader's log agree. */
+export function divergencePoint(position: PartitionState['position'], end: EpochEnd): EpochPosition {
+  // If the leader's log does not contain `lastFetchedEpoch` at all, every record of that epoch is lost.
+  const validEndOffset =
+    end.epoch < position.lastFetchedEpoch ? position.epochStartOffset : position.fetchOffset
+  return { offset: Math.min(end.endOffset, validEndOffset), leaderEpoch: end.epoch }
+}
+
+export function logTruncatedError(
+  topic: string,
+  { partition, position }: PositionedPartition,
+  end: EpochEnd,
+): VltavaError {
+  const { fetchOffset, lastFetchedEpoch } = position
+  const divergence = divergencePoint(position, end)
+  const detail =
+    `Topic "${topic}" partition ${partition}: what was read before offset ${fetchOffset} (leader epoch ${lastFetchedEpoch}) is not in ` +
+    `the log any more, which holds leader epoch ${end.epoch} up to offset ${end.endOffset}. Records were lost; others may stand ` +
+    `in their place. Seek to the divergence of this error (offset ${divergence.offset}) to read those.`
+  return new VltavaError('LOG_TRUNCATED', detail, { divergence })
 }

@@ -16,8 +16,8 @@ import type { FetchedBatch } from './fetched-batches.ts'
 /** `locating`: the start offset is being looked up. `failed`: nothing is fetched until `seek`. */
 export type PartitionPhase = 'locating' | 'fetching' | 'failed'
 
-/** The consumed and fetched offsets of a partition; equal while nothing is buffered. Only SubscriptionState changes them. */
-class PartitionPosition {
+/** The consumed and fetched offsets of a partition; equal while nothing is buffered. In a Consumer, only SubscriptionState changes them. */
+export class PartitionPosition {
   /** The start position to look up; null once the offset is known. */
   pendingStartPosition: StartPosition | null
   /** The next offset to deliver; -1 until the first lookup completes. */

@@ -68,8 +68,7 @@ export class TopicDiscovery implements TopicResolver {
       this.#partitionsCount = partitionsCount
       onSubscribed(subscription)
     } else if (topicId !== this.topicId) {
-      const detail = `Topic "${name}" was deleted and created again; its offsets mean other records now. Make a new consumer.`
-      throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
+      throw recreatedTopicError(name)
     }
     // Partitions added later are read from the beginning, whatever `from` says: all their records are newer than the consumer.
     while (this.readsAllPartitions && this.#partitionsCount < partitionsCount)
@@ -79,4 +78,9 @@ export class TopicDiscovery implements TopicResolver {
   get #firstMetadataDeadlineMs(): number {
     return this.#deadlineExcludingPausesMs + this.#options.context.metadata.frozenMs
   }
+}
+
+export function recreatedTopicError(name: string): VltavaError {
+  const detail = `Topic "${name}" was deleted and created again; its offsets mean other records now. Make a new consumer.`
+  return new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
 }

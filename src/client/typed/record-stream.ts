@@ -11,10 +11,11 @@ import {
   resolveOptions,
 } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import { BASIC_CONSUMER_OPTIONS, callbackOption } from '../consumer/basic-consumer-options.ts'
 import type { BatchCursor } from '../consumer/batch-cursor.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
-import { CONSUMER_OPTIONS, type ConsumerOptions, callbackOption } from '../consumer/consumer-options.ts'
+import type { ConsumerOptions } from '../consumer/consumer-options.ts'
 import { ConsumerIterator } from '../consumer/reader.ts'
 import { isPromiseLike } from './maybe-async.ts'
 import { RecordDecoder, type TypedRecord } from './record-decoder.ts'
@@ -24,9 +25,9 @@ const NOT_NESTED = ['topic', 'from', 'partitions', 'signal', 'reuseBuffers'] as 
 
 const RECORDS_OPTIONS = {
   /** Where to start: `'beginning'`, `'end'`, a `Date`, `{ last: n }`, an offset, or one of these for each partition. Default `'end'`. */
-  from: CONSUMER_OPTIONS.from,
+  from: BASIC_CONSUMER_OPTIONS.from,
   /** The partitions to read. Default: all, including any added later. */
-  partitions: CONSUMER_OPTIONS.partitions,
+  partitions: BASIC_CONSUMER_OPTIONS.partitions,
   /**
    * Whether to wait for new records. With `false`, the loop ends after the records that the topic had when it began, and `from`
    * defaults to `'beginning'`. Default true.
@@ -42,6 +43,15 @@ const RECORDS_OPTIONS = {
 
 /** The options of `topic.records()`. All are optional. */
 export type RecordsOptions = OptionsInput<typeof RECORDS_OPTIONS>
+
+export type SourceBatch = Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'cursor'>
+
+/** The part of a Consumer that a stream uses. `vltava/client/reader` has a smaller implementation. */
+export interface BatchSource
+  extends Pick<Consumer, 'isClosed' | 'ready' | 'positions' | 'endOffsets' | 'close'> {
+  batches(): AsyncIterator<SourceBatch>
+  pause(partitions: readonly PartitionIndex[]): void
+}
 
 type AnyRecord = TypedRecord<unknown, unknown>
 
@@ -59,9 +69,9 @@ type AnyRecord = TypedRecord<unknown, unknown>
  */
 export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRecord<Value, Key>> {
   readonly #options: ResolvedOptions<typeof RECORDS_OPTIONS>
-  readonly #consumer: Consumer
+  readonly #consumer: BatchSource
   readonly #decoder: RecordDecoder
-  #batches: AsyncIterator<ConsumerBatch> | null = null
+  #batches: AsyncIterator<SourceBatch> | null = null
   #cursor: BatchCursor | null = null
   /** The offset at which to stop in the cursor's partition. */
   #cursorEnd = Number.POSITIVE_INFINITY
@@ -76,7 +86,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   constructor(
     format: TopicFormat,
     given: RecordsOptions,
-    createConsumer: (options: ConsumerOptions) => Consumer,
+    createConsumer: (options: ConsumerOptions) => BatchSource,
   ) {
     this.#options = resolveOptions(RECORDS_OPTIONS, given, 'records')
     const { partitions, follow, signal, consumer } = this.#options

@@ -1,37 +1,13 @@
-// Codecs for browsers and Bun. DecompressionStream is not used: it is asynchronous and rejects multi-member gzip.
-import { Gunzip, gzipSync } from 'fflate/browser'
-import { concatBytes } from '../../base/bytes.ts'
-import { type Codec, CodecError, type CodecName, type Compress, isCodecError } from '../../base/codec.ts'
+// Codecs for browsers and Bun.
+import type { Codec, CodecName, Compress } from '../../base/codec.ts'
 import { createPortableCodec } from '../../compression/portable-codecs.ts'
+import { createGzipCodec } from './web-gzip.ts'
 
 declare const Bun: { readonly zstdCompressSync?: Compress } | undefined
 
-/** fflate has no output limit, so it gets small chunks: at gzip's maximum ratio (1,032:1), one chunk expands to 4 MiB. */
-const GZIP_CHUNK_BYTES = 4096
-
 export function createWebCodec(name: CodecName): Codec {
-  // Without mtime, fflate writes the current time into the header.
-  if (name === 'gzip') return { compress: (bytes) => gzipSync(bytes, { mtime: 0 }), expand: decompressGzip }
+  if (name === 'gzip') return createGzipCodec()
   const portable = createPortableCodec(name)
   if (name !== 'zstd' || typeof Bun === 'undefined') return portable
   return { ...portable, compress: Bun.zstdCompressSync ?? null }
-}
-
-function decompressGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
-  const parts: Uint8Array[] = []
-  let outputBytes = 0
-  const stream = new Gunzip((part) => {
-    outputBytes += part.length
-    if (outputBytes > maxBytes) throw new CodecError('too-large')
-    if (part.length > 0) parts.push(part)
-  })
-  try {
-    for (let start = 0; start < bytes.length; start += GZIP_CHUNK_BYTES) {
-      const end = start + GZIP_CHUNK_BYTES
-      stream.push(bytes.subarray(start, end), end >= bytes.length)
-    }
-  } catch (thrown) {
-    throw isCodecError(thrown) ? thrown : new CodecError('broken', (thrown as Error).message)
-  }
-  return concatBytes(parts)
 }

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { resolveCreateTopic, resolveListOffsets } from '../../../src/client/admin/admin-options.ts'
 import { createClient as createBrowserClient } from '../../../src/client/browser.ts'
-import { CLIENT_SOFTWARE } from '../../../src/client/cluster/create-client-context.ts'
+import { CLIENT_SOFTWARE } from '../../../src/client/cluster/client-init.ts'
 import {
   resolveClientSettings,
   resolveCreateClientOptions,

@@ -192,7 +192,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
     rule: 'packages',
     name: 'each package where its row says -> allowed',
     files: {
-      'src/protocol/wire/codec.ts': "import { Packr } from 'msgpackr'",
+      'src/protocol/wire/msgpack.ts': "import { Packr } from 'msgpackr'",
       'src/net/node/socket.ts': "import { WebSocket } from 'ws'\nimport { createServer } from 'node:http'",
       'src/server/logger.ts': "import { pino } from 'pino'\nimport { parse } from 'yaml'",
       'src/cli/main.ts': "import { Command } from 'commander'\nimport { spawn } from 'node:child_process'",
@@ -240,7 +240,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       'src/server/e.ts': "import x from 'data:text/javascript,export default 1'",
       'src/server/f.ts': "import vm from 'node:vm'",
       'src/server/g.ts': "import '/opt/x.ts'",
-      'src/protocol/wire/codec.ts':
+      'src/protocol/wire/msgpack.ts':
         "import { Packr } from 'msgpackr/pack'\nimport { x } from '@node-rs/other'",
     },
     findings: [
@@ -251,7 +251,7 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       "src/server/e.ts:1 packages: 'data:text/javascript,export default 1' may not be imported",
       "src/server/f.ts:1 packages: 'node:vm' may not be imported",
       "src/server/g.ts:1 packages: '/opt/x.ts' may not be imported",
-      "src/protocol/wire/codec.ts:2 packages: '@node-rs/other' may not be imported",
+      "src/protocol/wire/msgpack.ts:2 packages: '@node-rs/other' may not be imported",
     ],
   },
   {
@@ -350,6 +350,18 @@ export const PLANTED_IMPORTS: readonly Planted[] = [
       "src/client/b.ts:2 browser-reach: Buffer is Node's; the browser loads this by src/client/browser.ts -> src/client/a.ts -> src/client/b.ts",
       "src/client/b.ts:2 browser-reach: process is Node's; the browser loads this by src/client/browser.ts -> src/client/a.ts -> src/client/b.ts",
       "src/client/b.ts:3 browser-reach: Buffer is Node's; the browser loads this by src/client/browser.ts -> src/client/a.ts -> src/client/b.ts",
+    ],
+  },
+  {
+    rule: 'browser-reach',
+    name: 'a file that only the reader reaches needs Node -> refused',
+    files: {
+      'src/client/browser.ts': VALUE,
+      'src/client/reader.ts': "import { a } from './a.ts'",
+      'src/client/a.ts': 'export const a = process.pid',
+    },
+    findings: [
+      "src/client/a.ts:1 browser-reach: process is Node's; the browser loads this by src/client/reader.ts -> src/client/a.ts",
     ],
   },
   {

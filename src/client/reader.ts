@@ -1,0 +1,69 @@
+// The entry point `vltava/client/reader`. Nothing that it imports depends on Node, and test/client/reader/size.test.ts holds it
+// to its size budget.
+import { VltavaError } from '../model/errors.ts'
+import { type BrowserWebSocketConstructor, WebTransport } from '../net/web/web-transport.ts'
+import { createWebChecksums } from '../platform/web/web-checksums.ts'
+import { createWebClock } from '../platform/web/web-clock.ts'
+import { createWebCodecLoader } from '../platform/web/web-codec-loader.ts'
+import { warnOnConsole } from '../platform/web/web-console.ts'
+import { createWebHashing } from '../platform/web/web-hashing.ts'
+import { createWebRandom } from '../platform/web/web-random.ts'
+import { createDefaultLog } from './common/default-log.ts'
+import { Reader } from './reader/reader.ts'
+import { type CreateReaderOptions, resolveCreateReaderOptions } from './reader/reader-options.ts'
+
+export type { Log, LogFields } from '../base/log.ts'
+export type { Logger } from '../base/logger-adapter.ts'
+export type { ErrorName } from '../model/error-codes.ts'
+export { type EpochPosition, VltavaError } from '../model/errors.ts'
+export type { RecordHeader } from '../record/batch-builder.ts'
+export type { StartPosition, StartPositions } from './cluster/start-position.ts'
+export type { Auth, PasswordAuth, TokenAuth } from './common/auth.ts'
+export type { ConsumerRecord } from './common/records.ts'
+export type { ConsumerProblem } from './consumer/basic-consumer-options.ts'
+export type { Reader, ReaderRecordsOptions, ReaderTopic } from './reader/reader.ts'
+export type { CreateReaderOptions, ReaderConsumerOptions } from './reader/reader-options.ts'
+export { bytes, type Codec } from './typed/codec.ts'
+export { msgpack } from './typed/msgpack-codec.ts'
+export type { TypedRecord } from './typed/record-decoder.ts'
+export type { RecordStream } from './typed/record-stream.ts'
+export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/standard-schema.ts'
+export { json, text } from './typed/text-codecs.ts'
+export type { TopicCodecs } from './typed/topic-codecs.ts'
+
+// The browser's global, declared here because the package is compiled with Node's types.
+declare const WebSocket: BrowserWebSocketConstructor | undefined
+
+/**
+ * Creates a read-only client that is small enough for web pages. It connects on first use. Brokers must allow the page's origin
+ * (`allowed.origins`), and an https page can use only `wss://`. It also runs in Node 22 or newer and in Bun.
+ * @throws VltavaError INVALID_ARGUMENT for an invalid option or address, or if the runtime has no global `WebSocket`
+ * @example
+ * ```ts
+ * import { createReader, json } from 'vltava/client/reader'
+ *
+ * const reader = createReader({ bootstrap: 'localhost:7101' })
+ * const prices = reader.topic('prices', { value: json<{ cents: number }>() })
+ * for await (const { key, value } of prices.records({ from: { last: 10 } })) console.log(key, value.cents)
+ * ```
+ */
+export function createReader(options: CreateReaderOptions): Reader {
+  const clock = createWebClock()
+  const { log, ...resolved } = resolveCreateReaderOptions(options, createDefaultLog(clock, warnOnConsole))
+  if (typeof WebSocket === 'undefined') {
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      'createReader: this runtime has no global WebSocket. Use a browser, Node 22 or newer, or Bun; or createClient from "vltava/client".',
+    )
+  }
+  const { codec, load: loadCodec } = createWebCodecLoader()
+  const environment = {
+    clock,
+    random: createWebRandom(),
+    log,
+    cpu: { ...createWebChecksums(), codec },
+    hashing: createWebHashing(),
+    transport: new WebTransport({ clock, WebSocket }),
+  }
+  return new Reader({ ...resolved, environment, loadCodec })
+}

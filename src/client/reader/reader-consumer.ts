@@ -1,0 +1,158 @@
+// Delivers the batches that reader-fetcher.ts has buffered to a RecordStream, in place of the full client's Consumer.
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { decompressRecords } from '../../record/batch-compression.ts'
+import { compressionOf } from '../../record/batch-format.ts'
+import { closedError } from '../common/options.ts'
+import { BatchCursor } from '../consumer/batch-cursor.ts'
+import { ChangeNotifier } from '../consumer/change-notifier.ts'
+import { withPartitionContext } from '../consumer/partition-error-handler.ts'
+import type { BatchSource, SourceBatch } from '../typed/record-stream.ts'
+import type { ReaderContext } from './reader-context.ts'
+import { type BufferedBatch, ReaderFetcher, type ReaderPartition } from './reader-fetcher.ts'
+import type { ResolvedReaderConsumerOptions } from './reader-options.ts'
+
+/** It sends no request before its first use, and fetches only while its loop waits. A permanent error ends all partitions. */
+export class ReaderConsumer implements BatchSource {
+  isClosed: boolean
+  readonly #context: ReaderContext
+  readonly #options: ResolvedReaderConsumerOptions
+  readonly #notifier: ChangeNotifier
+  readonly #removeAbortListener: (() => void) | undefined
+  #fetcher: ReaderFetcher | null = null
+  #endLookup: ReaderConsumer | null = null
+
+  constructor(context: ReaderContext, options: ResolvedReaderConsumerOptions) {
+    const { signal } = options
+    this.#context = context
+    this.#options = options
+    this.#notifier = new ChangeNotifier(context.environment.clock)
+    this.isClosed = signal?.aborted === true
+    if (this.isClosed) return
+    context.consumers.add(this)
+    if (signal !== null)
+      this.#removeAbortListener = context.abortListeners.add(signal, () => void this.close())
+  }
+
+  async *batches(): AsyncIterableIterator<SourceBatch> {
+    while (!this.isClosed) {
+      const fetcher = this.#start()
+      const batch = fetcher.batches.shift()
+      if (batch === undefined) {
+        if (fetcher.failure !== null) throw fetcher.failure
+        const progress = this.#notifier.next()
+        fetcher.sendRequests(true)
+        await progress
+      } else if (!batch.state.isPaused) {
+        const decompressed = batch.isControlOrEmpty ? null : await this.#decompress(batch)
+        advance(batch)
+        if (decompressed !== null) yield decompressed
+      }
+    }
+  }
+
+  async ready(): Promise<void> {
+    await this.positions()
+  }
+
+  async positions(): Promise<ReadonlyMap<PartitionIndex, Offset>> {
+    let states: ReaderPartition[] = []
+    let missing: ReaderPartition | undefined
+    const isLocated = (): boolean => {
+      if (this.isClosed) throw closedError('consumer')
+      const fetcher = this.#start()
+      states = [...fetcher.partitions.values()]
+      missing = states.find(({ position }) => position.offset < 0)
+      if (states.length > 0 && missing === undefined) return true
+      if (fetcher.failure !== null) throw fetcher.failure
+      return false
+    }
+    if (await this.#notifier.until(isLocated, this.#options.requestTimeoutMs))
+      return new Map(states.map(({ partition, position }) => [partition, position.offset]))
+    throw (
+      missing?.errorStreak?.lastError ??
+      this.#fetcher?.metadataFailure ??
+      new VltavaError('REQUEST_TIMED_OUT')
+    )
+  }
+
+  async endOffsets(): Promise<ReadonlyMap<PartitionIndex, Offset>> {
+    const partitions = [...(await this.positions()).keys()]
+    if (this.isClosed) throw closedError('consumer')
+    this.#endLookup = new ReaderConsumer(this.#context, { ...this.#options, partitions, from: 'end' })
+    try {
+      return await this.#endLookup.positions()
+    } finally {
+      void this.#endLookup.close()
+    }
+  }
+
+  /** Stops reading these partitions for good. */
+  pause(partitions: readonly PartitionIndex[]): void {
+    for (const partition of partitions) this.#fetcher!.partitions.get(partition)!.isPaused = true
+  }
+
+  close(): Promise<void> {
+    this.isClosed = true
+    this.#removeAbortListener?.()
+    this.#fetcher?.stop()
+    void this.#endLookup?.close()
+    this.#notifier.notify()
+    this.#context.consumers.delete(this)
+    return Promise.resolve()
+  }
+
+  #start(): ReaderFetcher {
+    this.#fetcher ??= new ReaderFetcher(this.#context, this.#options, () => {
+      this.#fetcher!.sendRequests(false)
+      this.#notifier.notify()
+    })
+    return this.#fetcher
+  }
+
+  /** Returns null if the consumer was closed meanwhile. An error ends the loop, because skipping the batch would leave a gap. */
+  async #decompress(batch: BufferedBatch): Promise<SourceBatch | null> {
+    const { state, bytes, nextOffset } = batch
+    const { partition } = state
+    const { topic } = this.#options
+    const { cpu } = this.#context.environment
+    try {
+      await this.#loadCodec(bytes)
+      if (this.isClosed) return null
+      const slice = { ...batch, topic, partition, decompressed: decompressRecords(bytes, cpu) }
+      return { partition, nextOffset, cursor: () => new BatchCursor(slice, cpu) }
+    } catch (thrown) {
+      throw withPartitionContext(topic, state, toVltavaError(thrown))
+    }
+  }
+
+  async #loadCodec(batch: Uint8Array): Promise<void> {
+    const name = compressionOf(batch, 0)
+    const loading = name === 'none' ? null : this.#context.loadCodec(name)
+    if (loading === null) return
+    let isLoaded = false
+    let cause: VltavaError | undefined
+    void loading
+      .then(
+        () => (isLoaded = true),
+        (thrown: unknown) => (cause = toVltavaError(thrown)),
+      )
+      .then(() => this.#notifier.notify())
+    const { requestTimeoutMs } = this.#options
+    await this.#notifier.until(() => isLoaded || cause !== undefined || this.isClosed, requestTimeoutMs)
+    if (isLoaded || this.isClosed) return
+    const why = cause?.message ?? `no response within ${requestTimeoutMs} ms`
+    throw new VltavaError(
+      'UNSUPPORTED_COMPRESSION_TYPE',
+      `The code that decompresses ${name} could not be loaded (${why}). Check that all chunks of the bundle are served, then read again or reload the page.`,
+      { retriable: true, cause: cause?.cause },
+    )
+  }
+}
+
+/** Moves the partition's position past the batch. */
+function advance({ state: { position }, leaderEpoch, firstOffset, nextOffset }: BufferedBatch): void {
+  const epochStartOffset = position.leaderEpoch === leaderEpoch ? position.epochStartOffset : firstOffset
+  position.moveTo({ offset: nextOffset, leaderEpoch })
+  position.epochStartOffset = epochStartOffset
+}

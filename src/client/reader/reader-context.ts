@@ -1,0 +1,44 @@
+import type { CodecName } from '../../base/codec.ts'
+import { AnyBrokerSender } from '../cluster/any-broker.ts'
+import { type ClientInit, resolveBootstrap } from '../cluster/client-init.ts'
+import { ClusterView } from '../cluster/cluster-view.ts'
+import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
+import { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
+import type { ReaderConnection } from './reader-connection.ts'
+import { ReaderConnections } from './reader-connections.ts'
+
+export interface ReaderInit extends ClientInit {
+  /** Makes `environment.cpu.codec(name)` available. Returns null if it already is. */
+  readonly loadCodec: (name: CodecName) => Promise<void> | null
+}
+
+/** State shared by the consumers of one reader. */
+export interface ReaderContext extends Pick<ReaderInit, 'loadCodec'> {
+  readonly environment: ClientEnvironment
+  readonly settings: ResolvedClientSettings
+  /** The cluster id and the brokers. Each consumer caches its own topic. */
+  readonly view: ClusterView
+  readonly connections: ReaderConnections
+  readonly anyBroker: AnyBrokerSender<ReaderConnection>
+  readonly abortListeners: SharedAbortListeners
+  /** The open consumers, which closing the reader ends. */
+  readonly consumers: Set<{ close(): Promise<void> }>
+}
+
+export function createReaderContext(init: ReaderInit): ReaderContext {
+  const { settings, loadCodec } = init
+  const { environment, bootstrapUrls } = resolveBootstrap(init)
+  const view = new ClusterView()
+  const connections = new ReaderConnections(environment, settings, view)
+  const anyBroker = new AnyBrokerSender({ ...environment, connections, view, bootstrapUrls })
+  return {
+    environment,
+    settings,
+    loadCodec,
+    view,
+    connections,
+    anyBroker,
+    abortListeners: new SharedAbortListeners(),
+    consumers: new Set(),
+  }
+}

@@ -1,0 +1,330 @@
+// Looks up start offsets and fetches batches from partition leaders, with one sessionless long poll per broker. It fetches only
+// while no batch is buffered, so a partition's position is also its fetch offset whenever a response arrives.
+import { queueMicrotask } from '../../base/async/microtask.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import { fetch } from '../../protocol/fetch.ts'
+import { listOffsets } from '../../protocol/list-offsets.ts'
+import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
+import {
+  readsAllPartitions,
+  resolveStartOffset,
+  type StartPosition,
+  startingPositions,
+  toOffsetSpec,
+} from '../cluster/start-position.ts'
+import {
+  type FetchedBatch,
+  RefCountedResponseBuffer,
+  readFetchedBatches,
+} from '../consumer/fetched-batches.ts'
+import {
+  divergencePoint,
+  logTruncatedError,
+  offsetOutOfRangeError,
+  withPartitionContext,
+} from '../consumer/partition-error-handler.ts'
+import { PartitionPosition } from '../consumer/partition-state.ts'
+import { recreatedTopicError } from '../consumer/topic-discovery.ts'
+import type { ReaderContext } from './reader-context.ts'
+import type { ResolvedReaderConsumerOptions } from './reader-options.ts'
+import { TopicMetadata } from './topic-metadata.ts'
+
+/** After failed fetches, which may have been too large for the link, `maxBytes` is lowered as far as this. */
+const FETCH_MIN_BYTES = 16 * 1024
+/** Pause after an empty response that arrived before `maxWaitMs`, so that such a broker is not polled in a tight loop. */
+const EMPTY_RESPONSE_BACKOFF_MS = 5
+
+export interface ReaderPartition {
+  readonly partition: PartitionIndex
+  readonly position: PartitionPosition
+  isPaused: boolean
+  /** Only the response to this request is accepted. After an error it stays set until the next metadata update. */
+  request: PartitionRequest | null
+  errorStreak: { readonly sinceMs: number; reportedAtMs: number; lastError: VltavaError } | null
+}
+
+interface PartitionRequest {
+  readonly state: ReaderPartition
+  readonly brokerId: NodeId | undefined
+  readonly leaderEpoch: LeaderEpoch
+  hasFailed: boolean
+}
+
+interface PartitionAddress {
+  readonly topicId: TopicId
+  readonly partition: PartitionIndex
+  readonly currentLeaderEpoch: LeaderEpoch
+}
+
+export interface BufferedBatch extends FetchedBatch {
+  readonly state: ReaderPartition
+  readonly highWatermark: Offset
+}
+
+export class ReaderFetcher {
+  /** In fetch order: a partition that receives records moves to the end, so that it cannot starve the others. */
+  readonly partitions = new Map<PartitionIndex, ReaderPartition>()
+  readonly batches: BufferedBatch[] = []
+  /** Ends the consumer once the buffered batches are delivered. */
+  failure: VltavaError | null = null
+  readonly #context: ReaderContext
+  readonly #options: ResolvedReaderConsumerOptions
+  readonly #onProgress: () => void
+  readonly #metadata: TopicMetadata
+  readonly #outOfRangeSinceMs = new Map<ReaderPartition, number>()
+  #topicId: TopicId | null = null
+  #maxBytes: number
+  #isStopped = false
+
+  constructor(context: ReaderContext, options: ResolvedReaderConsumerOptions, onProgress: () => void) {
+    this.#context = context
+    this.#options = options
+    this.#onProgress = onProgress
+    this.#maxBytes = options.maxBytes
+    this.#metadata = new TopicMetadata(context, options.topic, {
+      onUpdate: () => this.#applyMetadata(),
+      onFatal: (error) => this.#fail(error),
+    })
+  }
+
+  get metadataFailure(): VltavaError | undefined {
+    return this.#metadata.lastFailure
+  }
+
+  /** Sends the offset lookups that are due, and with `wantsRecords` the fetches too. */
+  sendRequests(wantsRecords: boolean): void {
+    const { view } = this.#metadata
+    const topic = view.topic(this.#options.topic)
+    if (topic === null || this.#isStopped) return
+    const states = [...this.partitions.values()].filter(({ isPaused }) => !isPaused)
+    const busy = new Set(states.map(({ request }) => (request?.hasFailed ? undefined : request?.brokerId)))
+    const byLeader = new Map<BrokerView, PartitionRequest[]>()
+    const isLocating = states.some(
+      (state) => state.request === null && state.position.pendingStartPosition !== null,
+    )
+    for (const state of states) {
+      const { partition, position } = state
+      const leader = leaderOf(view, topic, partition)
+      const isDue = isLocating
+        ? position.pendingStartPosition !== null
+        : wantsRecords && (leader === null || !busy.has(leader.brokerId))
+      if (state.request !== null || !isDue) continue
+      const leaderEpoch = topic.partitions[partition]!.leaderEpoch
+      const request = { state, brokerId: leader?.brokerId, leaderEpoch, hasFailed: false }
+      state.request = request
+      if (leader === null) this.#retry(request, new VltavaError('LEADER_NOT_AVAILABLE'))
+      // A leader that is older than the last record read has been deposed (KIP-320).
+      else if (leaderEpoch < position.leaderEpoch)
+        this.#retry(request, new VltavaError('UNKNOWN_LEADER_EPOCH'))
+      else if (byLeader.has(leader)) byLeader.get(leader)!.push(request)
+      else byLeader.set(leader, [request])
+    }
+    for (const [leader, requests] of byLeader) {
+      void (isLocating ? this.#lookUpOffsets(leader, requests) : this.#fetch(leader, requests))
+        .catch((thrown: unknown) => {
+          for (const request of requests.filter(isValid)) this.#retry(request, toVltavaError(thrown))
+        })
+        .then(this.#onProgress)
+    }
+    if (isLocating && wantsRecords) this.sendRequests(true)
+  }
+
+  #fail(error: VltavaError): void {
+    if (!this.#isStopped) this.failure = error
+    this.stop()
+    this.#onProgress()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#metadata.close()
+    for (const state of this.partitions.values()) state.request = null
+  }
+
+  #applyMetadata(): void {
+    const topic = this.#metadata.view.topic(this.#options.topic)
+    if (topic === null || this.#isStopped) return
+    this.#addPartitions(topic)
+    for (const state of this.partitions.values()) {
+      const { request, partition } = state
+      if (request?.hasFailed || request?.leaderEpoch !== topic.partitions[partition]?.leaderEpoch)
+        state.request = null
+    }
+    this.#onProgress()
+  }
+
+  #addPartitions({ name, topicId, partitions }: TopicView): void {
+    const { from, partitions: chosen } = this.#options
+    const add = (partition: PartitionIndex, start: StartPosition): void => {
+      const position = new PartitionPosition(start)
+      this.partitions.set(partition, {
+        partition,
+        position,
+        isPaused: false,
+        request: null,
+        errorStreak: null,
+      })
+    }
+    if (this.#topicId === null) {
+      const starts = startingPositions(from, { name, partitionsCount: partitions.length, chosen })
+      for (const [partition, start] of starts) add(partition, start)
+      this.#topicId = topicId
+    }
+    if (topicId !== this.#topicId) throw recreatedTopicError(name)
+    // Partitions added later are read from the beginning, whatever `from` says: all their records are newer than the consumer.
+    while (readsAllPartitions(from, chosen) && this.partitions.size < partitions.length)
+      add(this.partitions.size, 'beginning')
+  }
+
+  #identify({ state, leaderEpoch }: PartitionRequest): PartitionAddress {
+    return { topicId: this.#topicId!, partition: state.partition, currentLeaderEpoch: leaderEpoch }
+  }
+
+  async #lookUpOffsets(leader: BrokerView, requests: readonly PartitionRequest[]): Promise<void> {
+    const partitions = requests.map((request) => ({
+      ...this.#identify(request),
+      spec: toOffsetSpec(request.state.position.pendingStartPosition!)!,
+    }))
+    const connection = await this.#context.connections.dial(leader)
+    const timeoutMs = this.#options.requestTimeoutMs
+    const { body } = await connection.request(listOffsets, { partitions }, { timeoutMs })
+    if (body.partitions.length !== requests.length) throw new VltavaError('PROTOCOL_VIOLATION')
+    for (const [i, request] of requests.entries()) {
+      const result = body.partitions[i]!
+      const { position } = request.state
+      if (!isValid(request)) continue
+      if (result.error === null) {
+        position.moveTo({
+          offset: resolveStartOffset(position.pendingStartPosition!, result),
+          leaderEpoch: -1,
+        })
+        this.#succeed(request)
+      } else this.#retry(request, fromWireError(result.error))
+    }
+  }
+
+  async #fetch(leader: BrokerView, requests: readonly PartitionRequest[]): Promise<void> {
+    const { connections, environment } = this.#context
+    const { clock } = environment
+    const { maxWaitMs, requestTimeoutMs, maxBytes: limitBytes } = this.#options
+    const maxBytes = this.#maxBytes
+    const partitions = requests.map((request) => {
+      const { offset: fetchOffset, leaderEpoch: lastFetchedEpoch } = request.state.position
+      return { ...this.#identify(request), fetchOffset, lastFetchedEpoch, maxBytes, fromReplica: false }
+    })
+    const connection = await connections.dial(leader)
+    const sentAtMs = clock.monotonicMs()
+    const { body, payload } = await connection
+      .request(
+        fetch,
+        { maxWaitMs, minBytes: 1, maxBytes, partitions, session: null, forgotten: [] },
+        { timeoutMs: maxWaitMs + requestTimeoutMs },
+      )
+      .catch((thrown: unknown) => {
+        this.#maxBytes = Math.min(limitBytes, Math.max(FETCH_MIN_BYTES, maxBytes >> 2))
+        throw thrown
+      })
+    const payloadBytes = body.partitions.reduce((sum, { batchesBytes }) => sum + batchesBytes, 0)
+    if (body.partitions.length !== requests.length || payloadBytes !== payload.length)
+      throw new VltavaError('PROTOCOL_VIOLATION')
+    const elapsedMs = clock.monotonicMs() - sentAtMs
+    if (payloadBytes === 0 && elapsedMs < Math.max(1, maxWaitMs))
+      await new Promise<void>((resolve) => clock.setTimer(EMPTY_RESPONSE_BACKOFF_MS, resolve))
+    else if (elapsedMs < requestTimeoutMs / 4) this.#maxBytes = Math.min(limitBytes, 2 * maxBytes)
+    let end = 0
+    for (const [i, request] of requests.entries()) {
+      const result = body.partitions[i]!
+      end += result.batchesBytes
+      try {
+        if (isValid(request)) this.#accept(request, result, payload.subarray(end - result.batchesBytes, end))
+      } catch (thrown) {
+        this.#retry(request, toVltavaError(thrown))
+      }
+    }
+  }
+
+  #accept(
+    request: PartitionRequest,
+    result: ResponseOf<typeof fetch>['partitions'][number],
+    bytes: Uint8Array,
+  ): void {
+    const { state, leaderEpoch } = request
+    const { partition, position } = state
+    const { topic, autoOffsetReset } = this.#options
+    const { cpu, log } = this.#context.environment
+    const { diverging, highWatermark } = result
+    const fetchOffset = position.offset
+    if (result.error !== null) {
+      const error = fromWireError(result.error)
+      if (error.code !== 'OFFSET_OUT_OF_RANGE') throw error
+      if (this.#mayBeDeposedLeader(state, result.logStartOffset))
+        throw new VltavaError(error.code, error.message, { retriable: true })
+      if (autoOffsetReset === 'none') {
+        this.#fail(offsetOutOfRangeError(topic, state, error))
+        return
+      }
+      log.warn('offset-reset', { topic, partition, fetchOffset, autoOffsetReset })
+      position.pendingStartPosition = autoOffsetReset === 'earliest' ? 'beginning' : 'end'
+    } else if (diverging !== null) {
+      if (autoOffsetReset === 'none') {
+        this.#fail(logTruncatedError(topic, state, diverging))
+        return
+      }
+      position.moveTo(divergencePoint(position, diverging))
+      log.warn('log-truncated', { topic, partition, fetchOffset, divergenceOffset: position.offset })
+    } else {
+      const frame = new RefCountedResponseBuffer(bytes.length)
+      for (const batch of readFetchedBatches(bytes, { fetchOffset, leaderEpoch, frame, cpu }))
+        this.batches.push({ ...batch, state, highWatermark })
+      if (bytes.length > 0 && this.partitions.delete(partition)) this.partitions.set(partition, state)
+    }
+    this.#succeed(request)
+  }
+
+  /** Without a leader epoch in the position, an offset beyond the log end may be so only for a deposed leader (REP-33). */
+  #mayBeDeposedLeader(state: ReaderPartition, logStartOffset: Offset): boolean {
+    const nowMs = this.#context.environment.clock.monotonicMs()
+    const sinceMs = this.#outOfRangeSinceMs.get(state) ?? nowMs
+    this.#outOfRangeSinceMs.set(state, sinceMs)
+    const { offset, leaderEpoch } = state.position
+    return leaderEpoch < 0 && offset >= logStartOffset && nowMs - sinceMs < this.#options.verifyOutOfRangeMs
+  }
+
+  #succeed({ state }: PartitionRequest): void {
+    state.request = null
+    state.errorStreak = null
+    this.#outOfRangeSinceMs.delete(state)
+  }
+
+  /** Retries after the next metadata update, unless the error is permanent. */
+  #retry(request: PartitionRequest, error: VltavaError): void {
+    const { state } = request
+    const { topic, problemAfterMs, requestTimeoutMs, onProblem } = this.#options
+    const { clock, log } = this.#context.environment
+    const nowMs = clock.monotonicMs()
+    state.errorStreak ??= { sinceMs: nowMs, reportedAtMs: nowMs, lastError: error }
+    const streak = state.errorStreak
+    const forMs = nowMs - streak.sinceMs
+    // A repair or a leader change usually fixes a broker's corrupt data within seconds.
+    if (!error.retriable && (error.code !== 'CORRUPT_MESSAGE' || forMs >= requestTimeoutMs)) {
+      this.#fail(withPartitionContext(topic, state, error))
+      return
+    }
+    streak.lastError = error
+    request.hasFailed = true
+    this.#metadata.requestRefresh(request.brokerId)
+    if (nowMs - streak.reportedAtMs < problemAfterMs) return
+    streak.reportedAtMs = nowMs
+    const problem = { topic, partition: state.partition, error, forMs }
+    log.warn('partition-not-readable', { ...problem, error: messageWithCauses(error) })
+    if (onProblem !== null) queueMicrotask(() => onProblem(problem))
+  }
+}
+
+function isValid(request: PartitionRequest): boolean {
+  return request.state.request === request
+}

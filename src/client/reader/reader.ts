@@ -1,0 +1,73 @@
+// The platform-independent reader. It shares the formats, the option checks and the typed layer with Client, but has a smaller
+// connection and consumer of its own. docs/adr/0041-the-reader-has-a-consumer-of-its-own.md says why.
+import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
+import { checkExistingTopicName } from '../../model/topic-name.ts'
+import { closedError, type OptionsInput, requireTopicName, resolveOptions } from '../common/options.ts'
+import { RecordStream, type RecordsOptions } from '../typed/record-stream.ts'
+import { CODEC_OPTIONS, type TopicCodecs, topicFormat, type WithTombstones } from '../typed/topic-codecs.ts'
+import { ReaderConsumer } from './reader-consumer.ts'
+import { createReaderContext, type ReaderContext, type ReaderInit } from './reader-context.ts'
+import { type ReaderConsumerOptions, resolveReaderConsumerOptions } from './reader-options.ts'
+
+/** The options of `records()` on a reader's topic. They are those of the full client, with fewer options in `consumer`. */
+export interface ReaderRecordsOptions extends Omit<RecordsOptions, 'consumer'> {
+  /** Options for fetching, such as `autoOffsetReset` or `onProblem`. Default: none. */
+  readonly consumer?: ReaderConsumerOptions | undefined
+}
+
+/** A topic with typed keys and values that can only be read, created by `reader.topic()`. It needs no closing. */
+export interface ReaderTopic<Value, Key = string> {
+  /** The name of the topic. */
+  readonly name: string
+  /**
+   * Reads the topic in a `for await` loop. The loop throws a retriable UNSUPPORTED_COMPRESSION_TYPE if a batch is compressed and
+   * the code that decompresses it cannot be downloaded.
+   * @throws VltavaError INVALID_ARGUMENT, CLOSED
+   */
+  records(options?: ReaderRecordsOptions): RecordStream<Value, Key>
+}
+
+/** A read-only client for web pages, created by `createReader()`. Its loops share one connection per broker. */
+export class Reader {
+  readonly #context: ReaderContext
+  #closing: Promise<void> | null = null
+
+  /** Internal; use `createReader()`. */
+  constructor(init: ReaderInit) {
+    this.#context = createReaderContext(init)
+  }
+
+  /**
+   * Defines a typed topic, whose codecs give its keys and values their types. It sends no request.
+   * @throws VltavaError INVALID_ARGUMENT for an invalid option; INVALID_TOPIC
+   */
+  topic<Value, Key = string, ValueInput = Value, KeyInput = Key, Tombstones extends boolean = false>(
+    name: string,
+    options: TopicCodecs<Value, Key, ValueInput, KeyInput, Tombstones>,
+  ): ReaderTopic<WithTombstones<Value, Tombstones>, Key> {
+    const format = topicFormat(
+      checkExistingTopicName(requireTopicName(name, 'topic')),
+      resolveOptions(CODEC_OPTIONS, options as OptionsInput<typeof CODEC_OPTIONS>, 'topic'),
+    )
+    return {
+      name,
+      records: (recordsOptions = {}) =>
+        new RecordStream(format, recordsOptions, (consumerOptions) => {
+          if (this.#closing !== null) throw closedError('reader')
+          return new ReaderConsumer(this.#context, resolveReaderConsumerOptions(consumerOptions))
+        }),
+    }
+  }
+
+  /** Ends all loops and closes the connections. Repeated calls wait for the first. */
+  close(): Promise<void> {
+    for (const consumer of this.#context.consumers) void consumer.close()
+    this.#closing ??= this.#context.connections.close()
+    return this.#closing
+  }
+
+  /** `await using reader = createReader(...)` closes the reader at the end of the block. */
+  [ASYNC_DISPOSE](): Promise<void> {
+    return this.close()
+  }
+}
