@@ -5,20 +5,18 @@ import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { SimulationError } from '../../src/testing/scenario/simulation-error.ts'
 import { readDocument } from '../docs/documents.ts'
+import { ENTRIES } from '../docs/entries.ts'
 import { type CodeBlock, codeBlocks } from '../docs/markdown.ts'
 import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 
 const GUIDE = 'docs/guides/testing.md'
-const ENTRY = join(REPOSITORY_ROOT, 'src/testing/index.ts')
 
 const guide = readDocument(GUIDE)
 const blocks = codeBlocks(guide)
-const [cluster, bookkeeper, difference] = blocks.filter(({ mark }) => mark === 'runs in CI') as [
-  CodeBlock,
-  CodeBlock,
-  CodeBlock,
-]
+const marked = blocks.filter(({ mark }) => mark === 'runs in CI')
+const vitestFiles = marked.slice(0, -2)
+const [bookkeeper, difference] = marked.slice(-2) as [CodeBlock, CodeBlock]
 const said = blocks.find(({ mark }) => mark === 'what the script says')!
 
 const directory = makeDirectory('guide')
@@ -28,7 +26,8 @@ afterAll(() => removeDirectory(directory))
 async function runScript(name: string, text: string): Promise<void> {
   const path = join(directory, `${name}.ts`)
   expect(text).toContain("'vltava/testing'")
-  writeFileSync(path, `${text.replaceAll("'vltava/testing'", JSON.stringify(ENTRY))}\nexport {}\n`)
+  const source = text.replaceAll(/'(vltava\/\w+)'/g, (_, entry: string) => JSON.stringify(ENTRIES.get(entry)))
+  writeFileSync(path, `${source}\nexport {}\n`)
   await import(path)
 }
 
@@ -45,11 +44,15 @@ function applied(text: string, changes: string): string {
   return text.replace(before, () => after)
 }
 
-describe('the guide for tests', () => {
-  it('the cluster: the example runs', async () => {
-    await runScript('cluster', cluster.text)
-  })
+// Importing a sample while tests are collected registers its tests here.
+describe('the guide for tests: its Vitest samples', async () => {
+  for (const { line, text } of vitestFiles) {
+    expect(text).toContain("from 'vitest'")
+    await runScript(`line-${line}`, text)
+  }
+})
 
+describe('the guide for tests', () => {
   it('the bookkeeper: passes without faults', async () => {
     await runScript('quiet', bookkeeper.text.replace('seeds: 20,', 'seeds: 1, faults: [],'))
   })

@@ -1,18 +1,18 @@
-// Runs the tour of the README as it stands there.
+// Runs the tour of docs/start/getting-started.md as it stands there.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
-import { makeDirectory, removeDirectory } from '../end-to-end/command.ts'
-import { readDocument } from './documents.ts'
-import { codeBlocks } from './markdown.ts'
-import { BROKERS, freeBasePort, runScript, scriptOf, TOUR_TIMEOUT_MS } from './tour.ts'
+import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
+import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
+import { readDocument } from '../documents.ts'
+import { codeBlocks } from '../markdown.ts'
+import { BROKERS, freeBasePort, runScript, scriptOf, TOUR_TIMEOUT_MS } from '../tour.ts'
 
-const readme = codeBlocks(readDocument('README.md'))
-const tour = readme.filter(({ mark }) => mark === 'runs in CI')
+const blocks = codeBlocks(readDocument('docs/start/getting-started.md'))
+const tour = blocks.filter(({ mark }) => mark === 'runs in CI')
 
-describe('README: the tour', () => {
-  const directory = makeDirectory('readme')
+describe('getting started', () => {
+  const directory = makeDirectory('tour')
   const dataDir = join(directory, '.vltava')
 
   afterAll(async () => {
@@ -32,7 +32,9 @@ describe('README: the tour', () => {
       expect(written).toMatch(/^ahoj\nhello\nbonjour\ntopic greetings, id /)
       expect(afterKill).toMatch(/^ahoj\nhello\nbonjour\nstill here\ncluster /)
       expect(afterKill!.match(/ down$/gm)).toHaveLength(1)
-      expect(ordered).toMatch(/^stored at (\d)\/0\n\1 0 3 apples\nstored at \1\/1\n\1 1 3 apples\n$/)
+      expect(ordered).toMatch(
+        /^stored at (\d)\/0\nbilled \1\/0 { apples: 3 }\nstored at \1\/1\nbilled \1\/1 { apples: 3 }\n$/,
+      )
       expect(stderr).toContain('3 records acknowledged')
       expect(stderr).toContain('3 brokers stopped.')
     },

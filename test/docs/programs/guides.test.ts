@@ -1,0 +1,159 @@
+// Runs the programs of the README and the guides, each against a new cluster. They must also end by themselves.
+import { describe, expect, it, onTestFinished } from 'vitest'
+import type { Client } from '../../../src/client/node.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
+import { type NodeProcess, programsOf, startProgram } from './program.ts'
+import { makeProject } from './project.ts'
+
+interface Run {
+  readonly text: string
+  readonly cluster: TestCluster
+  readonly client: Client
+  readonly start: (text?: string) => NodeProcess
+}
+
+type Check = (run: Run) => Promise<void>
+
+const POLL = { timeout: 120_000 } as const
+const ORDERS = ['{"id":"o-1","customer":"ada","cents":100}', '{"id":"o-2","customer":"bob","cents":200}']
+
+async function fill(client: Client, topic: string, values: readonly string[]): Promise<void> {
+  await client.admin.createTopic({ name: topic, ifNotExists: true })
+  const producer = client.producer()
+  for (const value of values) await producer.send({ topic, value })
+}
+
+async function stored(client: Client, topic: string): Promise<readonly string[]> {
+  const { records } = await client.read({ topic, limit: 100_000 })
+  return records.map(({ value }) => Buffer.from(value!).toString('latin1'))
+}
+
+const prints =
+  (expected: string | RegExp): Check =>
+  async ({ start }) => {
+    const stdout = await start().succeeded()
+    if (typeof expected === 'string') expect(stdout).toBe(expected)
+    else expect(stdout).toMatch(expected)
+  }
+
+const stores =
+  (topic: string, count: number): Check =>
+  async ({ start, client }) => {
+    await start().succeeded()
+    expect(await stored(client, topic)).toHaveLength(count)
+  }
+
+/** For a worker that runs until it is killed. */
+const reaches =
+  (pattern: RegExp): Check =>
+  async ({ start }) => {
+    const program = start()
+    await program.printed(pattern)
+    expect(await program.terminate()).toMatchObject({ stderr: '' })
+  }
+
+const CONSUMING: Readonly<Record<string, Check>> = {
+  'Consume records': async ({ client, start }) => {
+    await fill(client, 'orders', ['no JSON', ORDERS[0]!])
+    const worker = start()
+    await worker.printed(/billed/)
+    await expect.poll(() => stored(client, 'dlq.orders.billing'), POLL).toEqual(['no JSON'])
+    expect(await worker.terminate()).toMatchObject({ code: 0, stdout: 'billed ada 100 cents\n' })
+    expect(await client.admin.groups.describe('billing')).toMatchObject({ lag: 0, members: [] })
+  },
+  'Notice when a worker stops': async ({ client, start }) => {
+    await fill(client, 'orders', ORDERS)
+    const { code, stderr } = await start().ended
+    expect(code).toBe(1)
+    expect(stderr).toMatch(/HANDLER_FAILED[\s\S]*no courier/)
+  },
+  'Add a health check': async ({ client, start, text }) => {
+    await fill(client, 'orders', [])
+    const onFreePort = ".listen(0, '127.0.0.1', () => console.log(server.address().port))"
+    expect(text).toContain(".listen(8080, '127.0.0.1')")
+    const worker = start(text.replace(".listen(8080, '127.0.0.1')", onFreePort))
+    const response = await fetch(`http://127.0.0.1:${await worker.printed(/\d+(?=\n)/)}`)
+    expect([response.status, await response.json()]).toEqual([200, { stalled: null, lagRecords: 0 }])
+    expect(await worker.terminate()).toMatchObject({ code: 0 })
+  },
+  'Read without a group': async (run) => {
+    await fill(run.client, 'orders', ORDERS)
+    await prints('o-1\no-2\n')(run)
+  },
+  'Read several topics': async ({ client, start }) => {
+    await fill(client, 'orders', ['first'])
+    const consumer = start()
+    await consumer.printed(/first/)
+    await fill(client, 'events.later', ['second'])
+    await consumer.printed(/second/)
+    expect(await consumer.terminate()).toMatchObject({
+      code: 0,
+      stdout: 'orders first\nevents.later second\n',
+    })
+  },
+  'Process batches and commit manually': async (run) => {
+    await fill(run.client, 'orders', ORDERS)
+    await prints('archived 1 from offset 0\narchived 1 from offset 1\n')(run)
+    await fill(run.client, 'orders', ['third'])
+    await prints('archived 1 from offset 2\n')(run)
+  },
+  Seek: async ({ client, start }) => {
+    await fill(client, 'orders', ORDERS)
+    const consumer = start()
+    await consumer.printed(/booked/)
+    expect(await consumer.terminate()).toMatchObject({ code: 0, stdout: 'booked offset 1\n' })
+  },
+  'Read as fast as possible': async (run) => {
+    await fill(run.client, 'orders', [ORDERS[0]!, 'no JSON'])
+    await prints('offset 1 is not a JSON object\n')(run)
+  },
+}
+
+const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
+  'README.md': { 'Send and process typed records': reaches(/^ada 1250\n/) },
+  'docs/guides/producing.md': {
+    'Produce records': prints(/^stored in partition \d at offset 0\n$/),
+    'Send many records': prints('1000 records stored\n'),
+    'Handle errors': prints('UNKNOWN_TOPIC_OR_PARTITION was not stored\n'),
+    'Configure the producer': stores('logs', 1),
+    'Send bytes with the plain producer': stores('images', 1),
+    'Increase throughput and apply backpressure': stores('readings', 10_000),
+  },
+  'docs/guides/consuming.md': CONSUMING,
+  'docs/guides/reading-from-replicas.md': {
+    'Read your own writes': prints('1\n'),
+    'Use a session for each user': prints('1\n'),
+    'Keep order between partitions': prints('Lunch?\nYes.\n'),
+  },
+  'docs/guides/coming-from-kafkajs.md': { 'The same program in both': reaches(/^o-1\n/) },
+  'docs/guides/kafka-clients.md': {
+    Connect: async ({ text, cluster, client }) => {
+      await startProgram(text, cluster.kafka[0]!).succeeded()
+      expect(await stored(client, 'greetings')).toEqual(['ahoj'])
+    },
+  },
+  'docs/guides/embedding.md': {
+    'Run a broker in your process': async ({ text, cluster }) => {
+      const project = makeProject(['vltava'])
+      for (const expected of ['start number 1\n', 'start number 2\n'])
+        expect(await startProgram(text, cluster.bootstrap, project).succeeded()).toBe(expected)
+    },
+  },
+}
+
+describe.each(Object.entries(PAGES))('%s', (path, checks) => {
+  const programs = programsOf(path)
+
+  it('every program that is marked to run: has a check', () => {
+    expect([...programs.keys()]).toEqual(Object.keys(checks))
+  })
+
+  it.each(Object.entries(checks))('%s: does what the page says', async (heading, check) => {
+    const brokers = path.endsWith('reading-from-replicas.md') ? 3 : 1
+    const cluster = await startCluster({ brokers, sockets: true })
+    onTestFinished(() => cluster.stop())
+    const text = programs.get(heading)!
+    const start = (program = text) => startProgram(program, cluster.bootstrap)
+    await check({ text, cluster, client: cluster.client(), start })
+  })
+})
