@@ -5,20 +5,23 @@ import { parseTree, type SourceText, type SourceTree } from './source-tree.ts'
 export const REPOSITORY_ROOT = fileURLToPath(new URL('../../', import.meta.url))
 
 const DIRECTORIES = ['src', 'console', 'test', 'bin', 'benchmarks', 'scripts', 'examples'] as const
+/** What installing and running an example project leaves behind. */
+const LEFT_BY_EXAMPLES = /^examples\/[^/]+\/(?:node_modules|dist|\.vltava|package-lock\.json)$/
 
 /** Reads and parses this repository's files from disk. */
 export function readRealTree(): SourceTree {
-  const files: SourceText[] = []
-  for (const directory of DIRECTORIES) {
-    const entries = readdirSync(`${REPOSITORY_ROOT}${directory}`, { recursive: true, withFileTypes: true })
-    for (const entry of entries) {
-      if (!entry.isFile()) continue
-      const absolute = `${entry.parentPath}/${entry.name}`.replaceAll('\\', '/')
-      files.push({ path: absolute.slice(REPOSITORY_ROOT.length), text: readText(absolute) })
-    }
-  }
+  const files = DIRECTORIES.flatMap(readFiles)
   files.sort((a, b) => (a.path < b.path ? -1 : 1))
   return parseTree(files)
+}
+
+function readFiles(directory: string): SourceText[] {
+  return readdirSync(`${REPOSITORY_ROOT}${directory}`, { withFileTypes: true }).flatMap((entry) => {
+    const path = `${directory}/${entry.name}`
+    if (LEFT_BY_EXAMPLES.test(path)) return []
+    if (entry.isDirectory()) return readFiles(path)
+    return entry.isFile() ? [{ path, text: readText(`${REPOSITORY_ROOT}${path}`) }] : []
+  })
 }
 
 /** Returns an empty string for binary fixtures, so that only their names are checked. */
