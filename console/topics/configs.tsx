@@ -3,7 +3,7 @@ import { useCallback, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import { DURATION_FORMS, SIZE_FORMS } from '../../src/base/units.ts'
 import type { ConfigDescription } from '../../src/client/browser.ts'
-import { configUnit, withPlainNumbers } from '../../src/client/common/config-units.ts'
+import { configUnit } from '../../src/client/common/config-units.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useIsAllowed } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
@@ -48,7 +48,7 @@ export function TopicConfigs({ topic }: { readonly topic: string }): VNode {
   const save = async (name: string, value: string): Promise<void> => {
     await admin.alterConfigs({
       topic,
-      ...(value === '' ? { delete: [name] } : { set: withPlainNumbers({ [name]: value }) }),
+      ...(value === '' ? { delete: [name] } : { set: { [name]: value } }),
       ...SHORT_TIMEOUT,
     })
     polled.refresh()

@@ -1,6 +1,5 @@
 import type { VNode } from 'preact'
 import type { Admin } from '../../src/client/browser.ts'
-import { withPlainNumbers } from '../../src/client/common/config-units.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../src/model/limits.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { navigate } from '../app/route.ts'
@@ -23,7 +22,7 @@ export function CreateTopic({ onClose }: Pick<TopicDialogProps, 'onClose'>): VNo
       name,
       partitions: Number(field('partitions')),
       replicationFactor: field('replicas') === '' ? null : Number(field('replicas')),
-      configs: withPlainNumbers(parseConfigs(field('settings'))),
+      configs: parseConfigs(field('settings')),
     })
     navigate(['topics', name])
   }

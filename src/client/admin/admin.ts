@@ -27,6 +27,7 @@ import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import { retryAction } from '../cluster/retry.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
 import { resolveSignal } from '../common/abort.ts'
+import { withPlainNumbers } from '../common/config-units.ts'
 import { requireTopicName, showValue } from '../common/options.ts'
 import { AclAdmin } from './acl-admin.ts'
 import { startCall } from './admin-call.ts'
@@ -219,7 +220,10 @@ export class Admin {
     const { timeoutMs, signal, ifNotExists, configs, ...topic } = resolveCreateTopic(options)
     const { name } = topic
     const { context, calls, deadlineMs } = startCall(this.#context, { timeoutMs, signal }, 'createTopic')
-    const configEntries = Object.entries(configs).map(([key, value]) => ({ name: key, value }))
+    const configEntries = Object.entries(withPlainNumbers(configs)).map(([key, value]) => ({
+      name: key,
+      value,
+    }))
     try {
       const { metadataOffset, topicId, partitions, replicationFactor } = await sendMutation(calls, {
         api: createTopic,

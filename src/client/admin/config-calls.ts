@@ -3,6 +3,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type alterConfigs, describeConfigs } from '../../protocol/configs.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
+import { withPlainNumbers } from '../common/config-units.ts'
 import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
 import { resolveTimeoutOptions, type TimeoutOptions } from './admin-options.ts'
 
@@ -88,7 +89,7 @@ function resolveConfigChanges(
     throw invalid('delete must be a list of names', deleted)
   if (typeof validateOnly !== 'boolean') throw invalid('validateOnly must be true or false', validateOnly)
   const changes = [
-    ...Object.entries(set).map(([name, value]) => ({ name, value })),
+    ...Object.entries(withPlainNumbers(set)).map(([name, value]) => ({ name, value })),
     ...deleted.map((name) => ({ name, value: null })),
   ]
   return { changes, validateOnly, ...resolveTimeoutOptions(rest, call) }

@@ -1,0 +1,21 @@
+import { z } from 'zod'
+import { json, type RecordStream, type TypedRecord } from '../../../src/index.ts'
+import type { Stage } from '../group/stage.ts'
+
+export const Order = z.object({ id: z.number() })
+
+export const ordersOf = ({ client }: Pick<Stage, 'client'>) => client.topic('orders', { value: json(Order) })
+
+export const withIds = (...ids: number[]) => ids.map((id) => ({ value: { id } }))
+
+export async function toArray<Value, Key>(
+  stream: RecordStream<Value, Key>,
+): Promise<TypedRecord<Value, Key>[]> {
+  const records: TypedRecord<Value, Key>[] = []
+  for await (const record of stream) records.push(record)
+  return records
+}
+
+export async function storedIds(stage: Pick<Stage, 'client'>): Promise<number[]> {
+  return (await toArray(ordersOf(stage).records({ follow: false }))).map(({ value }) => value.id)
+}

@@ -1,0 +1,136 @@
+// Runs against the real SDK, which registers itself for the whole process.
+import * as api from '@opentelemetry/api'
+import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
+import { silentLog } from '../../../src/base/log.ts'
+import { Tracing } from '../../../src/client/typed/tracing.ts'
+import { startCluster } from '../../../src/testing/index.ts'
+import { logOfWarnings } from '../group/stage.ts'
+import { ordersOf, toArray, withIds } from './stage.ts'
+
+function startSdk() {
+  const exporter = new InMemorySpanExporter()
+  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register()
+  return (name: string) => exporter.getFinishedSpans().filter((span) => span.name === name)
+}
+
+async function start(options = {}) {
+  const cluster = await startCluster({ brokers: 1 })
+  onTestFinished(() => cluster.stop())
+  const orders = ordersOf({ client: cluster.client(options) })
+  await orders.create()
+  const storedHeaders = async () =>
+    (await toArray(orders.records({ follow: false }))).map(({ headers }) => headers)
+  return { orders, storedHeaders }
+}
+
+afterEach(() => {
+  for (const part of [api.trace, api.context, api.propagation]) part.disable()
+})
+
+describe('tracing', () => {
+  it('a request, its send, each attempt and the work in the handler -> one trace', async () => {
+    const { orders } = await start({ clientId: 'shop' })
+    const spans = startSdk()
+    const tracer = api.trace.getTracer('test')
+    await tracer.startActiveSpan('request', async (request) => {
+      await orders.send({ id: 1 })
+      request.end()
+    })
+    const worker = orders.consume(
+      'billing',
+      async ({ attempt }) => {
+        await Promise.resolve()
+        if (attempt === 1) throw new RangeError('busy')
+        tracer.startSpan('charge').end()
+        void worker.close()
+      },
+      { from: 'beginning', retry: { backoff: 0 } },
+    )
+    await worker.done
+
+    const [request, send, failed, processed, charge] = [
+      'request',
+      'send orders',
+      'process orders',
+      'charge',
+    ].flatMap(spans)
+    const parents = [send, failed, processed, charge].map((span) => span!.parentSpanContext?.spanId)
+    expect(parents).toEqual([request, send, send, processed].map((span) => span!.spanContext().spanId))
+    expect(charge!.spanContext().traceId).toBe(request!.spanContext().traceId)
+    expect(processed!.links.map(({ context }) => context.spanId)).toEqual([send!.spanContext().spanId])
+    const common = {
+      'messaging.system': 'vltava',
+      'messaging.client.id': 'shop',
+      'messaging.destination.name': 'orders',
+      'messaging.destination.partition.id': '0',
+      'messaging.vltava.offset': 0,
+    }
+    expect([send!.kind, processed!.kind]).toEqual([api.SpanKind.PRODUCER, api.SpanKind.CONSUMER])
+    expect(send!.attributes).toEqual({
+      ...common,
+      'messaging.operation.name': 'send',
+      'messaging.operation.type': 'send',
+    })
+    expect(processed!.attributes).toEqual({
+      ...common,
+      'messaging.operation.name': 'process',
+      'messaging.operation.type': 'process',
+      'messaging.consumer.group.name': 'billing',
+      'messaging.vltava.attempt': 2,
+    })
+    expect(failed).toMatchObject({
+      status: { code: api.SpanStatusCode.ERROR, message: 'busy' },
+      attributes: { 'error.type': 'RangeError' },
+    })
+  })
+
+  it('a record without a context, and a worker started in a span -> a trace of its own', async () => {
+    const { orders, storedHeaders } = await start()
+    await orders.send({ id: 1 })
+    expect(await storedHeaders()).toEqual([{}])
+    const spans = startSdk()
+    const worker = api.trace
+      .getTracer('test')
+      .startActiveSpan('startup', () =>
+        orders.consume('billing', () => void worker.close(), { from: 'beginning' }),
+      )
+    await worker.done
+    expect(spans('process orders')).toMatchObject([{ parentSpanContext: undefined, links: [] }])
+  })
+
+  it("sendAll -> one span in every record that lacks the application's own context; a failed send -> an error span", async () => {
+    const { orders, storedHeaders } = await start({ tracing: api })
+    const spans = startSdk()
+    await orders.sendAll([...withIds(1, 2), { value: { id: 3 }, headers: { traceparent: 'own' } }])
+    await expect(orders.send({ id: 4 }, { partition: 9 })).rejects.toThrow()
+    const [batch, failed] = spans('send orders')
+    const traceparent = `00-${batch!.spanContext().traceId}-${batch!.spanContext().spanId}-01`
+    expect(await storedHeaders()).toEqual([{ traceparent }, { traceparent }, { traceparent: 'own' }])
+    expect(batch!.attributes['messaging.batch.message_count']).toBe(3)
+    expect(failed!.attributes['error.type']).toBe('UNKNOWN_TOPIC_OR_PARTITION')
+  })
+
+  it('tracing: false -> no span and no header', async () => {
+    const { orders, storedHeaders } = await start({ tracing: false })
+    const spans = startSdk()
+    await orders.send({ id: 1 })
+    expect([spans('send orders'), await storedHeaders()]).toEqual([[], [{}]])
+  })
+
+  it('no SDK -> the API is not loaded; an SDK without a loadable API -> one warning', () => {
+    const loaded: string[] = []
+    expect(
+      new Tracing({ setting: true, loadPackage: (name) => loaded.push(name) }, silentLog, 'a').isEnabled,
+    ).toBe(false)
+    expect(loaded).toEqual([])
+    startSdk()
+    const events: string[] = []
+    const tracing = new Tracing(
+      { setting: true },
+      logOfWarnings((event) => events.push(event)),
+      'a',
+    )
+    expect([tracing.isEnabled, tracing.isEnabled, events]).toEqual([false, false, ['tracing-unavailable']])
+  })
+})

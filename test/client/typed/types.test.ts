@@ -1,0 +1,90 @@
+// The type check proves these; the calls in `neverCalled` are not run.
+import * as v from 'valibot'
+import { expectTypeOf, it } from 'vitest'
+import { z } from 'zod'
+import {
+  bytes,
+  type Client,
+  type Codec,
+  json,
+  msgpack,
+  type Receipt,
+  type Topic,
+  text,
+} from '../../../src/index.ts'
+
+interface Order {
+  customer: string
+  cents: number
+}
+const ZodOrder = z.object({ customer: z.string(), cents: z.number() })
+const ValibotOrder = v.object({ customer: v.string(), cents: v.number() })
+const neverCalled = (use: (client: Client) => unknown): void => expectTypeOf(use).toBeFunction()
+
+it('the codecs: give a topic its types', () => {
+  neverCalled((client) => {
+    expectTypeOf(client.topic('a', { value: json(ZodOrder) })).toEqualTypeOf<Topic<Order>>()
+    expectTypeOf(client.topic('a', { value: json(ValibotOrder) })).toEqualTypeOf<Topic<Order>>()
+    expectTypeOf(client.topic('a', { value: json<Order>() })).toEqualTypeOf<Topic<Order>>()
+    expectTypeOf(client.topic('a', { value: msgpack(ZodOrder) })).toEqualTypeOf<Topic<Order>>()
+    expectTypeOf(client.topic('a', { value: json() })).toEqualTypeOf<Topic<unknown>>()
+    expectTypeOf(client.topic('a', { value: text(), key: bytes() })).toEqualTypeOf<
+      Topic<string, Uint8Array>
+    >()
+    const custom: Codec<bigint> = { encode: String, decode: async () => 1n }
+    expectTypeOf(client.topic('a', { value: custom })).toEqualTypeOf<Topic<bigint>>()
+    // @ts-expect-error a schema is not a codec
+    client.topic('a', { value: ZodOrder })
+  })
+})
+
+it('handlers and loops: get the value, and a key that may be null', () => {
+  neverCalled(async (client) => {
+    const orders = client.topic('a', { value: json(ZodOrder) })
+    orders.consume('billing', ({ value, key, headers, attempt, signal }) => {
+      expectTypeOf(value).toEqualTypeOf<Order>()
+      expectTypeOf(key).toEqualTypeOf<string | null>()
+      expectTypeOf(headers['source']).toEqualTypeOf<string | undefined>()
+      expectTypeOf(attempt).toEqualTypeOf<number>()
+      expectTypeOf(signal).toEqualTypeOf<AbortSignal>()
+    })
+    for await (const { value } of orders.records({ from: new Date() }))
+      expectTypeOf(value).toEqualTypeOf<Order>()
+  })
+})
+
+it('send: takes only what the codecs accept', () => {
+  neverCalled(async (client) => {
+    const orders = client.topic('a', { value: json(ZodOrder) })
+    const order = { customer: 'ada', cents: 1 }
+    expectTypeOf(await orders.sendAll([{ value: order, key: 'ada' }])).toEqualTypeOf<Receipt[]>()
+    // @ts-expect-error a field is missing
+    await orders.send({ customer: 'ada' })
+    // @ts-expect-error keys are text
+    await orders.send(order, { key: 7 })
+    // @ts-expect-error the topic has no tombstones
+    await orders.send(null, { key: 'ada' })
+    // @ts-expect-error a size is not a duration
+    await orders.create({ retention: '7GiB' })
+  })
+})
+
+it('tombstones: add null to the values', () => {
+  neverCalled(async (client) => {
+    const users = client.topic('a', { value: json(ZodOrder), tombstones: true })
+    await users.send(null, { key: 'ada' })
+    users.consume('cache', ({ value }) => expectTypeOf(value).toEqualTypeOf<Order | null>())
+  })
+})
+
+it('a schema with a transform: its input is sent, and its output consumed', () => {
+  neverCalled(async (client) => {
+    const schema = z.object({
+      at: z.string().transform((at) => new Date(at)),
+      unit: z.string().default('kg'),
+    })
+    const events = client.topic('a', { value: json(schema) })
+    await events.send({ at: '2020-01-01' })
+    events.consume('log', ({ value }) => expectTypeOf(value).toEqualTypeOf<{ at: Date; unit: string }>())
+  })
+})
