@@ -31,6 +31,7 @@ import { benchmarkStorageStart } from './storage-start.js'
 import { benchmarkSteady } from './storage-steady.js'
 import { benchmarkTestCluster } from './test-cluster.js'
 import { benchmarkTls } from './tls.js'
+import { benchmarkTyped } from './typed.js'
 
 const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   compaction: benchmarkCompaction,
@@ -58,6 +59,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   'storage-steady': benchmarkSteady,
   'test-cluster': benchmarkTestCluster,
   tls: benchmarkTls,
+  typed: benchmarkTyped,
 }
 
 async function main(args: readonly string[]): Promise<void> {

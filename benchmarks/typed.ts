@@ -85,17 +85,28 @@ const WORKLOADS: Readonly<Record<string, { readonly plain: Run; readonly typed: 
   consume: {
     plain: async ({ client, topic, records, check }, group) => {
       const isLast = counter(records)
-      const consumer = client.consumer({ group, topics: [topic.name], from: 'beginning' })
+      const finished = new AbortController()
+      const consumer = client.consumer({
+        group,
+        topics: [topic.name],
+        from: 'beginning',
+        signal: finished.signal,
+      })
       await consumer.run(({ key, value }) => {
-        if (isLast(textOf(key), check(JSON.parse(textOf(value))))) void consumer.close()
+        if (isLast(textOf(key), check(JSON.parse(textOf(value))))) finished.abort()
       })
     },
     typed: async ({ topic, records }, group) => {
       const isLast = counter(records)
+      const finished = new AbortController()
       const handler = ({ key, value }: { key: string | null; value: Order }): void => {
-        if (isLast(key, value)) void worker.close()
+        if (isLast(key, value)) finished.abort()
       }
-      const worker = topic.consume(group, handler, { from: 'beginning', onError: console.error })
+      const worker = topic.consume(group, handler, {
+        from: 'beginning',
+        onError: console.error,
+        signal: finished.signal,
+      })
       await worker.done
     },
   },
