@@ -1,4 +1,4 @@
-// The part of `try-package.mjs` that tries the installed package with bundlers and with Jest.
+// The part of `try-package.mjs` that tries the installed package with TypeScript, bundlers and Jest.
 import { execFileSync } from 'node:child_process'
 import { copyFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -6,7 +6,16 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'rolldown'
 
-const TOOLS = ['esbuild@0.28', 'webpack@5', 'jest@30', 'jest-environment-jsdom@30']
+const TOOLS = [
+  'esbuild@0.28',
+  'webpack@5',
+  'jest@30',
+  'jest-environment-jsdom@30',
+  'typescript@6',
+  '@types/node@20',
+  'zod@4',
+  'pino@10',
+]
 
 /** webpack warns about the optional peer dependencies of ws in every project that bundles it (docs/guides/client.md). */
 const WS_OPTIONAL_PEERS = {
@@ -58,6 +67,20 @@ export async function bundleMainJob(project, target) {
     bundles.push(...[byEsbuild, byWebpack, byRolldown].map((name) => join(target, name)))
   }
   return bundles
+}
+
+/**
+ * Compiles typed-job.ts against the installed package, and checks the package's declarations too.
+ * @returns the path of the compiled program
+ */
+export function compileTypedJob(project) {
+  copyFileSync(new URL('typed-job.ts', import.meta.url), join(project, 'typed-job.ts'))
+  const options = ['--strict', '--target', 'es2022', '--module', 'nodenext', '--types', 'node']
+  execFileSync(process.execPath, ['node_modules/typescript/bin/tsc', ...options, 'typed-job.ts'], {
+    cwd: project,
+    stdio: 'inherit',
+  })
+  return join(project, 'typed-job.js')
 }
 
 /** Runs Jest with the flag that docs/guides/testing.md names, in the node and jsdom environments. */

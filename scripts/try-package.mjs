@@ -1,6 +1,6 @@
 // Installs the package into empty projects as users do, from a tarball and from a git URL, starts a broker, and produces and consumes
 // with the CLI and the client. Runs on this Node and on the runtimes in the arguments: `node scripts/try-package.mjs 22 24 bun`.
-// The tarball is also installed with pnpm, bundled, and tested under Jest.
+// The tarball is also installed with pnpm, bundled, used from TypeScript, and tested under Jest.
 import { deepStrictEqual } from 'node:assert'
 import { execFileSync, spawn } from 'node:child_process'
 import {
@@ -16,7 +16,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { bundleMainJob, installTools, runJest } from './toolchains.mjs'
+import { bundleMainJob, compileTypedJob, installTools, runJest } from './toolchains.mjs'
 
 const checkout = fileURLToPath(new URL('..', import.meta.url))
 const work = mkdtempSync(join(tmpdir(), 'vltava-package-'))
@@ -77,8 +77,8 @@ async function whenReady(port, broker) {
   throw new Error('the installed broker did not get ready')
 }
 
-/** Runs main-job.mjs, its bundles and the CLI against a new broker, on one runtime. Bun runs only the client. */
-async function mainJob(directory, { name, program }, bundles) {
+/** Runs main-job.mjs, its bundles, the typed job and the CLI against a new broker, on one runtime. Bun runs only the client. */
+async function mainJob(directory, { name, program }, { bundles = [], typedJob = null } = {}) {
   const launcher = join(directory, 'node_modules/vltava/bin/vltava.cjs')
   const port = await freePort()
   const serving = [
@@ -101,6 +101,12 @@ async function mainJob(directory, { name, program }, bundles) {
     })
     if (!said.includes('the main job is done')) throw new Error(`on ${name} the client said: ${said}`)
     console.log(`${directory.slice(work.length + 1)}, ${name}: the main job is done`)
+    if (typedJob !== null) {
+      const output = run(program, [typedJob, `127.0.0.1:${port}`])
+      if (!output.includes('the typed job is done'))
+        throw new Error(`on ${name} the typed job said: ${output}`)
+      console.log(`${name}: the typed job is done`)
+    }
     if (name === 'bun') return
     for (const bundle of bundles) {
       const output = run(program, [bundle, `127.0.0.1:${port}`, basename(bundle)])
@@ -130,11 +136,12 @@ try {
   const withTools = projectWith('with-tools', packed)
   installTools(withTools)
   const bundles = await bundleMainJob(withTools, join(work, 'bundles'))
+  const typedJob = compileTypedJob(withTools)
   for (const runtime of runtimes) {
-    await mainJob(fromPack, runtime, bundles)
-    await mainJob(fromGit, runtime, [])
+    await mainJob(fromPack, runtime, { bundles, typedJob })
+    await mainJob(fromGit, runtime)
   }
-  await mainJob(projectWith('by-pnpm', packed, installWithPnpm), runtimes[0], [])
+  await mainJob(projectWith('by-pnpm', packed, installWithPnpm), runtimes[0])
   runJest(withTools)
 } finally {
   rmSync(work, { recursive: true, force: true })
