@@ -23,7 +23,7 @@ const GROUPS: readonly Group[] = [
     // These mock modules, measure the heap or count the handles of their process.
     name: 'isolated',
     files: [
-      'client/entries',
+      'client/{entries,typed/tracing}',
       'platform/{node-fence,node-heap,node-poison}',
       'server/{memory-limit,setting-paths}',
       'simulation/{main,report,run-seed,worker-pool}',

@@ -1,5 +1,7 @@
 // The browser entry point. Nothing that it imports depends on Node.
+
 import { type BrowserWebSocketConstructor, WebTransport } from '../net/web/web-transport.ts'
+import { isTracingSdkRegistered } from '../platform/web/open-telemetry-sdk.ts'
 import { createWebClock } from '../platform/web/web-clock.ts'
 import { warnOnConsole } from '../platform/web/web-console.ts'
 import { createWebCpu } from '../platform/web/web-cpu.ts'
@@ -177,5 +179,8 @@ export function createClient(options: CreateClientOptions): Client {
     hashing: createWebHashing(),
     transport: new WebTransport({ clock, WebSocket }),
   }
-  return new Client({ bootstrap, environment, settings, requiresTls: tls.isRequired }, { setting: tracing })
+  return new Client(
+    { bootstrap, environment, settings, requiresTls: tls.isRequired },
+    { setting: tracing, isSdkRegistered: isTracingSdkRegistered },
+  )
 }

@@ -8,6 +8,7 @@ import { createNodeClientCpu } from '../platform/node/node-cpu.ts'
 import { createNodeRandom } from '../platform/node/node-crypto.ts'
 import { createNodeHashing } from '../platform/node/node-hashing.ts'
 import { requireOptional } from '../platform/node/optional-package.ts'
+import { isTracingSdkRegistered } from '../platform/web/open-telemetry-sdk.ts'
 import { warnOnConsole } from '../platform/web/web-console.ts'
 import { Client } from './client.ts'
 import { type CreateClientOptions, resolveCreateClientOptions } from './common/client-options.ts'
@@ -50,6 +51,6 @@ export function createClient(options: CreateClientOptions): Client {
   }
   return new Client(
     { bootstrap, environment, settings, requiresTls: tls.isRequired },
-    { setting: tracing, loadPackage: requireOptional },
+    { setting: tracing, isSdkRegistered: isTracingSdkRegistered, loadPackage: requireOptional },
   )
 }

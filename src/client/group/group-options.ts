@@ -125,6 +125,8 @@ export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
   readonly topicPatterns: readonly RegExp[]
   /** Not a public option: the topics that start at their beginning without committed offsets, regardless of `from`. */
   readonly topicsFromBeginning: readonly string[]
+  /** Not a public option: whether a typed worker runs the consumer, so that errors name the worker's options. */
+  readonly isWorker: boolean
 }
 
 export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupOptions {
@@ -145,7 +147,7 @@ export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupO
   if (options.group !== null) checkGroupId(options.group)
   else if (memberOption !== undefined)
     throw new VltavaError('INVALID_ARGUMENT', `consumer: option "${memberOption}" needs the option "group".`)
-  return { ...options, topics: [...new Set(topics)], topicPatterns, topicsFromBeginning: [] }
+  return { ...options, topics: [...new Set(topics)], topicPatterns, topicsFromBeginning: [], isWorker: false }
 }
 
 function isTopics(value: unknown): boolean {

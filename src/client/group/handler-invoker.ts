@@ -85,11 +85,10 @@ export class HandlerInvoker {
       `${stripPeriod(describeThrown(cause))}. ${describeResumeOffset(position, offset)}`
     if (deadLetterError === null) {
       const skip = position === offset ? `, seek to offset ${offset + 1} to skip the record,` : ''
-      return new VltavaError(
-        'HANDLER_FAILED',
-        `${failed} Fix the handler${skip} or set retry.deadLetterTopic.`,
-        { cause },
-      )
+      const remedy = this.#context.options.isWorker
+        ? 'Fix the cause and start the worker again, or set the option deadLetter.'
+        : `Fix the handler${skip} or set retry.deadLetterTopic.`
+      return new VltavaError('HANDLER_FAILED', `${failed} ${remedy}`, { cause })
     }
     const { code, message, definite, retriable } = deadLetterError
     const detail = `${failed} The dead letter to "${this.#retryOptions.deadLetterTopic}" failed too: ${message}`

@@ -2,7 +2,7 @@
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { abortedError, SIGNAL_OPTION } from '../common/abort.ts'
+import { type AbortOptions, abortedError, SIGNAL_OPTION } from '../common/abort.ts'
 import {
   booleanOption,
   nestedOptions,
@@ -114,8 +114,8 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   }
 
   /** Resolves once the start offsets are known. From then on, `from: 'end'` misses no record. Throws as `Consumer.ready` does. */
-  ready(): Promise<void> {
-    return this.#consumer.ready()
+  ready(options?: AbortOptions): Promise<void> {
+    return this.#consumer.ready(options)
   }
 
   /** Stops reading. A waiting loop ends without an error. */

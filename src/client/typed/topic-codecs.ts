@@ -24,7 +24,10 @@ const CODEC_OPTION: Option<Codec<unknown>> = {
     'a codec such as json(schema), text() or bytes(), or an object with the functions encode and decode',
   check: (value) => {
     const codec = value as Partial<Codec<unknown>> | null | undefined
-    return typeof codec?.encode === 'function' && typeof codec.decode === 'function'
+    // A Zod schema has methods of these names too, but they do not convert to bytes.
+    return (
+      typeof codec?.encode === 'function' && typeof codec.decode === 'function' && !('~standard' in codec)
+    )
   },
 }
 

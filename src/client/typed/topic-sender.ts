@@ -59,7 +59,7 @@ export class TopicSender {
       encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index),
     )
     const records = encodings.some(isPromiseLike)
-      ? mayBeUnawaited(Promise.all(encodings))
+      ? mayBeUnawaited(Promise.all(encodings.map((one) => Promise.resolve(one))))
       : (encodings as ProducerRecord[])
     const span = tracing.startSend(format.topic, encodings.length)
     const abort = new CallAbort(this.#options.abortListeners, signal, 'sendAll')

@@ -7,9 +7,6 @@ import type { OpenTelemetryApi, Span, SpanAttributes, Tracer } from '../common/o
 import { showValue } from '../common/options.ts'
 import type { ConsumerRecord, ProducerRecord, Receipt } from '../common/records.ts'
 
-/** Where every copy of the API, of any version 1.x, finds the SDK that the application has registered. */
-const API_REGISTRY = Symbol.for('opentelemetry.js.api.1')
-
 const SPAN_KIND_PRODUCER = 3
 const SPAN_KIND_CONSUMER = 4
 const STATUS_ERROR = 2
@@ -17,6 +14,7 @@ const STATUS_ERROR = 2
 export interface TracingOptions {
   /** The client's option `tracing`. */
   readonly setting: OpenTelemetryApi | boolean
+  readonly isSdkRegistered?: (() => boolean) | undefined
   /** Loads an optional package, or throws. Absent where packages cannot be loaded at run time. */
   readonly loadPackage?: ((name: string) => unknown) | undefined
 }
@@ -44,7 +42,7 @@ export class Tracing {
 
   /** Checked for each record, because an application may start its SDK after it has created the client. */
   get isEnabled(): boolean {
-    if (this.#api === undefined && isSdkRegistered()) this.#api = this.#loadApi()
+    if (this.#api === undefined && this.#options.isSdkRegistered?.() === true) this.#api = this.#loadApi()
     return this.#api !== undefined && this.#api !== null
   }
 
@@ -124,10 +122,6 @@ export class Tracing {
     this.#log.warn('tracing-unavailable', { detail })
     return null
   }
-}
-
-function isSdkRegistered(): boolean {
-  return (globalThis as { [API_REGISTRY]?: { readonly trace?: unknown } })[API_REGISTRY]?.trace !== undefined
 }
 
 /** Not cached: a tracer stays bound to its provider, and tests replace that. */

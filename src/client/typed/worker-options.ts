@@ -155,7 +155,7 @@ export function resolveWorkerOptions(
   return {
     topic,
     group,
-    consumer: { ...consumer, topicsFromBeginning: retryTopics },
+    consumer: { ...consumer, topicsFromBeginning: retryTopics, isWorker: true },
     run: { concurrency, maxAheadRecords, retry },
     attempts,
     failureTopics,

@@ -69,7 +69,7 @@ export class Worker {
   async ready(options?: AbortOptions): Promise<void> {
     const abort = new CallAbort(this.#abortListeners, resolveSignal(options, 'ready'), 'ready')
     await abort.step(() => this.#topicsCreated)
-    await abort.step(() => this.#consumer.ready())
+    await this.#consumer.ready(options)
   }
 
   /** The worker's status, for a health check. It sends no request, so it is cheap to call. */

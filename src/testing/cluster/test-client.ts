@@ -7,6 +7,7 @@ import type { Transport } from '../../net/transport.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createSyncHashing } from '../../platform/node/node-hashing.ts'
 import { requireOptional } from '../../platform/node/optional-package.ts'
+import { isTracingSdkRegistered } from '../../platform/web/open-telemetry-sdk.ts'
 
 /** The options of `createClient`, without `bootstrap`, which the cluster supplies. */
 export type TestClientOptions = Omit<CreateClientOptions, 'bootstrap'>
@@ -38,6 +39,6 @@ export function createTestClient(options: TestClientOptions, context: TestClient
   }
   return new Client(
     { bootstrap, settings, environment: { ...platform, clock, random, log } },
-    { setting: tracing, loadPackage: requireOptional },
+    { setting: tracing, isSdkRegistered: isTracingSdkRegistered, loadPackage: requireOptional },
   )
 }

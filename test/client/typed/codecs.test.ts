@@ -2,10 +2,12 @@ import fc from 'fast-check'
 import * as v from 'valibot'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { bytes, json, msgpack, text, ValidationError } from '../../../src/index.ts'
+import { bytes, type Codec, json, msgpack, text, ValidationError } from '../../../src/index.ts'
 
-const utf8 = (value) => (typeof value === 'string' ? new TextEncoder().encode(value) : value)
-const roundTrip = async (codec, value) => codec.decode(utf8(await codec.encode(value)))
+const utf8 = (value: unknown) =>
+  typeof value === 'string' ? new TextEncoder().encode(value) : (value as Uint8Array)
+const roundTrip = async <T>(codec: Codec<unknown, T>, value: T) =>
+  codec.decode(utf8(await codec.encode(value)))
 
 const SCHEMAS = {
   zod: z.object({ customer: z.string(), items: z.array(z.object({ cents: z.number() })) }),
@@ -20,7 +22,7 @@ describe.each(Object.entries(FORMATS))('%s', (_name, format) => {
       const valid = { customer: 'Žofie', items: [{ cents: 1 }] }
       const invalid = { customer: 'ada', items: [{ cents: 1 }, { cents: '2' }] }
       expect(await roundTrip(format(schema), valid)).toEqual(valid)
-      expect(() => format(schema).encode(invalid)).toThrow(/^items\[1\]\.cents: /)
+      expect(() => format(schema).encode(invalid as never)).toThrow(/^items\[1\]\.cents: /)
       expect(() => format(schema).decode(utf8(format().encode(invalid)))).toThrow(ValidationError)
     },
   )
@@ -60,13 +62,13 @@ describe.each(Object.entries(FORMATS))('%s', (_name, format) => {
   })
 
   it.each([null, {}, 'Order', () => {}])('%j in place of a schema -> INVALID_ARGUMENT', (schema) => {
-    expect(() => format(schema)).toThrow('needs a Standard Schema')
+    expect(() => format(schema as never)).toThrow('needs a Standard Schema')
   })
 
   it('many issues -> the message lists five, and the error has all', () => {
     const encode = () =>
       format(z.record(z.string(), z.number())).encode(
-        Object.fromEntries([...'abcdefg'].map((key) => [`${key} 1`, ''])),
+        Object.fromEntries('abcdefg'.split('').map((key) => [`${key} 1`, '' as never])),
       )
     expect(encode).toThrow(/^\["a 1"\]: .*; and 2 more$/)
     expect(encode).toThrow(expect.objectContaining({ issues: expect.objectContaining({ length: 7 }) }))
@@ -108,7 +110,7 @@ describe('msgpack', () => {
     const codec = msgpack()
     const first = codec.encode({ a: 1 })
     for (let i = 0; i < 10_000; i++) codec.encode({ b: i })
-    expect([...first]).toEqual([0x81, 0xa1, 0x61, 0x01])
+    expect([...utf8(first)]).toEqual([0x81, 0xa1, 0x61, 0x01])
   })
 
   it.each([
@@ -127,9 +129,9 @@ describe('text and bytes', () => {
   })
 
   it('a wrong type, malformed UTF-8 or a failed schema -> refused', () => {
-    expect(() => text().encode(7)).toThrow('expected a string, got 7')
+    expect(() => text().encode(7 as never)).toThrow('expected a string, got 7')
     expect(() => text().decode(new Uint8Array([0xff]))).toThrow('utf-8')
     expect(() => text(z.uuid()).encode('7')).toThrow('UUID')
-    expect(() => bytes().encode('7')).toThrow('expected a Uint8Array, got "7"')
+    expect(() => bytes().encode('7' as never)).toThrow('expected a Uint8Array, got "7"')
   })
 })

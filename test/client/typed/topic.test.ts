@@ -304,7 +304,7 @@ describe('topic.records', () => {
         seen.push(value.id)
         await orders.sendAll([0, 1, 2].map((partition) => ({ value: { id: 9 }, partition })))
       }
-      expect(seen.toSorted()).toEqual([0, 1, 2])
+      expect(seen.toSorted((a, b) => a - b)).toEqual([0, 1, 2])
       expect(
         await toArray(orders.records({ follow: false, from: { last: 1 }, partitions: [1] })),
       ).toHaveLength(1)

@@ -4,6 +4,7 @@ import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { Tracing } from '../../../src/client/typed/tracing.ts'
+import { isTracingSdkRegistered as isSdkRegistered } from '../../../src/platform/web/open-telemetry-sdk.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 import { logOfWarnings } from '../group/stage.ts'
 import { ordersOf, toArray, withIds } from './stage.ts'
@@ -37,15 +38,16 @@ describe('tracing', () => {
       await orders.send({ id: 1 })
       request.end()
     })
+    const finished = new AbortController()
     const worker = orders.consume(
       'billing',
       async ({ attempt }) => {
         await Promise.resolve()
         if (attempt === 1) throw new RangeError('busy')
         tracer.startSpan('charge').end()
-        void worker.close()
+        finished.abort()
       },
-      { from: 'beginning', retry: { backoff: 0 } },
+      { from: 'beginning', retry: { backoff: 0 }, signal: finished.signal },
     )
     await worker.done
 
@@ -121,13 +123,17 @@ describe('tracing', () => {
   it('no SDK -> the API is not loaded; an SDK without a loadable API -> one warning', () => {
     const loaded: string[] = []
     expect(
-      new Tracing({ setting: true, loadPackage: (name) => loaded.push(name) }, silentLog, 'a').isEnabled,
+      new Tracing(
+        { setting: true, isSdkRegistered, loadPackage: (name) => loaded.push(name) },
+        silentLog,
+        'a',
+      ).isEnabled,
     ).toBe(false)
     expect(loaded).toEqual([])
     startSdk()
     const events: string[] = []
     const tracing = new Tracing(
-      { setting: true },
+      { setting: true, isSdkRegistered },
       logOfWarnings((event) => events.push(event)),
       'a',
     )

@@ -19,7 +19,7 @@ interface Order {
 }
 const ZodOrder = z.object({ customer: z.string(), cents: z.number() })
 const ValibotOrder = v.object({ customer: v.string(), cents: v.number() })
-const neverCalled = (use: (client: Client) => unknown): void => expectTypeOf(use).toBeFunction()
+const neverCalled = (use: (client: Client) => unknown): unknown => expectTypeOf(use).toBeFunction()
 
 it('the codecs: give a topic its types', () => {
   neverCalled((client) => {

@@ -145,7 +145,7 @@ describe('a worker', () => {
       await worker.ready()
       await ordersOf(stage).send({ id: 2 })
       await sim.until(() => seen.length === 2)
-      expect(seen.toSorted()).toEqual([2, 7])
+      expect(seen.toSorted((a, b) => a - b)).toEqual([2, 7])
     }),
   )
 
@@ -262,7 +262,7 @@ describe('a worker', () => {
         [['billing', handler, { consumer: { autoCommit: false } }], 'an object without group, topics'],
       ] as const
       for (const [args, message] of cases)
-        expect(() => Reflect.apply(ordersOf(stage).consume, ordersOf(stage), args)).toThrow(message)
+        expect(() => ordersOf(stage).consume(...(args as unknown as [never, never]))).toThrow(message)
     }),
   )
 })
