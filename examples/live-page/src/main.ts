@@ -38,7 +38,7 @@ try {
     showRow([new Date(timestampMs).toLocaleTimeString(), key ?? '', String(value.celsius)])
   }
 } catch (error) {
-  status.textContent = `Stopped. ${error instanceof Error ? error.message : error}`
+  status.textContent = `Stopped. ${error instanceof Error ? error.message : String(error)}`
 } finally {
   await reader.close()
 }

@@ -31,7 +31,8 @@ export class ReaderConnection implements RequestChannel {
   readonly #clock: Clock
   readonly #onMetadataChange: (change: MetadataChange) => void
   readonly #pending = new Map<number, PendingRequest>()
-  readonly #closed = deferred<CloseReason>()
+  readonly #closed = deferred<void>()
+  readonly #closeCallbacks: ((reason: CloseReason) => void)[] = []
   #lastCorrelationId = 0
   #keepAliveTimer: Timer | null = null
 
@@ -52,7 +53,8 @@ export class ReaderConnection implements RequestChannel {
       onClose: (reason) => {
         const detail = `The connection to ${channel.remoteAddress} ended (${describeClose(reason)}).`
         this.#failAll(new VltavaError('CONNECTION_LOST', detail))
-        this.#closed.resolve(reason)
+        this.#closed.resolve()
+        for (const callback of this.#closeCallbacks) callback(reason)
       },
     })
   }
@@ -78,14 +80,18 @@ export class ReaderConnection implements RequestChannel {
     })
   }
 
+  /** Call it while the connection is open. */
   onClose(callback: (reason: CloseReason) => void): void {
-    void this.#closed.promise.then(callback)
+    this.#closeCallbacks.push(callback)
   }
 
-  async close(): Promise<void> {
+  get closed(): Promise<void> {
+    return this.#closed.promise
+  }
+
+  close(): void {
     this.#failAll(new VltavaError('CLOSED'))
     this.#channel.close(CLOSE_CODES.NORMAL.code, '')
-    await this.#closed.promise
   }
 
   #send(apiKey: number, apiVersion: number, body: Wire): number {

@@ -72,7 +72,9 @@ export class ReaderConnections {
   async close(): Promise<void> {
     this.#abort.abort()
     this.#login?.close()
-    await Promise.all([...this.#entries.values()].map(async ({ connection }) => await connection?.close()))
+    const connections = [...this.#entries.values()].flatMap(({ connection }) => connection ?? [])
+    for (const connection of connections) connection.close()
+    await Promise.all(connections.map(({ closed }) => closed))
   }
 
   async #open(url: string, entry: PoolEntry): Promise<ReaderConnection> {
@@ -100,7 +102,7 @@ export class ReaderConnections {
       return connection
     } catch (thrown) {
       entry.hasFailed = true
-      void entry.connection?.close()
+      entry.connection?.close()
       // As in the full client, a broken handshake counts as a failure to connect, which is retriable.
       const { code, message } = toVltavaError(thrown)
       if (!['REQUEST_TIMED_OUT', 'CONNECTION_LOST', 'PROTOCOL_VIOLATION'].includes(code)) throw thrown

@@ -1,4 +1,5 @@
 // Delivers the batches that reader-fetcher.ts has buffered to a RecordStream, in place of the full client's Consumer.
+import { deferred } from '../../base/async/deferred.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
@@ -30,8 +31,7 @@ export class ReaderConsumer implements BatchSource {
     this.isClosed = signal?.aborted === true
     if (this.isClosed) return
     context.consumers.add(this)
-    if (signal !== null)
-      this.#removeAbortListener = context.abortListeners.add(signal, () => void this.close())
+    if (signal !== null) this.#removeAbortListener = context.abortListeners.add(signal, () => this.stop())
   }
 
   async *batches(): AsyncIterableIterator<SourceBatch> {
@@ -83,7 +83,7 @@ export class ReaderConsumer implements BatchSource {
     try {
       return await this.#endLookup.positions()
     } finally {
-      void this.#endLookup.close()
+      this.#endLookup.stop()
     }
   }
 
@@ -93,13 +93,17 @@ export class ReaderConsumer implements BatchSource {
   }
 
   close(): Promise<void> {
+    this.stop()
+    return Promise.resolve()
+  }
+
+  stop(): void {
     this.isClosed = true
     this.#removeAbortListener?.()
     this.#fetcher?.stop()
-    void this.#endLookup?.close()
+    this.#endLookup?.stop()
     this.#notifier.notify()
     this.#context.consumers.delete(this)
-    return Promise.resolve()
   }
 
   #start(): ReaderFetcher {
@@ -130,23 +134,20 @@ export class ReaderConsumer implements BatchSource {
     const name = compressionOf(batch, 0)
     const loading = name === 'none' ? null : this.#context.loadCodec(name)
     if (loading === null) return
-    let isLoaded = false
-    let cause: VltavaError | undefined
-    void loading
-      .then(
-        () => (isLoaded = true),
-        (thrown: unknown) => (cause = toVltavaError(thrown)),
-      )
-      .then(() => this.#notifier.notify())
+    const { clock } = this.#context.environment
     const { requestTimeoutMs } = this.#options
-    await this.#notifier.until(() => isLoaded || cause !== undefined || this.isClosed, requestTimeoutMs)
-    if (isLoaded || this.isClosed) return
-    const why = cause?.message ?? `no response within ${requestTimeoutMs} ms`
-    throw new VltavaError(
-      'UNSUPPORTED_COMPRESSION_TYPE',
-      `The code that decompresses ${name} could not be loaded (${why}). Check that all chunks of the bundle are served, then read again or reload the page.`,
-      { retriable: true, cause: cause?.cause },
+    const late = deferred<never>()
+    const timer = clock.setTimer(requestTimeoutMs, () =>
+      late.reject(`no response within ${requestTimeoutMs} ms`),
     )
+    try {
+      await this.#notifier.awaitUnlessCancelled(() => this.isClosed, Promise.race([loading, late.promise]))
+    } catch (cause) {
+      const detail = `The code that decompresses ${name} could not be loaded (${toVltavaError(cause).message}). Check that all chunks of the bundle are served, then reload the page.`
+      throw new VltavaError('UNSUPPORTED_COMPRESSION_TYPE', detail, { retriable: true, cause })
+    } finally {
+      timer.cancel()
+    }
   }
 }
 

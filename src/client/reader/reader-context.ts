@@ -22,7 +22,7 @@ export interface ReaderContext extends Pick<ReaderInit, 'loadCodec'> {
   readonly anyBroker: AnyBrokerSender<ReaderConnection>
   readonly abortListeners: SharedAbortListeners
   /** The open consumers, which closing the reader ends. */
-  readonly consumers: Set<{ close(): Promise<void> }>
+  readonly consumers: Set<{ stop(): void }>
 }
 
 export function createReaderContext(init: ReaderInit): ReaderContext {

@@ -124,11 +124,11 @@ export class ReaderFetcher {
       else byLeader.set(leader, [request])
     }
     for (const [leader, requests] of byLeader) {
-      void (isLocating ? this.#lookUpOffsets(leader, requests) : this.#fetch(leader, requests))
-        .catch((thrown: unknown) => {
-          for (const request of requests.filter(isValid)) this.#retry(request, toVltavaError(thrown))
-        })
-        .then(this.#onProgress)
+      const sent = isLocating ? this.#lookUpOffsets(leader, requests) : this.#fetch(leader, requests)
+      sent.then(this.#onProgress, (thrown: unknown) => {
+        for (const request of requests) if (isValid(request)) this.#retry(request, toVltavaError(thrown))
+        this.#onProgress()
+      })
     }
     if (isLocating && wantsRecords) this.sendRequests(true)
   }

@@ -61,7 +61,7 @@ export class Reader {
 
   /** Ends all loops and closes the connections. Repeated calls wait for the first. */
   close(): Promise<void> {
-    for (const consumer of this.#context.consumers) void consumer.close()
+    for (const consumer of this.#context.consumers) consumer.stop()
     this.#closing ??= this.#context.connections.close()
     return this.#closing
   }
