@@ -23,14 +23,15 @@ const withoutApiDocs: Plugin = {
   },
 }
 
-/** Imports of the client that the page never uses. */
+/** Imports of the client that the page never uses, or loads on demand. */
 const LEFT_OUT = [
   /^\.\/(group\/group-(consumer|options)|session\/session|causal-batch-splitter|drain-plan|(acl|quota|token|user)-admin)\.ts$/,
   /^(\.\/common\/default-log|\.\.\/\.\.\/base\/logger-adapter|\.\/unknown-field-warner)\.ts$/,
   /^\.\/(consistency-token-waiter|replica-lag-poller)\.ts$/,
   /^\.\/(common\/)?tls-option\.ts$/,
   /^\.\.\/protocol\/wire\/api-table\.ts$/,
-  /^\.\/dead-letters\/dead-letters\.ts$/,
+  /^\.\/(consumer\/consumer|dead-letters\/dead-letters)\.ts$/,
+  /^\.\/typed\/(topic|tracing)\.ts$/,
   /^fflate\/browser$/,
 ]
 

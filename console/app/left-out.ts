@@ -1,9 +1,10 @@
-// The page joins no group, has no session or causal order, consumes only from leaders, compresses nothing, drains no broker,
-// manages no access and keeps no log. vite.config.ts puts this file in place of those parts of the client, which keeps the page
-// below 150 KB.
+// The page joins no group, has no session, typed topic or causal order, consumes only from leaders, writes no gzip, drains no
+// broker, manages no access and keeps no log. vite.config.ts puts this file in place of those parts of the client, and of two that
+// views load on demand. That keeps the first view below 150 KB.
 import { type Log, silentLog } from '../../src/base/log.ts'
 import type { TLS_OPTION as RealTlsOption, ResolvedTls } from '../../src/client/common/tls-option.ts'
 import type { ConsistencyTokenWaiter as RealTokenWaiter } from '../../src/client/consumer/consistency-token-waiter.ts'
+import type { Consumer as RealConsumer } from '../../src/client/consumer/consumer.ts'
 import type { DeadLetterHost } from '../../src/client/dead-letters/letter-scan.ts'
 import type { UnknownFieldWarner as RealFieldWarner } from '../../src/client/producer/unknown-field-warner.ts'
 import type { AnyApi } from '../../src/protocol/api.ts'
@@ -18,7 +19,7 @@ function leftOut(): never {
   throw new Error('The console is built without this part of the client; see console/vite.config.ts.')
 }
 
-/** Every client constructs these parts of its admin. */
+/** Every client constructs these parts. */
 class WithoutCalls {}
 
 /** The page's consumers have no token to wait for. */
@@ -49,6 +50,13 @@ export class UnknownFieldWarner implements Pick<RealFieldWarner, 'check'> {
   check(): void {}
 }
 
+/** Only the live tail consumes, so the view of records provides the real class when it loads. */
+export let Consumer: typeof RealConsumer | typeof leftOut = leftOut
+
+export function provideConsumer(real: typeof RealConsumer): void {
+  Consumer = real
+}
+
 /** The view of dead letters loads the real class on demand, and builds it from these parts. */
 export class DeadLetters {
   readonly host: DeadLetterHost
@@ -71,6 +79,8 @@ export {
   leftOut as GroupConsumer,
   leftOut as resolveGroupOptions,
   leftOut as Session,
+  leftOut as Topic,
+  WithoutCalls as Tracing,
   WithoutCalls as AclAdmin,
   WithoutCalls as QuotaAdmin,
   WithoutCalls as TokenAdmin,

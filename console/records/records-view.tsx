@@ -2,7 +2,9 @@
 import type { VNode } from 'preact'
 import { useCallback, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import type { ConsumerRecord, Receipt } from '../../src/client/browser.ts'
+import { Consumer } from '../../src/client/consumer/consumer.ts'
 import { useClient } from '../app/client.ts'
+import { provideConsumer } from '../app/left-out.ts'
 import { useOperations } from '../app/permissions.ts'
 import { setQuery, useRoute } from '../app/route.ts'
 import { plural } from '../ui/format.ts'
@@ -16,6 +18,8 @@ import { formatRecordId } from './record-table.tsx'
 import { Results } from './results.tsx'
 import { SearchForm } from './search-form.tsx'
 import './records.css'
+
+provideConsumer(Consumer)
 
 export function RecordsView({ topic }: { readonly topic: string }): VNode {
   const allowed = useOperations('topic', topic)

@@ -180,7 +180,6 @@ describeInChromium('console: records and groups', (open) => {
     await shows(page, 'a\\u202eb')
     await shows(page, 'not a dead letter')
     expect(await page.locator('main img').count()).toBe(0)
-    if (process.env['SHOT']) await page.screenshot({ path: process.env['SHOT'] })
     await page.locator('tbody a').first().click()
     await button(dialog, 'Replay…').waitFor()
     expect(await button(dialog, 'Send again…').count()).toBe(0)
