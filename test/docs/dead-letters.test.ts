@@ -1,0 +1,94 @@
+// Runs a worker, a listing and both kinds of replay with exactly the ACLs that the guide lists.
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { type Client, type NewAcl, PermanentError, text } from '../../src/index.ts'
+import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { readDocument } from './documents.ts'
+
+const ROWS = [
+  ...readDocument('docs/guides/dead-letters.md').matchAll(
+    /^\| (worker|replay) \| `(\w+)` \| (\w+) \| `(\S+)` \|/gm,
+  ),
+].map((match) => match.slice(1) as [who: string, operation: string, resource: string, name: string])
+
+let cluster: TestCluster
+let root: Client
+let runs = 0
+
+beforeAll(async () => {
+  const settings = { login: 'required', authorizer: 'on', 'offsets.topic.num.partitions': 1 }
+  cluster = await startCluster({ brokers: 1, settings })
+  root = cluster.client()
+  for (const name of ['worker', 'replay', 'lister'])
+    await root.admin.users.create({ name, password: 'a long password' })
+})
+afterAll(() => cluster.stop())
+
+const clientOf = (user: string): Client =>
+  cluster.client({ auth: { user, password: 'a long password' }, log: null })
+
+/** Each run has its own topic and group, so that it inherits no ACLs, topics or offsets. */
+async function run(rows: readonly (typeof ROWS)[number][]): Promise<readonly string[]> {
+  const selection = { topic: `orders${++runs}x`, group: `billing${runs}x` }
+  const acls = rows.map(([who, operation, resource, name]) => ({
+    ...{
+      principal: `User:${who}`,
+      operation,
+      resource,
+      pattern: name.endsWith('*') ? 'prefixed' : 'literal',
+    },
+    name: name.replace('orders', selection.topic).replace('billing', selection.group).replace('*', ''),
+  }))
+  await root.admin.acls.add(acls as NewAcl[])
+  await root.admin.createTopic({ name: selection.topic })
+  await root
+    .topic(selection.topic, { value: text() })
+    .sendAll([{ value: 'a' }, { value: 'b' }, { value: 'end' }])
+  await using workers = clientOf('worker')
+  await using operator = clientOf('replay')
+  await using lister = clientOf('lister')
+  const seen: string[] = []
+  let onSeen = (): void => {}
+  const worker = workers.topic(selection.topic, { value: text() }).consume(
+    selection.group,
+    ({ value, offset, isReplay }) => {
+      if (offset < 2 && !isReplay) throw new PermanentError('not yet')
+      seen.push(`${value}@${offset}`)
+      onSeen()
+    },
+    { from: 'beginning', deadLetter: true },
+  )
+  const untilSeen = (count: number): Promise<unknown> =>
+    Promise.race([
+      worker.done,
+      new Promise<void>((resolve) => {
+        onSeen = () => seen.length >= count && resolve()
+        onSeen()
+      }),
+    ])
+  await untilSeen(1)
+  if (rows.some(([who]) => who === 'lister'))
+    expect((await lister.deadLetters.list(selection)).letters).toHaveLength(2)
+  await operator.deadLetters.replay({ ...selection, limit: 1 })
+  await untilSeen(2)
+  await operator.deadLetters.replay({ ...selection, toSource: true })
+  await untilSeen(3)
+  return seen
+}
+
+it('the listed ACLs -> a failed record returns through the retry topic, another through the source', async () => {
+  expect(ROWS).toHaveLength(10)
+  expect(
+    await run([
+      ...ROWS,
+      ['lister', 'read', 'topic', 'dlq.orders.billing'],
+      ['lister', 'describe', 'group', 'vltava-replay.dlq.orders.billing*'],
+    ]),
+  ).toEqual(['end@2', 'a@0', 'b@3'])
+})
+
+it.each(ROWS)('%s without %s on the %s %s -> an error that names it', async (...row) => {
+  await expect(run(ROWS.filter((one) => one.join() !== row.join()))).rejects.toMatchObject({
+    code: expect.stringMatching(/AUTHORIZATION_FAILED/),
+    message: expect.stringMatching(row[3].replace('*', '').replaceAll(/orders|billing/g, '$&\\d+x')),
+  })
+})
