@@ -196,7 +196,7 @@ function letterRow(letter: DeadLetter, showsState: boolean): (string | number | 
 
 function shorten(text: string, maxCharacters: number): string {
   // Copy by joining: a slice would keep the whole text of a large key in memory.
-  const start = [...printableLine(text.slice(0, maxCharacters + 1))]
+  const start = Array.from(printableLine(text.slice(0, maxCharacters + 1)))
   return start.length > maxCharacters ? `${start.slice(0, maxCharacters - 3).join('')}...` : start.join('')
 }
 

@@ -152,6 +152,22 @@ describe('deadLetters.replay', () => {
   )
 
   it(
+    'a letter of nearly 8 MiB between small ones -> listed and replayed',
+    scenario(async (client) => {
+      for (const topic of [DLQ, RETRY])
+        await client.admin.alterConfigs({ topic, set: { 'max.message.bytes': String(8 << 20) } })
+      const sizes = [1, (8 << 20) - 1_000, 2]
+      await sendAll(
+        client,
+        sizes.map((size) => letter(new Uint8Array(size), { key: 'k' })),
+      )
+      await client.deadLetters.replay(BILLING)
+      const { letters } = await client.deadLetters.list({ deadLetterTopic: RETRY })
+      expect(letters.map(({ value }) => value!.length)).toEqual(sizes)
+    }),
+  )
+
+  it(
     'every copy fails again -> the run ends at the end offset of its start',
     scenario(async (client) => {
       await fill(client, numbered(20), 'k')
@@ -212,7 +228,7 @@ describe('deadLetters.replay', () => {
         const replay = client.deadLetters.replay(BILLING)
         for await (const { offset } of sim.client().consumer({ topic: RETRY, from: 'beginning' }))
           if (offset === 10) break
-        await sim.cluster.kill((await client.admin.groups.describe(topicProgressGroup(DLQ))).coordinator)
+        sim.cluster.kill((await client.admin.groups.describe(topicProgressGroup(DLQ))).coordinator)
         expect((await replay).count).toBe(60)
         expect([await valuesIn(client, RETRY), await pendingIn(client)]).toEqual([numbered(60), []])
       },
