@@ -66,7 +66,7 @@ describe('the guide for tests', () => {
     const { seed, message, cause } = error as SimulationError
     expect(cause).toMatchObject({ name: 'AssertionError', expected: 500 })
     if (process.env['UPDATE_DOCS'] === '1') {
-      const fence = '<!-- what the script says -->\n```\n'
+      const fence = '<!-- what the script says -->\n```text\n'
       const from = guide.indexOf(fence) + fence.length
       const to = guide.indexOf('```', from)
       const [summary] = message.split('\nwhat happened last')
