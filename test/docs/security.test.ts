@@ -11,7 +11,7 @@ import { destroyCluster, makeDirectory, removeDirectory } from '../end-to-end/co
 import { eventually, NumberedStream, readNumbers, STEP_TIMEOUT_MS } from '../end-to-end/numbered-stream.ts'
 import { readDocument } from './documents.ts'
 import { codeBlocks } from './markdown.ts'
-import { BROKERS, freeBasePort, runScript, scriptOf, TOUR_TIMEOUT_MS } from './tour.ts'
+import { BROKERS, freeBasePort, runScript, scriptOf, TOUR_TIMEOUT_MS } from './programs/tour.ts'
 
 type Settings = Readonly<Record<string, string>>
 

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
 import { runCommand } from '../../../src/cli/main.ts'
-import { freeBasePort } from '../../docs/tour.ts'
+import { freeBasePort } from '../../docs/programs/tour.ts'
 import { destroyCluster, makeDirectory } from '../../end-to-end/command.ts'
 import { capture } from '../capture.ts'
 

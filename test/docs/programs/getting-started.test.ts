@@ -6,7 +6,7 @@ import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
 import { readDocument } from '../documents.ts'
 import { codeBlocks } from '../markdown.ts'
-import { BROKERS, freeBasePort, runScript, scriptOf, TOUR_TIMEOUT_MS } from '../tour.ts'
+import { BROKERS, freeBasePort, runScript, scriptOf, TOUR_TIMEOUT_MS } from './tour.ts'
 
 const blocks = codeBlocks(readDocument('docs/start/getting-started.md'))
 const tour = blocks.filter(({ mark }) => mark === 'runs in CI')

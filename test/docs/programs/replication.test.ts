@@ -1,7 +1,7 @@
 // Holds docs/start/replication.md to the demos and to its sources.
 import { describe, expect, it } from 'vitest'
-import { DEMO_SCENARIOS } from '../../src/cli/stories/catalog.ts'
-import { readDocument } from './documents.ts'
+import { DEMO_SCENARIOS } from '../../../src/cli/stories/catalog.ts'
+import { readDocument } from '../documents.ts'
 
 const page = readDocument('docs/start/replication.md')
 

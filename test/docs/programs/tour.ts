@@ -3,9 +3,9 @@ import { spawn } from 'node:child_process'
 import { chmod, mkdir, symlink, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { delimiter, join } from 'node:path'
-import { LAUNCHER } from '../end-to-end/command.ts'
-import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
-import type { CodeBlock } from './markdown.ts'
+import { LAUNCHER } from '../../end-to-end/command.ts'
+import { REPOSITORY_ROOT } from '../../tidy/real-tree.ts'
+import type { CodeBlock } from '../markdown.ts'
 
 export const BROKERS = 3
 export const TOUR_TIMEOUT_MS = 180_000
