@@ -1,8 +1,8 @@
 // Runs a worker, a listing and both kinds of replay with exactly the ACLs that the guide lists.
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { type Client, type NewAcl, PermanentError, text } from '../../src/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
-import { readDocument } from './documents.ts'
+import { type Client, type NewAcl, PermanentError, text } from '../../../src/index.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
+import { readDocument } from '../../docs/documents.ts'
 
 const ROWS = [
   ...readDocument('docs/guides/dead-letters.md').matchAll(
