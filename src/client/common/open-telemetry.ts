@@ -12,11 +12,7 @@ export interface Span {
 }
 
 export interface Tracer {
-  startSpan(
-    name: string,
-    options: { kind?: number; attributes?: SpanAttributes; links?: { context: unknown }[] },
-    context?: unknown,
-  ): Span
+  startSpan(name: string, options: object, context?: unknown): Span
 }
 
 /** The module `@opentelemetry/api`, as imported with `import * as api`. */
