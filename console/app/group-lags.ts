@@ -1,7 +1,7 @@
 import { useCallback } from 'preact/hooks'
 import type { Client, GroupListing, GroupVerdict } from '../../src/client/browser.ts'
-import { isProgressGroup } from '../../src/client/dead-letters/dead-letter-names.ts'
 import { largestLag, sumOfLags } from '../../src/model/group-lag.ts'
+import { isProgressGroup } from '../../src/model/group-names.ts'
 import { useClient } from './client.ts'
 import { type Polled, pollIntervalMs, usePoll } from './poll.ts'
 

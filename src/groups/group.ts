@@ -2,7 +2,7 @@
 // protocol of the next member that joins, and keeps its offsets.
 import type { ErrorName } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { GroupKind } from '../model/group-names.ts'
+import { type GroupKind, isProgressGroup } from '../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionKey, TopicName, TopicPartition } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../model/limits.ts'
 import { ClassicGroup, unknownMemberError } from './classic-group.ts'
@@ -196,9 +196,12 @@ export class Group {
     const { activeMembership: members, offsets } = this
     const { topics } = members
     if (topics === null) return
+    // Replay's progress lasts as long as its topic: without it, letters that were replayed would be replayed again.
+    const isInUse = (topic: TopicName): boolean =>
+      topics.has(topic) || (isProgressGroup(this.groupId) && ctx.catalog.byName(topic) !== null)
     // Keep offsets after a recent membership change, which may have removed a topic's last subscriber.
     if (members.changedAtMs <= beforeMs)
-      offsets.dropTopics((topic, committedAtMs) => !topics.has(topic) && committedAtMs <= beforeMs, ctx)
+      offsets.dropTopics((topic, committedAtMs) => !isInUse(topic) && committedAtMs <= beforeMs, ctx)
     if (members.size === 0 && offsets.size === 0) this.delete(ctx)
   }
 

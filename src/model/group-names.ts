@@ -22,6 +22,13 @@ export const GROUP_NAME_PATTERN = {
   meaning: `1 to ${GROUP_NAME_MAX_CHARACTERS} characters without control characters`,
 } as const
 
+export const PROGRESS_GROUP_PREFIX = 'vltava-replay.'
+
+/** Whether a group only stores the progress of dead-letter replays. Its lag is not that of a consumer. */
+export function isProgressGroup(group: string): boolean {
+  return group.startsWith(PROGRESS_GROUP_PREFIX)
+}
+
 export function checkGroupId(groupId: string): string {
   if (groupId.length <= GROUP_NAME_MAX_CHARACTERS && GROUP_NAME_PATTERN.regex.test(groupId)) return groupId
   const shown = JSON.stringify(groupId.length > 60 ? `${groupId.slice(0, 60)}...` : groupId)

@@ -1,9 +1,10 @@
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import { isProgressGroup } from '../../model/group-names.ts'
 import { DEAD_LETTER_LIST_MAX_BYTES } from '../../model/limits.ts'
 import { recordSizeBytes } from '../../record/batch-builder.ts'
 import { type AbortOptions, CallAbort, SIGNAL_OPTION } from '../common/abort.ts'
 import { resolveOptions } from '../common/options.ts'
-import { hasDeadLetterPrefix, isProgressGroup } from './dead-letter-names.ts'
+import { hasDeadLetterPrefix } from './dead-letter-names.ts'
 import {
   type DescribeDeadLettersOptions,
   LIST_OPTIONS,

@@ -4,9 +4,9 @@
 //   replay leaves an earlier letter pending, as one that selects a single group of a shared topic does.
 // A letter is pending unless one of the two has passed it.
 import { crc32c } from '../../base/crc32c.ts'
+import { PROGRESS_GROUP_PREFIX } from '../../model/group-names.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import type { DeadLetterInfo } from '../group/dead-letter-format.ts'
-import { PROGRESS_GROUP_PREFIX } from './dead-letter-names.ts'
 
 const CHECKSUM_CHARACTERS = 9
 /** Leaves room for a slash and a checksum, so that the names of the sources' groups can begin with the topic's group. */

@@ -326,7 +326,7 @@ export const NODE_SETTINGS = {
   'offsets.retention.minutes': readOnlySetting(
     'groups.retentionMs',
     { unit: 'minutes', fallback: 10_080, min: 1, max: 3_650 * 1_440 },
-    'How long a group keeps its committed offsets in a topic that no member subscribes to, counted from its last commit there and its last rebalance. Afterwards it starts like a new group: by default at the end, which skips the waiting records.',
+    'How long a group keeps its committed offsets in a topic that no member subscribes to, counted from its last commit there and its last rebalance. Afterwards it starts like a new group: by default at the end, which skips the waiting records. The progress of dead-letter replays does not expire.',
   ),
   'offsets.retention.check.interval.ms': readOnlySetting(
     'groups.retentionCheckIntervalMs',

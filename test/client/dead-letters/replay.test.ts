@@ -17,7 +17,11 @@ function scenario(
     ...[DLQ, RETRY, MAIL_RETRY].map((name) => ({ name, partitions: 1 })),
     ...['orders', SHARED].map((name) => ({ name, partitions: 3 })),
   ]
-  const settings = { 'offsets.topic.num.partitions': 1 }
+  const settings = {
+    'offsets.topic.num.partitions': 1,
+    'offsets.retention.minutes': 1,
+    'offsets.retention.check.interval.ms': 1_000,
+  }
   return async () => {
     await simulate({ seed, brokers, topics, settings, faults: [] }, (sim) => body(sim.client(), sim))
   }
@@ -164,6 +168,22 @@ describe('deadLetters.replay', () => {
       await client.deadLetters.replay(BILLING)
       const { letters } = await client.deadLetters.list({ deadLetterTopic: RETRY })
       expect(letters.map(({ value }) => value!.length)).toEqual(sizes)
+    }),
+  )
+
+  it(
+    'the retention of offsets passes -> the progress stays, until the topic is deleted',
+    scenario(async (client, sim) => {
+      await fill(client, ['a'])
+      await client.deadLetters.replay(BILLING)
+      await client.admin.groups.reset({ group: 'idle', topics: [DLQ], to: 'end' })
+      const groupsLater = async () => {
+        await new Promise<void>((resolve) => sim.clock.setTimer(65_000, resolve))
+        return (await client.admin.groups.list()).map(({ group }) => group)
+      }
+      expect([await groupsLater(), await pendingIn(client)]).toEqual([[topicProgressGroup(DLQ)], []])
+      await client.admin.deleteTopic(DLQ)
+      expect(await groupsLater()).toEqual([])
     }),
   )
 
