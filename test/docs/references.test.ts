@@ -162,7 +162,7 @@ describe('the checks of documents', () => {
 
   it('a document or a heading that a comment names and that does not exist -> found', () => {
     const text =
-      "// See docs/reference/protocol.md#produce, docs/GONE.md and README.md#gone. import '../docs/programs/tour.ts'"
+      "// See docs/reference/protocol.md#produce, docs/GONE.md and README.md#gone. import '../docs/tour.ts'"
     expect(problemsOfNamedDocuments(text)).toEqual([
       'docs/GONE.md: there is no docs/GONE.md',
       'README.md#gone: README.md has no such heading',
