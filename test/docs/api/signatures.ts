@@ -61,7 +61,9 @@ function listItem(parameter: string | null, text: string, table: string): readon
   const isAboutOneOption = parameter !== null && /^`\w+`: /.test(text)
   if (isAboutOneOption && table === '') return [`- \`${parameter}.${withPeriod(text).slice(1)}`]
   if (text !== '' && !isAboutOneOption) return [`- ${label} ${withPeriod(text)}`, table]
-  return table === '' ? [] : [parameter === null ? 'The result has these fields:' : `${code(parameter)} has these fields:`, table]
+  return table === ''
+    ? []
+    : [parameter === null ? 'The result has these fields:' : `${code(parameter)} has these fields:`, table]
 }
 
 function parametersOf(context: Context, signature: ts.Signature) {
@@ -96,7 +98,9 @@ export function renderSignature(context: Context, callee: string, signature: ts.
     ...parameters.flatMap(({ name, table }) => listItem(name, doc.params.get(name) ?? '', table)),
     ...(isConstructor ? [] : listItem(null, doc.returns, result.table)),
   ]
-  const mentions = [...new Set([...parameters, ...(isConstructor ? [] : [result])].flatMap((one) => one.mentions))]
+  const mentions = [
+    ...new Set([...parameters, ...(isConstructor ? [] : [result])].flatMap((one) => one.mentions)),
+  ]
   const links = mentions.map((one) => linkTo(code(one.name), one))
   return {
     blocks: [

@@ -108,7 +108,7 @@ export class TypePrinter {
   #written(node: ts.Node): string {
     if (this.#isComputed(node)) return this.#inferred(this.#api.checker.getTypeAtLocation(node))
     const alias = ts.isTypeReferenceNode(node) ? this.#aliasAt(node) : undefined
-    const definition = alias && !alias.type.getText().includes(alias.name.text) && this.#definition(alias)
+    const definition = alias && !isRecursive(alias) && this.#definition(alias)
     if (definition) {
       const bindsTighter = ts.isArrayTypeNode(node.parent) || ts.isUnionTypeNode(node.parent)
       return bindsTighter && /\||=>/.test(definition) ? `(${definition})` : definition
@@ -155,6 +155,9 @@ export class TypePrinter {
     })
   }
 }
+
+const isRecursive = ({ name, type }: ts.TypeAliasDeclaration): boolean =>
+  new RegExp(`(?<![\\w'])${name.text}\\b`).test(type.getText())
 
 const isBesides = (member: ts.Node) => (other: ts.Node) =>
   other !== member && other.kind !== ts.SyntaxKind.UndefinedKeyword
