@@ -1,7 +1,7 @@
 // npm runs this before it packs the package, for an installation from a git URL, and after `npm ci` in a checkout. A checkout needs
 // nothing from it: its npm scripts build dist themselves. VLTAVA_SKIP_BUILD=1 packs the existing dist.
 import { execFileSync } from 'node:child_process'
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 
 const inNodeModules = (path) => new URL(`../node_modules/${path}`, import.meta.url)
 const npm = (...args) => execFileSync('npm', args, { stdio: 'inherit', shell: process.platform === 'win32' })
@@ -21,11 +21,21 @@ function dropMsgpackrAddon() {
   rmSync(inNodeModules('.package-lock.json'), { force: true })
 }
 
+// pnpm prepares a git dependency by running `npm install` in its clone.
+const isPnpmGitInstall =
+  process.env.PNPM_SCRIPT_SRC_DIR !== undefined && process.env.npm_command === 'install'
 const isPacking =
-  process.env.npm_package_resolved !== undefined || !['ci', 'install'].includes(process.env.npm_command ?? '')
+  isPnpmGitInstall ||
+  process.env.npm_package_resolved !== undefined ||
+  !['ci', 'install'].includes(process.env.npm_command ?? '')
 if (isPacking) {
   // A fresh clone has no compiler yet.
   if (!existsSync(inNodeModules('typescript-native'))) npm('ci', '--ignore-scripts')
   if (process.env.VLTAVA_SKIP_BUILD !== '1') npm('run', 'build')
   dropMsgpackrAddon()
 }
+// pnpm deletes the clone's node_modules before it packs, and does not install bundled dependencies either.
+if (isPnpmGitInstall)
+  cpSync(inNodeModules('msgpackr'), new URL('../dist/node_modules/msgpackr', import.meta.url), {
+    recursive: true,
+  })

@@ -1,6 +1,6 @@
 // Installs the package into empty projects as users do, from a tarball and from a git URL, starts a broker, and produces and consumes
 // with the CLI and the client. Runs on this Node and on the runtimes in the arguments: `node scripts/try-package.mjs 22 24 bun`.
-// The tarball is also installed with pnpm, bundled, used from TypeScript, and tested under Jest.
+// Both are also installed with pnpm. The tarball is bundled, used from TypeScript, and tested under Jest.
 import { deepStrictEqual } from 'node:assert'
 import { execFileSync, spawn } from 'node:child_process'
 import {
@@ -39,6 +39,13 @@ function installWithNpm(source, cwd) {
 /** Fails if any package has an install script. */
 function installWithPnpm(source, cwd) {
   run('npx', ['-y', 'pnpm@10', 'add', '--config.strict-dep-builds=true', source], { cwd })
+}
+
+/** Follows the README: pnpm builds a git dependency only if the project allows that commit. */
+function installFromGitWithPnpm(gitUrl, cwd) {
+  const source = `${gitUrl}#${run('git', ['rev-parse', 'HEAD'], { cwd: checkout }).trim()}`
+  writeFileSync(join(cwd, 'pnpm-workspace.yaml'), `onlyBuiltDependencies:\n  - "vltava@${source}"\n`)
+  installWithPnpm(source, cwd)
 }
 
 /** Creates an empty project and installs the package into it. */
@@ -142,6 +149,7 @@ try {
     await mainJob(fromGit, runtime)
   }
   await mainJob(projectWith('by-pnpm', packed, installWithPnpm), runtimes[0])
+  await mainJob(projectWith('by-pnpm-from-git', gitUrl, installFromGitWithPnpm), runtimes[0])
   runJest(withTools)
 } finally {
   rmSync(work, { recursive: true, force: true })
