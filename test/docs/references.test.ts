@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 import { MACHINE_DIRECTORIES, UNFINISHED_MARKS } from '../tidy/shape-rules.ts'
 import { documentPaths, readDocument } from './documents.ts'
-import { MANIFEST } from './entries.ts'
+import type { MANIFEST } from './entries.ts'
 import { anchors, codeBlocks, linkTargets, table, withSection } from './markdown.ts'
 import { packedAmong } from './packed-files.ts'
 
@@ -15,10 +15,15 @@ const PATHS = new RegExp(`(?<![\\w./-])(?:${FOLDERS.join('|')})/[\\w./-]*[\\w/]`
 
 const documents = documentPaths().map((path) => ({ path, text: readDocument(path) }))
 
-function missingPaths(text: string): readonly string[] {
+/** The README of an example also names the files and scripts of the example's own project. */
+function projectsOf(page: string): readonly string[] {
+  return /^examples\/[^/]+\/README\.md$/.test(page) ? ['.', posix.dirname(page)] : ['.']
+}
+
+function missingPaths(text: string, page: string): readonly string[] {
   return [...text.matchAll(PATHS)]
     .map(([path]) => path)
-    .filter((path) => !existsSync(join(REPOSITORY_ROOT, path)))
+    .filter((path) => !projectsOf(page).some((project) => exists(posix.join(project, path))))
 }
 
 const exists = (path: string): boolean => existsSync(join(REPOSITORY_ROOT, path))
@@ -78,9 +83,12 @@ function sourcePaths(): readonly string[] {
   )
 }
 
-function missingScripts(text: string): readonly string[] {
+function missingScripts(text: string, page: string): readonly string[] {
+  const known = projectsOf(page).flatMap((project) =>
+    Object.keys((JSON.parse(readDocument(`${project}/package.json`)) as typeof MANIFEST).scripts),
+  )
   const named = [...text.matchAll(/npm run ([\w-]+)/g)].map(([, name]) => name!)
-  return named.filter((name) => MANIFEST.scripts[name] === undefined)
+  return named.filter((name) => !known.includes(name))
 }
 
 const REFUSED = new RegExp(
@@ -94,7 +102,7 @@ function findings(check: (document: { readonly path: string; readonly text: stri
 
 describe('documents', () => {
   it('the files they name: exist', () => {
-    expect(findings(({ text }) => missingPaths(text))).toEqual([])
+    expect(findings(({ path, text }) => missingPaths(text, path))).toEqual([])
   })
 
   it('their links: lead somewhere', () => {
@@ -135,7 +143,7 @@ describe('documents', () => {
   })
 
   it('the scripts of npm they name: exist', () => {
-    expect(findings(({ text }) => missingScripts(text))).toEqual([])
+    expect(findings(({ path, text }) => missingScripts(text, path))).toEqual([])
   })
 
   it('unfinished work and paths of one machine: none', () => {
@@ -146,7 +154,7 @@ describe('documents', () => {
 describe('the checks of documents', () => {
   it('a file that does not exist -> found; the dot behind a name -> no part of it', () => {
     const text = 'See src/base/assert.ts. Not src/base/gone.ts, nor `test/gone/`.'
-    expect(missingPaths(text)).toEqual(['src/base/gone.ts', 'test/gone/'])
+    expect(missingPaths(text, 'README.md')).toEqual(['src/base/gone.ts', 'test/gone/'])
   })
 
   it('a link to a file or a heading that does not exist -> refused', () => {

@@ -152,7 +152,7 @@ export const PAGES: readonly Page[] = [
     purpose: 'Read a topic in a browser, with a small bundle.',
     intro: `\`vltava/client/reader\` is a small client that only reads. The index lists [all its exports](../client-api.md#vltavaclientreader). For a walkthrough, see ${guide('Browsers', 'browsers')}.`,
     sources: /^src\/client\/reader\b/,
-    main: ['createReader', 'Reader'],
+    main: ['createReader', 'Reader', 'ReaderTopic'],
   },
   {
     file: 'testing.md',
