@@ -56,7 +56,7 @@ export function addGroupCommands(group: Command, terminal: Terminal, run: RunAct
     .option('--by <count>', 'shift each committed offset: 1 skips a record, -100 repeats a hundred')
     .option(
       '-t, --topic <topic[/partition]>',
-      'only this topic or partition; may be repeated; creates the group if it is missing (default: all topics with committed offsets)',
+      'only this topic or partition; may be repeated; creates the group if it is missing (default: all topics with committed offsets, except retry topics)',
       collectRepeatedOption,
     )
     .option('--dry-run', 'print the new offsets and change nothing')

@@ -72,8 +72,11 @@ export async function withClient<T>(
     interrupted.throwIfAborted()
     return await withStaleMetadataWarning(client, terminal, task)
   } catch (thrown) {
+    if (!(thrown instanceof VltavaError)) throw thrown
     // Escape control characters and newlines, because errors from the cluster can quote client-supplied strings.
-    if (thrown instanceof VltavaError) thrown.message = printableLine(thrown.message)
+    thrown.message = printableLine(thrown.message)
+    if (thrown.code === 'BOOTSTRAP_UNREACHABLE' && bootstrap === DEFAULT_BOOTSTRAP)
+      thrown.message += ' For another address, use --bootstrap or VLTAVA_BOOTSTRAP.'
     throw thrown
   } finally {
     interrupted.removeEventListener('abort', interrupt)

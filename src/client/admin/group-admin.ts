@@ -11,6 +11,7 @@ import type { BrokerRequest } from '../cluster/any-broker.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
 import { showValue } from '../common/options.ts'
+import { retryTopicName } from '../group/dead-letter-format.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import {
@@ -115,7 +116,7 @@ export class GroupAdmin {
       const detail = `Group "${group}" has active members (${members.length}), which would overwrite the new positions. Stop them first.`
       throw new VltavaError('NON_EMPTY_GROUP', detail)
     }
-    const selectors = topics ?? [...new Set(committedOffsets.map(({ topic }) => topic))]
+    const selectors = topics ?? topicsToReset(group, committedOffsets)
     if (selectors.length === 0)
       throw new VltavaError(
         'INVALID_ARGUMENT',
@@ -191,6 +192,13 @@ async function commitOffsets(
     const detail = `${errors.length} of ${plan.length} positions were not reset. ${message}`
     throw new VltavaError(code, detail, { definite: errors.length === plan.length })
   }, deadlineMs)
+}
+
+/** Leaves out the retry topics of workers: rewinding one would deliver its records again, besides their originals. */
+function topicsToReset(group: string, committed: readonly { readonly topic: string }[]): string[] {
+  const topics = [...new Set(committed.map(({ topic }) => topic))]
+  const retryTopics = new Set(topics.map((topic) => retryTopicName(topic, group)))
+  return topics.filter((topic) => !retryTopics.has(topic))
 }
 
 function coordinatorRequest<Request, Response>(

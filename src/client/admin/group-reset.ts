@@ -56,7 +56,7 @@ const isShiftByTarget = (to: unknown): to is { readonly by: number } =>
   Object.keys(to).length === 1
 
 const RESET_OPTIONS = {
-  /** Topics or partitions to reset; if set, the group need not exist yet. Default (null): all topics with committed offsets. */
+  /** Topics or partitions to reset; if set, the group need not exist yet. Default (null): all topics with committed offsets, except retry topics. */
   topics: customOption<readonly TopicOrPartition[] | null>({
     fallback: null,
     allowed: 'a list of at least one name or { topic, partition }, or null for all',

@@ -111,7 +111,7 @@ export function resolveOptions<T extends OptionTable>(
   const { call, required } = normalizeSignature(name)
   for (const option of Object.keys(requireObject(input, name))) {
     if (Object.hasOwn(table, option)) continue
-    const known = [...required, ...Object.keys(table)].join(', ')
+    const known = [...new Set([...required, ...Object.keys(table)])].join(', ')
     throw new VltavaError('INVALID_ARGUMENT', `${call}: there is no option "${option}"; there are ${known}.`)
   }
   const resolved: Record<string, unknown> = {}

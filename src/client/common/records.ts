@@ -50,7 +50,7 @@ export interface Receipt {
   /** The record's timestamp, in milliseconds since 1970. */
   readonly timestampMs: number
   /**
-   * The replicas known to have the record when it was acknowledged, the leader first. Empty with `acks: 0` or a 0.1.0 broker.
+   * The replicas known to have the record when it was acknowledged, the leader first. Empty with `acks: 0`.
    * Like `token`, this is a getter, so object spread and JSON omit it.
    */
   readonly replicas: readonly ReceiptReplica[]

@@ -156,7 +156,7 @@ export class PartitionErrorHandler {
     const errorStreak = fetch.recordFailure(error, nowMs)
     if (nowMs - errorStreak.reportedAtMs < problemAfterMs) return
     fetch.errorStreak = { ...errorStreak, reportedAtMs: nowMs }
-    const problem = { topic, partition, error, forMs: nowMs - errorStreak.sinceMs }
+    const problem = { topic, partition, error, forMs: Math.round(nowMs - errorStreak.sinceMs) }
     log.warn('partition-not-readable', { ...problem, error: messageWithCauses(error) })
     // Defer the user's callback, so that it cannot throw into the fetch loop.
     if (onProblem !== null) queueMicrotask(() => onProblem(problem))

@@ -1,7 +1,8 @@
-import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { isProgressGroup } from '../../model/group-names.ts'
 import { DEAD_LETTER_LIST_MAX_BYTES } from '../../model/limits.ts'
 import { recordSizeBytes } from '../../record/batch-builder.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
 import { type AbortOptions, CallAbort, SIGNAL_OPTION } from '../common/abort.ts'
 import { resolveOptions } from '../common/options.ts'
 import { hasDeadLetterPrefix } from './dead-letter-names.ts'
@@ -159,11 +160,23 @@ export class DeadLetters {
 
   async #run(plan: ReplayPlan, name: string): Promise<ReplayResult> {
     const call = this.#startCall(plan.signal, name)
-    return await new ReplayRun(call, plan, await findTopic(call, plan.deadLetterTopic)).run()
+    return await new ReplayRun(call, plan, await findDeadLetterTopic(call, plan.deadLetterTopic)).run()
   }
 
   #startCall(signal: AbortSignal | null, name: string): DeadLetterCall {
     return { ...this.#host, abort: new CallAbort(this.#host.context.abortListeners, signal, name) }
+  }
+}
+
+/** The usual advice for a missing topic is to create it, which is wrong for a misspelled group. */
+async function findDeadLetterTopic(call: DeadLetterCall, name: string): Promise<TopicView> {
+  try {
+    return await findTopic(call, name)
+  } catch (thrown) {
+    const cause = toVltavaError(thrown)
+    if (cause.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw cause
+    const detail = `The dead-letter topic "${name}" does not exist. A worker with the option deadLetter creates it; "vltava dlq list" shows those that exist.`
+    throw new VltavaError(cause.code, detail, { cause })
   }
 }
 
@@ -177,7 +190,7 @@ async function describeTopic(
   name: string,
   progressGroups: readonly string[],
 ): Promise<DeadLetterTopicDescription> {
-  const scan = await startScan(call, await findTopic(call, name))
+  const scan = await startScan(call, await findDeadLetterTopic(call, name))
   const sourcePrefix = `${topicProgressGroup(name)}/`
   const hasSourceProgress = progressGroups.some((group) => group.startsWith(sourcePrefix))
   const counts = { pending: 0, total: 0, expired: 0 }
@@ -199,7 +212,7 @@ async function* streamLetters(
   selection: Selection & { readonly all: boolean },
 ): AsyncGenerator<DeadLetter> {
   const { deadLetterTopic, all } = selection
-  const scan = await startScan(call, await findTopic(call, deadLetterTopic))
+  const scan = await startScan(call, await findDeadLetterTopic(call, deadLetterTopic))
   for (const scanned of scan.partitions) {
     const { partition, committedOffset, endOffset } = scanned
     for await (const { letters, expired } of scan.pages(scanned, {

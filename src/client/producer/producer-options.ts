@@ -32,9 +32,8 @@ const PRODUCER_OPTIONS = {
   lingerMs: integerOption({ min: 0, max: 60_000, fallback: 0 }),
   /**
    * Maximum batch size, reached only under load. A single record may be larger; the topic's `max.message.bytes`,
-   * `maxRequestBytes` and `bufferBytes` take precedence if smaller. With three replicas and 100-byte records, 256 KiB measured
-   * 1.37 million records per second and 64 KiB 0.77 million. Kafka's `batch.size` (16 KiB in Kafka). 512 to 8,388,608 bytes,
-   * default 262,144.
+   * `maxRequestBytes` and `bufferBytes` take precedence if smaller. Smaller batches lower the throughput.
+   * Kafka's `batch.size` (16 KiB in Kafka). 512 to 8,388,608 bytes, default 262,144.
    */
   batchBytes: integerOption({ min: 512, max: BATCH_ABSOLUTE_MAX_BYTES, fallback: 256 * KIB }),
   /**

@@ -31,10 +31,15 @@ export async function createFailureTopics(
   const create = async (name: string): Promise<void> => {
     try {
       await admin.createTopic({ name, configs: CONFIGS, ifNotExists: true, signal })
+      // The permission to create a topic does not include the permission to use it.
+      await calls.topic(name, deadlineMs)
     } catch (thrown) {
       const cause = toVltavaError(thrown)
-      const detail = `consume: deadLetter needs the topic "${name}", and the worker could not create it. ${cause.message}`
-      throw new VltavaError(cause.code, detail, { cause })
+      const detail =
+        cause.code === 'TOPIC_AUTHORIZATION_FAILED'
+          ? `consume: the option deadLetter needs ACLs for write on "${failureTopics.deadLetter}" and read on "${failureTopics.retry}", and for create on each that does not exist.`
+          : `consume: the option deadLetter needs the topic "${name}", and the worker could not create it.`
+      throw new VltavaError(cause.code, `${detail} ${cause.message}`, { cause })
     }
   }
   await Promise.all(missing.map(create))

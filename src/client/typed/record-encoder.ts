@@ -61,8 +61,9 @@ export function encodeRecord(
     timestampMs: timestamp === undefined ? undefined : toTimestampMs(timestamp, index),
     dependsOn,
   }
-  const encodedKey = encodePart(format, 'key', key, index)
+  // The value comes first: a key is often taken from it, and the value's error names the field.
   const encodedValue = encodePart(format, 'value', value, index)
+  const encodedKey = encodePart(format, 'key', key, index)
   if (isPromiseLike(encodedKey) || isPromiseLike(encodedValue))
     return mayBeUnawaited(withAwaitedParts(record, encodedKey, encodedValue))
   record.key = encodedKey

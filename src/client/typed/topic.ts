@@ -83,7 +83,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     const { producer, ...codecs } = resolveOptions(
       TOPIC_OPTIONS,
       options as OptionsInput<typeof TOPIC_OPTIONS>,
-      'topic',
+      { call: 'topic', required: ['value'] },
     )
     this.name = name
     this.#client = client

@@ -92,3 +92,18 @@ it.each(ROWS)('%s without %s on the %s %s -> an error that names it', async (...
     message: expect.stringMatching(row[3].replace('*', '').replaceAll(/orders|billing/g, '$&\\d+x')),
   })
 })
+
+it.each([
+  ['read', 'retry'],
+  ['write', 'dlq'],
+])(
+  'a worker that may create its topics but not %s the %s topic -> an error with all that it needs',
+  async (operation, prefix) => {
+    const rows = ROWS.filter(
+      (row) => !(row[0] === 'worker' && row[1] === operation && row[3].startsWith(prefix)),
+    )
+    await expect(run(rows)).rejects.toThrow(
+      /deadLetter needs ACLs for write on "dlq\..*" and read on "retry\./,
+    )
+  },
+)

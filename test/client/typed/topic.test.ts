@@ -88,6 +88,7 @@ describe('topic.send', () => {
     staged({}, async (stage) => {
       const cases = [
         [{ id: '1' }, {}, 'INVALID_VALUE', /^Topic "orders": invalid value: id: .*expected number/],
+        [{ id: 'x' }, { key: 7 }, 'INVALID_VALUE', /invalid value: id: /],
         [undefined, {}, 'INVALID_VALUE', /it is undefined/],
         [null, { key: 'a' }, 'INVALID_VALUE', /tombstones: true/],
         [{ id: 1 }, { key: 7 }, 'INVALID_VALUE', /invalid key: expected a string, got 7/],

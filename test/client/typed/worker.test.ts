@@ -102,7 +102,7 @@ describe('a worker', () => {
   )
 
   it(
-    'a replayed record -> seen as the original, also when it fails again',
+    'a replayed record -> seen as the original, also when it fails again, and left out of a reset',
     staged({}, async (stage, sim) => {
       const orders = ordersOf(stage)
       const seen: Partial<WorkerRecord<unknown>>[] = []
@@ -129,6 +129,10 @@ describe('a worker', () => {
       })
       const letters = await lettersIn(stage, 'failed')
       expect(letters).toEqual([letters[0], letters[0]])
+      const reset = await stage.client.admin.groups.reset({ group: 'billing', to: 'beginning' })
+      expect(reset.map(({ topic }) => topic)).toEqual(['orders'])
+      const misspelled = await errorOf(stage.client.deadLetters.list({ topic: 'orders', group: 'biling' }))
+      expect(misspelled?.message).toContain('"vltava dlq list" shows those that exist')
     }),
   )
 
