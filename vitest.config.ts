@@ -15,8 +15,8 @@ interface Group {
 const GROUPS: readonly Group[] = [
   {
     name: 'end-to-end',
-    files: ['end-to-end/*', 'console/{cluster-views,records-and-groups}'],
-    slow: ['end-to-end/!(one-failover)', 'console/{cluster-views,records-and-groups}'],
+    files: ['browser/*', 'end-to-end/*', 'console/{cluster-views,records-and-groups}'],
+    slow: ['browser/*', 'end-to-end/!(one-failover)', 'console/{cluster-views,records-and-groups}'],
     isolate: true,
   },
   {

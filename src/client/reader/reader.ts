@@ -15,7 +15,17 @@ export interface ReaderRecordsOptions extends Omit<RecordsOptions, 'consumer'> {
   readonly consumer?: ReaderConsumerOptions | undefined
 }
 
-/** A topic with typed keys and values that can only be read, created by `reader.topic()`. It needs no closing. */
+/**
+ * A topic with typed keys and values that can only be read, created by `reader.topic()`. It needs no closing.
+ * @example
+ * ```ts
+ * import { createReader, text } from 'vltava/client/reader'
+ *
+ * const reader = createReader({ bootstrap: 'localhost:7101' })
+ * const news = reader.topic('news', { value: text() })
+ * for await (const { value } of news.records({ from: new Date(Date.now() - 60_000) })) console.log(value)
+ * ```
+ */
 export interface ReaderTopic<Value, Key = string> {
   /** The name of the topic. */
   readonly name: string
@@ -27,7 +37,16 @@ export interface ReaderTopic<Value, Key = string> {
   records(options?: ReaderRecordsOptions): RecordStream<Value, Key>
 }
 
-/** A read-only client for web pages, created by `createReader()`. Its loops share one connection per broker. */
+/**
+ * A read-only client for web pages, created by `createReader()`. Its loops share one connection per broker.
+ * @example
+ * ```ts
+ * import { createReader, text } from 'vltava/client/reader'
+ *
+ * await using reader = createReader({ bootstrap: 'localhost:7101' })
+ * for await (const { value } of reader.topic('news', { value: text() }).records({ follow: false })) console.log(value)
+ * ```
+ */
 export class Reader {
   readonly #context: ReaderContext
   #closing: Promise<void> | null = null
