@@ -14,6 +14,7 @@ import { Client } from './client.ts'
 import { type CreateClientOptions, resolveCreateClientOptions } from './common/client-options.ts'
 import { createDefaultLog } from './common/default-log.ts'
 
+/** Every error code by name, with its number on the wire, its default message, and whether it is `retriable` and `definite`. */
 export { ERRORS } from '../model/error-codes.ts'
 export { VltavaError } from '../model/errors.ts'
 // The Node and browser entry points export the same types.
@@ -27,6 +28,13 @@ export { json, text } from './typed/text-codecs.ts'
 /**
  * Creates a client, which connects on first use. A few `bootstrap` brokers are enough; the others are discovered.
  * @throws VltavaError INVALID_ARGUMENT for an invalid option or address
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101', clientId: 'billing', log: console })
+ * console.log(await client.admin.listTopics())
+ * ```
  */
 export function createClient(options: CreateClientOptions): Client {
   const clock = createNodeClock()

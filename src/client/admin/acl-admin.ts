@@ -70,7 +70,20 @@ export type NewAcl = OptionsInput<typeof ACL_FIELDS> & Pick<Acl, 'principal' | '
 /** Matches ACLs with these values. An omitted field matches any value. */
 export type AclFilter = OptionsInput<typeof FILTER_FIELDS>
 
-/** Manages ACLs: `client.admin.acls`. A change waits up to 2 s until it is in effect on every live broker. */
+/**
+ * Manages ACLs: `client.admin.acls`. A change waits up to 2 s until it is in effect on every live broker.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * await client.admin.acls.add([
+ *   { principal: 'User:billing', operation: 'read', resource: 'topic', name: 'orders' },
+ *   { principal: 'User:billing', operation: 'read', resource: 'group', name: 'billing' },
+ * ])
+ * console.log(await client.admin.acls.list({ principal: 'User:billing' }))
+ * ```
+ */
 export class AclAdmin {
   readonly #context: ClientContext
 

@@ -173,7 +173,7 @@ export type { PartitionOffsets, ReplicaState }
  * ```ts
  * import { createClient } from 'vltava/client'
  *
- * await using client = createClient({ bootstrap: 'localhost:9092' })
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
  * await client.admin.createTopic({ name: 'orders', partitions: 6, ifNotExists: true })
  *
  * const { partitions } = await client.admin.describeTopic('orders', { signal: AbortSignal.timeout(5_000) })

@@ -57,6 +57,7 @@ export interface BrokerListing extends MaybeStale {
   readonly isFenced: boolean
   /** Whether the broker is unfenced and responded to this client. Set only if stale metadata makes `isFenced` unreliable. */
   readonly isReachable?: boolean
+  /** Whether the node is a voter of the controller quorum. */
   readonly isController: boolean
   /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
@@ -68,7 +69,19 @@ export interface BrokerListing extends MaybeStale {
   readonly leaders: number
 }
 
-/** Manages brokers: `client.admin.brokers`. */
+/**
+ * Manages brokers: `client.admin.brokers`.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * for (const { id, url, isFenced } of await client.admin.brokers.list()) console.log(id, url, isFenced)
+ *
+ * const { moves, stuck } = await client.admin.brokers.drain({ broker: 3 })
+ * console.log(`${moves.length} replicas are moving, and ${stuck.length} cannot move`)
+ * ```
+ */
 export class BrokerAdmin {
   readonly #context: ClientContext
 

@@ -41,7 +41,20 @@ export interface GroupListing extends MaybeStale {
   readonly members: number
 }
 
-/** Manages consumer groups: `client.admin.groups`. */
+/**
+ * Manages consumer groups: `client.admin.groups`.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const { verdict, lag } = await client.admin.groups.describe('billing')
+ * console.log(`billing is ${verdict}, ${lag} records behind`)
+ *
+ * // With its consumers stopped, make the group process everything again.
+ * await client.admin.groups.reset({ group: 'billing', to: 'beginning' })
+ * ```
+ */
 export class GroupAdmin {
   readonly #context: ClientContext
 

@@ -58,7 +58,17 @@ export interface TransferOptions extends TimeoutOptions {
   readonly nodeId: NodeId
 }
 
-/** Manages the controller quorum: `client.admin.quorum`. */
+/**
+ * Manages the controller quorum: `client.admin.quorum`.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const { leaderId, term } = await client.admin.quorum.describe()
+ * console.log(`node ${leaderId} is the active controller in term ${term}`)
+ * ```
+ */
 export class QuorumAdmin {
   readonly #context: ClientContext
 

@@ -38,7 +38,17 @@ export type QuotaTarget = OptionsInput<typeof ENTITY_FIELDS>
 /** The new quota values. null removes a quota; an omitted one stays unchanged. */
 export type QuotaChanges = { readonly [Name in QuotaName]?: number | null | undefined }
 
-/** Manages client quotas: `client.admin.quotas`. */
+/**
+ * Manages client quotas: `client.admin.quotas`.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * await client.admin.quotas.set({ user: 'shop' }, { producer_byte_rate: 10 * 1024 * 1024 })
+ * console.log(await client.admin.quotas.describe({ user: 'shop' }))
+ * ```
+ */
 export class QuotaAdmin {
   readonly #context: ClientContext
 

@@ -57,7 +57,20 @@ const SCOPE_FIELDS = {
   ),
 } as const
 
-/** Creates short-lived tokens for programs that must not hold a password, such as web pages: `client.admin.tokens`. */
+/**
+ * Creates short-lived tokens for programs that must not hold a password, such as web pages: `client.admin.tokens`.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * const auth = { user: 'web', password: process.env.WEB_PASSWORD! }
+ * await using client = createClient({ bootstrap: 'wss://127.0.0.1:7101', auth })
+ * const { token, expiresAtMs } = await client.admin.tokens.create({
+ *   scopes: [{ resource: 'topic', name: 'prices', access: 'read' }],
+ *   lifetimeMs: 10 * 60_000,
+ * })
+ * ```
+ */
 export class TokenAdmin {
   readonly #context: ClientContext
 

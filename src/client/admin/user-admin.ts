@@ -54,7 +54,18 @@ export type UserOptions = OptionsInput<typeof USER_OPTIONS> & {
   readonly password: string
 }
 
-/** Manages SCRAM users: `client.admin.users`. A change waits up to 2 s until it is in effect on every live broker. */
+/**
+ * Manages SCRAM users: `client.admin.users`. A change waits up to 2 s until it is in effect on every live broker.
+ * @example
+ * ```ts
+ * import { randomBytes } from 'node:crypto'
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const password = randomBytes(24).toString('base64url')
+ * await client.admin.users.create({ name: 'shop', password })
+ * ```
+ */
 export class UserAdmin {
   readonly #context: ClientContext
 

@@ -22,10 +22,15 @@ export type MetadataResponse = ResponseOf<typeof clusterMetadata>
 export type MetadataChange = RequestOf<typeof metadataChanged>
 type TopicMetadata = MetadataResponse['topics'][number]
 
+/** A broker, as the metadata of the cluster describes it. */
 export interface BrokerView {
+  /** The node id of the broker. */
   readonly brokerId: NodeId
+  /** The address at which clients reach the broker. */
   readonly url: string
+  /** Whether the broker may neither lead nor serve clients, usually because the controller has lost contact with it. */
   readonly fenced: boolean
+  /** Whether the node is a voter of the controller quorum. */
   readonly isController: boolean
   /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
@@ -33,13 +38,19 @@ export interface BrokerView {
   readonly cordoned: boolean
 }
 
+/** The leader and the replicas of a partition. */
 export interface PartitionView {
+  /** The number of the partition, from 0. */
   readonly partition: PartitionIndex
   /** null while no eligible replica is alive. */
   readonly leader: NodeId | null
+  /** Increases with each change of the leader. */
   readonly leaderEpoch: LeaderEpoch
+  /** Increases with each change of the leader or the ISR. */
   readonly partitionEpoch: PartitionEpoch
+  /** The brokers that host a replica. The first is the preferred leader. */
   readonly replicas: readonly NodeId[]
+  /** The in-sync replicas. */
   readonly isr: readonly NodeId[]
   /** Eligible leader replicas: outside of the ISR, but with every acknowledged record. */
   readonly elr: readonly NodeId[]

@@ -39,7 +39,9 @@ export type OffsetSpec = Infer<typeof offsetSpecSchema>
 export interface LogBounds {
   /** The offset that the list-offsets request found; null if no committed record is at or after the requested time. */
   readonly offset: Offset | null
+  /** The first offset in the log. */
   readonly logStartOffset: Offset
+  /** The offset after the last committed record. */
   readonly highWatermark: Offset
 }
 

@@ -16,7 +16,9 @@ import {
  * or, with the error DEPENDENCY_NOT_MET, a causal consumer is delivering a record without its dependency.
  */
 export interface ConsumerProblem {
+  /** The name of the topic. */
   readonly topic: string
+  /** The number of the partition, from 0. */
   readonly partition: PartitionIndex
   /** The latest error. */
   readonly error: VltavaError

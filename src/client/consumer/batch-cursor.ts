@@ -45,6 +45,7 @@ export class BatchCursor {
     return cursor.offset < this.#slice.nextOffset
   }
 
+  /** The offset of the record. */
   get offset(): Offset {
     return this.#cursor.offset
   }
@@ -74,6 +75,7 @@ export class BatchCursor {
     return this.#cursor.valueBytes
   }
 
+  /** The number of headers. */
   get headersCount(): number {
     return this.#cursor.headersCount
   }

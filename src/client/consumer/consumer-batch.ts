@@ -23,10 +23,12 @@ export class ConsumerBatch {
     return { offset: firstOffset, leaderEpoch, timestampMs: maxTimestampOf(bytes, 0) }
   }
 
+  /** The name of the topic. */
   get topic(): string {
     return this.#slice.topic
   }
 
+  /** The number of the partition, from 0. */
   get partition(): PartitionIndex {
     return this.#slice.partition
   }
@@ -56,6 +58,7 @@ export class ConsumerBatch {
     return this.#slice.bytes.length
   }
 
+  /** The number of records in the batch. */
   get recordsCount(): number {
     return this.#hasNoOffsetGaps ? this.nextOffset - this.#firstUnreadOffset : this.records.length
   }
@@ -90,6 +93,7 @@ export class ConsumerBatch {
     return Math.max(this.#slice.firstOffset, baseOffsetOf(this.#slice.bytes, 0))
   }
 
+  /** Iterates over `records`. */
   [Symbol.iterator](): Iterator<ConsumerRecord> {
     return this.records[Symbol.iterator]()
   }

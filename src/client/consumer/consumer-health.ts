@@ -3,7 +3,9 @@ import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
+/** The status of one partition of a consumer. */
 export interface PartitionHealth {
+  /** The number of the partition, from 0. */
   readonly partition: PartitionIndex
   /** The offset of the next record to deliver; null until it is known. */
   readonly position: Offset | null
@@ -11,6 +13,7 @@ export interface PartitionHealth {
   readonly highWatermark: Offset | null
   /** High watermark minus position; null while either is unknown. */
   readonly lagRecords: number | null
+  /** Whether `pause` has stopped the partition. */
   readonly isPaused: boolean
   /** Whether a non-retriable error stopped the partition. `seek` restarts it. */
   readonly hasFailed: boolean
@@ -47,6 +50,7 @@ export interface ConsumerHealth {
    * With the consumer option `causal`: how many times the consumer gave up waiting for a record that another record depends on.
    */
   readonly unmetDependencies: number
+  /** The status of each partition that the consumer reads. */
   readonly partitions: readonly PartitionHealth[]
 }
 

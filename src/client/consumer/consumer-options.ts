@@ -81,7 +81,10 @@ export const CONSUMER_OPTIONS = {
 const CONSUMER_SIGNATURE = { call: 'consumer', required: ['topic'] } as const
 
 /** Options of a single-topic consumer. Only `topic` is required. */
-export type ConsumerOptions = OptionsInput<typeof CONSUMER_OPTIONS> & { readonly topic: string }
+export type ConsumerOptions = OptionsInput<typeof CONSUMER_OPTIONS> & {
+  /** The topic to read. */
+  readonly topic: string
+}
 export type ResolvedConsumerOptions = ResolvedOptions<typeof CONSUMER_OPTIONS> & { readonly topic: string }
 export type FetchOptions = Omit<ResolvedOptions<typeof CONSUMER_OPTIONS>, 'partitions' | 'from'>
 

@@ -93,6 +93,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       this.#removeAbortListener = context.abortListeners.add(signal, () => this.#close())
   }
 
+  /** The topic that the consumer reads. */
   get topic(): string {
     return this.#options.topic
   }

@@ -18,7 +18,9 @@ import { deadLetterTopicName } from '../group/dead-letter-format.ts'
 
 /** Where a dead letter is in its dead-letter topic. */
 export interface DeadLetterPosition {
+  /** The partition of the dead-letter topic. */
   readonly partition: PartitionIndex
+  /** The offset in that partition. */
   readonly offset: Offset
 }
 

@@ -34,6 +34,7 @@ import { type ReplayPlan, ReplayRun } from './replay-run.ts'
 
 /** The counts of a whole dead-letter topic. They count offsets, so a compacted topic has fewer records. */
 export interface DeadLetterTopicDescription {
+  /** The name of the dead-letter topic. */
   readonly name: string
   /** The letters that are yet to be replayed or skipped. */
   readonly pending: number

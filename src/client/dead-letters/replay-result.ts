@@ -2,7 +2,9 @@ import type { DeadLetterPosition } from './dead-letter-options.ts'
 
 /** What `deadLetters.replay()` or `deadLetters.skip()` did, or would do in a dry run. */
 export interface ReplayResult {
+  /** The topic that the letters were read from. */
   readonly deadLetterTopic: string
+  /** Whether this was a dry run, which changed nothing. */
   readonly dryRun: boolean
   /** The number of letters that were replayed or skipped. */
   readonly count: number

@@ -69,6 +69,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       this.#removeAbortListener = client.abortListeners.add(signal, () => this.#coordinator.beginClosing())
   }
 
+  /** The group id; null for a consumer without a group. */
   get group(): string | null {
     return this.#context.options.group
   }

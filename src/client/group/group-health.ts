@@ -7,7 +7,9 @@ import type { GroupContext, RetryState } from './group-context.ts'
 import type { Stall } from './group-options.ts'
 import { describePartition, type OwnedPartition } from './owned-partition.ts'
 
+/** The status of one partition that a group consumer owns. */
 export interface HeldPartitionHealth extends PartitionHealth {
+  /** The name of the topic. */
   readonly topic: string
   /** The oldest unprocessed offset; null until it is known. */
   readonly position: Offset | null
@@ -41,6 +43,7 @@ export interface GroupConsumerHealth {
   readonly lastError: VltavaError | null
   /** With the `causal` option: how many times the consumer gave up waiting for a record's dependency. */
   readonly unmetDependencies: number
+  /** The status of each partition that the consumer owns. */
   readonly partitions: readonly HeldPartitionHealth[]
 }
 

@@ -9,6 +9,7 @@ import {
 } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 
+/** The second argument of the handler of `consumer.run()`. */
 export interface HandlerContext {
   /** The attempt number, from 1. It restarts if the record moves to another consumer. */
   readonly attempt: number
@@ -34,6 +35,7 @@ export const RETRY_OPTIONS = {
   }),
 } as const
 
+/** How `consumer.run()` retries a record whose handler throws. */
 export type RetryOptions = OptionsInput<typeof RETRY_OPTIONS>
 export type ResolvedRetryOptions = ResolvedOptions<typeof RETRY_OPTIONS>
 
@@ -53,6 +55,7 @@ export const RUN_OPTIONS = {
   }),
 } as const
 
+/** The options of `consumer.run()`. All are optional. */
 export type RunOptions = OptionsInput<typeof RUN_OPTIONS>
 export type ResolvedRunOptions = Omit<ResolvedOptions<typeof RUN_OPTIONS>, 'retry'> & {
   readonly retry: ResolvedRetryOptions

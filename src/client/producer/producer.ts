@@ -32,7 +32,7 @@ export const CLOSE_OPTIONS = {
  * ```ts
  * import { createClient } from 'vltava/client'
  *
- * await using client = createClient({ bootstrap: 'localhost:9092' })
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
  * await using producer = client.producer({ compression: 'lz4' })
  *
  * const record = { topic: 'orders', key: 'customer-7', value: 'two coffees' }

@@ -48,7 +48,7 @@ export interface SessionClientMethods {
  * ```ts
  * import { createClient } from 'vltava/client'
  *
- * await using client = createClient({ bootstrap: 'localhost:9092' })
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
  * const session = client.session()
  * await session.send({ topic: 'comments', key: 'post-7', value: 'Well said.' })
  * const cookie = session.token()

@@ -21,7 +21,17 @@ export interface Codec<Value, Input = Value> {
   readonly decode: (bytes: Uint8Array) => Value | PromiseLike<Value>
 }
 
-/** The codec that stores bytes as they are. */
+/**
+ * The codec that stores bytes as they are.
+ * @example
+ * ```ts
+ * import { bytes, createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const thumbnails = client.topic('thumbnails', { value: bytes() })
+ * await thumbnails.send(new Uint8Array([137, 80, 78, 71]), { key: 'photo-7' })
+ * ```
+ */
 export function bytes(): Codec<Uint8Array> {
   return {
     encode: (value) => {

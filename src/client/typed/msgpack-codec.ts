@@ -14,7 +14,17 @@ const PACKR_OPTIONS = {
 
 /** The codec for MessagePack, which is smaller than JSON and keeps dates, bytes and 64-bit bigints. Checks values as `json` does. */
 export function msgpack<Input, Value>(schema: StandardSchema<Input, Value>): Codec<Value, Input>
-/** The codec for MessagePack whose type is declared but not checked, as in `msgpack<Order>()`. */
+/**
+ * The codec for MessagePack whose type is declared but not checked, as in `msgpack<Order>()`.
+ * @example
+ * ```ts
+ * import { createClient, msgpack } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const readings = client.topic('readings', { value: msgpack<{ at: Date; celsius: number }>() })
+ * await readings.send({ at: new Date(), celsius: 21.5 })
+ * ```
+ */
 export function msgpack<Value = unknown>(): Codec<Value>
 export function msgpack(schema?: StandardSchema): Codec<unknown> {
   const packr = new Packr(PACKR_OPTIONS)

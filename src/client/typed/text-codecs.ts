@@ -34,7 +34,17 @@ function toJson(value: unknown): string {
 
 /** The codec for strings that are checked against a schema, such as `text(z.uuid())`. */
 export function text<Input extends string, Value>(schema: StandardSchema<Input, Value>): Codec<Value, Input>
-/** The codec for strings, stored as UTF-8. It is the default for keys. */
+/**
+ * The codec for strings, stored as UTF-8. It is the default for keys.
+ * @example
+ * ```ts
+ * import { createClient, text } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const greetings = client.topic('greetings', { value: text() })
+ * await greetings.send('hello')
+ * ```
+ */
 export function text(): Codec<string>
 export function text(schema?: StandardSchema): Codec<unknown, never> {
   const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
