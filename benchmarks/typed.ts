@@ -158,7 +158,7 @@ export function benchmarkTyped({
 }: BenchmarkOptions): Promise<Readonly<Record<string, unknown>>> {
   const { records, rounds } = small
     ? { records: WINDOW_RECORDS, rounds: 1 }
-    : { records: 200_000, rounds: 15 }
+    : { records: 200_000, rounds: 11 }
   return withReadyCluster(1, async (cluster) => {
     await using client = createClient({ bootstrap: cluster.bootstrap })
     const producer = client.producer()

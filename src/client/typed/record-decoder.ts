@@ -76,8 +76,33 @@ export class RecordDecoder {
   }
 
   #toRecord(raw: ConsumerRecord, key: unknown, value: unknown): TypedRecord<unknown, unknown> {
-    const { topic, partition, offset, timestampMs } = raw
-    return { topic, partition, offset, timestampMs, key, value, headers: this.decodeHeaders(raw), raw }
+    return new DecodedRecord(raw, key, value, this.decodeHeaders(raw))
+  }
+}
+
+/**
+ * Not an object literal, because V8 may decide to allocate a literal's objects in the old generation. There each would keep its
+ * decoded value alive until a full collection, which halves the throughput.
+ */
+class DecodedRecord implements TypedRecord<unknown, unknown> {
+  declare readonly topic: string
+  declare readonly partition: PartitionIndex
+  declare readonly offset: Offset
+  declare readonly timestampMs: number
+  declare readonly key: unknown
+  declare readonly value: unknown
+  declare readonly headers: TypedRecord<unknown>['headers']
+  declare readonly raw: ConsumerRecord
+
+  constructor(raw: ConsumerRecord, key: unknown, value: unknown, headers: TypedRecord<unknown>['headers']) {
+    this.topic = raw.topic
+    this.partition = raw.partition
+    this.offset = raw.offset
+    this.timestampMs = raw.timestampMs
+    this.key = key
+    this.value = value
+    this.headers = headers
+    this.raw = raw
   }
 }
 

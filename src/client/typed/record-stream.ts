@@ -81,6 +81,8 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   #slowRecord: Promise<AnyRecord | null> | null = null
   #hasStarted = false
   #isClosedByUser = false
+  /** Ends the wait for the end offsets, which closing the consumer does not interrupt. */
+  #cancelEndLookup: ((error: VltavaError) => void) | null = null
 
   /** Internal; use `topic.records()`. */
   constructor(
@@ -121,6 +123,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   /** Stops reading. A waiting loop ends without an error. */
   close(): Promise<void> {
     this.#isClosedByUser = true
+    this.#cancelEndLookup?.(new VltavaError('CLOSED'))
     return this.#consumer.close()
   }
 
@@ -182,9 +185,12 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     const consumer = this.#consumer
     if (!this.#options.follow && this.#unreadEnds === null) {
       const starts = await consumer.positions()
-      const ends = [...(await consumer.endOffsets())]
+      const ends = await new Promise<ReadonlyMap<PartitionIndex, Offset>>((resolve, reject) => {
+        this.#cancelEndLookup = reject
+        consumer.endOffsets({ signal: this.#options.signal }).then(resolve, reject)
+      })
       // A start beyond the end counts as unread, so that the consumer reports it as out of range.
-      this.#unreadEnds = new Map(ends.filter(([partition, end]) => (starts.get(partition) ?? 0) !== end))
+      this.#unreadEnds = new Map([...ends].filter(([partition, end]) => (starts.get(partition) ?? 0) !== end))
       return
     }
     this.#batches ??= consumer.batches()

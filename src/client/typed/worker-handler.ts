@@ -39,27 +39,38 @@ export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
     if (!isPromiseLike(decoded)) return handler(new Delivery(decoded, raw, context))
     return decoded.then((record) => handler(new Delivery(record, raw, context)))
   }
-  const deliverObserved = async (
+  const deliverTraced: typeof deliver = (source, raw, context) => {
+    const { partition, offset } = source
+    const traced = { topic: source.topic, partition, offset, headers: decoder.decodeHeaders(source) }
+    return tracing.process(traced, { group, attempt: context.attempt }, () => deliver(source, raw, context))
+  }
+  const reportAndThrow = async (
+    thrown: unknown,
     source: ConsumerRecord,
     raw: ConsumerRecord,
     context: HandlerContext,
-  ): Promise<void> => {
+  ): Promise<never> => {
     const { partition, offset } = source
-    const { attempt } = context
-    try {
-      if (tracing.isEnabled) {
-        const traced = { topic: source.topic, partition, offset, headers: decoder.decodeHeaders(source) }
-        await tracing.process(traced, { group, attempt }, () => deliver(source, raw, context))
-      } else await deliver(source, raw, context)
-    } catch (thrown) {
-      const action = actionAfter(thrown, context, options)
-      await report(parts, thrown, { topic: source.topic, partition, offset, attempt, action, raw })
-      throw thrown
-    }
+    const action = actionAfter(thrown, context, options)
+    await report(parts, thrown, {
+      topic: source.topic,
+      partition,
+      offset,
+      attempt: context.attempt,
+      action,
+      raw,
+    })
+    throw thrown
   }
   return (raw, context) => {
     const source = raw.topic === topic ? raw : asOriginal(raw)
-    return (onError !== null || tracing.isEnabled ? deliverObserved : deliver)(source, raw, context)
+    try {
+      const result = (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
+      if (onError === null || !isPromiseLike(result)) return result
+      return Promise.resolve(result).catch((thrown: unknown) => reportAndThrow(thrown, source, raw, context))
+    } catch (thrown) {
+      return reportAndThrow(thrown, source, raw, context)
+    }
   }
 }
 

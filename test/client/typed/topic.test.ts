@@ -352,3 +352,24 @@ describe('topic.records', () => {
     })(),
   )
 })
+
+it.each([
+  ['signal', 'ABORTED'],
+  ['stream', undefined],
+] as const)(
+  'topic.records: ended by its %s while no broker reports the end offsets -> at once, with %s',
+  (by, code) =>
+    staged({}, async (stage, sim) => {
+      const controller = new AbortController()
+      const stream = ordersOf(stage).records({ follow: false, signal: controller.signal })
+      await stream.ready()
+      await sim.cluster.kill(1)
+      const reading = errorOf(toArray(stream))
+      await sim.sleep(100)
+      const startMs = sim.clock.monotonicMs()
+      if (by === 'signal') controller.abort()
+      else await stream.close()
+      expect((await reading)?.code).toBe(code)
+      expect(sim.clock.monotonicMs() - startMs).toBeLessThan(100)
+    })(),
+)
