@@ -39,6 +39,25 @@ type Encoded = Uint8Array | string | null
 /** The record's index in `sendAll`; null in `send`. */
 type RecordIndex = number | null
 
+/** Not an object literal: the long-lived records of `sendAll` would make V8 allocate those of `send` in the old generation too. */
+class EncodedRecord implements ProducerRecord {
+  declare readonly topic: string
+  declare key: Encoded
+  declare value: Encoded
+  declare headers?: readonly ProducerHeader[]
+  declare timestampMs?: number
+  declare readonly partition?: PartitionIndex
+  declare readonly dependsOn?: string | null
+
+  constructor(topic: string, partition: PartitionIndex | undefined, dependsOn: string | null | undefined) {
+    this.topic = topic
+    this.key = null
+    this.value = null
+    if (partition !== undefined) this.partition = partition
+    if (dependsOn !== undefined) this.dependsOn = dependsOn
+  }
+}
+
 /** Throws or rejects with INVALID_VALUE or INVALID_ARGUMENT. */
 export function encodeRecord(
   format: TopicFormat,
@@ -52,15 +71,9 @@ export function encodeRecord(
     throw invalidValueError(format, partName('value', index), MISSING_VALUE_REASONS[String(value)]!)
   if (partition !== undefined && !isNonNegativeInteger(partition))
     throw invalidOptionError(index, `partition must be an integer from 0, got ${showValue(partition)}`)
-  const record = {
-    topic: format.topic,
-    key: null as Encoded,
-    value: null as Encoded,
-    headers: headers === undefined ? undefined : toHeaderList(headers, index),
-    partition,
-    timestampMs: timestamp === undefined ? undefined : toTimestampMs(timestamp, index),
-    dependsOn,
-  }
+  const record = new EncodedRecord(format.topic, partition, dependsOn)
+  if (headers !== undefined) record.headers = toHeaderList(headers, index)
+  if (timestamp !== undefined) record.timestampMs = toTimestampMs(timestamp, index)
   // The value comes first: a key is often taken from it, and the value's error names the field.
   const encodedValue = encodePart(format, 'value', value, index)
   const encodedKey = encodePart(format, 'key', key, index)
