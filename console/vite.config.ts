@@ -41,7 +41,11 @@ export default defineConfig({
   plugins: [withoutApiDocs, brotli],
   logLevel: 'warn',
   resolve: {
-    alias: LEFT_OUT.map((find) => ({ find, replacement: '/app/left-out.ts' })),
+    alias: [
+      ...LEFT_OUT.map((find) => ({ find, replacement: '/app/left-out.ts' })),
+      // The field `browser` of package.json does the same for bundles of dist.
+      { find: /^\.\/msgpack\.ts$/, replacement: './small-msgpack.ts' },
+    ],
   },
   build: {
     outDir: '../dist/console',

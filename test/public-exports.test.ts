@@ -63,7 +63,7 @@ const modules = Object.entries(manifest.exports)
 describe('package: exports', () => {
   it('a package of which dist has a copy -> a dependency at exactly that version, so that audits judge the copy', () => {
     const copies = [...readText('dist/console/LICENSES.txt').matchAll(/^## (\S+) - (\S+)/gm)]
-    expect(copies.map(([, name]) => name)).toEqual(['fflate', 'msgpackr', ...CONSOLE_DEPENDENCIES])
+    expect(copies.map(([, name]) => name)).toEqual(['fflate', ...CONSOLE_DEPENDENCIES])
     for (const [, name, version] of copies) expect(manifest.dependencies[name!], name).toBe(version)
   })
 
