@@ -18,7 +18,7 @@ describe('vltava explain', () => {
       ...[90_000, 900_000, 7_200_000, 86_400_000],
     ])
     expect(parseSince('2026-01-01T00:00:00Z', nowMs)).toBe(Date.UTC(2026, 0, 1))
-    for (const wrong of ['', '5', '5 m', '-5m', 'yesterday', '2026-13-45'])
+    for (const wrong of ['', '5', '5M', '-5m', 'yesterday', '2026-13-45'])
       expect(() => parseSince(wrong, nowMs)).toThrow(/--since/)
   })
 

@@ -15,6 +15,7 @@ const INDEFINITE: readonly ErrorName[] = [
   'COORDINATOR_NOT_AVAILABLE',
   'NOT_COORDINATOR',
   'CONNECTION_LOST',
+  'ABORTED',
 ]
 
 /** After these, surely nothing was appended. */
@@ -88,6 +89,8 @@ const DEFINITE: readonly ErrorName[] = [
   'RECORD_TOO_LARGE',
   'BUFFER_FULL',
   'HANDLER_FAILED',
+  'INVALID_VALUE',
+  'DECODE_FAILED',
   'CLOSED',
   'INVALID_ARGUMENT',
   'DISK_FULL',

@@ -363,7 +363,7 @@ it.each([
       const controller = new AbortController()
       const stream = ordersOf(stage).records({ follow: false, signal: controller.signal })
       await stream.ready()
-      await sim.cluster.kill(1)
+      sim.cluster.kill(1)
       const reading = errorOf(toArray(stream))
       await sim.sleep(100)
       const startMs = sim.clock.monotonicMs()
