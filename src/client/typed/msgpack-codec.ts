@@ -1,6 +1,7 @@
 // In a file of its own, so that a bundle which does not use this codec can leave it out.
 import { Packr } from 'msgpackr/pack'
 import type { Codec } from './codec.ts'
+import { rejectExtensions } from './msgpack-extensions.ts'
 import { type StandardSchema, withSchema } from './standard-schema.ts'
 
 // Plain MessagePack that any language reads: no record extension, and undefined properties are left out, as in JSON.
@@ -28,8 +29,10 @@ export function msgpack<Input, Value>(schema: StandardSchema<Input, Value>): Cod
 export function msgpack<Value = unknown>(): Codec<Value>
 export function msgpack(schema?: StandardSchema): Codec<unknown> {
   const packr = new Packr(PACKR_OPTIONS)
-  // msgpackr adds a property to the array that it reads, and checks it with `instanceof`, so it gets a view of its own.
-  const parse = ({ buffer, byteOffset, length }: Uint8Array): unknown =>
-    packr.unpack(new Uint8Array(buffer, byteOffset, length))
+  const parse = (bytes: Uint8Array): unknown => {
+    rejectExtensions(bytes)
+    // msgpackr adds a property to the array that it reads, and checks it with `instanceof`, so it gets a view of its own.
+    return packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length))
+  }
   return withSchema<Uint8Array>({ name: 'msgpack', serialize: (value) => packr.pack(value), parse }, schema)
 }

@@ -1,4 +1,5 @@
 import fc from 'fast-check'
+import { Packr } from 'msgpackr/pack'
 import * as v from 'valibot'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
@@ -104,6 +105,26 @@ describe('msgpack', () => {
     const value = { at: new Date(1_234), blob: new Uint8Array([1, 2]), id: 2n ** 62n }
     const schema = z.object({ at: z.date(), blob: z.instanceof(Uint8Array), id: z.bigint() })
     expect(await roundTrip(msgpack(schema), value)).toEqual(value)
+  })
+
+  it.each([[{ a: 1 }], [[/a/]], [[new Set([1])]], [['x'.repeat(70_000), 0.5, new Date(1), new Error('a')]]])(
+    'SEC-13: an extension of msgpackr in value %# -> not decoded',
+    (value) => {
+      expect(() => msgpack().decode(new Packr({ moreTypes: true }).pack(value))).toThrow('extension type')
+    },
+  )
+
+  it('markers of extensions inside payloads of every size -> no extensions', async () => {
+    const payloads = [3, 40, 300, 70_000].flatMap((length) => [
+      new Uint8Array(length).fill(0xd4),
+      'ǔ'.repeat(length),
+      Array.from({ length }, () => 0xd4),
+    ])
+    const numbers = [0xd4d4, 0xd4d4d4d4, -0x2c, -0x2b2c, -0x2b2b2b2c, -0x2b2b2b2b2b2b2b2cn, 4.5e100]
+    const dates = [0xd4 * 1_000, 0xd4d4, -0xd4d4].map((ms) => new Date(ms))
+    const wide = Object.fromEntries(Array.from({ length: 0xd4 }, (_, i) => [`k${i}`, true]))
+    const value = [...payloads, ...numbers, ...dates, wide, [undefined]]
+    expect(await roundTrip(msgpack(), value)).toEqual([...value.slice(0, -1), [null]])
   })
 
   it('an object -> a standard map, which later calls do not overwrite', () => {
