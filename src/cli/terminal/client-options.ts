@@ -5,7 +5,7 @@ import { createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type AuthOptions, addAuthOptions, resolveAuth } from './login-options.ts'
 import { warnOfStaleMetadata } from './stale-warning.ts'
-import { type Terminal, UsageError } from './terminal.ts'
+import { envVar, type Terminal, UsageError } from './terminal.ts'
 import { addTlsOptions, resolveTls, type TlsOptions } from './tls-options.ts'
 
 const DEFAULT_BOOTSTRAP = '127.0.0.1:7101'
@@ -20,6 +20,8 @@ const CLOSE_AFTER_SIGINT_TIMEOUT_MS = 2_000
 export interface CommonOptions extends TlsOptions, AuthOptions {
   readonly bootstrap?: string
   readonly bootstrapServer?: string
+  readonly brokers?: string
+  readonly profile?: string
   readonly json?: boolean
 }
 
@@ -31,17 +33,32 @@ export function withConnectionOptions(command: Command): Command {
       `the bootstrap brokers, comma-separated (default: ${DEFAULT_BOOTSTRAP}, env: VLTAVA_BOOTSTRAP)`,
     )
     .option('--bootstrap-server <urls>', 'an alias of --bootstrap')
+    .option('--brokers <urls>', 'an alias of --bootstrap')
+    .option('--profile <name>', 'connect with this saved profile, or with "none" (env: VLTAVA_PROFILE)')
   return addAuthOptions(addTlsOptions(command)).optionsGroup('Options:')
+}
+
+/** The addresses of --bootstrap or one of its aliases. An empty string counts as unset, as in node settings. */
+function bootstrapOption({ bootstrap, bootstrapServer, brokers }: CommonOptions): string | undefined {
+  const given = Object.entries({
+    '--bootstrap': bootstrap,
+    '--bootstrap-server': bootstrapServer,
+    '--brokers': brokers,
+  }).filter(([, value]) => value !== undefined)
+  if (given.length > 1)
+    throw new UsageError(`${given.map(([flag]) => flag).join(' and ')} mean the same; use one of them`)
+  const value = given[0]?.[1]
+  return value?.trim() === '' ? undefined : value
+}
+
+/** Whether the command line itself names a cluster. The environment and the current profile do not count. */
+export function namesCluster(options: CommonOptions): boolean {
+  return bootstrapOption(options) !== undefined || (options.profile ?? 'none') !== 'none'
 }
 
 /** The bootstrap servers from the options, else the environment, else the first broker of a local cluster. */
 function resolveBootstrap(options: CommonOptions, terminal: Terminal): string {
-  if (options.bootstrap !== undefined && options.bootstrapServer !== undefined) {
-    throw new UsageError('--bootstrap and --bootstrap-server mean the same; use one of them')
-  }
-  const given = [options.bootstrap, options.bootstrapServer, terminal.env['VLTAVA_BOOTSTRAP']]
-  // An empty string counts as unset, as in node settings.
-  return given.find((servers) => servers !== undefined && servers.trim() !== '') ?? DEFAULT_BOOTSTRAP
+  return bootstrapOption(options) ?? envVar(terminal, 'VLTAVA_BOOTSTRAP') ?? DEFAULT_BOOTSTRAP
 }
 
 /**
