@@ -18,7 +18,11 @@ const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
   {
     title: 'Member',
     sortBy: memberName,
-    cell: (member) => <span title={printableLine(member.memberId)}>{memberName(member)}</span>,
+    cell: (member) => (
+      <span class="name" title={printableLine(member.memberId)}>
+        {memberName(member)}
+      </span>
+    ),
   },
   {
     title: 'Host',
@@ -61,7 +65,11 @@ const partitionColumns = (readable: readonly string[]): Column<GroupPartition>[]
   {
     title: 'Topic',
     sortBy: ({ topic }) => topic,
-    cell: ({ topic }) => <a href={href(['topics', topic])}>{topic}</a>,
+    cell: ({ topic }) => (
+      <a class="name" href={href(['topics', topic])}>
+        {topic}
+      </a>
+    ),
   },
   { title: 'Partition', isNumber: true, cell: ({ partition }) => partition },
   { title: 'Lag', isNumber: true, sortBy: ({ lag }) => lag ?? -1, cell: ({ lag }) => count(lag) },

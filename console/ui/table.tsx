@@ -24,7 +24,10 @@ interface TableProps<Row> {
   readonly prefix?: string
 }
 
-/** A sortable, paginated table that stores its sort order and page in the URL. */
+/**
+ * A sortable, paginated table that stores its sort order and page in the URL. On a phone each row becomes a card: the first
+ * column is its title, a column called "Action" sits beside it, and a cell with the class `prose` gets a line of its own.
+ */
 export function Table<Row>({ label, columns, rows, keyOf, prefix = '' }: TableProps<Row>): VNode {
   const { query } = useRoute()
   const sort = query.get(`${prefix}sort`) ?? ''
@@ -41,7 +44,7 @@ export function Table<Row>({ label, columns, rows, keyOf, prefix = '' }: TablePr
   }
   return (
     <div class="table">
-      <table aria-label={label}>
+      <table class="stackable" aria-label={label}>
         <thead>
           <tr>
             {columns.map((column) => (
@@ -66,7 +69,7 @@ export function Table<Row>({ label, columns, rows, keyOf, prefix = '' }: TablePr
           {shown.map((row) => (
             <tr key={keyOf(row)}>
               {columns.map((column) => (
-                <td key={column.title} class={cellClass(column)}>
+                <td key={column.title} class={cellClass(column)} data-label={column.title}>
                   {column.cell(row)}
                 </td>
               ))}

@@ -64,6 +64,11 @@ export function eventually<T>(read: () => Promise<T>): ReturnType<typeof expect.
 
 /** The texts in the body of a table, row by row. */
 export async function cellsOf(table: Locator): Promise<string[][]> {
-  const rows = await table.locator('tbody tr').allInnerTexts()
-  return rows.map((row) => row.split('\t').map((cell) => cell.trim().replaceAll(/\s+/g, ' ')))
+  const rows = await table
+    .locator('tbody tr')
+    .evaluateAll((all: { cells: Iterable<{ innerText: string }> }[]) =>
+      // biome-ignore lint/performance/useDomNodeTextContent: the rendered text separates the blocks of a cell
+      all.map(({ cells }) => Array.from(cells, (cell) => cell.innerText)),
+    )
+  return rows.map((cells) => cells.map((cell) => cell.trim().replaceAll(/\s+/g, ' ')))
 }
