@@ -3,11 +3,13 @@ import type { FunctionComponent } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import { Empty } from './ui/states.tsx'
 
+const loadTopic = async () => (await import('./topics/topic-page.tsx')).TopicPage
 const loadRecords = async () => (await import('./records/records-view.tsx')).RecordsView
 const loadGroups = async () => (await import('./groups/groups-view.tsx')).GroupsView
 const loadGroup = async () => (await import('./groups/group-view.tsx')).GroupView
 const loadDeadLetters = async () => (await import('./dead-letters/dead-letters-view.tsx')).DeadLettersView
 
+export const TopicPage = lazy(loadTopic)
 export const RecordsView = lazy(loadRecords)
 export const GroupsView = lazy(loadGroups)
 export const GroupView = lazy(loadGroup)
@@ -20,7 +22,8 @@ const PRELOAD_AFTER_MS = 1_500
 export function preloadViews(): void {
   setTimeout(() => {
     // Ignore errors here: a view reports its load failure when it is rendered.
-    for (const load of [loadRecords, loadGroups, loadGroup, loadDeadLetters]) load().catch(() => {})
+    for (const load of [loadTopic, loadRecords, loadGroups, loadGroup, loadDeadLetters])
+      load().catch(() => {})
   }, PRELOAD_AFTER_MS)
 }
 

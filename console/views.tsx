@@ -1,9 +1,8 @@
 import type { VNode } from 'preact'
 import { href, useRoute } from './app/route.ts'
-import { GroupsView, GroupView } from './lazy-views.tsx'
+import { GroupsView, GroupView, TopicPage } from './lazy-views.tsx'
 import { Overview } from './overview/overview.tsx'
 import { TopicList } from './topics/topic-list.tsx'
-import { TopicPage } from './topics/topic-page.tsx'
 import { Page } from './ui/page.tsx'
 import { Empty } from './ui/states.tsx'
 
