@@ -8,6 +8,7 @@ import { THROTTLE_SETTINGS, throttleConfigs } from '../../src/model/reassignment
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
+import { isNoLimit } from '../ui/config-text.ts'
 import { Field, FormDialog } from '../ui/dialog.tsx'
 import { byteSize } from '../ui/format.ts'
 import { ErrorNotice } from '../ui/states.tsx'
@@ -80,7 +81,7 @@ export function Reassignments({ topic }: { readonly topic: string }): VNode {
   const [error, setError] = useState<unknown>(null)
   const moves = polled.value?.[0].filter((move) => move.topic === topic) ?? []
   const limit = polled.value?.[1].find(
-    ({ name, isDefault }) => THROTTLE_SETTINGS.includes(name) && !isDefault,
+    ({ name, value }) => THROTTLE_SETTINGS.includes(name) && !isNoLimit(name, value),
   )
   const button = (label: string, act: () => Promise<void>): VNode => (
     <button

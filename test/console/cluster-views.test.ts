@@ -104,11 +104,12 @@ describeInChromium('console: overview, topics and login', (open) => {
     await follow(page, 'Settings')
     const retention = async () =>
       (await rows(page, 'Settings')).find(([name]) => name === 'retention.ms')?.slice(1, 3)
-    await eventually(retention).toEqual(['7200000 (2 h)', 'topic'])
+    await eventually(retention).toEqual(['2 h', 'topic'])
     for (const [typed, shown] of [
-      ['3600000', ['3600000 (1 h)', 'topic']],
-      ['3h', ['10800000 (3 h)', 'topic']],
-      ['', [expect.anything(), 'default']],
+      ['3600000', ['1 h', 'topic']],
+      ['3h', ['3 h', 'topic']],
+      ['No limit', ['no limit', 'topic']],
+      ['', ['7 d', 'default']],
     ] as const) {
       await button(page, 'Change retention.ms').click()
       await submit(page, /^Value/, typed)

@@ -1,0 +1,96 @@
+import type { VNode } from 'preact'
+import { useState } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
+import type { ConfigDescription } from '../../src/client/browser.ts'
+import { configUnit } from '../../src/client/common/config-units.ts'
+import { configFromInput, configText, configToInput, withReadableRange } from './config-text.ts'
+import { Field, FormDialog } from './dialog.tsx'
+import { Badge } from './page.tsx'
+import { type Column, Table } from './table.tsx'
+
+/** Stores a value; null restores the default. */
+type Save = (name: string, value: string | null) => Promise<unknown>
+
+const COLUMNS: readonly Column<ConfigDescription>[] = [
+  { title: 'Setting', cell: ({ name }) => <code class="name">{name}</code> },
+  {
+    title: 'Value',
+    cell: ({ name, value }) => <span class="name">{printableLine(configText(name, value)) || '–'}</span>,
+  },
+  {
+    title: 'Source',
+    sortBy: (row) => Number(row.isDefault),
+    cell: (row) => <Badge tone={row.isDefault ? 'plain' : 'good'}>{row.source}</Badge>,
+  },
+  { title: 'Meaning', cell: ({ doc }) => <div class="prose muted">{meaning(doc)}</div> },
+]
+
+/** The configs of a topic or the settings of a broker. With `onSave`, the dynamic ones can be changed. */
+export function ConfigTable(props: {
+  readonly rows: readonly ConfigDescription[]
+  readonly onSave: Save | null
+}): VNode {
+  const { rows, onSave } = props
+  const [edited, setEdited] = useState<ConfigDescription | null>(null)
+  const change: Column<ConfigDescription> = {
+    title: 'Action',
+    cell: (row) =>
+      row.dynamic && (
+        <button type="button" class="small" aria-label={`Change ${row.name}`} onClick={() => setEdited(row)}>
+          Change
+        </button>
+      ),
+  }
+  const columns = onSave ? COLUMNS.toSpliced(3, 0, change) : COLUMNS
+  return (
+    <>
+      <Table label="Settings" columns={columns} rows={rows} keyOf={({ name }) => name} />
+      {edited && onSave && <ConfigDialog config={edited} onSave={onSave} onClose={() => setEdited(null)} />}
+    </>
+  )
+}
+
+export function ConfigDialog(props: {
+  readonly config: ConfigDescription
+  readonly onSave: Save
+  readonly onClose: () => void
+}): VNode {
+  const { name, value, allowed, defaultValue, doc } = props.config
+  const unit = configUnit(name)
+  const examples =
+    unit === null ? '' : unit === 'bytes' ? 'Write 512KiB, 64MiB or 10GiB. ' : 'Write 30s, 15m, 12h or 7d. '
+  const save = async (typed: string): Promise<void> => {
+    try {
+      await props.onSave(name, configFromInput(props.config, typed) || null)
+    } catch (error) {
+      throw error instanceof Error ? new Error(withReadableRange(name, error.message)) : error
+    }
+  }
+  return (
+    <FormDialog
+      title={`Change ${name}`}
+      submit="Save"
+      onClose={props.onClose}
+      onSubmit={(field) => save(field('value'))}
+    >
+      <p>{meaning(doc)}</p>
+      <Field
+        label="Value"
+        hint={`Allowed: ${withReadableRange(name, allowed)}. ${examples}Leave it empty for the default, ${configText(name, defaultValue)}.`}
+      >
+        <input
+          name="value"
+          autocomplete="off"
+          autocapitalize="off"
+          defaultValue={configToInput(name, value)}
+        />
+      </Field>
+    </FormDialog>
+  )
+}
+
+/** Drops the sentence about -1, which the console neither shows nor asks for. */
+function meaning(doc: string): (VNode | string)[] {
+  const parts = doc.replace(' -1 means no limit.', '').split('`')
+  return parts.map((part, i) => (i % 2 === 0 ? part : <code>{part}</code>))
+}

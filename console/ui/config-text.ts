@@ -1,0 +1,88 @@
+// Topic configs and broker settings as people read and type them. Brokers store plain integers, and write "no limit" as
+// -1 or as the largest integer, depending on the config.
+import type { QuantityUnit } from '../../src/base/units.ts'
+import type { ConfigDescription } from '../../src/client/browser.ts'
+import { configUnit } from '../../src/client/common/config-units.ts'
+import { byteSize, count, duration } from './format.ts'
+
+export const NO_LIMIT = 'no limit'
+
+const LARGEST = String(Number.MAX_SAFE_INTEGER)
+const LARGEST_INT32 = String(2 ** 31 - 1)
+const RANGE = /a whole number (?:of \w+ )?from (-?\d+) to (\d+)/
+
+type Units = readonly (readonly [typed: string, shown: string, size: number])[]
+
+const TIME_UNITS: Units = [
+  ['ms', 'ms', 1],
+  ['s', 's', 1_000],
+  ['m', 'min', 60_000],
+  ['h', 'h', 3_600_000],
+  ['d', 'd', 86_400_000],
+]
+const SIZE_UNITS: Units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'].map((unit, i) => [unit, unit, 1024 ** i])
+const BASE_UNITS: Readonly<Record<QuantityUnit, number>> = { bytes: 1, ms: 1, s: 1_000, minutes: 60_000 }
+
+export function isNoLimit(name: string, value: string): boolean {
+  if (value === LARGEST_INT32) return name.startsWith('max.connection')
+  return value === LARGEST || (value === '-1' && configUnit(name) !== null)
+}
+
+/** A value for display, such as `7 d`, `64 MiB/s` or `no limit`. A rounded value is followed by the exact one. */
+export function configText(name: string, value: string): string {
+  if (isNoLimit(name, value)) return NO_LIMIT
+  if (value === '-1' && name.endsWith('.port')) return 'off'
+  const exact = inLargestExactUnit(name, value)
+  if (exact === null) return value
+  const perSecond = /\.(rate|per\.second)$/.test(name) ? '/s' : ''
+  const text = `${count(exact.amount)} ${exact.shown}${perSecond}`
+  const rounded = (configUnit(name) === 'bytes' ? byteSize : duration)(exact.total)
+  return exact.amount < 1_000 || rounded.endsWith(` ${exact.shown}`)
+    ? text
+    : `${rounded}${perSecond} (${text})`
+}
+
+/** A value for an edit field, such as `7d`. `configFromInput` and the client turn it back into the same value. */
+export function configToInput(name: string, value: string): string {
+  if (isNoLimit(name, value)) return NO_LIMIT
+  const exact = inLargestExactUnit(name, value)
+  return exact === null || exact.amount === 0 ? value : `${exact.amount}${exact.typed}`
+}
+
+/** Replaces a typed "no limit" with the number that means it for this config. The client converts units. */
+export function configFromInput(
+  { name, allowed }: Pick<ConfigDescription, 'name' | 'allowed'>,
+  typed: string,
+): string {
+  if (!/^\s*(no\s+limit|unlimited)\s*$/i.test(typed)) return typed.trim()
+  const [, min = '', max = ''] = RANGE.exec(allowed) ?? []
+  const value = [min, max].find((bound) => isNoLimit(name, bound))
+  if (value === undefined) throw new Error(`${name} needs a limit: ${withReadableRange(name, allowed)}.`)
+  return value
+}
+
+/** Rewrites the range in a broker's description of the allowed values, or in its error message. */
+export function withReadableRange(name: string, text: string): string {
+  return text.replace(RANGE, (whole, min: string, max: string) => {
+    const unit = configUnit(name)
+    if (unit === null && !isNoLimit(name, max)) return whole
+    const kind = unit === null ? 'a whole number' : unit === 'bytes' ? 'a size' : 'a duration'
+    const lowest = min === '-1' ? '0' : min
+    if (!isNoLimit(name, max)) return `${kind} from ${configText(name, lowest)} to ${configText(name, max)}`
+    return `${kind}${lowest === '0' ? '' : ` of at least ${configText(name, lowest)}`} or “${NO_LIMIT}”`
+  })
+}
+
+function inLargestExactUnit(
+  name: string,
+  value: string,
+): { amount: number; total: number; typed: string; shown: string } | null {
+  const unit = configUnit(name)
+  if (unit === null || !/^\d+$/.test(value)) return null
+  const total = Number(value) * BASE_UNITS[unit]
+  if (!Number.isSafeInteger(total)) return null
+  const units = unit === 'bytes' ? SIZE_UNITS : TIME_UNITS
+  const [typed, shown, size] =
+    units.findLast(([, , each]) => total >= each && total % each === 0) ?? units[0]!
+  return { amount: total / size, total, typed, shown }
+}
