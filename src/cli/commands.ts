@@ -9,6 +9,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./serve.ts')).addServeCommand,
   },
   {
+    usage: 'health',
+    summary: 'check whether the node on this machine is ready, for probes and rolling restarts',
+    load: async () => (await import('./health.ts')).addHealthCommand,
+  },
+  {
     usage: 'cluster',
     summary: 'run a local cluster, with one process for each broker',
     load: async () => (await import('./cluster.ts')).addClusterCommands,

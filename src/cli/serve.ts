@@ -57,7 +57,7 @@ export function addServeCommand(command: Command, terminal: Terminal, run: RunAc
     )
     .option(
       '--roles <roles>',
-      `the roles of this node: broker, controller or both (default: broker,controller, ${env('process.roles')})`,
+      `the roles of this node: broker, controller, both or auto (default: broker,controller, ${env('process.roles')})`,
     )
     .option(
       '--advertised-url <url>',

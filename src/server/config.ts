@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { homedir } from 'node:os'
+import { homedir, hostname } from 'node:os'
 import { isQuantityUnit, readQuantity } from '../base/units.ts'
 import { type AuthorizerSettings, parseAuthorizerSettings } from '../metadata/settings/authorizer-settings.ts'
 import type { StaticSettings } from '../metadata/settings/current-settings.ts'
@@ -25,6 +25,7 @@ import {
   resolveValue,
   type SourcedValue,
 } from './config-sources.ts'
+import { nodeIdFromHostname } from './hostname-ordinal.ts'
 import { TLS_FILE_SETTINGS } from './security/tls-config.ts'
 import {
   type UnknownSettingName,
@@ -119,6 +120,7 @@ export function readConfig(sources: ConfigSources): NodeConfig {
       integers[name] = given === null ? setting.fallback : checkInteger(setting, given)
     else texts[name] = given === null ? setting.fallback : checkText(setting, given)
   }
+  if (texts['node.id.from.hostname'] === 'true') integers['node.id'] = nodeIdFromHostname(hostname(), sources)
   const unknownNames = [...unknownFlags(sources.flags), ...unknownEnvVariables(sources.environment)]
   const config = checkSettingConflicts({
     integers: integers as NodeConfig['integers'],
@@ -132,20 +134,21 @@ export function readConfig(sources: ConfigSources): NodeConfig {
 
 function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): NodeConfig {
   const { integers, texts } = read
-  const roles = (texts['process.roles'] ?? '').split(',')
+  const nodeId = integers['node.id']
+  const peers =
+    texts['controller.quorum.voters'] === null ? null : parseVoters(texts['controller.quorum.voters'])
+  const isVoter = peers === null || peers.some((peer) => peer.nodeId === nodeId)
   const config: NodeConfig = {
     ...read,
-    roles: { broker: roles.includes('broker'), controller: roles.includes('controller') },
+    roles: resolveRoles(texts['process.roles'] ?? '', isVoter),
     rules: parseAuthorizerSettings(texts),
-    peers: texts['controller.quorum.voters'] === null ? null : parseVoters(texts['controller.quorum.voters']),
+    peers,
   }
   const host = texts['listener.host'] ?? ''
   if (hostInUrl(host) === null && texts['advertised.url'] === null) {
     const problem = `${JSON.stringify(host)} is no name or address that a URL can carry, so nothing could reach this node; an address with a zone needs advertised.url beside it`
     throw invalidSettingError('listener.host', problem)
   }
-  const nodeId = integers['node.id']
-  const isVoter = config.peers === null || config.peers.some((peer) => peer.nodeId === nodeId)
   if (config.roles.controller && !isVoter) {
     throw invalidSettingError(
       'controller.quorum.voters',
@@ -180,6 +183,12 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
   return config
 }
 
+function resolveRoles(text: string, isVoter: boolean): NodeConfig['roles'] {
+  if (text === 'auto') return { broker: true, controller: isVoter }
+  const roles = text.split(',')
+  return { broker: roles.includes('broker'), controller: roles.includes('controller') }
+}
+
 function checkJournalSize(bytes: number): void {
   if (bytes === 0 || bytes >= JOURNAL_MIN_BYTES) return
   throw invalidSettingError(
@@ -201,7 +210,12 @@ function checkHeartbeatTimeout(
   }
 }
 
-const PATH_SETTINGS = ['log.dir', 'cluster.secret.file', ...Object.values(TLS_FILE_SETTINGS)] as const
+const PATH_SETTINGS = [
+  'log.dir',
+  'cluster.secret.file',
+  'bootstrap.admin.password.file',
+  ...Object.values(TLS_FILE_SETTINGS),
+] as const
 
 /** Shells do not expand `~` in config files, environment variables and `--name=~/x`. */
 function withTildesExpanded(config: NodeConfig): NodeConfig {

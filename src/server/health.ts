@@ -13,6 +13,8 @@ interface NodeIdentity {
 export interface HealthOptions {
   readonly identity: () => NodeIdentity
   readonly readiness: () => Readiness
+  /** What keeps a ready node from being in sync; null if nothing does. */
+  readonly outOfSyncReason: () => string | null
   readonly metrics: (request: HttpRequest) => Promise<HttpResponse>
   /** Why the node rejects writes; null if it accepts them. */
   readonly readOnlyReason: () => string | null
@@ -21,9 +23,9 @@ export interface HealthOptions {
 }
 
 /**
- * Serves /healthz (liveness), /readyz (readiness of each role as JSON; 503 until ready) and /metrics (Prometheus). Read-only mode
- * and stale metadata are reported but do not change the status: the node still serves reads, and a lost quorum would otherwise
- * take all brokers out of service at once.
+ * Serves /healthz (liveness), /readyz (readiness of each role as JSON; 503 until ready), /readyz/in-sync (the same, but also 503
+ * until the broker has rejoined its ISRs) and /metrics (Prometheus). Read-only mode and stale metadata are reported but do not
+ * change the status: the node still serves reads, and a lost quorum would otherwise take all brokers out of service at once.
  */
 export function healthHandler(options: HealthOptions): HttpHandler {
   return (request) => {
@@ -36,9 +38,11 @@ export function healthHandler(options: HealthOptions): HttpHandler {
       const body = `ok\n${stale}${readOnly === null ? '' : `read-only: ${readOnly}\n`}`
       return { status: 200, body, contentType: 'text/plain; charset=utf-8' }
     }
-    if (path !== '/readyz') return null
+    if (path !== '/readyz' && path !== '/readyz/in-sync') return null
     const warnings = options.warnings?.() ?? []
-    const readiness = options.readiness()
+    const serving = options.readiness()
+    const reason = serving.reason ?? (path === '/readyz' ? null : options.outOfSyncReason())
+    const readiness = { ...serving, ready: reason === null, reason }
     const report = {
       ...(isStale && { stale: STALE_METADATA_WARNING }),
       ...readiness,
@@ -70,10 +74,17 @@ export interface Readiness {
 
 /** A combined node is ready when its broker is, because unfencing requires a controller quorum. */
 export function computeReadiness(
-  node: Pick<Readiness, 'broker' | 'controller'> & { readonly isStopping: boolean },
+  node: Pick<Readiness, 'broker' | 'controller'> & {
+    readonly isStopping: boolean
+    readonly isBootstrapAdminPending?: boolean
+  },
 ): Readiness {
   const { broker, controller } = node
-  const reason = node.isStopping ? 'the node is stopping' : notReadyReason(broker, controller)
+  const adminReason =
+    node.isBootstrapAdminPending === true ? 'the bootstrap admin user does not exist yet' : null
+  const reason = node.isStopping
+    ? 'the node is stopping'
+    : (notReadyReason(broker, controller) ?? adminReason)
   return { ready: reason === null, reason, broker, controller }
 }
 

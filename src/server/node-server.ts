@@ -26,6 +26,7 @@ import { resolveAdvertisedUrl } from './advertised-url.ts'
 import type { NodeConfig } from './config.ts'
 import { withConsole } from './console.ts'
 import { computeReadiness, healthHandler, type Readiness } from './health.ts'
+import { InSyncLatch } from './in-sync-latch.ts'
 import { type KafkaListener, type KafkaListenerOptions, listenForKafka } from './kafka-listener.ts'
 import { withMemoryDefaults } from './memory-defaults.ts'
 import { downConvert } from './metadata-batch.ts'
@@ -37,6 +38,7 @@ import { makeSecurityServices } from './node-guard.ts'
 import { PeerConnections } from './peer-connections.ts'
 import { brokerSettings, storageSettings } from './role-settings.ts'
 import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
+import { BootstrapAdmin, readBootstrapAdmin } from './security/bootstrap-admin.ts'
 import { metricsWithAccessControl } from './security/metrics-access.ts'
 import { type PeerAddress, parseOrigins } from './setting-readers.ts'
 
@@ -62,6 +64,7 @@ export interface NodeServerOptions extends Pick<KafkaListenerOptions, 'defaultKa
 
 interface OptionsWithSecuredNetwork extends NodeServerOptions {
   readonly network: SecuredNetwork | null
+  readonly bootstrapAdmin: BootstrapAdmin | null
 }
 
 type Roles = Pick<MetricsSource, 'broker' | 'controller'>
@@ -74,6 +77,7 @@ interface NodeComponents extends Roles {
   readonly url: string
   readonly kafka: KafkaListener | null
   readonly heapTuning: Timer | undefined
+  readonly bootstrapAdmin: BootstrapAdmin | null
 }
 
 /**
@@ -122,8 +126,16 @@ export class NodeServer {
     if (path === null)
       throw new VltavaError('INVALID_CONFIG', 'log.dir: is needed; name the data directory with --data-dir.')
     const secret = secretOrRandom(options)
+    const admin = readBootstrapAdmin(config)
+    const bootstrapAdmin = admin === null ? null : new BootstrapAdmin(environment, admin)
     const network = await secureNetwork(environment, config)
-    const secured = { ...options, config, environment: network?.environment ?? environment, network }
+    const secured = {
+      ...options,
+      config,
+      environment: network?.environment ?? environment,
+      network,
+      bootstrapAdmin,
+    }
     // The data directory's disk limits apply only to the broker's partitions, so these settings follow the broker's metadata.
     const current = new CurrentSettings(config)
     const directory = await LogDirectory.open({
@@ -174,7 +186,7 @@ export class NodeServer {
 
   /** Whether the node is ready to serve requests, as GET /readyz reports it. */
   get isReady(): boolean {
-    return this.#stopping === null && readiness(this.#components).ready
+    return this.#stopping === null && readiness(this.#components, this.#components.bootstrapAdmin).ready
   }
 
   /** Stops the roles in order, flushes everything and leaves the clean-shutdown marker. Safe to call twice. */
@@ -187,6 +199,7 @@ export class NodeServer {
   async #stop(): Promise<void> {
     const { broker, controller, guard, peers, listeners, directory, heapTuning } = this.#components
     heapTuning?.cancel()
+    this.#components.bootstrapAdmin?.stop()
     this.#network?.stop()
     const failures: unknown[] = []
     const attempt = async (step: () => Promise<unknown> | undefined): Promise<void> => {
@@ -233,9 +246,10 @@ function randomId(environment: Environment): IncarnationId {
   return toBase64Url(bytes)
 }
 
-function readiness({ broker, controller }: Roles): Readiness {
+function readiness({ broker, controller }: Roles, bootstrapAdmin: BootstrapAdmin | null): Readiness {
   return computeReadiness({
     isStopping: broker?.isStopped === true,
+    isBootstrapAdminPending: bootstrapAdmin?.isPending === true,
     broker: broker?.readiness ?? null,
     controller: controller === null ? null : { leaderKnown: controller.controllerId !== null },
   })
@@ -247,7 +261,7 @@ async function assembleNodeComponents(
   secret: Uint8Array,
   current: CurrentSettings,
 ): Promise<NodeComponents> {
-  const { environment, config, software } = options
+  const { environment, config, software, bootstrapAdmin } = options
   const { clock, log } = environment
   const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment) }
   const guard = makeSecurityServices({ ...options, secret, broker: () => roles.broker })
@@ -304,7 +318,9 @@ async function assembleNodeComponents(
     options.network?.start(guard.metadata)
     await roles.controller?.start()
     roles.broker?.start()
-    return { directory, listeners, kafka, peers, ...roles, url, heapTuning: environment.tuneHeap?.() }
+    if (roles.broker !== null) bootstrapAdmin?.start(roles.broker)
+    const heapTuning = environment.tuneHeap?.()
+    return { directory, listeners, kafka, peers, ...roles, url, heapTuning, bootstrapAdmin }
   } catch (error) {
     peers.close()
     await Promise.all(listeners.map((open) => open.close()))
@@ -313,12 +329,13 @@ async function assembleNodeComponents(
 }
 
 function listen(
-  { environment, config, network }: OptionsWithSecuredNetwork,
+  { environment, config, network, bootstrapAdmin }: OptionsWithSecuredNetwork,
   roles: Required<MetricsSource>,
   directory: LogDirectory,
   onChannel: (channel: Channel) => void,
 ): Promise<Listener> {
   const metrics = new MetricsEndpoint(roles)
+  const inSync = new InSyncLatch(config.integers['node.id'])
   const listening: ListenOptions = {
     host: config.texts['listener.host'] ?? '127.0.0.1',
     port: config.integers['listener.port'],
@@ -329,7 +346,8 @@ function listen(
         clusterId: directory.clusterId,
         runId: directory.runId,
       }),
-      readiness: () => readiness(roles),
+      readiness: () => readiness(roles, bootstrapAdmin),
+      outOfSyncReason: () => (roles.broker === null ? null : inSync.outOfSyncReason(roles.broker.image)),
       metrics: metricsWithAccessControl(roles.guard, config, () => metrics.scrape()),
       warnings: network?.warnings,
       isMetadataStale: () => roles.broker?.isMetadataStale ?? false,

@@ -23,6 +23,7 @@ async function answers(options: Partial<HealthOptions>, path: string): Promise<s
   const handler = healthHandler({
     identity: () => ({ nodeId: 1, clusterId: 'c', runId: 'r' }),
     readiness: () => READY,
+    outOfSyncReason: () => null,
     readOnlyReason: () => null,
     metrics: () => Promise.resolve({ status: 200, body: 'metrics', contentType: 'text/plain' }),
     ...options,
@@ -33,6 +34,7 @@ async function answers(options: Partial<HealthOptions>, path: string): Promise<s
 
 describe('health', () => {
   const readiness = (): Readiness => FENCED
+  const outOfSyncReason = (): string => 'it lags'
   const readOnlyReason = (): string => 'its disk is 96 % full'
 
   it.each([
@@ -47,6 +49,14 @@ describe('health', () => {
     ['/readyz', {}, `200 ${READY_BODY}`],
     ['/readyz', { readiness }, `503 ${FENCED_BODY}`],
     ['/healthz', { readiness }, '200 ok\n'],
+    ['/readyz/in-sync', {}, `200 ${READY_BODY}`],
+    ['/readyz/in-sync', { readiness, outOfSyncReason }, `503 ${FENCED_BODY}`],
+    [
+      '/readyz/in-sync',
+      { outOfSyncReason },
+      `503 ${READY_BODY.replace('true,"reason":null', 'false,"reason":"it lags"')}`,
+    ],
+    ['/readyz', { outOfSyncReason }, `200 ${READY_BODY}`],
     ['/metrics', {}, '200 metrics'],
     ['/other', {}, null],
   ] as const)('%s with %j -> what it says', async (path, options, expected) => {

@@ -1,23 +1,13 @@
 // Identifies the program that listens on a local port, so that a command does not mistake another program for the cluster.
-import { get } from 'node:http'
 import { createServer } from 'node:net'
 import { VltavaError } from '../../model/errors.ts'
+import { type ReadyzResponse, requestReadyz } from './readyz-request.ts'
 
 const HOST = '127.0.0.1'
 const RESPONSE_TIMEOUT_MS = 1_000
 /** A node's response to GET /readyz is a few hundred bytes. */
-const RESPONSE_MAX_LENGTH = 64 * 1024
 
 /** The body of a node's response to GET /readyz. Release 0.1.0 did not include the node id. */
-export interface ReadyzResponse {
-  readonly ready: boolean
-  readonly nodeId?: number
-  readonly clusterId?: string | null
-  readonly runId?: string
-  readonly warnings?: readonly string[]
-}
-
-/** If a port is in use, throws an error that describes the program listening there. */
 export async function expectFreePorts(ports: readonly number[]): Promise<void> {
   for (const port of ports) {
     if (!(await isInUse(port))) continue
@@ -49,31 +39,5 @@ function describeListener(response: ReadyzResponse | 'http' | 'silence'): string
 
 /** Requests /readyz on a local port. Resolves to 'http' for another HTTP server, and to 'silence' without an HTTP response. */
 export function fetchReadyz(port: number): Promise<ReadyzResponse | 'http' | 'silence'> {
-  return new Promise((resolve) => {
-    let text: string | null = null
-    const request = get({ host: HOST, port, path: '/readyz' }, (response) => {
-      text = ''
-      response.setEncoding('utf8')
-      response.on('data', (part: string) => {
-        text += part
-        if (text!.length > RESPONSE_MAX_LENGTH) request.destroy()
-      })
-    })
-    // Use one deadline for the whole response: a server that trickles bytes would keep resetting a socket timeout.
-    const timer = setTimeout(() => request.destroy(), RESPONSE_TIMEOUT_MS)
-    request.on('error', () => {})
-    request.on('close', () => {
-      clearTimeout(timer)
-      resolve(text === null ? 'silence' : (parseReadyz(text) ?? 'http'))
-    })
-  })
-}
-
-function parseReadyz(text: string): ReadyzResponse | null {
-  try {
-    const response = JSON.parse(text) as ReadyzResponse | null
-    return typeof response?.ready === 'boolean' ? response : null
-  } catch {
-    return null
-  }
+  return requestReadyz({ host: HOST, port, path: '/readyz', timeoutMs: RESPONSE_TIMEOUT_MS })
 }

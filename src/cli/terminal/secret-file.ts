@@ -3,11 +3,12 @@ import { randomBytes } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { homedir } from 'node:os'
 import { addAbortSignal } from 'node:stream'
-import { decodeText } from '../../base/text-encoding.ts'
+import {
+  CREDENTIAL_FILE_MAX_BYTES,
+  decodeCredentialFile,
+  parsePasswordFile,
+} from '../../server/security/credential-file.ts'
 import { type Terminal, UsageError } from './terminal.ts'
-
-/** Large enough for any auth token in UTF-16. The limit stops an endless read of a wrong file such as /dev/zero. */
-const FILE_MAX_BYTES = 65_536
 
 export interface SecretFile {
   /** The file's path; null means stdin. */
@@ -17,20 +18,16 @@ export interface SecretFile {
 }
 
 export async function readPassword(file: SecretFile, terminal: Terminal): Promise<string> {
-  const [line = '', ...more] = (await readText(file, terminal))
-    .split(/[\r\n]/)
-    .filter((one) => one.trim() !== '')
-  if (more.length > 0) throw invalidFileError(file, 'has several lines; keep only the password')
-  // cmd.exe appends a space in `echo secret > file`. Reject rather than guess, which could set an unintended password.
-  if (line !== line.trim())
-    throw invalidFileError(file, 'has a blank before or behind the password; remove it')
-  return line
+  return parsePasswordFile(await readBytes(file, terminal), (problem) => invalidFileError(file, problem))
 }
 
 /** Reads an auth token, removing whitespace introduced by wrapping or indentation. */
 export async function readToken(file: SecretFile, terminal: Terminal): Promise<string> {
+  const content = decodeCredentialFile(await readBytes(file, terminal), (problem) =>
+    invalidFileError(file, problem),
+  )
   // Strip the quotes that `jq` prints without -r.
-  const text = (await readText(file, terminal)).trim().replace(/^"(.*)"$/s, '$1')
+  const text = content.trim().replace(/^"(.*)"$/s, '$1')
   const token = text.replace(/^bearer\s/i, '').replaceAll(/\s/g, '')
   // The bearer token syntax of RFC 6750, section 2.1.
   if (!/^[\w.~+/-]+=*$/.test(token))
@@ -48,24 +45,13 @@ export function expandHome(path: string): string {
   return path.replace(/^~(?=[/\\])/, homedir)
 }
 
-async function readText(file: SecretFile, terminal: Terminal): Promise<string> {
-  const bytes = await readBytes(file, terminal)
-  if (bytes.length > FILE_MAX_BYTES)
-    throw invalidFileError(file, `has more than ${FILE_MAX_BYTES} bytes; name a file of one line`)
-  const text = decodeText(bytes)
-  if (text.trim() === '') throw invalidFileError(file, 'is empty')
-  if (/[^\P{Cc}\r\n\t]|\ufffd/u.test(text))
-    throw invalidFileError(file, 'is no text in UTF-8 or UTF-16; save it as UTF-8')
-  return text
-}
-
 async function readBytes({ path, source }: SecretFile, terminal: Terminal): Promise<Buffer> {
   let bytes = Buffer.alloc(0)
   try {
     const input = path === null ? terminal.stdin : createReadStream(path)
     for await (const chunk of addAbortSignal(terminal.interrupted, input)) {
       bytes = Buffer.concat([bytes, chunk as Buffer])
-      if (bytes.length > FILE_MAX_BYTES) break
+      if (bytes.length > CREDENTIAL_FILE_MAX_BYTES) break
     }
     return bytes
   } catch (error) {

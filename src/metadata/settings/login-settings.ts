@@ -11,6 +11,15 @@ export const LOGIN_SETTINGS = {
     pattern: { regex: /^(off|optional|required)$/, meaning: 'off, optional or required' },
     doc: 'Whether native and Kafka clients must authenticate. With optional, unauthenticated clients are User:ANONYMOUS. A verified client certificate always counts as authentication.',
   },
+  'bootstrap.admin.password.file': {
+    ...TEXT_SETTING_BASE,
+    doc: 'A file with the password of the first user, whom the broker creates at startup if the cluster has no users. An existing password is never changed.',
+  },
+  'bootstrap.admin.user': {
+    ...TEXT_SETTING_BASE,
+    fallback: 'admin',
+    doc: 'The name of the user that bootstrap.admin.password.file creates. With the authorizer on, super.users must list it.',
+  },
   'sasl.enabled.mechanisms': {
     ...TEXT_SETTING_BASE,
     fallback: 'SCRAM-SHA-256,SCRAM-SHA-512,PLAIN,OAUTHBEARER',

@@ -88,16 +88,25 @@ export const NODE_SETTINGS = {
     { unit: 'count', fallback: 1, min: 0, max: 2 ** 31 - 1 },
     'The id of this node. Never reuse an id within a cluster.',
   ),
+  'node.id.from.hostname': {
+    type: 'text',
+    fallback: 'false',
+    form: 'name',
+    synonyms: { on: 'true', off: 'false' },
+    pattern: { regex: /^(true|false)$/, meaning: 'true or false' },
+    doc: 'Whether node.id is the ordinal in the host name, as in a StatefulSet: the host vltava-2 is node 2.',
+    clusterWide: false,
+  },
   'process.roles': {
     type: 'text',
     fallback: 'broker,controller',
     form: 'names',
     isList: true,
     pattern: {
-      regex: /^(broker|controller|broker,controller|controller,broker)$/,
-      meaning: '"broker", "controller" or both with a comma',
+      regex: /^(broker|controller|broker,controller|controller,broker|auto)$/,
+      meaning: '"broker", "controller" or both with a comma, or "auto"',
     },
-    doc: 'The roles of this node. A controller must be one of controller.quorum.voters.',
+    doc: 'The roles of this node. A controller must be one of controller.quorum.voters. With auto, the node is a broker, and also a controller if that list names it.',
     clusterWide: false,
   },
   'log.dir': {

@@ -252,7 +252,7 @@ const TLS_REQUIRED_REJECTION: UpgradeRejection = {
 }
 
 /** Served without TLS too, because health probes have no certificates. */
-const HEALTH_CHECK_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz'])
+const HEALTH_CHECK_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz', '/readyz/in-sync'])
 
 function rejectionResponse({ status, problem, isAboutTls }: UpgradeRejection): string {
   const body = `${problem}\n`

@@ -1,0 +1,111 @@
+// vltava health: probes the node on this machine, for container health checks and rolling restarts.
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Command, Option } from 'commander'
+import { printableLine } from '../base/printable.ts'
+import { expandTilde, readConfig } from '../server/config.ts'
+import { readConfigFile } from '../server/config-file.ts'
+import type { ConfigSource } from '../server/config-sources.ts'
+import { environmentVariable } from '../server/setting-names.ts'
+import { type ReadyzRequest, type ReadyzResponse, requestReadyz } from './local/readyz-request.ts'
+import { examples } from './terminal/help-text.ts'
+import { EXIT, printJson, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
+import { parseDuration, parseInteger } from './terminal/text-options.ts'
+
+const RESPONSE_TIMEOUT_MS = 4_000
+const POLL_INTERVAL_MS = 250
+const WAIT_MAX_MS = 7 * 86_400_000
+/** The probe reads no other setting: some may be valid only together with the options of `vltava serve`, which it cannot see. */
+const ADDRESS_SETTINGS = ['listener.host', 'listener.port'] as const
+
+interface HealthOptions {
+  readonly live?: boolean
+  readonly inSync?: boolean
+  readonly wait?: string
+  readonly config?: string
+  readonly host?: string
+  readonly port?: string
+  readonly json?: boolean
+}
+
+type Address = Pick<ReadyzRequest, 'host' | 'port'>
+
+interface ProbeResult {
+  readonly healthy: boolean
+  readonly message: string
+  /** The node's response; null if there was none. */
+  readonly node: ReadyzResponse | null
+}
+
+export function addHealthCommand(command: Command, terminal: Terminal, run: RunAction): void {
+  command
+    .addOption(new Option('--live', 'pass as soon as the node responds, ready or not').conflicts('inSync'))
+    .option('--in-sync', 'pass only once the broker has rejoined the ISR of all its partitions')
+    .option('--wait <duration>', 'keep trying for this long, such as 5m')
+    .option('--config <file>', "the node's config file, to find its address")
+    .option('--host <address>', 'the address of the node (default: from its settings, or 127.0.0.1)')
+    .option('--port <port>', 'the port of the node (default: from its settings, or 7101)')
+    .option('--json', 'print the result as JSON')
+    .addHelpText(
+      'after',
+      `\nExits with 0 if the check passes, and with 1 if not. It needs no credentials. For a whole cluster, use vltava cluster health.\n${examples('vltava health', 'vltava health --in-sync --wait 10m --config node.yaml')}`,
+    )
+    .action((options: HealthOptions) => run(() => health(options, terminal)))
+}
+
+async function health(options: HealthOptions, terminal: Terminal): Promise<number> {
+  const waitMs =
+    options.wait === undefined
+      ? 0
+      : parseDuration(options.wait, { option: '--wait', minMs: 0, maxMs: WAIT_MAX_MS })
+  const address = await nodeAddress(options, terminal)
+  const deadlineMs = performance.now() + waitMs
+  let result = await probe(address, options)
+  while (!result.healthy && performance.now() < deadlineMs) {
+    await sleep(POLL_INTERVAL_MS, undefined, { signal: terminal.interrupted })
+    result = await probe(address, options)
+  }
+  if (options.json === true) printJson(terminal, result)
+  else terminal.stdout.write(`${printableLine(result.message)}\n`)
+  return result.healthy ? EXIT.done : EXIT.failed
+}
+
+/** Finds the node's listener in the same environment variables and config file as `vltava serve`. */
+async function nodeAddress(options: HealthOptions, terminal: Terminal): Promise<Address> {
+  const { config: path = '' } = options
+  const file = path.trim() === '' ? null : await readConfigFile(expandTilde(path, '--config'))
+  const config = readConfig({
+    flags: {},
+    environment: pick(terminal.env, ADDRESS_SETTINGS.map(environmentVariable)),
+    file: file === null ? null : { ...file, values: pick(file.values, ADDRESS_SETTINGS) },
+  })
+  const host = options.host ?? config.texts['listener.host']!
+  const port =
+    options.port === undefined
+      ? config.integers['listener.port']
+      : parseInteger(options.port, { option: '--port', min: 1, max: 65_535 })
+  if (port === 0) throw new UsageError('the node picks a free port; name that port with --port')
+  return { host: loopbackIfWildcard(host.replace(/^\[(.*)\]$/, '$1')), port }
+}
+
+function pick(source: ConfigSource, names: readonly string[]): ConfigSource {
+  return Object.fromEntries(names.map((name) => [name, source[name]]))
+}
+
+function loopbackIfWildcard(host: string): string {
+  if (!/^[0.:]+$/.test(host)) return host
+  return host.includes(':') ? '::1' : '127.0.0.1'
+}
+
+async function probe(address: Address, { live, inSync }: HealthOptions): Promise<ProbeResult> {
+  const path = inSync === true ? '/readyz/in-sync' : '/readyz'
+  const node = await requestReadyz({ ...address, path, timeoutMs: RESPONSE_TIMEOUT_MS })
+  if (typeof node === 'string') {
+    const problem = node === 'silence' ? 'No node responds' : `The server does not serve Vltava's ${path}`
+    const message = `${problem} at ${address.host}, port ${address.port}. If the node listens elsewhere, use --config, --host or --port.`
+    return { healthy: false, message, node: null }
+  }
+  const state = node.ready ? `ready${inSync === true ? ' and in sync' : ''}` : `running, but ${node.reason}`
+  const notes = [node.stale, node.readOnly && `It refuses writes: ${node.readOnly}`].filter(Boolean)
+  const message = [`Node ${node.nodeId} is ${state}.`, ...notes].join(' ')
+  return { healthy: node.ready || live === true, message, node }
+}
