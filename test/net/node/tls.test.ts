@@ -278,6 +278,7 @@ describe('plain and TLS', () => {
     for (const [path, answer] of [
       ['/metrics', /^HTTP\S+ 400.*requires TLS/s],
       ['/readyz', /^HTTP\S+ 200/],
+      ['/readyz/in-sync', /^HTTP\S+ 200/],
     ] as const) {
       const raw = await RawSocket.open(listener.port)
       raw.write(`GET ${path} HTTP/1.0\r\nX-Forwarded-Proto: https\r\n\r\n`)
