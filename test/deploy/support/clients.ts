@@ -1,0 +1,48 @@
+// Vltava's client and kafkajs, as programs on a host of a test network.
+import { fileURLToPath } from 'node:url'
+import { expect } from 'vitest'
+import type { Host } from './network.ts'
+import { succeed } from './processes.ts'
+
+const PROGRAM = fileURLToPath(new URL('client.mjs', import.meta.url))
+
+export interface ClientOptions {
+  readonly protocol: 'native' | 'kafka'
+  /** URLs for the native protocol, and host:port for Kafka's. */
+  readonly bootstrap: readonly string[]
+  /** A new topic, which the client creates with six partitions. */
+  readonly topic: string
+  /** Default: 3. */
+  readonly replicationFactor?: number
+  readonly caFile?: string
+  readonly user?: string
+  readonly password?: string
+}
+
+export interface Load {
+  /** Resolves once the client has finished another send to every partition. */
+  progress(): Promise<void>
+  /** Stops sending, and asserts that no send failed and that every record can be read. Returns the brokers' addresses, sorted. */
+  finish(): Promise<string[]>
+}
+
+export function startLoad(host: Host, options: ClientOptions): Load {
+  const running = host.start([process.execPath, PROGRAM, JSON.stringify(options)])
+  return {
+    progress: () => running.waitForOutput(`round ${running.output().split(' sent\n').length} sent`),
+    async finish() {
+      const lastLine = (await succeed(running.kill('SIGTERM'))).trimEnd().split('\n').at(-1)!
+      const report = JSON.parse(lastLine) as { brokers: string[]; acknowledged: number }
+      expect(report, options.topic).toMatchObject({ failures: [], lost: [] })
+      expect(report.acknowledged).toBeGreaterThan(0)
+      return report.brokers
+    },
+  }
+}
+
+/** Writes to every partition and reads the records back. Returns the brokers' addresses that the client was given, sorted. */
+export async function roundTrip(host: Host, options: ClientOptions): Promise<string[]> {
+  const load = startLoad(host, options)
+  await load.progress()
+  return load.finish()
+}
