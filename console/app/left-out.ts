@@ -82,6 +82,7 @@ export {
   leftOut as Topic,
   WithoutCalls as Tracing,
   WithoutCalls as AclAdmin,
+  WithoutCalls as ClusterAdmin,
   WithoutCalls as QuotaAdmin,
   WithoutCalls as TokenAdmin,
   WithoutCalls as UserAdmin,

@@ -6,7 +6,14 @@ import { type CommonOptions, withClient, withConnectionOptions } from './termina
 import { examples } from './terminal/help-text.ts'
 import { formatColumns, plural } from './terminal/output.ts'
 import { ProgressLine } from './terminal/progress-line.ts'
-import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
+import {
+  EXIT,
+  isOutputTty,
+  printJson,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+} from './terminal/terminal.ts'
 import { parseId, parseInteger } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
@@ -47,27 +54,42 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
 }
 
 async function list(options: CommonOptions, terminal: Terminal): Promise<number> {
-  const brokers = await withClient(options, terminal, ({ admin }) => admin.brokers.list())
-  if (options.json === true) printJson(terminal, brokers)
-  else terminal.stdout.write(`${formatColumns(brokerTable(brokers))}\n`)
+  const [brokers, { controllerId }] = await withClient(options, terminal, ({ admin }) =>
+    Promise.all([admin.brokers.list(), admin.describeCluster()]),
+  )
+  if (options.json === true) {
+    printJson(terminal, brokers)
+    return EXIT.done
+  }
+  // Scripts parse the piped table, so its cells stay as they are and the active controller is named on stderr.
+  const marksActive = isOutputTty(terminal)
+  terminal.stdout.write(`${formatColumns(brokerTable(brokers, { marksActive }))}\n`)
+  const isMarked = marksActive && brokers.some(({ isActiveController }) => isActiveController)
+  if (!isMarked && controllerId !== null)
+    printToStderr(terminal, `Node ${controllerId} is the active controller.`)
   return EXIT.done
 }
 
-export function brokerTable(brokers: readonly BrokerListing[]): readonly (readonly string[])[] {
+export function brokerTable(
+  brokers: readonly BrokerListing[],
+  { marksActive = false } = {},
+): readonly (readonly string[])[] {
   const hasRacks = brokers.some(({ rack }) => rack !== null)
   const header = ['BROKER', 'STATE', ...(hasRacks ? ['RACK'] : []), 'REPLICAS', 'LEADS', 'ADDRESS']
   const rows = brokers.map((broker) => {
     const { id, url, isCordoned, rack, replicas, leaders } = broker
-    const state = `${brokerStateText(broker)}${isCordoned ? ', cordoned' : ''}`
+    const state = `${brokerStateText(broker, marksActive)}${isCordoned ? ', cordoned' : ''}`
     const shownRack = hasRacks ? [rack ?? '-'] : []
     return [String(id), state, ...shownRack, String(replicas), String(leaders), url]
   })
   return [header, ...rows]
 }
 
-function brokerStateText({ isFenced, isController, isReachable }: BrokerListing): string {
+function brokerStateText(broker: BrokerListing, marksActive: boolean): string {
+  const { isFenced, isController, isActiveController, isReachable } = broker
   if (isFenced) return 'fenced'
   if (isReachable === false) return 'unreachable'
+  if (marksActive && isActiveController) return 'alive, active controller'
   return isController ? 'alive, controller' : 'alive'
 }
 

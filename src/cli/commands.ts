@@ -15,8 +15,8 @@ export const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'cluster',
-    summary: 'run a local cluster, with one process for each broker',
-    load: async () => (await import('./cluster.ts')).addClusterCommands,
+    summary: 'run a local cluster; check the health of any cluster, and balance it',
+    load: async () => (await import('./cluster/cluster.ts')).addClusterCommands,
   },
   {
     usage: 'topic',

@@ -52,6 +52,7 @@ export type {
   Drained as DrainResult,
   DrainOptions,
 } from './admin/broker-admin.ts'
+export type { ClusterAdmin } from './admin/cluster-admin.ts'
 export type {
   AlterBrokerConfigsOptions,
   AlterConfigsOptions,
@@ -72,6 +73,17 @@ export type {
   ResetGroupOptions,
   ResetTarget,
 } from './admin/group-reset.ts'
+export type { ClusterHealthOptions } from './admin/health/check-health.ts'
+export type {
+  BrokerHealth,
+  ClusterHealth,
+  ClusterHealthStatus,
+  ClusterProblem,
+  ClusterProblemCode,
+  GroupCounts,
+  PartitionCounts,
+  QuorumHealth,
+} from './admin/health/health-report.ts'
 export type { Permissions, PermissionsOptions } from './admin/permissions.ts'
 export type {
   QuorumAdmin,

@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import { clusterStatus } from '../../src/cli/cluster.ts'
+import { clusterStatus } from '../../src/cli/cluster/status.ts'
 import type { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import type { Client } from '../../src/client/client.ts'
 import { createClient } from '../../src/client/node.ts'

@@ -92,7 +92,10 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['kafka', ['serving', 'data', 'admin', 'groups', 'policies', 'listener']],
   ['server', ['metrics', 'security', '.']],
   ['testing', ['network', 'process', 'recording', 'cluster', 'simulation', 'scenario', '.']],
-  ['cli', ['terminal', 'local', 'access', 'records', 'log', 'bench', 'chaos', 'stories', '.']],
+  [
+    'cli',
+    ['terminal', 'local', 'moves', 'cluster', 'access', 'records', 'log', 'bench', 'chaos', 'stories', '.'],
+  ],
 ])
 
 /** Cells of the table that hold for some files or for types only. */

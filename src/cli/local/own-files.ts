@@ -1,5 +1,5 @@
 // A local cluster may share its directory with other files, as with `--data-dir .`, and must not overwrite or delete them.
-import { readdirSync, rmSync } from 'node:fs'
+import { lstatSync, readdirSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { UsageError } from '../terminal/terminal.ts'
 import { localCaFileOf } from '../terminal/tls-options.ts'
@@ -16,9 +16,16 @@ export function rejectUnrelatedTlsDirectory(dataDir: string): void {
   throw new UsageError(`--data-dir: ${tlsDirectory(dataDir)} belongs to no cluster; name another directory`)
 }
 
-/** Deletes the files of a stopped cluster. Returns whether its directory was then empty and was deleted too. */
-export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): boolean {
-  const own = [
+export interface DeletedFiles {
+  /** The files and directories that existed. */
+  readonly paths: readonly string[]
+  /** Whether the cluster's directory was then empty, and was deleted too. */
+  readonly isDirectoryDeleted: boolean
+}
+
+/** Deletes the files of a stopped cluster. */
+export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): DeletedFiles {
+  const paths = [
     ...nodes.flatMap((node) => [node.dataDir, node.logFile]),
     tlsDirectory(dataDir),
     authEnabledMarkerPath(dataDir),
@@ -26,9 +33,9 @@ export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): boolean {
     `${clusterFilePath(dataDir)}.tmp`,
     // Delete cluster.json last, so that an interrupted deletion can be retried.
     clusterFilePath(dataDir),
-  ]
-  for (const path of own) rmSync(path, { recursive: true, force: true })
-  if (readdirSync(dataDir).length > 0) return false
-  rmSync(dataDir, { recursive: true })
-  return true
+  ].filter((path) => lstatSync(path, { throwIfNoEntry: false }) !== undefined)
+  for (const path of paths) rmSync(path, { recursive: true, force: true })
+  const isDirectoryDeleted = readdirSync(dataDir).length === 0
+  if (isDirectoryDeleted) rmSync(dataDir, { recursive: true })
+  return { paths, isDirectoryDeleted }
 }

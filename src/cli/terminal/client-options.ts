@@ -69,6 +69,7 @@ export async function withClient<T>(
   options: CommonOptions,
   terminal: Terminal,
   task: (client: Client) => Promise<T>,
+  { warnsOfStaleMetadata = true } = {},
 ): Promise<T> {
   const bootstrap = resolveBootstrap(options, terminal)
   const client = createClient({
@@ -87,7 +88,7 @@ export async function withClient<T>(
   interrupted.addEventListener('abort', interrupt, { once: true })
   try {
     interrupted.throwIfAborted()
-    return await withStaleMetadataWarning(client, terminal, task)
+    return await (warnsOfStaleMetadata ? withStaleMetadataWarning(client, terminal, task) : task(client))
   } catch (thrown) {
     if (!(thrown instanceof VltavaError)) throw thrown
     // Escape control characters and newlines, because errors from the cluster can quote client-supplied strings.

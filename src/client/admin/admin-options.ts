@@ -22,9 +22,11 @@ import type { TopicPartition } from '../common/topic-partition.ts'
 const INT32_MIN = -(2 ** 31)
 const INT32_MAX = 2 ** 31 - 1
 
+export const TIMEOUT_MIN_MS = 100
+
 export const TIMEOUT_OPTIONS = {
   /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
-  timeoutMs: integerOption({ min: 100, max: 300_000, fallback: 30_000 }),
+  timeoutMs: integerOption({ min: TIMEOUT_MIN_MS, max: 300_000, fallback: 30_000 }),
   /** Aborts the call and stops its retries. It rejects with ABORTED, which is `definite` unless a change was already sent. */
   signal: SIGNAL_OPTION,
 } as const

@@ -50,6 +50,7 @@ import {
   type TimeoutOptions,
 } from './admin-options.ts'
 import { BrokerAdmin } from './broker-admin.ts'
+import { ClusterAdmin } from './cluster-admin.ts'
 import { ClusterSummaryAdmin } from './cluster-summary-admin.ts'
 import {
   type AlterConfigsOptions,
@@ -182,6 +183,8 @@ export type { PartitionOffsets, ReplicaState }
  */
 export class Admin {
   readonly #context: ClientContext
+  /** Checks the health of the cluster, and balances it. */
+  readonly cluster: ClusterAdmin
   /** Manages the controller quorum. */
   readonly quorum: QuorumAdmin
   /** Cluster summaries for the console. */
@@ -201,6 +204,7 @@ export class Admin {
 
   constructor(context: ClientContext) {
     this.#context = context
+    this.cluster = new ClusterAdmin(context)
     this.quorum = new QuorumAdmin(context)
     this.surveys = new ClusterSummaryAdmin(context)
     this.tokens = new TokenAdmin(context)

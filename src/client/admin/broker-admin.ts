@@ -59,6 +59,8 @@ export interface BrokerListing extends MaybeStale {
   readonly isReachable?: boolean
   /** Whether the node is a voter of the controller quorum. */
   readonly isController: boolean
+  /** Present only on the active controller. No broker has it while there is none, or if that node is a controller only. */
+  readonly isActiveController?: true
   /** The broker's `broker.rack`; null if it has none. */
   readonly rack: string | null
   /** A cordoned broker is assigned no new replicas. */
@@ -104,6 +106,7 @@ export class BrokerAdmin {
         ...{ id, url, isFenced, isController, rack, isCordoned },
         replicas: partitions.filter(({ replicas }) => replicas.includes(id)).length,
         leaders: partitions.filter(({ leader }) => leader === id).length,
+        ...(id === controllerId && { isActiveController: true as const }),
       }))
       .toSorted((a, b) => a.id - b.id)
   }

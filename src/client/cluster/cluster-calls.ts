@@ -281,6 +281,12 @@ export class ClusterRequests {
     }
   }
 
+  /** Waits between the rounds of a long call. Throws ABORTED or CLOSED. */
+  async pause(ms: number): Promise<void> {
+    await this.abort.step(() => this.#backoffSleeper.sleep(ms))
+    if (this.#backoffSleeper.isStopped) throw closedError('client')
+  }
+
   /** Returns FENCED_LEADER_EPOCH if the response's leader epoch is outdated, since a deposed leader may report stale offsets. */
   #staleLeaderError(
     topic: TopicView,

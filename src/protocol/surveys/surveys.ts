@@ -72,6 +72,10 @@ export const surveyBroker = defineApi({
     bytesIn: nonNegativeInteger,
     /** Bytes sent to consumers. */
     bytesOut: nonNegativeInteger,
+    /** Whether the broker has begun a graceful shutdown. */
+    isStopping: withOmittedFallback(boolean(), false),
+    /** The most replicas that fit into the broker's memory; null if not reported. */
+    replicasMax: withOmittedFallback(nullable(nonNegativeInteger), null),
   }),
   errors: [],
 })

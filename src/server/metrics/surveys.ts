@@ -10,6 +10,7 @@ import { nonObserverReplicas, type TopicImage } from '../../metadata/cluster-ima
 import { minIsrLookup } from '../../metadata/eligible-replicas.ts'
 import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import type { Router } from '../../net/router.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import {
@@ -87,6 +88,8 @@ function brokerStats({
     leaders: countWhere(broker.registry.hostedPartitions, ({ leader }) => leader !== null),
     clockMs: Math.floor(environment.clock.monotonicMs()),
     ...traffic,
+    isStopping: broker.isStopped,
+    replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
   }
 }
 

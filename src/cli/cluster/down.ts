@@ -1,0 +1,53 @@
+// vltava cluster down: stops the local cluster, and deletes it on request.
+import { relative, resolve } from 'node:path'
+import type { Command } from 'commander'
+import { LocalCluster } from '../local/local-cluster.ts'
+import { deleteClusterFiles } from '../local/own-files.ts'
+import { examples } from '../terminal/help-text.ts'
+import { plural } from '../terminal/output.ts'
+import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { DATA_DIR_OPTION } from './data-dir-option.ts'
+
+export const STOP_TIMEOUT_MS = 15_000
+
+export function addDownCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+  cluster
+    .command('down')
+    .description('stop the brokers and keep their data')
+    .option(...DATA_DIR_OPTION)
+    .option('--delete-data', 'also delete the files of the cluster; requires --yes')
+    .option('--yes', 'confirm --delete-data')
+    .addHelpText('after', examples('vltava cluster down --delete-data --yes'))
+    .action((options: { dataDir: string; deleteData?: boolean; yes?: boolean }) =>
+      run(() => down(options, terminal)),
+    )
+}
+
+async function down(
+  options: { dataDir: string; deleteData?: boolean; yes?: boolean },
+  terminal: Terminal,
+): Promise<number> {
+  const cluster = LocalCluster.load(options.dataDir)
+  if (options.deleteData === true && options.yes !== true) {
+    throw new UsageError(
+      `--delete-data deletes the cluster in ${resolve(options.dataDir)} with all records; add --yes if you mean it`,
+    )
+  }
+  const running = cluster.runningNodes().length
+  const killed = await cluster.stop(STOP_TIMEOUT_MS)
+  if (running === 0) printToStderr(terminal, 'No broker was running.')
+  else if (killed.length === 0) printToStderr(terminal, `${plural(running, 'broker')} stopped.`)
+  else printToStderr(terminal, `Brokers ${killed.join(', ')} did not stop in time and were killed.`)
+  if (options.deleteData === true) deleteCluster(cluster, terminal)
+  return EXIT.done
+}
+
+function deleteCluster(cluster: LocalCluster, terminal: Terminal): void {
+  const { dataDir, nodes } = cluster
+  const { paths, isDirectoryDeleted } = deleteClusterFiles(cluster)
+  const names = paths.map((path) => relative(dataDir, path)).join(', ')
+  const where = isDirectoryDeleted ? `${dataDir} with` : `from ${dataDir}`
+  printToStderr(terminal, `Deleted ${where} all data of ${plural(nodes.length, 'broker')}: ${names}.`)
+  if (!isDirectoryDeleted)
+    printToStderr(terminal, `${dataDir} stays, because it has files that are not the cluster's.`)
+}

@@ -1,0 +1,162 @@
+// vltava cluster health: checks any cluster over the network.
+import type { Command } from 'commander'
+import { printableLine } from '../../base/printable.ts'
+import { HEALTH_TIMEOUT_RANGE_MS, HEALTH_WAIT_MAX_MS } from '../../client/admin/health/check-health.ts'
+import type {
+  BrokerHealth,
+  ClusterHealth,
+  ClusterHealthStatus,
+  ClusterProblem,
+} from '../../client/admin/health/health-report.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { withFlagNames } from '../terminal/flag-names.ts'
+import { examples } from '../terminal/help-text.ts'
+import { formatByteSize, formatColumns, formatCount, table } from '../terminal/output.ts'
+import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+import { parseDuration } from '../terminal/text-options.ts'
+
+const WAIT_DEFAULT = '5m'
+
+const EXIT_CODES: Readonly<Record<ClusterHealthStatus, number>> = {
+  healthy: EXIT.done,
+  unknown: EXIT.failed,
+  degraded: EXIT.degraded,
+  unavailable: EXIT.unavailable,
+}
+
+const HEADLINES: Readonly<Record<ClusterHealthStatus, string>> = {
+  healthy: 'The cluster is healthy.',
+  unknown: 'The health of the cluster is unknown.',
+  degraded: 'The cluster is degraded.',
+  unavailable: 'The cluster is unavailable, in whole or in part.',
+}
+
+interface HealthOptions extends CommonOptions {
+  readonly wait?: string | true
+  readonly timeout: string
+  readonly strict?: boolean
+}
+
+export function addHealthCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+  withConnectionOptions(cluster.command('health'))
+    .description('check the quorum, brokers, partitions, disks, versions and consumer groups of any cluster')
+    .option(
+      '--wait [duration]',
+      `check again until the cluster is reachable and healthy, for at most this long (${WAIT_DEFAULT} without a value)`,
+    )
+    .option('--strict', 'count warnings as degraded: stalled groups, low disk space, mixed versions')
+    .option(
+      '--timeout <duration>',
+      'the time limit of one check; a node gets a fifth of it to respond',
+      '15s',
+    )
+    .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      '\nThe exit code is 0 if the cluster is healthy, 3 if it is degraded, 4 if it is unavailable, and 1 if that is unknown.',
+    )
+    .addHelpText(
+      'after',
+      examples('vltava cluster health -b 10.0.0.1:7101', 'vltava cluster health --wait 10m --json'),
+    )
+    .action((options: HealthOptions) => run(() => health(options, terminal)))
+}
+
+async function health(options: HealthOptions, terminal: Terminal): Promise<number> {
+  const wait = options.wait === true ? WAIT_DEFAULT : options.wait
+  const { min: minMs, max: maxMs } = HEALTH_TIMEOUT_RANGE_MS
+  const waitMs =
+    wait === undefined ? 0 : parseDuration(wait, { option: '--wait', minMs: 0, maxMs: HEALTH_WAIT_MAX_MS })
+  const timeoutMs = parseDuration(options.timeout, { option: '--timeout', minMs, maxMs })
+  let reported = ''
+  const onWaiting = ({ problems }: ClusterHealth): void => {
+    // Counts and timings change with every check, so only another kind of problem gets a line.
+    const { code, message } = problems[0]!
+    if (code !== reported) printToStderr(terminal, `Waiting: ${message}`)
+    reported = code
+  }
+  const found = await withClient(
+    options,
+    terminal,
+    ({ admin }) =>
+      admin.cluster.health({
+        waitMs,
+        timeoutMs,
+        onWaiting,
+        strict: options.strict,
+        signal: terminal.interrupted,
+      }),
+    { warnsOfStaleMetadata: false },
+  )
+  if (options.json === true) printJson(terminal, found)
+  else terminal.stdout.write(formatHealth(found))
+  return EXIT_CODES[found.status]
+}
+
+export function formatHealth(health: ClusterHealth): string {
+  const { status, problems, clusterId, brokers } = health
+  const details =
+    clusterId === null
+      ? []
+      : [
+          `${formatColumns(summaryRows(health))}\n`,
+          table('BROKER STATE VERSION DISK-FREE ADDRESS', brokers.map(brokerRow)),
+        ]
+  return [`${HEADLINES[status]}\n`, ...details, ...problems.map(formatProblem)].join('\n')
+}
+
+function summaryRows({
+  clusterId,
+  quorum,
+  brokers,
+  partitions,
+  groups,
+}: ClusterHealth): readonly (readonly string[])[] {
+  const counts = (total: number, parts: Readonly<Record<string, number>>): string =>
+    [
+      formatCount(total),
+      ...Object.entries(parts).map(([words, count]) => `${formatCount(count)} ${words}`),
+    ].join(', ')
+  const rows = {
+    cluster: clusterId,
+    quorum:
+      quorum &&
+      `${quorum.voters.length - quorum.silentVoters.length} of ${quorum.voters.length} voters up, node ${quorum.leaderId} is the active controller`,
+    brokers: `${brokers.filter(({ state }) => state === 'up').length} of ${brokers.length} up`,
+    partitions:
+      partitions &&
+      counts(partitions.total, {
+        offline: partitions.offline,
+        'below minimum': partitions.belowMinimum,
+        'under-replicated': partitions.underReplicated,
+      }),
+    groups:
+      groups &&
+      counts(groups.total, { stalled: groups.stalled.length, 'falling behind': groups.fallingBehind.length }),
+  }
+  return Object.entries(rows).map(([name, text]) => [name, text ?? 'unknown'])
+}
+
+function brokerRow({
+  id,
+  state,
+  software,
+  diskBytes,
+  diskFreeBytes,
+  url,
+}: BrokerHealth): readonly (string | null)[] {
+  const disk =
+    diskBytes === null || diskFreeBytes === null
+      ? null
+      : `${formatByteSize(diskFreeBytes)} of ${formatByteSize(diskBytes)}`
+  return [String(id), state, software, disk, url]
+}
+
+function formatProblem({ severity, message, advice, command }: ClusterProblem): string {
+  const lines = [
+    `${severity}: ${withFlagNames(message)}`,
+    `  ${advice}`,
+    ...(command === null ? [] : [`  See: ${command}`]),
+  ]
+  return `${lines.map(printableLine).join('\n')}\n`
+}

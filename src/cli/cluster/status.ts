@@ -1,0 +1,189 @@
+// vltava cluster status: the brokers and the active controller of the local cluster, or of one that the command line names.
+import type { Command } from 'commander'
+import type { ClusterDescription } from '../../client/admin/admin.ts'
+import { createClient } from '../../client/node.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { kafkaAddressOf } from '../local/kafka-ports.ts'
+import { LocalCluster } from '../local/local-cluster.ts'
+import { requiresAuth, secretFilePath } from '../local/local-lock.ts'
+import { localClientTls } from '../local/local-tls.ts'
+import { fetchReadyz } from '../local/port-probe.ts'
+import {
+  type CommonOptions,
+  namesCluster,
+  withClient,
+  withConnectionOptions,
+} from '../terminal/client-options.ts'
+import { examples } from '../terminal/help-text.ts'
+import { clusterSecretAuth } from '../terminal/login-options.ts'
+import { formatColumns } from '../terminal/output.ts'
+import { warnOfStaleMetadata } from '../terminal/stale-warning.ts'
+import { EXIT, printJson, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { DATA_DIR_OPTION } from './data-dir-option.ts'
+
+const STATUS_TIMEOUT_MS = 2_000
+
+interface BrokerStatus {
+  readonly id: number
+  readonly url: string
+  /** host:port of the broker's Kafka listener; null if it has none. */
+  readonly kafka: string | null
+  readonly pid: number | null
+  readonly state: 'up' | 'fenced' | 'down'
+}
+
+export interface ClusterStatus {
+  /** Set if brokers are running but none of them can reach an active controller. */
+  readonly isStale?: true
+  readonly clusterId: string | null
+  readonly controller: number | null
+  readonly brokers: readonly BrokerStatus[]
+  readonly warnings?: readonly string[]
+}
+
+interface StatusOptions extends CommonOptions {
+  readonly dataDir: string
+}
+
+export function addStatusCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+  withConnectionOptions(cluster.command('status'))
+    .description('show the brokers and the active controller')
+    .option(...DATA_DIR_OPTION)
+    .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      '\nIt shows the local cluster unless --bootstrap or --profile is given. The environment and the current profile do not count.',
+    )
+    .addHelpText('after', examples('vltava cluster status', 'vltava cluster status -b 10.0.0.1:7101'))
+    .action((options: StatusOptions, command: Command) =>
+      run(() => {
+        if (namesCluster(options) && command.getOptionValueSource('dataDir') === 'cli')
+          throw new UsageError('--data-dir names a local cluster; give it without --bootstrap and --profile')
+        return status(options, terminal)
+      }),
+    )
+}
+
+function isUp(described: ClusterDescription | null, id: number): boolean {
+  const registered = described?.brokers.find(({ brokerId }) => brokerId === id)
+  return registered?.fenced === false && (described?.reachableBrokers?.includes(id) ?? true)
+}
+
+/** Has the shape of a local cluster's status. The metadata has neither process ids nor Kafka addresses. */
+async function remoteStatus(options: CommonOptions, terminal: Terminal): Promise<ClusterStatus> {
+  const described = await withClient(options, terminal, ({ admin }) => admin.describeCluster(), {
+    warnsOfStaleMetadata: false,
+  })
+  const brokers = described.brokers.map(
+    ({ brokerId: id, url }): BrokerStatus => ({
+      id,
+      url,
+      pid: null,
+      state: isUp(described, id) ? 'up' : 'fenced',
+      kafka: null,
+    }),
+  )
+  return {
+    ...(described.isStale && { isStale: true }),
+    clusterId: described.clusterId,
+    controller: described.controllerId,
+    brokers: brokers.toSorted((a, b) => a.id - b.id),
+  }
+}
+
+/** A running broker that does not respond is reported as fenced. */
+export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatus> {
+  const running = cluster.runningNodes()
+  const urls = running.map((node) => node.url)
+  const described = running.length === 0 ? null : await tryDescribeCluster(cluster, urls)
+  const brokers = cluster.nodes.map((node): BrokerStatus => {
+    const isRunning = running.includes(node)
+    const state = !isRunning ? 'down' : isUp(described, node.id) ? 'up' : 'fenced'
+    return {
+      id: node.id,
+      url: node.url,
+      pid: isRunning ? node.process!.pid : null,
+      state,
+      kafka: kafkaAddressOf(node),
+    }
+  })
+  const controller = described?.controllerId ?? null
+  const isAlive = brokers.some(({ id, state }) => id === controller && state !== 'down')
+  const warnings = await fetchWarnings(cluster)
+  return {
+    ...(running.length > 0 && !isAlive && { isStale: true }),
+    clusterId: described?.clusterId ?? null,
+    controller: isAlive ? controller : null,
+    brokers,
+    ...(warnings.length > 0 && { warnings }),
+  }
+}
+
+export async function fetchWarnings(cluster: LocalCluster): Promise<readonly string[]> {
+  const running = cluster.runningNodes()
+  const responses = await Promise.all(running.map(({ port }) => fetchReadyz(port)))
+  return responses.flatMap((response, i) =>
+    typeof response === 'string'
+      ? []
+      : (response.warnings ?? []).map((text) => `broker ${running[i]!.id}: ${text}`),
+  )
+}
+
+/** Describes the cluster; null on failure. Authenticates only if required, because nodes of release 0.1.0 lack authentication. */
+async function tryDescribeCluster(
+  cluster: LocalCluster,
+  urls: readonly string[],
+  authenticates = requiresAuth(cluster.dataDir),
+): Promise<ClusterDescription | null> {
+  const tls = await localClientTls(cluster.dataDir)
+  const auth = authenticates
+    ? await clusterSecretAuth(secretFilePath(cluster.dataDir), 'the cluster secret')
+    : null
+  const client = createClient({
+    bootstrap: [...urls],
+    tls,
+    auth,
+    connectTimeoutMs: STATUS_TIMEOUT_MS,
+    log: null,
+  })
+  try {
+    return await client.admin.describeCluster()
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    const isDenied =
+      error.code === 'SASL_AUTHENTICATION_FAILED' || error.code === 'CLUSTER_AUTHORIZATION_FAILED'
+    return isDenied && !authenticates ? await tryDescribeCluster(cluster, urls, true) : null
+  } finally {
+    await client.close()
+  }
+}
+
+async function status(options: StatusOptions, terminal: Terminal): Promise<number> {
+  const found = namesCluster(options)
+    ? await remoteStatus(options, terminal)
+    : await clusterStatus(LocalCluster.load(options.dataDir))
+  if (found.isStale)
+    warnOfStaleMetadata(
+      terminal,
+      found.brokers.filter(({ state }) => state !== 'up').map(({ id }) => id),
+    )
+  if (options.json === true) {
+    printJson(terminal, found)
+    return EXIT.done
+  }
+  const rows = found.brokers.map(({ id, url, pid, state }) => [
+    String(id),
+    url,
+    pid === null ? '-' : String(pid),
+    state,
+  ])
+  terminal.stdout.write(
+    `cluster ${found.clusterId ?? '(not reachable)'}, controller ${found.controller ?? '(none)'}\n`,
+  )
+  terminal.stdout.write(`${formatColumns([['BROKER', 'URL', 'PID', 'STATE'], ...rows])}\n`)
+  // Print the Kafka addresses below the table, because scripts expect each row to end with the broker's state.
+  const kafka = found.brokers.flatMap((broker) => broker.kafka ?? [])
+  if (kafka.length > 0) terminal.stdout.write(`Kafka's clients connect to ${kafka.join(',')}\n`)
+  for (const warning of found.warnings ?? []) terminal.stdout.write(`Warning: ${warning}\n`)
+  return EXIT.done
+}

@@ -1,0 +1,191 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Command } from 'commander'
+import type { NodeConfig } from '../../server/config.ts'
+import { chooseKafkaPorts, kafkaAddressOf } from '../local/kafka-ports.ts'
+import { LocalCluster } from '../local/local-cluster.ts'
+import { enableAuth, loginInstructions, requiresAuth } from '../local/local-lock.ts'
+import { howToTrustCaMessage } from '../local/local-tls.ts'
+import { rejectUnrelatedTlsDirectory } from '../local/own-files.ts'
+import { expectFreePorts } from '../local/port-probe.ts'
+import { expectDistinctAddresses, parseUpSettings } from '../local/up-settings.ts'
+import { examples } from '../terminal/help-text.ts'
+import { plural } from '../terminal/output.ts'
+import {
+  EXIT,
+  printLinesToStderr,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+} from '../terminal/terminal.ts'
+import { collectRepeatedOption, parseInteger, parseOptionalInteger } from '../terminal/text-options.ts'
+import { DATA_DIR_OPTION } from './data-dir-option.ts'
+import { STOP_TIMEOUT_MS } from './down.ts'
+import { fetchWarnings } from './status.ts'
+
+const READY_TIMEOUT_MS = 30_000
+const BROKER_EXIT_POLL_MS = 500
+const PORT_MAX = 65_535
+
+interface UpOptions {
+  readonly brokers?: string
+  readonly dataDir: string
+  readonly basePort?: string
+  readonly set: readonly string[]
+  readonly tls?: boolean
+  readonly locked?: boolean
+  readonly detach?: boolean
+}
+
+export function addUpCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+  cluster
+    .command('up')
+    .description('start the brokers; if the cluster exists, start those that are down')
+    .option('--brokers <count>', 'the number of brokers, 1 to 9 (default: 3)')
+    .option(...DATA_DIR_OPTION)
+    .option(
+      '--base-port <port>',
+      'the port of the first broker (default: 7101, or the port that the cluster had)',
+    )
+    .option(
+      '--set <name=value>',
+      'a setting for the brokers that this command starts; may be repeated; "vltava serve --help" lists them',
+      collectRepeatedOption,
+      [],
+    )
+    .option('--tls', 'create a local CA and certificates, and require TLS from now on')
+    .option('--locked', 'like --tls, and also require authentication and ACLs from now on')
+    .option('-d, --detach', 'return when the brokers are ready, and leave them running in the background')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava cluster up --detach',
+        'vltava cluster up --brokers 5 --set broker.session.timeout.ms=5s',
+      ),
+    )
+    .action((options: UpOptions) => run(() => up(options, terminal)))
+}
+
+async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Promise<LocalCluster> {
+  const brokers = parseOptionalInteger(options.brokers, { option: '--brokers', min: 1, max: 9 })
+  const basePort = parseOptionalInteger(options.basePort, {
+    option: '--base-port',
+    min: 1,
+    max: PORT_MAX - 8,
+  })
+  if (!LocalCluster.exists(options.dataDir)) {
+    const ports = Array.from({ length: brokers ?? 3 }, (_, i) => (basePort ?? 7101) + i)
+    // Validate the addresses before creating any directory, so that the user can retry with other options.
+    expectDistinctAddresses(config, ports.length)
+    rejectUnrelatedTlsDirectory(options.dataDir)
+    await expectFreePorts(ports)
+    return LocalCluster.create({ dataDir: options.dataDir, brokers: brokers ?? 3, ports })
+  }
+  const cluster = LocalCluster.load(options.dataDir)
+  if (brokers !== null && brokers !== cluster.nodes.length) {
+    throw new UsageError(
+      `--brokers: the cluster in ${cluster.dataDir} has ${cluster.nodes.length} brokers; use another --data-dir for a new one`,
+    )
+  }
+  expectDistinctAddresses(config, cluster.nodes.length)
+  if (basePort !== null && basePort !== cluster.nodes[0]!.port) {
+    if (cluster.runningNodes().length > 0) {
+      throw new UsageError(
+        `--base-port: the cluster in ${cluster.dataDir} runs with base port ${cluster.nodes[0]!.port}; stop it first`,
+      )
+    }
+    cluster.reassignPorts(basePort)
+  }
+  await expectFreePorts(cluster.stoppedNodes().map(({ port }) => port))
+  return cluster
+}
+
+function prepareAuth(cluster: LocalCluster): void {
+  if (cluster.runningNodes().length === 0) enableAuth(cluster.dataDir)
+  else if (!requiresAuth(cluster.dataDir))
+    throw new UsageError(`--locked: the cluster in ${cluster.dataDir} runs without it; stop it first`)
+}
+
+function prepareTls(cluster: LocalCluster): void {
+  if (cluster.runningNodes().length === 0) cluster.useTls()
+  else if (!cluster.hasTls)
+    throw new UsageError(`--tls: the cluster in ${cluster.dataDir} runs without TLS; stop it first`)
+}
+
+async function up(options: UpOptions, terminal: Terminal): Promise<number> {
+  terminal.requireGracefulStop((signal) =>
+    printToStderr(
+      terminal,
+      terminal.interrupted.aborted ? 'Still stopping ...' : `${signal} ignored: no terminal`,
+    ),
+  )
+  const { fromSetFlags: settings, config } = parseUpSettings(options.set, terminal.env)
+  const firstKafkaPort = config.named.has('kafka.listener.port') ? config.integers['kafka.listener.port'] : 0
+  const kafkaPort = parseInteger(String(firstKafkaPort), {
+    option: 'kafka.listener.port',
+    min: -1,
+    max: PORT_MAX - 8,
+  })
+  const cluster = await createOrLoadCluster(options, config)
+  if (options.locked === true) prepareAuth(cluster)
+  if (options.tls === true || cluster.hasTls || requiresAuth(cluster.dataDir)) prepareTls(cluster)
+  await chooseKafkaPorts(cluster, kafkaPort)
+  const started = cluster.stoppedNodes()
+  if (started.length === 0) {
+    printToStderr(
+      terminal,
+      `All ${plural(cluster.nodes.length, 'broker')} of ${cluster.dataDir} run already.`,
+    )
+    return EXIT.done
+  }
+  const stopStarted = async (): Promise<void> => {
+    for (const node of started) cluster.signal(node.id, 'SIGTERM')
+    for (const node of started)
+      if (!(await cluster.whenStopped(node.id, STOP_TIMEOUT_MS))) cluster.signal(node.id, 'SIGKILL')
+  }
+  try {
+    for (const node of started) cluster.start(node.id, settings)
+    await cluster.whenReady(READY_TIMEOUT_MS, terminal.interrupted)
+  } catch (error) {
+    await stopStarted()
+    throw error
+  }
+  printToStderr(
+    terminal,
+    `${plural(cluster.nodes.length, 'broker')} up in ${cluster.dataDir}: ${cluster.bootstrap}`,
+  )
+  const kafka = cluster.nodes.flatMap((node) => kafkaAddressOf(node) ?? [])
+  if (kafka.length > 0) printToStderr(terminal, `Kafka's clients connect to ${kafka.join(',')}`)
+  if (config.texts['console.enable'] === 'true')
+    printToStderr(terminal, `The console is at ${cluster.nodes[0]!.url.replace(/^ws/, 'http')}/`)
+  if (cluster.hasTls) printLinesToStderr(terminal, howToTrustCaMessage(cluster.dataDir))
+  if (requiresAuth(cluster.dataDir)) printLinesToStderr(terminal, loginInstructions(cluster))
+  for (const warning of await fetchWarnings(cluster)) printToStderr(terminal, `Warning: ${warning}`)
+  if (options.detach === true) {
+    printToStderr(terminal, `Stop them with: vltava cluster down --data-dir ${options.dataDir}`)
+    return EXIT.done
+  }
+  printToStderr(terminal, 'Press Ctrl-C to stop.')
+  return reportExitsUntilInterrupted(cluster, terminal)
+}
+
+async function reportExitsUntilInterrupted(cluster: LocalCluster, terminal: Terminal): Promise<number> {
+  const alive = new Set(cluster.nodes)
+  while (!terminal.interrupted.aborted && alive.size > 0) {
+    await delay(BROKER_EXIT_POLL_MS, undefined, { signal: terminal.interrupted }).catch(() => {})
+    for (const node of alive) {
+      if (cluster.isRunning(node)) continue
+      alive.delete(node)
+      if (!terminal.interrupted.aborted)
+        printToStderr(terminal, `Broker ${node.id} ended; its log is ${node.logFile}`)
+    }
+  }
+  if (!terminal.interrupted.aborted) return EXIT.failed
+  printToStderr(terminal, 'Stopping ...')
+  const killed = await cluster.stop(STOP_TIMEOUT_MS)
+  printToStderr(
+    terminal,
+    killed.length === 0 ? 'All brokers stopped.' : `Brokers ${killed.join(', ')} had to be killed.`,
+  )
+  return EXIT.done
+}

@@ -1,0 +1,71 @@
+// The conditions and the advice that `admin.cluster.health` and the console's alerts have in common.
+import { printableLine } from '../../../base/printable.ts'
+import { shellQuote } from '../../../base/shell-quote.ts'
+import type { TopicHealth } from '../cluster-summary-admin.ts'
+
+export const NO_CONTROLLER_ADVICE =
+  'No leader can be elected and no topic changed. Start a majority of the controllers.'
+export const SILENT_VOTER_ADVICE =
+  'Elections need a majority of the controllers. Start it again, or replace the voter.'
+export const DISK_SPACE_ADVICE =
+  'Free space, lower retention.ms of the largest topics, or plan a move of its replicas.'
+export const OFFLINE_LOGS_ADVICE =
+  'Its own log names the files. If the disk is failing, plan a move of its replicas.'
+
+type CountedCondition = 'offline' | 'belowMinimum' | 'underReplicated'
+
+export type TopicCounts = Pick<
+  TopicHealth,
+  'name' | 'partitions' | 'atMinimum' | 'condition' | 'worstPartition' | CountedCondition
+>
+
+interface Remedy {
+  readonly advice: string
+  /** The arguments of a `vltava` command that shows more. */
+  readonly command: string
+}
+
+interface PartitionFinding extends Remedy {
+  readonly field: CountedCondition
+  /** Completes "3 partitions". */
+  readonly words: string
+  readonly count: number
+}
+
+export function sumField(
+  topics: readonly TopicCounts[],
+  field: CountedCondition | 'partitions' | 'atMinimum',
+): number {
+  return topics.reduce((sum, topic) => sum + topic[field], 0)
+}
+
+/** One finding for each condition that some partition is in, the worst first. */
+export function partitionFindings(topics: readonly TopicCounts[]): readonly PartitionFinding[] {
+  const isAtMinIsr = topics.some(({ condition }) => condition === 'at minimum')
+  const kinds = [
+    ['offline', 'offline', 'Clients cannot read or write there. Start the brokers that hold the replicas.'],
+    ['belowMinimum', 'below minimum', 'Writes with acks=all are refused until enough replicas are in sync.'],
+    [
+      'underReplicated',
+      'under-replicated',
+      `A replica is down or behind.${isAtMinIsr ? ' One more failure stops writes.' : ''}`,
+    ],
+  ] as const
+  return kinds.flatMap(([field, words, advice]) => {
+    const example = topics.findLast((topic) => topic[field] > 0)
+    if (example === undefined) return []
+    const command = `explain ${example.name}/${example.worstPartition}`
+    return [{ field, words, advice, command, count: sumField(topics, field) }]
+  })
+}
+
+export function groupRemedy(verdict: 'stalled' | 'falling behind', group: string): Remedy {
+  const name = printableLine(group)
+  return {
+    advice:
+      verdict === 'stalled'
+        ? `Records wait for ${name}, but its members do not move on. Check their logs.`
+        : `Records arrive faster than ${name} processes them. Add members, or make its handler faster.`,
+    command: `group describe ${shellQuote(group)}`,
+  }
+}

@@ -1,0 +1,50 @@
+// What one health check saw: the input of `assessHealth`.
+import type { VltavaError } from '../../../model/errors.ts'
+import type { ClusterId, NodeId } from '../../../model/ids.ts'
+import type { BrokerView } from '../../cluster/cluster-view.ts'
+import type { BrokerStats } from '../cluster-summary-admin.ts'
+import type { TopicCounts } from './conditions.ts'
+import type { GroupCounts, QuorumHealth } from './health-report.ts'
+
+export type BrokerContact =
+  | { readonly kind: 'silent'; readonly reason: string }
+  /** The process runs, but has not registered or opened its logs yet. */
+  | { readonly kind: 'starting' }
+  | {
+      readonly kind: 'serving'
+      readonly hasController: boolean
+      /** `denied` by ACLs, or `unsupported` by release 0.1.0. */
+      readonly stats: BrokerStats | 'denied' | 'unsupported'
+    }
+
+export interface ObservedBroker extends Pick<BrokerView, 'brokerId' | 'url' | 'fenced'> {
+  readonly contact: BrokerContact
+}
+
+export interface ObservedQuorum extends QuorumHealth {
+  /** Nodes whose release holds back the metadata version. */
+  readonly olderNodes: readonly NodeId[]
+}
+
+export interface ObservedTopics {
+  readonly topics: readonly TopicCounts[]
+  readonly hidesTopics: boolean
+}
+
+export interface ObservedGroups extends GroupCounts {
+  /** Why groups may be missing; null if all were checked. */
+  readonly gap: 'hidden' | 'truncated' | 'no response' | null
+}
+
+export interface ObservedCluster {
+  readonly clusterId: ClusterId
+  readonly brokers: readonly ObservedBroker[]
+  readonly quorum: ObservedQuorum | 'no leader' | 'denied'
+  /** Null if no broker served current metadata. */
+  readonly topics: ObservedTopics | null
+  /** Null if no broker has the lag survey. */
+  readonly groups: ObservedGroups | null
+}
+
+/** `error`: why no broker served any metadata. */
+export type Observation = ObservedCluster | { readonly error: VltavaError }

@@ -1,0 +1,195 @@
+// Collects the facts for one health check. The order of the steps keeps a node that just stopped or restarted from looking healthy:
+//
+// 1. Every broker is asked directly, because the metadata lists a dead one as alive until its session expires. A broker serves
+//    metadata only after its current process has registered.
+// 2. The active controller, confirmed by a majority, reports the committed metadata offset. That includes those registrations.
+// 3. Fencing and ISRs are read from a broker that has applied that offset.
+import { VltavaError } from '../../../model/errors.ts'
+import type { MetadataOffset } from '../../../model/ids.ts'
+import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
+import { describeQuorum } from '../../../protocol/quorum-admin.ts'
+import { describePermissions } from '../../../protocol/security/permissions.ts'
+import { surveyBroker } from '../../../protocol/surveys/surveys.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
+import { brokerTimeoutMs } from '../../cluster/retry.ts'
+import { queryBroker, remainingMs, unlessCallEnded } from '../broker-queries.ts'
+import type { QuorumDescription } from '../quorum-admin.ts'
+import type { BrokerContact, Observation, ObservedCluster, ObservedQuorum } from './observation.ts'
+import { observeGroups } from './observe-groups.ts'
+import { observeTopics } from './observe-topics.ts'
+
+/** The timeout is divided among the steps, so that a frozen node leaves time to check the others. The bootstrap takes two. */
+const STEPS = 5
+/** The part of a step that voters get to respond to the active controller. */
+const VOTER_WAIT_FRACTION = 0.5
+
+interface Probe {
+  readonly broker: BrokerView
+  readonly contact: BrokerContact
+  /** The offset of its metadata; 0 unless it serves. */
+  readonly metadataOffset: MetadataOffset
+  /** Whether ACLs or token scopes apply to this client. */
+  readonly isRestricted: boolean
+}
+
+interface QuorumRead {
+  readonly quorum: ObservedCluster['quorum']
+  /** A broker that is in contact with the active controller; null if there is none. */
+  readonly source: Probe | null
+  readonly committedOffset: MetadataOffset
+}
+
+/** @throws VltavaError ABORTED, CLOSED */
+export async function observeCluster(context: ClientContext, timeoutMs: number): Promise<Observation> {
+  const { calls, environment } = context
+  const startMs = environment.clock.monotonicMs()
+  const stepMs = Math.ceil(timeoutMs / STEPS)
+  const first = await calls.metadata([], calls.deadlineMs(2 * stepMs)).catch(unlessCallEnded)
+  if (first instanceof VltavaError) return { error: first }
+  const probeDeadlineMs = calls.deadlineMs(stepMs)
+  const probes = await Promise.all(first.brokers.map((broker) => probe(context, broker, probeDeadlineMs)))
+  const serving = probes.filter(({ contact }) => contact.kind === 'serving')
+  const isRestricted = serving.some((one) => one.isRestricted)
+  const [groups, { quorum, current, topics }] = await Promise.all([
+    observeGroups(context, {
+      brokers: serving.map(({ broker }) => broker),
+      isComplete: probes.every(({ broker, contact }) => broker.fenced || contact.kind === 'serving'),
+      isRestricted,
+      deadlineMs: calls.deadlineMs(stepMs),
+    }),
+    observeMetadata(context, serving, { startMs, stepMs, isRestricted }),
+  ])
+  const contacts = new Map(probes.map(({ broker, contact }) => [broker.brokerId, contact]))
+  const brokers = (current ?? first).brokers
+    .map(({ brokerId, url, fenced }) => ({
+      ...{ brokerId, url, fenced },
+      // A broker without a probe registered during this check.
+      contact: contacts.get(brokerId) ?? { kind: 'starting' as const },
+    }))
+    .toSorted((a, b) => a.brokerId - b.brokerId)
+  // If only the bootstrap address responds, nothing is known about the quorum.
+  if (probes.length > 0 && probes.every(({ contact }) => contact.kind === 'silent')) {
+    const urls = brokers.map(({ url }) => url).join(', ')
+    const detail = `No broker responds at its advertised address (${urls}); see advertised.url and advertised.listeners.`
+    return { error: new VltavaError('CONNECTION_FAILED', detail) }
+  }
+  return { clusterId: first.clusterId, brokers, quorum, topics, groups }
+}
+
+async function probe(context: ClientContext, broker: BrokerView, deadlineMs: number): Promise<Probe> {
+  const failed = ({ code, message }: VltavaError): Probe => ({
+    broker,
+    contact: code === 'BROKER_FENCED' ? { kind: 'starting' } : { kind: 'silent', reason: message },
+    metadataOffset: 0,
+    isRestricted: false,
+  })
+  const [metadata, permissions] = await Promise.all([
+    queryBroker(context, broker, { api: clusterMetadata, request: { topics: [] }, deadlineMs }),
+    queryBroker(context, broker, {
+      api: describePermissions,
+      request: { topics: [], groups: [] },
+      deadlineMs,
+    }),
+  ])
+  if (metadata instanceof VltavaError) return failed(metadata)
+  // Brokers without this API have no ACLs.
+  const hasAcls = !(permissions instanceof VltavaError)
+  if (!hasAcls && permissions.code !== 'UNSUPPORTED_VERSION') return failed(permissions)
+  // Skip the request without permission: each denial would add a line to the audit log.
+  const stats =
+    hasAcls && !permissions.cluster.includes('describe')
+      ? 'denied'
+      : await queryBroker(context, broker, { api: surveyBroker, request: {}, deadlineMs })
+  if (stats instanceof VltavaError && stats.code !== 'UNSUPPORTED_VERSION') return failed(stats)
+  return {
+    broker,
+    contact: {
+      kind: 'serving',
+      hasController: metadata.controllerId !== null,
+      stats: stats instanceof VltavaError ? 'unsupported' : stats,
+    },
+    metadataOffset: metadata.metadataOffset,
+    isRestricted: hasAcls && permissions.isEnforced,
+  }
+}
+
+async function observeMetadata(
+  context: ClientContext,
+  serving: readonly Probe[],
+  check: { readonly startMs: number; readonly stepMs: number; readonly isRestricted: boolean },
+): Promise<Pick<ObservedCluster, 'quorum' | 'topics'> & { readonly current: MetadataResponse | null }> {
+  const { calls } = context
+  const { quorum, source, committedOffset } = await readQuorum(context, serving, check)
+  if (source === null) return { quorum, current: null, topics: null }
+  const { broker } = source
+  const deadlineMs = calls.deadlineMs(check.stepMs)
+  const offsetMin = Math.max(committedOffset, ...serving.map(({ metadataOffset }) => metadataOffset))
+  let current: MetadataResponse | null = null
+  await calls.pollUntilTrue(deadlineMs, async () => {
+    const read = await queryBroker(context, broker, {
+      api: clusterMetadata,
+      request: { topics: [] },
+      deadlineMs,
+    })
+    if (!(read instanceof VltavaError) && read.metadataOffset >= offsetMin) current = read
+    return current !== null
+  })
+  calls.abort.throwIfAborted()
+  if (current === null) return { quorum, current, topics: null }
+  // The next check then does not take its list of brokers from one that lags.
+  calls.view.observeMetadataOffset(offsetMin)
+  const topics = await observeTopics(context, { broker, isRestricted: check.isRestricted, deadlineMs })
+  return { quorum, current, topics }
+}
+
+async function readQuorum(
+  context: ClientContext,
+  serving: readonly Probe[],
+  { startMs, stepMs }: { readonly startMs: number; readonly stepMs: number },
+): Promise<QuorumRead> {
+  const { calls, environment } = context
+  const noLeader = { quorum: 'no leader', source: null, committedOffset: 0 } as const
+  const connected = serving.filter(({ contact }) => contact.kind === 'serving' && contact.hasController)
+  if (connected[0] === undefined) return noLeader
+  if (serving.some(({ contact }) => contact.kind === 'serving' && contact.stats === 'denied'))
+    return { quorum: 'denied', source: connected[0], committedOffset: 0 }
+  const deadlineMs = calls.deadlineMs(stepMs)
+  const readVia = async (source: Probe): Promise<QuorumRead & { readonly quorum: ObservedQuorum }> => {
+    const elapsedMs = environment.clock.monotonicMs() - startMs
+    const request = { timeoutMs: brokerTimeoutMs(remainingMs(context, deadlineMs)) }
+    const read = await queryBroker(context, source.broker, { api: describeQuorum, request, deadlineMs })
+    if (read instanceof VltavaError) throw read
+    return { quorum: observedQuorum(read, elapsedMs), source, committedOffset: read.committedOffset }
+  }
+  let latest: QuorumRead = noLeader
+  let voterDeadlineMs: number | null = null
+  await calls.pollUntilTrue(deadlineMs, async () => {
+    // Ask through several brokers, because one may have lost the controller without having noticed yet.
+    const sources = latest.source === null ? connected : [latest.source]
+    const read = await Promise.any(sources.map(readVia)).catch(() => null)
+    if (read === null) return false
+    latest = read
+    voterDeadlineMs ??= calls.deadlineMs(stepMs * VOTER_WAIT_FRACTION)
+    return read.quorum.silentVoters.length === 0 || environment.clock.monotonicMs() >= voterDeadlineMs
+  })
+  calls.abort.throwIfAborted()
+  return latest
+}
+
+/** @param elapsedMs the time from the start of the check to the request; a voter counts only if it has responded since that start */
+function observedQuorum(
+  { leaderId, members, heldBackBy }: QuorumDescription,
+  elapsedMs: number,
+): ObservedQuorum {
+  const voters = members.filter(({ isVoter }) => isVoter)
+  const silent = voters.filter(
+    ({ silentMs, isCaughtUp }) => !isCaughtUp || (silentMs ?? Infinity) > elapsedMs,
+  )
+  return {
+    leaderId,
+    voters: voters.map(({ nodeId }) => nodeId),
+    silentVoters: silent.map(({ nodeId }) => nodeId),
+    olderNodes: heldBackBy ?? [],
+  }
+}

@@ -1,0 +1,73 @@
+// The consumer groups' part of a health check.
+import { VltavaError } from '../../../model/errors.ts'
+import { isProgressGroup } from '../../../model/group-names.ts'
+import { PERMISSION_QUERY_RESOURCES_MAX } from '../../../model/limits.ts'
+import { surveyLags } from '../../../protocol/surveys/surveys.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import type { BrokerView } from '../../cluster/cluster-view.ts'
+import { TIMEOUT_MIN_MS } from '../admin-options.ts'
+import { queryBroker, remainingMs, unlessCallEnded } from '../broker-queries.ts'
+import { GroupAdmin } from '../group-admin.ts'
+import { fetchPermissions } from '../permissions.ts'
+import type { ObservedGroups } from './observation.ts'
+
+interface GroupCheck {
+  readonly brokers: readonly BrokerView[]
+  /** Whether `brokers` has every broker that may coordinate groups. */
+  readonly isComplete: boolean
+  readonly isRestricted: boolean
+  readonly deadlineMs: number
+}
+
+/** Returns null if the brokers' release has no groups. */
+export async function observeGroups(
+  context: ClientContext,
+  check: GroupCheck,
+): Promise<ObservedGroups | null> {
+  const { brokers, isComplete, isRestricted, deadlineMs } = check
+  const results = await Promise.all(
+    brokers.map((broker) => queryBroker(context, broker, { api: surveyLags, request: {}, deadlineMs })),
+  )
+  const supported = results.filter(
+    (one) => !(one instanceof VltavaError && one.code === 'UNSUPPORTED_VERSION'),
+  )
+  if (supported.length === 0) return null
+  const surveys = supported.flatMap((one) => (one instanceof VltavaError ? [] : [one]))
+  // Two brokers may report the same group while its coordinator changes.
+  const byName = new Map(
+    surveys.flatMap(({ groups }) => groups.map((group) => [group.groupId, group] as const)),
+  )
+  const groups = [...byName.values()].filter(({ groupId }) => !isProgressGroup(groupId))
+  const names = (some: typeof groups): readonly string[] => some.map(({ groupId }) => groupId).sort()
+  let gap: ObservedGroups['gap'] = null
+  if (!isComplete || surveys.length < supported.length) gap = 'no response'
+  else if (surveys.some(({ isTruncated }) => isTruncated)) gap = 'truncated'
+  else if (isRestricted) gap = await findHiddenGroups(context, new Set(byName.keys()), deadlineMs)
+  return {
+    total: groups.length,
+    stalled: names(groups.filter(({ verdict }) => verdict === 'stalled')),
+    fallingBehind: names(groups.filter(({ isFallingBehind }) => isFallingBehind)),
+    gap,
+  }
+}
+
+/** The survey omits hidden groups silently, but `describe` on the cluster lists their names. */
+async function findHiddenGroups(
+  context: ClientContext,
+  surveyed: ReadonlySet<string>,
+  deadlineMs: number,
+): Promise<ObservedGroups['gap']> {
+  const timeout = (): { timeoutMs: number } => ({
+    timeoutMs: Math.max(TIMEOUT_MIN_MS, remainingMs(context, deadlineMs)),
+  })
+  try {
+    const listed = await new GroupAdmin(context).list(timeout())
+    const missing = listed.map(({ group }) => group).filter((group) => !surveyed.has(group))
+    const groups = missing.slice(0, PERMISSION_QUERY_RESOURCES_MAX)
+    const allowed = await fetchPermissions(context, { groups, ...timeout() })
+    const isAllowed = [allowed.cluster, ...allowed.groups.values()].every((ops) => ops.includes('describe'))
+    return isAllowed ? null : 'hidden'
+  } catch (thrown) {
+    return unlessCallEnded(thrown).code.endsWith('AUTHORIZATION_FAILED') ? 'hidden' : 'no response'
+  }
+}

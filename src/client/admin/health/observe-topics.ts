@@ -1,0 +1,58 @@
+// The partitions' part of a health check.
+import { VltavaError } from '../../../model/errors.ts'
+import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
+import { surveyTopics } from '../../../protocol/surveys/surveys.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
+import { queryBroker } from '../broker-queries.ts'
+import type { TopicCounts } from './conditions.ts'
+import type { ObservedTopics } from './observation.ts'
+
+/** Returns null if the broker fails. The whole metadata is fetched only where the survey is missing, or may omit topics. */
+export async function observeTopics(
+  context: ClientContext,
+  check: { readonly broker: BrokerView; readonly isRestricted: boolean; readonly deadlineMs: number },
+): Promise<ObservedTopics | null> {
+  const { broker, isRestricted, deadlineMs } = check
+  const survey = await queryBroker(context, broker, {
+    api: surveyTopics,
+    request: { knownOffset: null },
+    deadlineMs,
+  })
+  if (survey instanceof VltavaError && survey.code !== 'UNSUPPORTED_VERSION') return null
+  const surveyed = survey instanceof VltavaError ? null : survey.topics
+  if (surveyed !== null && !isRestricted) return { topics: surveyed, hidesTopics: false }
+  const metadata = await queryBroker(context, broker, {
+    api: clusterMetadata,
+    request: { topics: null },
+    deadlineMs,
+  })
+  if (metadata instanceof VltavaError) return null
+  return { topics: surveyed ?? metadata.topics.map(countPartitions), hidesTopics: metadata.hidesTopics }
+}
+
+/**
+ * The survey's counts for a broker that lacks it. The metadata shows neither the effective min.insync.replicas nor reassignments,
+ * so every partition with a replica outside the ISR counts as under-replicated.
+ */
+export function countPartitions({
+  name,
+  partitions,
+}: Pick<MetadataResponse['topics'][number], 'name' | 'partitions'>): TopicCounts {
+  const offline = partitions.filter(({ leader }) => leader === null)
+  const lacking = partitions.filter(
+    ({ leader, replicas, observers, isr }) =>
+      leader !== null && isr.length < replicas.length - observers.length,
+  )
+  const onlineCondition = lacking.length > 0 ? 'under-replicated' : 'healthy'
+  return {
+    name,
+    partitions: partitions.length,
+    offline: offline.length,
+    underReplicated: lacking.length,
+    atMinimum: 0,
+    belowMinimum: 0,
+    condition: offline.length > 0 ? 'offline' : onlineCondition,
+    worstPartition: (offline[0] ?? lacking[0])?.partition ?? 0,
+  }
+}
