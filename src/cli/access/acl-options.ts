@@ -1,4 +1,5 @@
 // Expands CLI flags into ACLs or ACL filters: one per combination of principal, host, resource and operation.
+import { OPERATIONS_BY_CLIENT_ROLE, starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
 import type { AclFilter } from '../../client/node.ts'
 import {
   ACL_OPERATIONS,
@@ -29,14 +30,6 @@ export interface AclOptions {
   readonly transactionalId?: Names
   readonly cluster?: boolean
   readonly resourcePatternType?: string
-}
-
-/** The operations that --producer and --consumer grant, as in kafka-acls. */
-const OPERATIONS_BY_CLIENT_ROLE: Readonly<
-  Record<'producer' | 'consumer', { readonly [R in AclResource]?: readonly AclOperation[] }>
-> = {
-  producer: { topic: ['write', 'describe', 'create'], 'transactional-id': ['write', 'describe'] },
-  consumer: { topic: ['read', 'describe'], group: ['read'] },
 }
 
 export function parseAcls(options: AclOptions): readonly Acl[] {
@@ -77,16 +70,13 @@ function crossProduct(first: readonly AclFilter[], second: readonly AclFilter[])
   return first.flatMap((a) => second.map((b) => ({ ...a, ...b })))
 }
 
-/** Adds the `User:` prefix to a bare name. Another prefix, such as `Group:`, is kept for the broker to reject. */
 function parsePrincipal(name: string): string {
   // Reject a comma-separated list of principals: certificate subjects contain commas too, so splitting is unsafe.
   if (/^[^=]*,|,\s*User:/.test(name) && !/^User:(?!.*User:)/.test(name))
     throw new UsageError(
       `${JSON.stringify(name)} looks like several principals; repeat the option for each, or write User: in front of a single one`,
     )
-  // These prefixes are subject alternative names of a certificate, not principal types.
-  if (/^(?:[a-z]+:\/\/|DNS:|email:|IP:|URI:)/.test(name)) return `User:${name}`
-  return /^[a-z]+:/i.test(name) ? name.replace(/^user:/i, 'User:') : `User:${name}`
+  return toPrincipal(name)
 }
 
 function principalFilters(
@@ -117,9 +107,10 @@ function resourceFilters(options: AclOptions, fallback: 'literal' | 'match'): re
   const named = (resource: AclResource, names: Names = []): readonly AclFilter[] =>
     names.map((name) => {
       if (pattern !== null) return { resource, name, ...typed }
-      return /.\*$/.test(name)
-        ? { resource, name: name.slice(0, -1), pattern: 'prefixed' }
-        : { resource, name, pattern: fallback }
+      const prefix = starredPrefix(name)
+      return prefix === null
+        ? { resource, name, pattern: fallback }
+        : { resource, name: prefix, pattern: 'prefixed' }
     })
   const resources = [
     ...named('topic', splitCommas(options.topic)),
