@@ -65,6 +65,19 @@ describe('summaries of the console', () => {
     ])
   })
 
+  it('the replicas of one broker -> a size for each, also where it follows', async () => {
+    const { client, admin, surveys } = await start(2)
+    for (const name of ['a', 'b']) await admin.createTopic({ name, partitions: 2 })
+    const producer = client.producer()
+    for (const partition of [0, 1]) await producer.send({ topic: 'a', partition, value: 'x' })
+    const sizes = (await surveys.replicas(2)).flatMap(({ answer }) =>
+      answer!.logs.map(({ topic, partition, bytes }) => `${topic}/${partition} ${bytes}`),
+    )
+    expect(sizes.toSorted()).toEqual(['a/0 69', 'a/1 69', 'b/0 0', 'b/1 0'])
+    expect((await surveys.logs('a'))[1]!.answer!.logs).toHaveLength(1)
+    expect(await surveys.replicas(9)).toEqual([])
+  })
+
   it('a dead broker -> each condition, the worst concern first, and a few events for many partitions', async () => {
     const { cluster, admin, surveys } = await start(3)
     await admin.createTopic({ name: 'alone', partitions: 3, replicationFactor: 1 })
@@ -116,7 +129,12 @@ describe('summaries of the console', () => {
     for (const resource of ['topic', 'group'] as const)
       await admin.acls.add({ principal: 'User:ana', operation: 'describe', resource, name: 'open' })
     const { surveys } = cluster.client({ auth }).admin
-    for (const answer of [await surveys.topics(), await surveys.logs(null), await surveys.lags()]) {
+    for (const answer of [
+      await surveys.topics(),
+      await surveys.logs(null),
+      await surveys.replicas(1),
+      await surveys.lags(),
+    ]) {
       expect(JSON.stringify(answer)).toContain('"open"')
       expect(JSON.stringify(answer)).not.toMatch(/secret|__consumer/)
     }

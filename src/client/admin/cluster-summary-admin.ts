@@ -1,5 +1,5 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { MetadataOffset } from '../../model/ids.ts'
+import type { MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { Api, ResponseOf } from '../../protocol/api.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
 import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
@@ -52,7 +52,7 @@ export class ClusterSummaryAdmin {
 
   /** Asks every broker for its current statistics. A broker that fails has an `error` instead of an `answer`. */
   brokers(options: AbortOptions = {}): Promise<readonly BrokerResult<BrokerStats>[]> {
-    return this.#queryAllBrokers(surveyBroker, {}, { options, call: 'surveys.brokers' })
+    return this.#queryBrokers(surveyBroker, {}, { options, call: 'surveys.brokers' })
   }
 
   /**
@@ -84,18 +84,32 @@ export class ClusterSummaryAdmin {
     topic: string | null,
     options: AbortOptions = {},
   ): Promise<readonly BrokerResult<ResponseOf<typeof surveyLogs>>[]> {
-    return await this.#queryAllBrokers(
+    return await this.#queryBrokers(
       surveyLogs,
       {
         topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
+        everyReplica: false,
       },
       { options, call: 'surveys.logs' },
     )
   }
 
+  /**
+   * Asks one broker for the size of every replica that it hosts. The list is empty if the broker is not registered. A broker
+   * that cannot measure its followers responds with per-topic rows, whose `partition` is null.
+   */
+  async replicas(
+    broker: NodeId,
+    options: AbortOptions = {},
+  ): Promise<readonly BrokerResult<ResponseOf<typeof surveyLogs>>[]> {
+    const call = 'surveys.replicas'
+    const only = requireNonNegativeInteger(broker, `${call}: the broker`)
+    return await this.#queryBrokers(surveyLogs, { topic: null, everyReplica: true }, { options, call, only })
+  }
+
   /** Asks every broker for the lag of the consumer groups that it coordinates. */
   async lags(options: AbortOptions = {}): Promise<readonly BrokerResult<GroupLagSummary>[]> {
-    const brokers = await this.#queryAllBrokers(surveyLags, {}, { options, call: 'surveys.lags' })
+    const brokers = await this.#queryBrokers(surveyLags, {}, { options, call: 'surveys.lags' })
     return brokers.map((broker) => ({ ...broker, answer: broker.answer && toGroupLagSummary(broker.answer) }))
   }
 
@@ -103,10 +117,14 @@ export class ClusterSummaryAdmin {
     return abortableContext(this.#context, resolveSignal(options, call), call).calls
   }
 
-  async #queryAllBrokers<Request, Response>(
+  async #queryBrokers<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
-    { options, call }: { readonly options: AbortOptions; readonly call: string },
+    {
+      options,
+      call,
+      only,
+    }: { readonly options: AbortOptions; readonly call: string; readonly only?: NodeId },
   ): Promise<readonly BrokerResult<Response>[]> {
     const calls = this.#calls(options, call)
     const { brokers } = await calls.metadata([], calls.deadlineMs(TIMEOUT_MS))
@@ -121,8 +139,9 @@ export class ClusterSummaryAdmin {
         return { ...broker, answer: null, error: toVltavaError(error) }
       }
     }
+    const queried = brokers.filter(({ brokerId }) => only === undefined || brokerId === only)
     return await calls.abort.step(() =>
-      Promise.all(brokers.toSorted((a, b) => a.brokerId - b.brokerId).map(query)),
+      Promise.all(queried.toSorted((a, b) => a.brokerId - b.brokerId).map(query)),
     )
   }
 }

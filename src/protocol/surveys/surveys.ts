@@ -131,10 +131,12 @@ export const surveyLogs = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Reports the sizes of the logs that this broker leads.',
+  doc: 'Reports the sizes of the logs that this broker leads, or of all that it hosts.',
   request: struct({
     /** A topic name for one row per partition of that topic; null for one row per topic. */
     topic: nullable(topicName),
+    /** true for one row per replica that the broker hosts, including followers and observers. */
+    everyReplica: withOmittedFallback(boolean(), false),
   }),
   response: struct({
     /** Unordered. Logs that cannot be measured at the moment are omitted. */

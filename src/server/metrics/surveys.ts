@@ -12,7 +12,7 @@ import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import type { Router } from '../../net/router.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import {
   PARTITION_CONDITIONS,
   surveyBroker,
@@ -22,7 +22,7 @@ import {
 } from '../../protocol/surveys/surveys.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import { measureGroupLag } from './group-survey.ts'
-import { countWhere, isUnderReplicated, leaderPartitions } from './hosted-partitions.ts'
+import { countWhere, hostedPartitions, isUnderReplicated } from './hosted-partitions.ts'
 
 export interface StatsSource {
   readonly software: string
@@ -44,7 +44,7 @@ export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSour
     const isKnown = metadataOffset === body.knownOffset
     return { body: { metadataOffset, topics: isKnown ? null : [...topics.values()].map(topicHealth) } }
   })
-  router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logStats(broker, body.topic) } }))
+  router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logStats(broker, body) } }))
   // Concurrent requests share one consumer lag measurement.
   let lags: Promise<GroupLagsResponse> | null = null
   router.handle(surveyLags, async ({ body }) => {
@@ -125,21 +125,26 @@ function replicationCondition(spareReplicas: number, lacksReplica: boolean): Top
   return spareReplicas === 0 ? 'at minimum' : 'under-replicated'
 }
 
-async function logStats(broker: BrokerNode, wanted: string | null): Promise<readonly LogStatsRow[]> {
-  const rows = new Map<string | number, LogStatsRow>()
-  for (const { topic, image, role } of leaderPartitions(broker)) {
+async function logStats(
+  broker: BrokerNode,
+  { topic: wanted, everyReplica }: RequestOf<typeof surveyLogs>,
+): Promise<readonly LogStatsRow[]> {
+  const rows = new Map<string, LogStatsRow>()
+  for (const { topic, image, localReplica } of hostedPartitions(broker)) {
     if (wanted !== null && topic.name !== wanted) continue
-    const { logStartOffset, retentionStats } = role.log
+    if (localReplica.leader === null && !everyReplica) continue
+    const { logStartOffset, retentionStats } = localReplica.log
     // Retention may delete a segment concurrently; skip the log until the next request.
     const bytes = await retentionStats.bytesFrom(logStartOffset).catch(() => null)
     if (bytes === null) continue
-    const partition = wanted === null ? null : image.partition
-    const sum = rows.get(partition ?? topic.name) ?? { partitions: 0, offsets: 0, bytes: 0 }
-    rows.set(partition ?? topic.name, {
+    const partition = wanted === null && !everyReplica ? null : image.partition
+    const key = `${topic.name}/${partition}`
+    const sum = rows.get(key) ?? { partitions: 0, offsets: 0, bytes: 0 }
+    rows.set(key, {
       topic: topic.name,
       partition,
       partitions: sum.partitions + 1,
-      offsets: sum.offsets + Math.max(0, role.highWatermark - logStartOffset),
+      offsets: sum.offsets + Math.max(0, localReplica.highWatermark - logStartOffset),
       bytes: sum.bytes + bytes,
     })
   }

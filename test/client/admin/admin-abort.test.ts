@@ -35,6 +35,7 @@ const READS: Readonly<Record<string, Call>> = {
   'surveys.brokers': ({ surveys }, options) => surveys.brokers(options),
   'surveys.lags': ({ surveys }, options) => surveys.lags(options),
   'surveys.logs': ({ surveys }, options) => surveys.logs(null, options),
+  'surveys.replicas': ({ surveys }, options) => surveys.replicas(1, options),
   'surveys.topics': ({ surveys }, options) => surveys.topics(null, options),
   // Brokers store nothing about a token.
   'tokens.create': ({ tokens }, options) => tokens.create({ scopes, ...options }),

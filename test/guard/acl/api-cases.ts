@@ -117,7 +117,7 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['read-metadata-log', ['describe cluster', 'describe-configs cluster'], { fromOffset: 0, maxBytes: 1 }],
   ['survey-broker', ['describe cluster'], {}],
   ['survey-topics', [], { knownOffset: null }],
-  ['survey-logs', [], { topic }],
+  ['survey-logs', [], { topic, everyReplica: false }],
   ['survey-lags', [], {}],
   ['describe-quorum', ['describe cluster'], {}],
   ['add-voter', ['alter cluster'], { nodeId: 1, directoryId: null }],
