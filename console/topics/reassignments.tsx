@@ -4,17 +4,14 @@ import { useCallback, useState } from 'preact/hooks'
 import { splitList } from '../../src/base/text-list.ts'
 import type { Admin, PartitionView, WantedReplicas } from '../../src/client/browser.ts'
 import { toVltavaError } from '../../src/model/errors.ts'
-import { THROTTLE_SETTINGS, throttleConfigs } from '../../src/model/reassignment-throttle.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
-import { isNoLimit } from '../ui/config-text.ts'
 import { Field, FormDialog } from '../ui/dialog.tsx'
-import { byteSize } from '../ui/format.ts'
 import { ErrorNotice } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
-
-const MIB = 1024 * 1024
+import { applyThrottle } from './throttle.ts'
+import { ThrottleField, ThrottleNotice, typedThrottle } from './throttle-controls.tsx'
 
 export function ReassignDialog(props: {
   readonly topic: string
@@ -27,11 +24,11 @@ export function ReassignDialog(props: {
     onClose,
   } = props
   const { admin } = useClient()
-  const mayThrottle = usePermissions().cluster.includes('alter-configs')
   const move = async (field: (name: string) => string): Promise<void> => {
     const reassignment = { topic, partition, replicas: splitList(field('replicas')).map(Number) }
-    if (field('limit') === '') await reassign(admin, reassignment)
-    else await reassignWithThrottle(admin, reassignment, Math.round(Number(field('limit')) * MIB))
+    const bytesPerSecond = typedThrottle(field)
+    if (bytesPerSecond === null) await reassign(admin, reassignment)
+    else await reassignWithThrottle(admin, reassignment, bytesPerSecond)
   }
   return (
     <FormDialog
@@ -52,14 +49,7 @@ export function ReassignDialog(props: {
           defaultValue={replicas.join(', ')}
         />
       </Field>
-      {mayThrottle && (
-        <Field
-          label="Limit in MiB per second"
-          hint="It holds for all moves of the cluster until you remove it. Empty changes nothing."
-        >
-          <input name="limit" type="number" min={0.001} step="any" />
-        </Field>
-      )}
+      <ThrottleField hint="It holds for all moves of the cluster until you remove it. Empty changes nothing." />
     </FormDialog>
   )
 }
@@ -68,33 +58,14 @@ export function ReassignDialog(props: {
 export function Reassignments({ topic }: { readonly topic: string }): VNode {
   const { admin } = useClient()
   const allowed = usePermissions().cluster
-  const canSeeThrottle = allowed.includes('describe-configs')
-  const load = useCallback(
-    () =>
-      Promise.all([
-        admin.listReassignments(SHORT_TIMEOUT),
-        canSeeThrottle ? admin.brokers.describeConfigs(null, SHORT_TIMEOUT) : [],
-      ]),
-    [admin, canSeeThrottle],
-  )
-  const polled = usePoll(load, ([all]) => pollIntervalMs(all.length))
+  const load = useCallback(() => admin.listReassignments(SHORT_TIMEOUT), [admin])
+  const polled = usePoll(load, (all) => pollIntervalMs(all.length))
   const [error, setError] = useState<unknown>(null)
-  const moves = polled.value?.[0].filter((move) => move.topic === topic) ?? []
-  const limit = polled.value?.[1].find(
-    ({ name, value }) => THROTTLE_SETTINGS.includes(name) && !isNoLimit(name, value),
-  )
-  const button = (label: string, act: () => Promise<void>): VNode => (
-    <button
-      type="button"
-      class="small"
-      onClick={() => {
-        setError(null)
-        act().then(polled.refresh, setError)
-      }}
-    >
-      {label}
-    </button>
-  )
+  const moves = polled.value?.filter((move) => move.topic === topic) ?? []
+  const cancel = (partition: number): void => {
+    setError(null)
+    reassign(admin, { topic, partition, replicas: null }).then(polled.refresh, setError)
+  }
   const columns: Column<(typeof moves)[number]>[] = [
     { title: 'Moving partition', cell: (move) => move.partition },
     { title: 'From', cell: (move) => move.original.join(', ') },
@@ -103,21 +74,16 @@ export function Reassignments({ topic }: { readonly topic: string }): VNode {
   if (allowed.includes('alter'))
     columns.push({
       title: 'Action',
-      cell: ({ partition }) =>
-        button('Cancel the move', () => reassign(admin, { topic, partition, replicas: null })),
+      cell: ({ partition }) => (
+        <button type="button" class="small" onClick={() => cancel(partition)}>
+          Cancel the move
+        </button>
+      ),
     })
   return (
     <>
       <ErrorNotice error={error ?? polled.error} />
-      {limit && (
-        <p class="row">
-          Each broker moves at most {byteSize(Number(limit.value))} a second.
-          {allowed.includes('alter-configs') &&
-            button('Remove the limit', () =>
-              admin.brokers.alterConfigs({ broker: null, delete: THROTTLE_SETTINGS, ...SHORT_TIMEOUT }),
-            )}
-        </p>
-      )}
+      <ThrottleNotice />
       {moves.length > 0 && (
         <Table
           label="Moves"
@@ -140,18 +106,11 @@ async function reassignWithThrottle(
   reassignment: WantedReplicas,
   bytesPerSecond: number,
 ): Promise<void> {
-  const former = (await admin.brokers.describeConfigs(null, SHORT_TIMEOUT)).filter(
-    ({ name, isDefault }) => THROTTLE_SETTINGS.includes(name) && !isDefault,
-  )
-  await admin.brokers.alterConfigs({ broker: null, set: throttleConfigs(bytesPerSecond), ...SHORT_TIMEOUT })
+  const restoreThrottle = await applyThrottle(admin, bytesPerSecond)
   try {
     await reassign(admin, reassignment)
   } catch (error) {
-    if (toVltavaError(error).definite) {
-      const set = Object.fromEntries(former.map(({ name, value }) => [name, value]))
-      const unset = THROTTLE_SETTINGS.filter((name) => !(name in set))
-      await admin.brokers.alterConfigs({ broker: null, set, delete: unset, ...SHORT_TIMEOUT })
-    }
+    if (toVltavaError(error).definite) await restoreThrottle()
     throw error
   }
 }
