@@ -9,6 +9,8 @@ const SECTIONS = [
   ['Overview', []],
   ['Topics', ['topics']],
   ['Groups', ['groups']],
+  ['Brokers', ['brokers']],
+  ['Access', ['access']],
 ] as const
 const THEMES = ['System', 'Light', 'Dark']
 

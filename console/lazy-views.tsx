@@ -8,12 +8,16 @@ const loadRecords = async () => (await import('./records/records-view.tsx')).Rec
 const loadGroups = async () => (await import('./groups/groups-view.tsx')).GroupsView
 const loadGroup = async () => (await import('./groups/group-view.tsx')).GroupView
 const loadDeadLetters = async () => (await import('./dead-letters/dead-letters-view.tsx')).DeadLettersView
+const loadBrokers = async () => (await import('./brokers/brokers-view.tsx')).BrokersView
+const loadAccess = async () => (await import('./access/access-view.tsx')).AccessView
 
 export const TopicPage = lazy(loadTopic)
 export const RecordsView = lazy(loadRecords)
 export const GroupsView = lazy(loadGroups)
 export const GroupView = lazy(loadGroup)
 export const DeadLettersView = lazy(loadDeadLetters)
+export const BrokersView = lazy(loadBrokers)
+export const AccessView = lazy(loadAccess)
 
 /** Long enough for the first view to render. */
 const PRELOAD_AFTER_MS = 1_500
@@ -22,7 +26,15 @@ const PRELOAD_AFTER_MS = 1_500
 export function preloadViews(): void {
   setTimeout(() => {
     // Ignore errors here: a view reports its load failure when it is rendered.
-    for (const load of [loadTopic, loadRecords, loadGroups, loadGroup, loadDeadLetters])
+    for (const load of [
+      loadTopic,
+      loadRecords,
+      loadGroups,
+      loadGroup,
+      loadDeadLetters,
+      loadBrokers,
+      loadAccess,
+    ])
       load().catch(() => {})
   }, PRELOAD_AFTER_MS)
 }

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { href, useRoute } from './app/route.ts'
-import { GroupsView, GroupView, TopicPage } from './lazy-views.tsx'
+import { AccessView, BrokersView, GroupsView, GroupView, TopicPage } from './lazy-views.tsx'
 import { Overview } from './overview/overview.tsx'
 import { TopicList } from './topics/topic-list.tsx'
 import { Page } from './ui/page.tsx'
@@ -13,6 +13,8 @@ export function Views(): VNode {
   if (section === undefined) return <Overview />
   if (section === 'topics') return name === undefined ? <TopicList /> : <TopicPage topic={name} tab={tab} />
   if (section === 'groups') return name === undefined ? <GroupsView /> : <GroupView group={name} />
+  if (section === 'brokers') return <BrokersView />
+  if (section === 'access') return <AccessView />
   return (
     <Page title="No such page">
       <Empty title={`The console has nothing at /${path.join('/')}`}>

@@ -1,7 +1,9 @@
-// The page joins no group, has no session, typed topic or causal order, consumes only from leaders, writes no gzip, drains no
-// broker, manages no access and keeps no log. vite.config.ts puts this file in place of those parts of the client, and of two that
-// views load on demand. That keeps the first view below 150 KB.
+// The page joins no group, has no session, typed topic or causal order, consumes only from leaders, writes no gzip, creates no
+// tokens and keeps no log. vite.config.ts puts this file in place of those parts of the client, and of the parts that views load
+// on demand. That keeps the first view below 150 KB.
 import { type Log, silentLog } from '../../src/base/log.ts'
+import type { drainPlan as realDrainPlan } from '../../src/client/admin/drain-plan.ts'
+import type { ClientContext } from '../../src/client/cluster/client-context.ts'
 import type { TLS_OPTION as RealTlsOption, ResolvedTls } from '../../src/client/common/tls-option.ts'
 import type { ConsistencyTokenWaiter as RealTokenWaiter } from '../../src/client/consumer/consistency-token-waiter.ts'
 import type { Consumer as RealConsumer } from '../../src/client/consumer/consumer.ts'
@@ -57,6 +59,22 @@ export function provideConsumer(real: typeof RealConsumer): void {
   Consumer = real
 }
 
+/** The view of brokers provides the real function when it loads. */
+export let drainPlan: typeof realDrainPlan = leftOut
+
+export function provideDrainPlan(real: typeof realDrainPlan): void {
+  drainPlan = real
+}
+
+/** The view of users, ACLs and quotas loads the real classes on demand, and builds them from this context. */
+export class UserAdmin {
+  readonly context: ClientContext
+
+  constructor(context: ClientContext) {
+    this.context = context
+  }
+}
+
 /** The view of dead letters loads the real class on demand, and builds it from these parts. */
 export class DeadLetters {
   readonly host: DeadLetterHost
@@ -73,7 +91,6 @@ export {
   leftOut as gzipSync,
   leftOut as isLogger,
   leftOut as toLog,
-  leftOut as drainPlan,
   leftOut as CausalBatchSplitter,
   leftOut as ReplicaLagPoller,
   leftOut as GroupConsumer,
@@ -85,5 +102,4 @@ export {
   WithoutCalls as ClusterAdmin,
   WithoutCalls as QuotaAdmin,
   WithoutCalls as TokenAdmin,
-  WithoutCalls as UserAdmin,
 }

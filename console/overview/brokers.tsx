@@ -1,42 +1,49 @@
 import type { VNode } from 'preact'
+import { printableLine } from '../../src/base/printable.ts'
 import type { BrokerResult, BrokerStats } from '../../src/client/admin/cluster-summary-admin.ts'
+import { useFreshness } from '../app/freshness.tsx'
+import { href } from '../app/route.ts'
 import { byteSize, count } from '../ui/format.ts'
 import { Badge, Card } from '../ui/page.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { brokerStatus } from './alerts.ts'
 
-type Broker = BrokerResult<BrokerStats>
+export type Broker = BrokerResult<BrokerStats>
 
-export function Brokers({
-  brokers,
-  controllerId,
-}: {
-  readonly brokers: readonly Broker[]
-  readonly controllerId: number | null
-}): VNode {
-  const columns: readonly Column<Broker>[] = [
-    { title: 'Broker', cell: ({ brokerId }) => <strong>{brokerId}</strong> },
+export function BrokerState(broker: Broker): VNode {
+  const { isUnreachable } = useFreshness()
+  const status = !broker.fenced && isUnreachable(broker.brokerId) ? 'no answer' : brokerStatus(broker)
+  return (
+    <>
+      <Badge tone={status === 'up' ? 'good' : 'bad'}>{status}</Badge>{' '}
+      {broker.cordoned && <Badge tone="plain">cordoned</Badge>}
+    </>
+  )
+}
+
+export function rolesText({ brokerId, isController }: Broker, controllerId: number | null): string {
+  return isController ? `broker, ${brokerId === controllerId ? 'active ' : ''}controller` : 'broker'
+}
+
+export function versionText({ answer, error }: Broker): string {
+  return answer?.software ?? (error?.code === 'UNSUPPORTED_VERSION' ? 'an earlier one' : '–')
+}
+
+export function brokerColumns(controllerId: number | null): readonly Column<Broker>[] {
+  return [
     {
-      title: 'State',
-      cell: (broker) => (
-        <>
-          <Badge tone={brokerStatus(broker) === 'up' ? 'good' : 'bad'}>{brokerStatus(broker)}</Badge>{' '}
-          {broker.cordoned && <Badge tone="plain">cordoned</Badge>}
-        </>
+      title: 'Broker',
+      cell: ({ brokerId }) => (
+        <a class="id-link" href={href(['brokers', String(brokerId)])} aria-label={`Broker ${brokerId}`}>
+          {brokerId}
+        </a>
       ),
     },
-    { title: 'Address', cell: ({ url }) => <code>{url}</code> },
-    {
-      title: 'Roles',
-      cell: ({ brokerId, isController }) =>
-        isController ? `broker, ${brokerId === controllerId ? 'active ' : ''}controller` : 'broker',
-    },
-    { title: 'Rack', cell: ({ rack }) => rack ?? '–' },
-    {
-      title: 'Version',
-      cell: ({ answer, error }) =>
-        answer?.software ?? (error?.code === 'UNSUPPORTED_VERSION' ? 'an earlier one' : '–'),
-    },
+    { title: 'State', cell: (broker) => <BrokerState {...broker} /> },
+    { title: 'Address', cell: ({ url }) => <code class="name">{printableLine(url)}</code> },
+    { title: 'Roles', cell: (broker) => rolesText(broker, controllerId) },
+    { title: 'Rack', cell: ({ rack }) => printableLine(rack ?? '–') },
+    { title: 'Version', cell: versionText },
     { title: 'Leads', isNumber: true, cell: ({ answer }) => count(answer?.leaders ?? null) },
     {
       title: 'Disk free',
@@ -47,9 +54,16 @@ export function Brokers({
     { title: 'Journal', isNumber: true, cell: ({ answer }) => byteSize(answer?.journalBytes ?? null) },
     { title: 'Memory', isNumber: true, cell: ({ answer }) => byteSize(answer?.memoryBytes ?? null) },
   ]
+}
+
+export function Brokers(props: {
+  readonly brokers: readonly Broker[]
+  readonly controllerId: number | null
+}): VNode {
+  const columns = brokerColumns(props.controllerId)
   return (
     <Card title="Brokers">
-      <Table label="Brokers" columns={columns} rows={brokers} keyOf={({ brokerId }) => brokerId} />
+      <Table label="Brokers" columns={columns} rows={props.brokers} keyOf={({ brokerId }) => brokerId} />
     </Card>
   )
 }

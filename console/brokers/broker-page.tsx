@@ -1,0 +1,147 @@
+import type { ComponentChildren, VNode } from 'preact'
+import { useCallback } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
+import type { Admin, NodeId } from '../../src/client/browser.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
+import { usePermissions } from '../app/permissions.ts'
+import { pollIntervalMs, usePoll } from '../app/poll.ts'
+import { type Broker, BrokerState, rolesText, versionText } from '../overview/brokers.tsx'
+import { byteSize, count, plural } from '../ui/format.ts'
+import { Card } from '../ui/page.tsx'
+import { Empty, Loaded } from '../ui/states.tsx'
+import { Tabs } from '../ui/tabs.tsx'
+import { BrokerPartitions } from './broker-partitions.tsx'
+import { BrokerSettings } from './broker-settings.tsx'
+import { Maintenance } from './maintenance.tsx'
+import { partitionCount, type ReplicaRow, replicaRows, totalBytes } from './replica-rows.ts'
+
+interface Hosted {
+  readonly replicas: readonly ReplicaRow[]
+  readonly intervalMs: number
+}
+
+export function BrokerPage(props: {
+  readonly broker: Broker
+  readonly brokers: readonly Broker[]
+  readonly controllerId: NodeId | null
+  readonly tab: string | undefined
+  readonly onChanged: () => void
+}): VNode {
+  const { broker, brokers, controllerId } = props
+  const { brokerId, fenced } = broker
+  const { admin } = useClient()
+  const allowed = usePermissions().cluster
+  const polled = usePoll(
+    useCallback(() => loadHosted(admin, brokerId), [admin, brokerId, fenced]),
+    ({ intervalMs }) => intervalMs,
+  )
+  const replicas = polled.value?.replicas ?? null
+  const tabs = {
+    partitions: 'Partitions',
+    ...(allowed.includes('describe-configs') && { settings: 'Settings' }),
+  }
+  const tab = props.tab === 'settings' && 'settings' in tabs ? 'settings' : 'partitions'
+  const onChanged = (): void => {
+    props.onChanged()
+    polled.refresh()
+  }
+  return (
+    <>
+      <div class="halves">
+        <Card title="Details">
+          <dl class="facts">
+            <Fact label="State">
+              <BrokerState {...broker} />
+            </Fact>
+            <Fact label="Address">
+              <code>{printableLine(broker.url)}</code>
+            </Fact>
+            <Fact label="Roles">{rolesText(broker, controllerId)}</Fact>
+            <Fact label="Rack">{printableLine(broker.rack ?? '–')}</Fact>
+            <Fact label="Version">{versionText(broker)}</Fact>
+            <Fact label="Memory">{byteSize(broker.answer?.memoryBytes ?? null)}</Fact>
+          </dl>
+        </Card>
+        <Storage broker={broker} replicas={replicas} />
+      </div>
+      {allowed.includes('describe') && (
+        <Maintenance
+          {...{ broker, brokers, replicas, onChanged }}
+          intervalMs={polled.value?.intervalMs ?? pollIntervalMs(0)}
+        />
+      )}
+      <Tabs label="Broker" base={['brokers', String(brokerId)]} tabs={tabs} current={tab} />
+      {tab === 'partitions' && (
+        <Loaded polled={polled}>{(hosted) => <BrokerPartitions {...hosted} />}</Loaded>
+      )}
+      {tab === 'settings' &&
+        (fenced ? (
+          <Empty title="The broker is down">Only a running broker can report its settings.</Empty>
+        ) : (
+          <BrokerSettings broker={brokerId} />
+        ))}
+    </>
+  )
+}
+
+async function loadHosted(admin: Admin, broker: NodeId): Promise<Hosted> {
+  const [topics, [sizes]] = await Promise.all([
+    admin.listTopics({ internal: true, ...SHORT_TIMEOUT }),
+    admin.surveys.replicas(broker),
+  ])
+  // Each partition appears in up to three responses per poll, counting the one for the drain plan.
+  const intervalMs = pollIntervalMs(3 * partitionCount(topics))
+  return { replicas: replicaRows(broker, topics, sizes?.answer?.logs), intervalMs }
+}
+
+function Storage(props: { readonly broker: Broker; readonly replicas: readonly ReplicaRow[] | null }): VNode {
+  const { replicas } = props
+  const { answer } = props.broker
+  const mayDescribe = usePermissions().cluster.includes('describe')
+  const { diskBytes = null, diskFreeBytes = null, journalBytes = null, offlineLogs = 0 } = answer ?? {}
+  const tone = answer?.isDiskFull ? 'bad' : answer?.isRoomScarce ? 'warn' : ''
+  const replicaCount = (isCounted: (row: ReplicaRow) => boolean): string =>
+    count(replicas?.filter(isCounted).length ?? null)
+  return (
+    <Card title="Disk">
+      {diskBytes && diskFreeBytes !== null ? (
+        <label class={`meter ${tone}`}>
+          <span>
+            {byteSize(diskFreeBytes)} free of {byteSize(diskBytes)} (
+            {Math.round(100 - (100 * diskFreeBytes) / diskBytes)}% used)
+          </span>
+          <progress max={diskBytes} value={diskBytes - diskFreeBytes} />
+        </label>
+      ) : (
+        <p class="muted">
+          {mayDescribe
+            ? 'The broker does not report the size of its disk.'
+            : 'To see the disk, you need “describe” on the cluster.'}
+        </p>
+      )}
+      {answer?.isDiskFull && <p class="notice bad">The disk is full, so the broker refuses records.</p>}
+      {offlineLogs > 0 && (
+        <p class="notice bad">
+          {plural(offlineLogs, 'log')} damaged or missing. The broker’s log names the files.
+        </p>
+      )}
+      <dl class="facts">
+        <Fact label="Replicas">
+          {replicaCount(() => true)} ({replicaCount(({ role }) => role === 'leader')} leading,{' '}
+          {replicaCount(({ state }) => state === 'out of sync')} out of sync)
+        </Fact>
+        <Fact label="Their size">{byteSize(replicas && totalBytes(replicas))}</Fact>
+        <Fact label="Journal">{byteSize(journalBytes)}</Fact>
+      </dl>
+    </Card>
+  )
+}
+
+function Fact({ label, children }: { readonly label: string; readonly children: ComponentChildren }): VNode {
+  return (
+    <>
+      <dt>{label}</dt>
+      <dd>{children}</dd>
+    </>
+  )
+}

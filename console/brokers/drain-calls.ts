@@ -1,0 +1,70 @@
+// The requests of a drain. It has no state of its own: every step plans again from the metadata, so any page or
+// `vltava broker drain` can continue it.
+import { drainPlan } from '../../src/client/admin/drain-plan.ts'
+import type { Admin, DrainPlan, NodeId } from '../../src/client/browser.ts'
+import { SHORT_TIMEOUT } from '../app/client.ts'
+import { provideDrainPlan } from '../app/left-out.ts'
+import { applyThrottle } from '../topics/throttle.ts'
+import { type DrainState, drainBlocker, replicasLeft } from './drain-review.ts'
+import { replicaRows } from './replica-rows.ts'
+
+provideDrainPlan(drainPlan)
+
+const STEP_INTERVAL_MS = 1_000
+
+export function previewDrain(admin: Admin, broker: NodeId): Promise<DrainPlan> {
+  return admin.brokers.drain({ broker, movesMax: 0, ...SHORT_TIMEOUT })
+}
+
+/** Those of the candidates that host replicas, all of which a drain could move now. */
+export async function drainableBrokers(
+  admin: Admin,
+  candidates: readonly NodeId[],
+): Promise<readonly NodeId[]> {
+  const [topics, brokers] = await Promise.all([
+    admin.listTopics({ internal: true, ...SHORT_TIMEOUT }),
+    admin.surveys.brokers(),
+  ])
+  const drainable: NodeId[] = []
+  for (const broker of candidates) {
+    const plan = await previewDrain(admin, broker)
+    const state: DrainState = { broker, plan, brokers, replicas: replicaRows(broker, topics) }
+    if (plan.moves.length > 0 && drainBlocker(state) === null) drainable.push(broker)
+  }
+  return drainable
+}
+
+export interface DrainRun {
+  readonly broker: NodeId
+  readonly movesMax: number
+  /** The replication throttle; null leaves it as it is. */
+  readonly bytesPerSecond: number | null
+  /** Stops starting moves. Those in progress go on. */
+  readonly signal: AbortSignal
+  readonly onProgress: (replicasLeft: number) => void
+}
+
+/** Resolves when the broker is empty or the signal has aborted. Rejects when the remaining replicas cannot move. */
+export async function runDrain(admin: Admin, run: DrainRun): Promise<void> {
+  const restoreThrottle = run.bytesPerSecond === null ? null : await applyThrottle(admin, run.bytesPerSecond)
+  try {
+    // Not `usePoll`, which would pause the drain while the tab is hidden.
+    while (!run.signal.aborted && !(await step(admin, run)))
+      await new Promise((resolve) => setTimeout(resolve, STEP_INTERVAL_MS))
+  } finally {
+    // The throttle is cluster-wide, so it stays while anything moves.
+    if (restoreThrottle !== null && (await admin.listReassignments(SHORT_TIMEOUT)).length === 0)
+      await restoreThrottle()
+  }
+}
+
+/** Starts as many moves as `movesMax` allows, and returns whether the broker is empty. */
+async function step(admin: Admin, { broker, movesMax, onProgress }: DrainRun): Promise<boolean> {
+  const drained = await admin.brokers.drain({ broker, movesMax })
+  const { underWay, results, stuck } = drained
+  onProgress(replicasLeft(drained))
+  if (underWay > 0 || results.some(({ error }) => error === null)) return false
+  if (results[0]?.error) throw results[0].error
+  if (stuck[0]) throw new Error(`${stuck[0].topic}/${stuck[0].partition} stays: ${stuck[0].reason}.`)
+  return true
+}
