@@ -20,7 +20,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   },
   {
     usage: 'topic',
-    summary: 'create, alter, list, describe and delete topics',
+    summary: 'create, alter, list, describe and delete topics, and produce and consume their records',
     load: async () => (await import('./topic.ts')).addTopicCommands,
   },
   {
@@ -67,6 +67,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     usage: 'token',
     summary: 'create short-lived authentication tokens that are limited to some topics',
     load: async () => (await import('./access/token.ts')).addTokenCommands,
+  },
+  {
+    usage: 'profile',
+    summary: 'save the addresses and credentials of clusters, and switch between them',
+    load: async () => (await import('./access/profile.ts')).addProfileCommands,
   },
   {
     usage: 'explain <topic/partition>',
@@ -118,5 +123,10 @@ export const COMMANDS: readonly CommandEntry[] = [
     usage: 'completion <shell>',
     summary: 'print a shell completion script for bash, zsh or fish',
     load: async () => (await import('./completion.ts')).completionCommand(COMMANDS),
+  },
+  {
+    usage: 'version',
+    summary: 'print the version of this command',
+    load: async () => (await import('./version.ts')).addVersionCommand,
   },
 ]

@@ -243,6 +243,8 @@ export const DECOMPRESSION_QUEUE_MAX_BYTES = 64 * 1024 * 1024
 export const MAX_MESSAGE_BYTES_DEFAULT = 1_048_588
 /** Records with a longer key are never compacted, because the compaction buffer must fit at least one key. */
 export const COMPACTION_KEY_MAX_BYTES = 64 * 1024
+/** The CLI's profiles file: enough for thousands of profiles, and most commands read all of it. */
+export const PROFILES_FILE_MAX_BYTES = 1024 * 1024
 
 assert(
   FETCH_RESPONSE_MAX_BYTES + HEADER_MAX_BYTES <= MESSAGE_MAX_BYTES,

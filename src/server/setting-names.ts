@@ -59,6 +59,8 @@ function shortestName(names: readonly NodeSettingName[]): NodeSettingName {
 /** Environment variables of the client commands, which `vltava serve` does not warn about. */
 const CLIENT_ENV_VARIABLES: ReadonlySet<string> = new Set([
   'VLTAVA_BOOTSTRAP',
+  'VLTAVA_PROFILE',
+  'VLTAVA_PROFILES_FILE',
   'VLTAVA_CA',
   'VLTAVA_TLS_CERT',
   'VLTAVA_TLS_KEY',

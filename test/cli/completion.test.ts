@@ -22,7 +22,9 @@ async function scriptFor(shell: string): Promise<{ readonly code: number; readon
 
 describe('vltava completion', () => {
   it.each([
-    [['vltava', 'pro'], 'produce'],
+    [['vltava', 'pro'], 'profile produce'],
+    [['vltava', 'ver'], 'verify version'],
+    [['vltava', 'profile', 'u'], 'use'],
     [['vltava', 'demo', 'spl'], 'split-brain'],
     [['vltava', 'topic', 'cre'], 'create'],
     [['vltava', 'topic', 'create', 'orders', '--part'], '--partitions'],

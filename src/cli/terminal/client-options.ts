@@ -4,8 +4,10 @@ import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type AuthOptions, addAuthOptions, resolveAuth } from './login-options.ts'
+import { applyProfile, type ChosenProfile, chooseProfile } from './profile-choice.ts'
+import { NO_PROFILE } from './profile-format.ts'
 import { warnOfStaleMetadata } from './stale-warning.ts'
-import { envVar, type Terminal, UsageError } from './terminal.ts'
+import { envVar, printToStderr, type Terminal, UsageError } from './terminal.ts'
 import { addTlsOptions, resolveTls, type TlsOptions } from './tls-options.ts'
 
 const DEFAULT_BOOTSTRAP = '127.0.0.1:7101'
@@ -23,23 +25,34 @@ export interface CommonOptions extends TlsOptions, AuthOptions {
   readonly brokers?: string
   readonly profile?: string
   readonly json?: boolean
+  /** Set by `withConnectionOptions`; no flag sets it. */
+  readonly onlyReads?: boolean
 }
 
+/** These commands name their profile only if they fail. Any other may change the cluster, so it names the profile first. */
+const READING_COMMANDS: ReadonlySet<string> = new Set(['list', 'describe', 'consume', 'explain', 'export'])
+
 export function withConnectionOptions(command: Command): Command {
+  command.setOptionValue('onlyReads', READING_COMMANDS.has(command.name()))
+  return addClusterOptions(
+    command.optionsGroup('Connection:'),
+    `default: ${DEFAULT_BOOTSTRAP}, env: VLTAVA_BOOTSTRAP`,
+  )
+    .option('--profile <name>', 'connect with this saved profile, or with "none" (env: VLTAVA_PROFILE)')
+    .optionsGroup('Options:')
+}
+
+/** The options that a profile can save. `fallbacks` says in the help what applies without --bootstrap. */
+export function addClusterOptions(command: Command, fallbacks: string): Command {
   command
-    .optionsGroup('Connection:')
-    .option(
-      '-b, --bootstrap <urls>',
-      `the bootstrap brokers, comma-separated (default: ${DEFAULT_BOOTSTRAP}, env: VLTAVA_BOOTSTRAP)`,
-    )
+    .option('-b, --bootstrap <urls>', `the bootstrap brokers, comma-separated (${fallbacks})`)
     .option('--bootstrap-server <urls>', 'an alias of --bootstrap')
     .option('--brokers <urls>', 'an alias of --bootstrap')
-    .option('--profile <name>', 'connect with this saved profile, or with "none" (env: VLTAVA_PROFILE)')
-  return addAuthOptions(addTlsOptions(command)).optionsGroup('Options:')
+  return addAuthOptions(addTlsOptions(command))
 }
 
 /** The addresses of --bootstrap or one of its aliases. An empty string counts as unset, as in node settings. */
-function bootstrapOption({ bootstrap, bootstrapServer, brokers }: CommonOptions): string | undefined {
+export function bootstrapOption({ bootstrap, bootstrapServer, brokers }: CommonOptions): string | undefined {
   const given = Object.entries({
     '--bootstrap': bootstrap,
     '--bootstrap-server': bootstrapServer,
@@ -53,12 +66,35 @@ function bootstrapOption({ bootstrap, bootstrapServer, brokers }: CommonOptions)
 
 /** Whether the command line itself names a cluster. The environment and the current profile do not count. */
 export function namesCluster(options: CommonOptions): boolean {
-  return bootstrapOption(options) !== undefined || (options.profile ?? 'none') !== 'none'
+  return bootstrapOption(options) !== undefined || (options.profile ?? NO_PROFILE) !== NO_PROFILE
 }
 
-/** The bootstrap servers from the options, else the environment, else the first broker of a local cluster. */
-function resolveBootstrap(options: CommonOptions, terminal: Terminal): string {
-  return bootstrapOption(options) ?? envVar(terminal, 'VLTAVA_BOOTSTRAP') ?? DEFAULT_BOOTSTRAP
+interface Target {
+  readonly bootstrap: string
+  readonly chosen: ChosenProfile | null
+}
+
+/** The cluster of the options, else of the environment, else of the current profile, else the first broker of a local cluster. */
+export function resolveTarget(options: CommonOptions, terminal: Pick<Terminal, 'env'>): Target {
+  const given = bootstrapOption(options)
+  const chosen = chooseProfile({ bootstrap: given, profile: options.profile }, terminal)
+  const bootstrap = chosen?.profile.bootstrap ?? given ?? envVar(terminal, 'VLTAVA_BOOTSTRAP')
+  return { bootstrap: bootstrap ?? DEFAULT_BOOTSTRAP, chosen }
+}
+
+function reportProfile({ bootstrap, chosen }: Target, terminal: Terminal): void {
+  if (chosen !== null) printToStderr(terminal, `Using profile ${chosen.name} (${bootstrap}).`)
+}
+
+/** Refuses a deletion without --yes. The user first sees which profile the confirmation would apply to. */
+export function requireYes(
+  options: CommonOptions & { readonly yes?: boolean },
+  terminal: Terminal,
+  effect: string,
+): void {
+  if (options.yes === true) return
+  reportProfile(resolveTarget(options, terminal), terminal)
+  throw new UsageError(`${effect}; add --yes if you mean it`)
 }
 
 /**
@@ -71,11 +107,28 @@ export async function withClient<T>(
   task: (client: Client) => Promise<T>,
   { warnsOfStaleMetadata = true } = {},
 ): Promise<T> {
-  const bootstrap = resolveBootstrap(options, terminal)
+  const target = resolveTarget(options, terminal)
+  const { onlyReads = false } = options
+  if (!onlyReads) reportProfile(target, terminal)
+  try {
+    return await withClientOf(target, { options, terminal }, task)
+  } catch (thrown) {
+    if (onlyReads && !terminal.interrupted.aborted) reportProfile(target, terminal)
+    throw thrown
+  }
+}
+
+async function withClientOf<T>(
+  { bootstrap, chosen }: Target,
+  { options: flags, terminal }: { readonly options: CommonOptions; readonly terminal: Terminal },
+  task: (client: Client) => Promise<T>,
+): Promise<T> {
+  const { options, env } =
+    chosen === null ? { options: flags, env: terminal.env } : applyProfile(chosen, flags, terminal)
   const client = createClient({
     bootstrap,
-    tls: await resolveTls(options, terminal, bootstrap),
-    auth: await resolveAuth(options, terminal),
+    tls: await resolveTls(options, { ...terminal, env }, bootstrap),
+    auth: await resolveAuth(options, { ...terminal, env }),
     bootstrapTimeoutMs: BOOTSTRAP_TIMEOUT_MS,
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
     // Disable the client's log, because commands print their own error messages.
@@ -93,7 +146,7 @@ export async function withClient<T>(
     if (!(thrown instanceof VltavaError)) throw thrown
     // Escape control characters and newlines, because errors from the cluster can quote client-supplied strings.
     thrown.message = printableLine(thrown.message)
-    if (thrown.code === 'BOOTSTRAP_UNREACHABLE' && bootstrap === DEFAULT_BOOTSTRAP)
+    if (thrown.code === 'BOOTSTRAP_UNREACHABLE' && bootstrap === DEFAULT_BOOTSTRAP && chosen === null)
       thrown.message += ' For another address, use --bootstrap or VLTAVA_BOOTSTRAP.'
     throw thrown
   } finally {

@@ -8,12 +8,12 @@ import { envVar, type Terminal, UsageError, wallMs } from './terminal.ts'
 import { parseChoice } from './text-options.ts'
 
 export interface AuthOptions {
-  readonly user?: string
-  readonly password?: string
-  readonly passwordFile?: string
-  readonly saslMechanism?: string
-  readonly tokenFile?: string
-  readonly clusterSecretFile?: string
+  readonly user?: string | undefined
+  readonly password?: string | undefined
+  readonly passwordFile?: string | undefined
+  readonly saslMechanism?: string | undefined
+  readonly tokenFile?: string | undefined
+  readonly clusterSecretFile?: string | undefined
 }
 
 export function addAuthOptions(command: Command): Command {

@@ -44,7 +44,7 @@ export function write(stream: Writable, data: string | Uint8Array): Promise<void
 }
 
 /** Reads an environment variable. As in node settings, blank means unset and trailing newlines are stripped. */
-export function envVar({ env }: Terminal, name: string): string | undefined {
+export function envVar({ env }: Pick<Terminal, 'env'>, name: string): string | undefined {
   return env[name]?.trim() === '' ? undefined : env[name]?.replace(/[\r\n]+$/, '')
 }
 

@@ -10,10 +10,10 @@ import { envVar, type Terminal, wallMs } from './terminal.ts'
 export const DEFAULT_DATA_DIR = './.vltava'
 
 export interface TlsOptions {
-  readonly ca?: string
-  readonly tlsCert?: string
-  readonly tlsKey?: string
-  readonly tlsServername?: string
+  readonly ca?: string | undefined
+  readonly tlsCert?: string | undefined
+  readonly tlsKey?: string | undefined
+  readonly tlsServername?: string | undefined
 }
 
 export function addTlsOptions(command: Command): Command {
