@@ -108,13 +108,14 @@ export function configRows(resource: ConfigResource, configs: readonly ConfigDes
 
 export function parseConfigChange(
   options: Pick<AlterOptions, 'set' | 'delete'>,
+  setFlag = '--set',
 ): Required<Pick<AlterConfigsOptions, 'set' | 'delete'>> {
-  const names = [...options.set.map((pair) => parsePair(pair, '--set').name), ...options.delete]
+  const names = [...options.set.map((pair) => parsePair(pair, setFlag).name), ...options.delete]
   if (names.length === 0)
     throw new UsageError('give --set <name=value> or --delete <name>, or several of them')
   const duplicate = names.find((name, i) => names.indexOf(name) !== i)
   if (duplicate !== undefined) throw new UsageError(`${duplicate} is given twice; give it once`)
-  return { set: parseConfigs(options.set, '--set'), delete: options.delete }
+  return { set: parseConfigs(options.set, setFlag), delete: options.delete }
 }
 
 async function alter(options: AlterOptions, terminal: Terminal): Promise<number> {

@@ -16,6 +16,7 @@ import { parseTokenOption, whenTokenOffsetsCommitted } from './records/tokens.ts
 import { readTopics } from './records/topic-reader.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { describeArguments, examples } from './terminal/help-text.ts'
+import { withOptionAliases } from './terminal/option-alias.ts'
 import {
   EXIT,
   isOutputTty,
@@ -103,6 +104,7 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
     .action((topics: readonly string[], options: ConsumeOptions) =>
       run(() => consume(topics, options, terminal)),
     )
+  withOptionAliases(command, { '--offset': '--from', '-g': '--group', '--max-messages': '--max-records' })
 }
 
 interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'> {

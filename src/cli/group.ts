@@ -1,13 +1,23 @@
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
+import type { GroupLagSummary } from '../client/admin/cluster-summary-admin.ts'
+import type { GroupListing } from '../client/admin/group-admin.ts'
 import type { GroupDescription } from '../client/admin/group-description.ts'
 import type { ResetTarget } from '../client/admin/group-reset.ts'
-import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { sumOfLags } from '../model/group-lag.ts'
+import {
+  type CommonOptions,
+  requireYes,
+  withClient,
+  withConnectionOptions,
+} from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
+import { gapsNote, type Survey, surveyWithGaps } from './terminal/survey-gaps.ts'
 import {
   EXIT,
+  isOutputTty,
   printToStderr,
   type RunAction,
   type Terminal,
@@ -27,6 +37,8 @@ interface DeleteOptions extends CommonOptions {
   readonly yes?: boolean
 }
 
+const LIST_HEADER = 'GROUP STATE MEMBERS KIND'
+
 const LAG_STATUS_HELP = `
 Verdicts:
   ok              no record has waited for 10 s
@@ -38,8 +50,8 @@ Verdicts:
 The lag and verdict of a group with members leave out the topics that none of them reads any more.`
 
 export function addGroupCommands(group: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(group.command('list'))
-    .description('list the consumer groups')
+  withConnectionOptions(group.command('list').alias('ls'))
+    .description('list the consumer groups; on a terminal, with their lag')
     .option('--json', 'print one JSON array')
     .action((options: CommonOptions) => run(() => list(options, terminal)))
   withConnectionOptions(group.command('describe').argument('<group>', 'the name of the consumer group'))
@@ -78,13 +90,47 @@ export function addGroupCommands(group: Command, terminal: Terminal, run: RunAct
 }
 
 async function list(options: CommonOptions, terminal: Terminal): Promise<number> {
-  const groups = await withClient(options, terminal, ({ admin }) => admin.groups.list())
-  const rows = groups.map(({ group, state, members, kind }) => [group, state, members, kind])
+  const showsLag = options.json !== true && isOutputTty(terminal)
+  const { groups, lags } = await withClient(options, terminal, async ({ admin }) => ({
+    groups: await admin.groups.list(),
+    lags: showsLag ? await surveyWithGaps(admin.surveys.lags(), terminal) : null,
+  }))
   if (options.json === true) terminal.stdout.write(jsonLine(groups))
-  else if (rows.length === 0)
+  else if (groups.length === 0)
     printToStderr(terminal, 'There is no group. "vltava consume <topic> --group <name>" makes one.')
-  else terminal.stdout.write(table('GROUP STATE MEMBERS KIND', rows))
+  else if (lags === null) terminal.stdout.write(table(LIST_HEADER, groups.map(listRow)))
+  else {
+    const { text, note } = groupLagTable(groups, lags)
+    terminal.stdout.write(text)
+    if (note !== null) printToStderr(terminal, note)
+  }
   return EXIT.done
+}
+
+function listRow({ group, state, members, kind }: GroupListing): readonly (string | number)[] {
+  return [group, state, members, kind]
+}
+
+export function groupLagTable(
+  groups: readonly GroupListing[],
+  { responses, gaps }: Survey<GroupLagSummary>,
+): { readonly text: string; readonly note: string | null } {
+  const measured = new Map(responses.flatMap((response) => response.groups).map((one) => [one.groupId, one]))
+  let isComplete = true
+  const rows = groups.map((listing) => {
+    const found = measured.get(listing.group)
+    const lag = found === undefined ? null : sumOfLags(found.topics.map((topic) => topic.lag))
+    isComplete &&= lag !== null
+    // ACLs may hide all topics of a group, and 0 would then claim that it has caught up.
+    const hasTopics = found !== undefined && found.topics.length > 0
+    return [...listRow(listing), hasTopics ? lag : null, hasTopics ? found.verdict : null]
+  })
+  const isTruncated = responses.some((response) => response.isTruncated)
+  const causes = isTruncated ? [...gaps, 'there are too many committed offsets'] : gaps
+  return {
+    text: table(`${LIST_HEADER} LAG VERDICT`, rows),
+    note: isComplete ? null : `${gapsNote('The lag', causes)} "vltava group describe" measures one group.`,
+  }
 }
 
 async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<number> {
@@ -160,10 +206,7 @@ async function reset(group: string, options: ResetOptions, terminal: Terminal): 
 }
 
 async function remove(group: string, options: DeleteOptions, terminal: Terminal): Promise<number> {
-  if (options.yes !== true)
-    throw new UsageError(
-      `deleting group ${JSON.stringify(group)} deletes its positions; add --yes if you mean it`,
-    )
+  requireYes(options, terminal, `deleting group ${JSON.stringify(group)} deletes its positions`)
   await withClient(options, terminal, ({ admin }) => admin.groups.delete(group))
   if (options.json === true) terminal.stdout.write(jsonLine({ group, deleted: true }))
   else printToStderr(terminal, `Deleted group ${printableLine(group)}.`)

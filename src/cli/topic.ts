@@ -1,8 +1,19 @@
 import type { Command } from 'commander'
+import { splitList } from '../base/text-list.ts'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { offlineReason } from '../client/cluster/cluster-view.ts'
-import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { toVltavaError } from '../model/errors.ts'
+import { parseConfigChange } from './config.ts'
+import { addConsumeCommand } from './consume.ts'
+import { addProduceCommand } from './produce.ts'
+import {
+  type CommonOptions,
+  requireYes,
+  withClient,
+  withConnectionOptions,
+} from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
+import { withOptionAliases } from './terminal/option-alias.ts'
 import { formatByteSize, formatSeconds, plural, table } from './terminal/output.ts'
 import {
   EXIT,
@@ -19,8 +30,17 @@ import {
   parseInteger,
   parseOptionalInteger,
 } from './terminal/text-options.ts'
+import { changeEachTopic, oneTopicName, type TopicOption, topicNames } from './topics/topic-batch.ts'
+import { type ListOptions, listTopics } from './topics/topic-list.ts'
 
 const INT32_RANGE = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
+
+const CONFIG_OPTION = [
+  '-c, --config <name=value>',
+  'a topic config, such as retention.ms=7d or segment.bytes=64MiB; may be repeated',
+  collectRepeatedOption,
+  [] as readonly string[],
+] as const
 
 interface DeleteOptions extends CommonOptions {
   readonly yes?: boolean
@@ -31,15 +51,17 @@ interface DeleteRecordsOptions extends DeleteOptions {
   readonly before: string
 }
 
-interface ListOptions extends CommonOptions {
-  readonly internal?: boolean
+interface DeleteTopicsOptions extends DeleteOptions, TopicOption {
+  readonly ifExists?: boolean
 }
 
-interface AlterOptions extends CommonOptions {
-  readonly partitions: string
+interface AlterOptions extends CommonOptions, TopicOption {
+  readonly partitions?: string
+  readonly config: readonly string[]
+  readonly deleteConfig: readonly string[]
 }
 
-interface CreateOptions extends CommonOptions {
+interface CreateOptions extends CommonOptions, TopicOption {
   readonly partitions: string
   readonly replicationFactor?: string
   readonly observers: string
@@ -47,51 +69,41 @@ interface CreateOptions extends CommonOptions {
   readonly ifNotExists?: boolean
 }
 
+/** kafka-topics names the topic with --topic, so the argument is optional to the parser. */
+function withTopicArgument(command: Command, count: 'one' | 'several'): Command {
+  return withConnectionOptions(command)
+    .argument(
+      count === 'one' ? '[topic]' : '[topics...]',
+      count === 'one' ? 'the name of the topic' : 'the names of the topics',
+    )
+    .option('--topic <name>', 'an alternative to the argument, as in kafka-topics', collectRepeatedOption)
+}
+
 export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(topic.command('create').argument('<topic>', 'the name of the topic'))
-    .description('create a topic')
-    .option('-p, --partitions <count>', 'the number of partitions', '1')
-    .option(
-      '-r, --replication-factor <count>',
-      'the number of replicas of each partition (default: 3, or the number of brokers if less)',
-    )
-    .option('--observers <count>', 'the number of additional, asynchronous replicas of each partition', '0')
-    .option(
-      '-c, --config <name=value>',
-      'a topic config, such as retention.ms=7d or segment.bytes=64MiB; may be repeated',
-      collectRepeatedOption,
-      [],
-    )
-    .option('--if-not-exists', 'succeed without a change if the topic exists')
-    .option('--json', 'print one JSON object')
-    .addHelpText(
-      'after',
-      examples(
-        'vltava topic create orders --partitions 6',
-        'vltava topic create events -c retention.ms=7d -c segment.bytes=64MiB',
-        'vltava topic create profiles -c cleanup.policy=compact --if-not-exists',
-      ),
-    )
-    .action((name: string, options: CreateOptions) => run(() => create(name, options, terminal)))
-  withConnectionOptions(topic.command('alter').argument('<topic>', 'the name of the topic'))
-    .description('add partitions to a topic; keys may map to different partitions afterwards')
-    .requiredOption('--partitions <count>', 'the new total number of partitions, which cannot decrease')
-    .addHelpText('after', examples('vltava topic alter orders --partitions 12'))
-    .action((name: string, options: AlterOptions) => run(() => alter(name, options, terminal)))
-  withConnectionOptions(topic.command('list'))
-    .description('list the topics')
+  addCreateCommand(topic.command('create'), terminal, run)
+  addAlterCommand(topic.command('alter').alias('alter-config'), terminal, run)
+  withConnectionOptions(topic.command('list').alias('ls'))
+    .description('list the topics; on a terminal, with their partitions, replicas and size')
     .option('--internal', 'include the internal topic that stores the consumer groups')
     .option('--json', 'print one JSON array')
-    .action((options: ListOptions) => run(() => list(options, terminal)))
-  withConnectionOptions(topic.command('describe').argument('<topic>', 'the name of the topic'))
+    .action((options: ListOptions) => run(() => listTopics(options, terminal)))
+  withTopicArgument(topic.command('describe'), 'one')
     .description('show partitions, leaders, in-sync replicas and offsets')
     .option('--json', 'print one JSON object')
-    .action((name: string, options: CommonOptions) => run(() => describe(name, options, terminal)))
-  withConnectionOptions(topic.command('delete').argument('<topic>', 'the name of the topic'))
-    .description('delete a topic with all its records')
+    .action((name: string | undefined, options: CommonOptions & TopicOption) =>
+      run(() => describe(oneTopicName(name, options), options, terminal)),
+    )
+  withTopicArgument(topic.command('delete'), 'several')
+    .description('delete topics with all their records')
     .option('--yes', 'confirm that the records are deleted permanently; required')
-    .addHelpText('after', examples('vltava topic delete orders --yes'))
-    .action((name: string, options: DeleteOptions) => run(() => remove(name, options, terminal)))
+    .option('--if-exists', 'skip a topic that does not exist')
+    .addHelpText(
+      'after',
+      examples('vltava topic delete orders --yes', 'vltava topic delete trial-1 trial-2 --if-exists --yes'),
+    )
+    .action((names: readonly string[], options: DeleteTopicsOptions) =>
+      run(() => remove(topicNames(names, options), options, terminal)),
+    )
   withConnectionOptions(topic.command('delete-records').argument('<topic>', 'the name of the topic'))
     .description('delete the records of a partition before an offset')
     .requiredOption('--partition <number>', 'the partition')
@@ -101,16 +113,98 @@ export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAct
     .action((name: string, options: DeleteRecordsOptions) =>
       run(() => deleteRecords(name, options, terminal)),
     )
+  addProduceCommand(
+    topic.command('produce <topic> [records...]').description('the same as "vltava produce"'),
+    terminal,
+    run,
+  )
+  addConsumeCommand(
+    topic.command('consume <topics...>').description('the same as "vltava consume"'),
+    terminal,
+    run,
+  )
+}
+
+function addCreateCommand(command: Command, terminal: Terminal, run: RunAction): void {
+  withTopicArgument(command, 'several')
+    .description('create topics')
+    .option('-p, --partitions <count>', 'the number of partitions', '1')
+    .option(
+      '-r, --replication-factor <count>',
+      'the number of replicas of each partition (default: 3, or the number of brokers if less)',
+    )
+    .option('--observers <count>', 'the number of additional, asynchronous replicas of each partition', '0')
+    .option(...CONFIG_OPTION)
+    .option('--if-not-exists', 'succeed without a change if the topic exists')
+    .option('--json', 'print one JSON object for each topic, one per line')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava topic create orders --partitions 6',
+        'vltava topic create clicks views -c retention.ms=7d -c segment.bytes=64MiB',
+        'vltava topic create profiles -c cleanup.policy=compact --if-not-exists',
+      ),
+    )
+    .action((names: readonly string[], options: CreateOptions) =>
+      run(() => create(topicNames(names, options), options, terminal)),
+    )
+  withOptionAliases(command, { '--replicas': '--replication-factor', '--topic-config': '--config' })
+}
+
+function addAlterCommand(command: Command, terminal: Terminal, run: RunAction): void {
+  withTopicArgument(command, 'one')
+    .description('change the configs of a topic, or add partitions to it')
+    .option(
+      '-p, --partitions <count>',
+      'the new total number of partitions, which cannot decrease; keys may map to different partitions afterwards',
+    )
+    .option(...CONFIG_OPTION)
+    .option(
+      '--delete-config <name>',
+      'remove this config, so that the default applies again; may be repeated',
+      collectRepeatedOption,
+      [],
+    )
+    .addHelpText(
+      'after',
+      examples(
+        'vltava topic alter orders --partitions 12',
+        'vltava topic alter orders --config retention.ms=3d --delete-config retention.bytes',
+      ),
+    )
+    .action((name: string | undefined, options: AlterOptions) =>
+      run(() => alter(oneTopicName(name, options), options, terminal)),
+    )
+  withOptionAliases(command, {
+    '-s, --set': '--config',
+    '--add-config': '--config',
+    '-d, --delete': '--delete-config',
+  })
 }
 
 async function alter(name: string, options: AlterOptions, terminal: Terminal): Promise<number> {
-  const partitions = parseInteger(options.partitions, { option: '--partitions', ...INT32_RANGE })
-  await withClient(options, terminal, (client) => client.admin.createPartitions(name, partitions))
-  printToStderr(terminal, `Topic ${name} has ${plural(partitions, 'partition')}.`)
+  const partitions = parseOptionalInteger(options.partitions, { option: '--partitions', ...INT32_RANGE })
+  const given = { set: options.config, delete: options.deleteConfig.flatMap(splitList) }
+  const hasConfigs = given.set.length + given.delete.length > 0
+  if (partitions === null && !hasConfigs)
+    throw new UsageError('give --partitions <count>, --config <name=value> or --delete-config <name>')
+  const change = hasConfigs ? { topic: name, ...parseConfigChange(given, '--config') } : null
+  await withClient(options, terminal, async ({ admin }) => {
+    if (partitions !== null) {
+      // Partitions cannot be removed again, so a wrong config must be found first.
+      if (change !== null) await admin.alterConfigs({ ...change, validateOnly: true })
+      await admin.createPartitions(name, partitions)
+      printToStderr(terminal, `Topic ${name} has ${plural(partitions, 'partition')}.`)
+    }
+    if (change !== null) {
+      await admin.alterConfigs(change)
+      printToStderr(terminal, `Changed the configs of ${name}.`)
+    }
+  })
   return EXIT.done
 }
 
-async function create(name: string, options: CreateOptions, terminal: Terminal): Promise<number> {
+async function create(names: readonly string[], options: CreateOptions, terminal: Terminal): Promise<number> {
   const partitions = parseInteger(options.partitions, { option: '--partitions', ...INT32_RANGE })
   const replicationFactor = parseOptionalInteger(options.replicationFactor, {
     option: '--replication-factor',
@@ -118,35 +212,30 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
   })
   const observers = parseInteger(options.observers, { option: '--observers', min: 0, max: INT32_RANGE.max })
   const configs = parseConfigs(options.config, '--config')
-  const { created, offline } = await withClient(options, terminal, async ({ admin }) => {
-    const size = { partitions, observers, ...(replicationFactor === null ? {} : { replicationFactor }) }
-    const made = await admin.createTopic({
-      name,
-      configs,
-      ifNotExists: options.ifNotExists === true,
-      ...size,
+  const { ifNotExists = false, json = false } = options
+  const size = { partitions, observers, ...(replicationFactor === null ? {} : { replicationFactor }) }
+  await withClient(options, terminal, async ({ admin }) => {
+    let replicasCount = 0
+    const batch = { names, operation: 'create', isConditional: ifNotExists } as const
+    await changeEachTopic(batch, { admin, terminal }, async (name) => {
+      const { topicId: id, ...made } = await admin.createTopic({ name, configs, ifNotExists, ...size })
+      replicasCount = Math.max(replicasCount, made.replicationFactor + observers)
+      if (json) printJson(terminal, { name, id, ...made })
+      else {
+        printToStderr(
+          terminal,
+          `${ifNotExists ? 'There is' : 'Created'} ${name}: ${plural(made.partitions, 'partition')}, replication factor ${made.replicationFactor}.`,
+        )
+      }
     })
-    return { created: made, offline: await fencedReplicaBrokers(admin, made.replicationFactor + observers) }
-  })
-  if (options.json === true) {
-    printJson(terminal, {
-      name,
-      id: created.topicId,
-      partitions: created.partitions,
-      replicationFactor: created.replicationFactor,
-    })
-  } else {
-    printToStderr(
-      terminal,
-      `${options.ifNotExists === true ? 'There is' : 'Created'} ${name}: ${plural(created.partitions, 'partition')}, replication factor ${created.replicationFactor}.`,
-    )
+    const offline = json ? [] : await fencedReplicaBrokers(admin, replicasCount)
     if (offline.length > 0) {
       printToStderr(
         terminal,
         `Replicas on brokers that are away (${offline.join(', ')}) get the records once these are back.`,
       )
     }
-  }
+  })
   return EXIT.done
 }
 
@@ -157,27 +246,6 @@ async function fencedReplicaBrokers(admin: Admin, replicasCount: number): Promis
   const uncordoned = brokers.filter(({ cordoned }) => !cordoned)
   const offline = uncordoned.filter(({ fenced }) => fenced).map(({ brokerId }) => brokerId)
   return uncordoned.length - offline.length < replicasCount ? offline : []
-}
-
-async function list(options: ListOptions, terminal: Terminal): Promise<number> {
-  const topics = await withClient(options, terminal, (client) =>
-    client.admin.listTopics({ internal: options.internal }),
-  )
-  const sorted = topics.toSorted((a, b) => (a.name < b.name ? -1 : 1))
-  if (options.json === true) {
-    printJson(
-      terminal,
-      sorted.map(({ isStale, name, id, partitions }) => ({
-        isStale,
-        name,
-        id,
-        partitions: partitions.length,
-      })),
-    )
-  } else {
-    for (const { name } of sorted) terminal.stdout.write(`${name}\n`)
-  }
-  return EXIT.done
 }
 
 async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<number> {
@@ -246,14 +314,33 @@ function lagTable({ partitions }: TopicDescription): string {
   return table('PARTITION REPLICA IN-SYNC LOG-END LAG LAG-BYTES LAG-TIME', rows)
 }
 
-async function remove(name: string, options: DeleteOptions, terminal: Terminal): Promise<number> {
-  if (options.yes !== true) {
-    throw new UsageError(
-      `deleting ${JSON.stringify(name)} deletes all its records on every broker; add --yes if you mean it`,
-    )
-  }
-  await withClient(options, terminal, (client) => client.admin.deleteTopic(name))
-  printToStderr(terminal, `Deleted ${name}.`)
+async function remove(
+  names: readonly string[],
+  options: DeleteTopicsOptions,
+  terminal: Terminal,
+): Promise<number> {
+  const quoted = names.map((name) => JSON.stringify(name)).join(', ')
+  requireYes(
+    options,
+    terminal,
+    `deleting ${quoted} deletes all ${names.length === 1 ? 'its' : 'their'} records on every broker`,
+  )
+  const { ifExists = false } = options
+  await withClient(options, terminal, ({ admin }) =>
+    changeEachTopic(
+      { names, operation: 'delete', isConditional: ifExists },
+      { admin, terminal },
+      async (name) => {
+        try {
+          await admin.deleteTopic(name)
+          printToStderr(terminal, `Deleted ${name}.`)
+        } catch (error) {
+          if (!ifExists || toVltavaError(error).code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+          printToStderr(terminal, `There is no topic ${name}.`)
+        }
+      },
+    ),
+  )
   return EXIT.done
 }
 
@@ -267,12 +354,12 @@ async function deleteRecords(
     options.before === 'end'
       ? options.before
       : parseInteger(options.before, { option: '--before', min: 0, max: Number.MAX_SAFE_INTEGER })
-  if (options.yes !== true) {
-    throw new UsageError(
-      `this deletes the records of partition ${partition} of ${JSON.stringify(topic)} below ` +
-        `${before === 'end' ? 'its end' : `offset ${before}`} on every broker; add --yes if you mean it`,
-    )
-  }
+  requireYes(
+    options,
+    terminal,
+    `this deletes the records of partition ${partition} of ${JSON.stringify(topic)} below ` +
+      `${before === 'end' ? 'its end' : `offset ${before}`} on every broker`,
+  )
   const { logStartOffset } = await withClient(options, terminal, (client) =>
     client.admin.deleteRecords({ topic, partition, before }),
   )

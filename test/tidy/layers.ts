@@ -94,7 +94,20 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['testing', ['network', 'process', 'recording', 'cluster', 'simulation', 'scenario', '.']],
   [
     'cli',
-    ['terminal', 'local', 'moves', 'cluster', 'access', 'records', 'log', 'bench', 'chaos', 'stories', '.'],
+    [
+      'terminal',
+      'local',
+      'moves',
+      'cluster',
+      'access',
+      'records',
+      'topics',
+      'log',
+      'bench',
+      'chaos',
+      'stories',
+      '.',
+    ],
   ],
 ])
 

@@ -1,0 +1,73 @@
+import type { TopicListing } from '../../client/admin/admin.ts'
+import { type CommonOptions, withClient } from '../terminal/client-options.ts'
+import { formatByteSize, table } from '../terminal/output.ts'
+import { gapsNote, type Survey, surveyWithGaps } from '../terminal/survey-gaps.ts'
+import { EXIT, isOutputTty, printJson, printToStderr, type Terminal } from '../terminal/terminal.ts'
+
+export interface ListOptions extends CommonOptions {
+  readonly internal?: boolean
+}
+
+interface Size {
+  /** The number of partitions that were measured. */
+  readonly partitions: number
+  readonly bytes: number
+}
+
+type SizeSurvey = Survey<{ readonly logs: readonly (Size & { readonly topic: string })[] }>
+
+export async function listTopics(options: ListOptions, terminal: Terminal): Promise<number> {
+  const showsSizes = options.json !== true && isOutputTty(terminal)
+  const { topics, sizes } = await withClient(options, terminal, async ({ admin }) => ({
+    topics: await admin.listTopics({ internal: options.internal }),
+    sizes: showsSizes ? await surveyWithGaps(admin.surveys.logs(null), terminal) : null,
+  }))
+  if (options.json === true) {
+    printJson(
+      terminal,
+      topics.map(({ isStale, name, id, partitions }) => ({
+        isStale,
+        name,
+        id,
+        partitions: partitions.length,
+      })),
+    )
+  } else if (sizes === null) {
+    for (const { name } of topics) terminal.stdout.write(`${name}\n`)
+  } else {
+    const { text, note } = topicTable(topics, sizes)
+    terminal.stdout.write(text)
+    if (note !== null) printToStderr(terminal, note)
+  }
+  return EXIT.done
+}
+
+export function topicTable(
+  topics: readonly TopicListing[],
+  { responses, gaps }: SizeSurvey,
+): { readonly text: string; readonly note: string | null } {
+  if (topics.length === 0)
+    return { text: '', note: 'There is no topic. "vltava topic create <name>" makes one.' }
+  const sizes = new Map<string, Size>()
+  for (const { topic, partitions, bytes } of responses.flatMap(({ logs }) => logs)) {
+    const sum = sizes.get(topic) ?? { partitions: 0, bytes: 0 }
+    sizes.set(topic, { partitions: sum.partitions + partitions, bytes: sum.bytes + bytes })
+  }
+  const isMeasured = ({ name, partitions }: TopicListing): boolean =>
+    (sizes.get(name)?.partitions ?? 0) >= partitions.length
+  const rows = topics.map((topic) => {
+    const size = sizes.get(topic.name)
+    const sizeText = size && `${isMeasured(topic) ? '' : 'at least '}${formatByteSize(size.bytes)}`
+    return [topic.name, topic.partitions.length, replicasText(topic), sizeText ?? null]
+  })
+  return {
+    text: table('NAME PARTITIONS REPLICAS SIZE', rows),
+    note: topics.every(isMeasured) ? null : gapsNote('The sizes', gaps),
+  }
+}
+
+/** Leaves out observers. A range if the partitions differ, as they do during a reassignment. */
+function replicasText({ partitions }: TopicListing): string {
+  const counts = new Set(partitions.map(({ replicas, observers }) => replicas.length - observers.length))
+  return [...new Set([Math.min(...counts), Math.max(...counts)])].join('-')
+}
