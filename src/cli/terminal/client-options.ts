@@ -111,7 +111,7 @@ export async function withClient<T>(
   const { onlyReads = false } = options
   if (!onlyReads) reportProfile(target, terminal)
   try {
-    return await withClientOf(target, { options, terminal }, task)
+    return await withClientOf(target, { options, terminal, warnsOfStaleMetadata }, task)
   } catch (thrown) {
     if (onlyReads && !terminal.interrupted.aborted) reportProfile(target, terminal)
     throw thrown
@@ -120,7 +120,11 @@ export async function withClient<T>(
 
 async function withClientOf<T>(
   { bootstrap, chosen }: Target,
-  { options: flags, terminal }: { readonly options: CommonOptions; readonly terminal: Terminal },
+  {
+    options: flags,
+    terminal,
+    warnsOfStaleMetadata,
+  }: { readonly options: CommonOptions; readonly terminal: Terminal; readonly warnsOfStaleMetadata: boolean },
   task: (client: Client) => Promise<T>,
 ): Promise<T> {
   const { options, env } =
