@@ -100,7 +100,7 @@ function useDrainState({ broker: { brokerId }, brokers, replicas, intervalMs }: 
 }
 
 function statusText(
-  { brokerId, cordoned, isController }: Broker,
+  { brokerId, cordoned, fenced, isController }: Broker,
   state: DrainState | null,
   drain: Drain,
 ): string {
@@ -109,12 +109,15 @@ function statusText(
   if (state === null) return 'Checking whether the broker can be drained…'
   const { moves, underWay } = state.plan
   const isEmpty = replicasLeft(state.plan) === 0
+  const removal = `${isController ? 'remove it from the quorum, ' : ''}${fenced ? '' : 'stop it, '}`
+  const decommission = `To decommission it, ${removal}${removal && 'and then '}run “vltava broker unregister ${brokerId}”.`
+  if (isEmpty && fenced) return `The broker hosts no replicas. ${decommission}`
   if (!cordoned)
     return isEmpty
       ? 'The broker hosts no replicas, so there is nothing to drain. Cordon it to keep it empty.'
       : 'A cordoned broker gets no new replicas. A drain also moves its current replicas to other brokers.'
   if (isEmpty)
-    return `The broker is drained: it hosts no replicas and gets no new ones. To decommission it, ${isController ? 'remove it from the quorum, ' : ''}stop it and then run “vltava broker unregister ${brokerId}”. To keep it, uncordon it.`
+    return `The broker is drained: it hosts no replicas and gets no new ones. ${decommission} To keep it, uncordon it.`
   return underWay > 0
     ? `A drain has begun, but this page does not run it. Replicas moving now: ${count(underWay)}. Not started: ${count(moves.length)}.`
     : `The broker is cordoned and still hosts ${plural(moves.length, 'replica')}. A drain moves them, and continues one that was interrupted.`

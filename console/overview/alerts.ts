@@ -1,17 +1,30 @@
-// Derives the overview's alerts from the cluster state. No I/O.
-import { printableLine } from '../../src/base/printable.ts'
+// Derives the overview's alerts from the cluster state. An alert suggests only a command that works in that state, with the
+// viewer's permissions. No I/O.
+import { shellQuote } from '../../src/base/shell-quote.ts'
 import type { BrokerResult, BrokerStats, TopicHealth } from '../../src/client/admin/cluster-summary-admin.ts'
+import {
+  DISK_SPACE_ADVICE,
+  groupRemedy,
+  NO_CONTROLLER_ADVICE,
+  OFFLINE_LOGS_ADVICE,
+  partitionFindings,
+  SILENT_VOTER_ADVICE,
+} from '../../src/client/admin/health/conditions.ts'
 import type { QuorumMember } from '../../src/client/admin/quorum-admin.ts'
 import { byteSize, plural } from '../ui/format.ts'
 
 /** A voter that is silent for this long (many Raft heartbeats) raises an alert. */
 const VOTER_SILENCE_MAX_MS = 5_000
+const LOOPBACK_URL = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\]):/
 
 export interface Alert {
   readonly tone: 'bad' | 'warn'
   readonly title: string
   readonly advice: string
-  readonly command: string
+  /** null if no command would help. */
+  readonly command: string | null
+  /** The broker whose page says more, such as why it cannot be drained. */
+  readonly brokerId?: number
 }
 
 export interface ClusterState {
@@ -21,6 +34,12 @@ export interface ClusterState {
   readonly quorum?: readonly QuorumMember[]
   readonly stalledGroups: readonly string[]
   readonly fallingGroups?: readonly string[]
+  /** The brokers for which a drain was planned and found able to finish. */
+  readonly drainable?: readonly number[]
+  /** Whether the viewer may read the metadata log, as `vltava explain` does. Default true. */
+  readonly mayExplain?: boolean
+  /** Whether the page uses TLS, which brokers that advertise ws:// may require all the same. */
+  readonly isTls?: boolean
 }
 
 /** A broker that rejects the request as unauthorized or unsupported has responded, so it counts as up. */
@@ -29,89 +48,79 @@ export function brokerStatus({ fenced, error }: BrokerResult<unknown>): 'up' | '
   return error === null || /AUTHORIZATION|UNSUPPORTED/.test(error.code) ? 'up' : 'no answer'
 }
 
-export function sumField(
-  topics: readonly TopicHealth[],
-  field: Counted | 'partitions' | 'atMinimum',
-): number {
-  return topics.reduce((sum, topic) => sum + topic[field], 0)
+/** Whether an alert about the broker would suggest a drain, if one can work. */
+export function callsForDrain({ fenced, answer }: BrokerResult<BrokerStats>): boolean {
+  return fenced || (answer !== null && (answer.isRoomScarce || answer.offlineLogs > 0))
 }
-
-type Counted = 'offline' | 'belowMinimum' | 'underReplicated'
 
 /** Returns the alerts, most urgent first. */
 export function clusterAlerts(cluster: ClusterState): readonly Alert[] {
-  const { hasController, brokers, topics, stalledGroups, fallingGroups = [] } = cluster
+  const { hasController, brokers } = cluster
   const alerts: Alert[] = []
-  if (!hasController) {
-    const advice = 'No leader can be elected and no topic changed. Start a majority of the controllers.'
-    alerts.push({ tone: 'bad', title: 'No controller is active', advice, command: 'broker list' })
-  }
-  // Without a controller the partition counts are stale, and could wrongly suggest that writes still succeed.
-  const partitions = hasController ? [...partitionAlerts(topics)] : []
-  alerts.push(...partitions.filter(({ tone }) => tone === 'bad'))
-  alerts.push(...brokers.flatMap((broker) => [...brokerAlerts(broker)]))
-  alerts.push(...partitions.filter(({ tone }) => tone === 'warn'))
-  for (const { nodeId, isVoter, silentMs } of cluster.quorum ?? []) {
-    const isReported = brokers.some((broker) => broker.brokerId === nodeId && brokerStatus(broker) !== 'up')
-    if (isReported || !isVoter || (silentMs !== null && silentMs < VOTER_SILENCE_MAX_MS)) continue
-    const advice = 'Elections need a majority of the controllers. Start it again, or replace the voter.'
+  if (!hasController)
     alerts.push({
-      tone: 'warn',
-      title: `Controller ${nodeId} does not vote`,
-      advice,
-      command: 'quorum describe',
+      tone: 'bad',
+      title: 'No controller is active',
+      advice: NO_CONTROLLER_ADVICE,
+      command: 'broker list',
     })
-  }
-  const [group] = stalledGroups
-  if (group !== undefined) {
-    const title = `${plural(stalledGroups.length, 'group')} stalled`
-    const advice = `Records wait for ${printableLine(group)}, but its members do not move on. Check their logs.`
-    alerts.push({ tone: 'warn', title, advice, command: `group describe ${shellQuote(group)}` })
-  }
-  const [falling] = fallingGroups
-  if (falling !== undefined) {
-    const title = `${plural(fallingGroups.length, 'group')} falling behind`
-    const advice = `Records arrive faster than ${printableLine(falling)} processes them. Add members, or make its handler faster.`
-    alerts.push({ tone: 'warn', title, advice, command: `group describe ${shellQuote(falling)}` })
-  }
-  const url = brokers.find((broker) => brokerStatus(broker) === 'up')?.url
-  const bootstrap = url === undefined ? '' : ` --bootstrap ${shellQuote(url)}`
+  // Without a controller the partition counts and the quorum are stale, and the commands that show them would time out.
+  const partitions = hasController ? partitionAlerts(cluster) : []
+  alerts.push(...partitions.filter(({ tone }) => tone === 'bad'))
+  alerts.push(...brokers.flatMap((broker) => [...brokerAlerts(broker, cluster)]))
+  alerts.push(...partitions.filter(({ tone }) => tone === 'warn'))
+  if (hasController) alerts.push(...voterAlerts(cluster))
+  alerts.push(...groupAlerts('stalled', cluster.stalledGroups))
+  alerts.push(...groupAlerts('falling behind', cluster.fallingGroups ?? []))
+  const bootstrap = bootstrapOption(cluster)
   return alerts
-    .map((alert) => ({ ...alert, command: `vltava ${alert.command}${bootstrap}` }))
+    .map((alert) => ({ ...alert, command: alert.command && `vltava ${alert.command}${bootstrap}` }))
     .sort((a, b) => Number(b.tone === 'bad') - Number(a.tone === 'bad'))
 }
 
-function* partitionAlerts(topics: readonly TopicHealth[]): Iterable<Alert> {
-  const isAtMinIsr = topics.some(({ condition }) => condition === 'at minimum')
-  const kinds = [
-    ['offline', 'offline', 'Clients cannot read or write there. Start the brokers that hold the replicas.'],
-    ['belowMinimum', 'below minimum', 'Writes with acks=all are refused until enough replicas are in sync.'],
-    [
-      'underReplicated',
-      'under-replicated',
-      `A replica is down or behind.${isAtMinIsr ? ' One more failure stops writes.' : ''}`,
-    ],
-  ] as const
-  for (const [field, words, advice] of kinds) {
-    const example = topics.findLast((topic) => topic[field] > 0)
-    if (example === undefined) continue
-    yield {
-      tone: field === 'underReplicated' ? 'warn' : 'bad',
-      title: `${plural(sumField(topics, field), 'partition')} ${words}`,
-      advice,
-      command: `explain ${example.name}/${example.worstPartition}`,
-    }
+/** Names a broker that responds. If none responds to this page, a terminal may still reach one of the live ones. */
+function bootstrapOption({ brokers, isTls }: ClusterState): string {
+  const up = brokers.find((broker) => brokerStatus(broker) === 'up')
+  const urls = (up ? [up] : brokers.filter(({ fenced }) => !fenced)).map(({ url }) =>
+    isTls ? url.replace(/^ws:/, 'wss:') : url,
+  )
+  return urls.length === 0 ? '' : ` --bootstrap ${shellQuote(urls.join())}`
+}
+
+function partitionAlerts({ topics, mayExplain = true }: ClusterState): readonly Alert[] {
+  return partitionFindings(topics).map(({ field, words, count, advice, command }) => ({
+    tone: field === 'underReplicated' ? 'warn' : 'bad',
+    title: `${plural(count, 'partition')} ${words}`,
+    advice,
+    command: mayExplain
+      ? command
+      : `topic describe ${shellQuote(topics.findLast((topic) => topic[field] > 0)!.name)}`,
+  }))
+}
+
+function* voterAlerts({ quorum = [], brokers }: ClusterState): Iterable<Alert> {
+  for (const { nodeId, isVoter, silentMs } of quorum) {
+    const isReported = brokers.some((broker) => broker.brokerId === nodeId && brokerStatus(broker) !== 'up')
+    if (isReported || !isVoter || (silentMs !== null && silentMs < VOTER_SILENCE_MAX_MS)) continue
+    const title = `Controller ${nodeId} does not vote`
+    yield { tone: 'warn', title, advice: SILENT_VOTER_ADVICE, command: 'quorum describe' }
   }
 }
 
-function* brokerAlerts(broker: BrokerResult<BrokerStats>): Iterable<Alert> {
+function groupAlerts(verdict: 'stalled' | 'falling behind', groups: readonly string[]): readonly Alert[] {
+  const title = `${plural(groups.length, 'group')} ${verdict}`
+  return groups.slice(0, 1).map((group) => ({ tone: 'warn', title, ...groupRemedy(verdict, group) }))
+}
+
+function* brokerAlerts(broker: BrokerResult<BrokerStats>, cluster: ClusterState): Iterable<Alert> {
   const { brokerId, url, answer } = broker
   const name = `Broker ${brokerId}`
-  const drain = `broker drain ${brokerId} --dry-run`
+  const isDrainable = cluster.hasController && cluster.drainable?.includes(brokerId)
+  const drain = isDrainable ? `broker drain ${brokerId} --dry-run` : null
   if (brokerStatus(broker) === 'down') {
-    const advice =
-      'Start it again, in a local cluster with “vltava cluster up”. If it is gone for good, add a broker and plan the move of its replicas.'
-    yield { tone: 'warn', title: `${name} is down`, advice, command: drain }
+    const start = `Start it again${LOOPBACK_URL.test(url) ? ', with “vltava cluster up” if that started it' : ''}.`
+    const advice = `${start} If it is gone for good, ${isDrainable ? 'move its replicas to other brokers' : 'its page says what it takes to remove it'}.`
+    yield { tone: 'warn', title: `${name} is down`, advice, command: drain ?? 'broker list', brokerId }
   }
   if (brokerStatus(broker) === 'no answer') {
     const advice = `Check that it runs, that this browser reaches ${url} and trusts its certificate, and that its allowed.origins has the address of this page.`
@@ -125,20 +134,13 @@ function* brokerAlerts(broker: BrokerResult<BrokerStats>): Iterable<Alert> {
       title: isDiskFull
         ? `${name} has a full disk and refuses records`
         : `${name} has ${byteSize(free)} of disk left`,
-      advice: 'Free space, lower retention.ms of the largest topics, or plan a move of its replicas.',
-      command: drain,
+      advice: DISK_SPACE_ADVICE,
+      command: drain ?? 'topic list',
+      brokerId,
     }
   }
   if (offlineLogs > 0) {
     const title = `${name} has ${plural(offlineLogs, 'log')} damaged or missing`
-    const advice = 'Its own log names the files. If the disk is failing, plan a move of its replicas.'
-    yield { tone: 'bad', title, advice, command: drain }
+    yield { tone: 'bad', title, advice: OFFLINE_LOGS_ADVICE, command: drain, brokerId }
   }
-}
-
-/** Shell-quotes a string. Group names come from untrusted clients, and users paste these commands into a shell. */
-function shellQuote(text: string): string {
-  return /^[\w./:-]+$/.test(text)
-    ? text
-    : `'${text.replaceAll(/['\\]/g, "'\\$&'").replaceAll(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, '?')}'`
 }

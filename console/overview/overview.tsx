@@ -5,21 +5,24 @@ import type {
   BrokerStats,
   TopicHealthSnapshot,
 } from '../../src/client/admin/cluster-summary-admin.ts'
+import { sumField } from '../../src/client/admin/health/conditions.ts'
 import { type Admin, type GroupVerdict, VltavaError } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { type Freshness, useFreshness } from '../app/freshness.tsx'
 import { useGroupLags } from '../app/group-lags.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
+import { href } from '../app/route.ts'
 import { Chart } from '../ui/chart.tsx'
 import { Command } from '../ui/copy.tsx'
 import { byteSize, count } from '../ui/format.ts'
 import { Card, Page, Stat } from '../ui/page.tsx'
 import { Loaded } from '../ui/states.tsx'
-import { brokerStatus, clusterAlerts, sumField } from './alerts.ts'
+import { brokerStatus, clusterAlerts } from './alerts.ts'
 import { Brokers } from './brokers.tsx'
 import { Events } from './events.tsx'
 import { type Rates, ratesBetween } from './traffic.ts'
+import { useDrainable } from './use-drainable.ts'
 
 /** Five minutes of samples. */
 const SAMPLES_MAX = 150
@@ -89,18 +92,24 @@ function Alerts({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
   const groupsWith = (wanted: GroupVerdict): readonly string[] =>
     groups.filter(({ verdict }) => verdict === wanted).map(({ group }) => group)
   const { admin } = useClient()
-  const canDescribeQuorum = usePermissions().cluster.includes('describe')
+  const allowed = usePermissions().cluster
+  const canDescribeQuorum = allowed.includes('describe')
   // Polled separately, because this request blocks while there is no controller.
   const load = useCallback(
     async () => (canDescribeQuorum ? (await admin.quorum.describe(SHORT_TIMEOUT)).members : []),
     [admin, canDescribeQuorum],
   )
   const quorum = usePoll(load).value ?? []
+  const mayPlanDrain = canDescribeQuorum && controllerId !== null
+  const drainable = useDrainable(mayPlanDrain ? brokers : [], sumField(topics, 'partitions'))
   const alerts = clusterAlerts({
     hasController: controllerId !== null,
     brokers,
     topics,
     quorum,
+    drainable,
+    mayExplain: canDescribeQuorum && allowed.includes('describe-configs'),
+    isTls: location.protocol === 'https:',
     stalledGroups: groupsWith('stalled'),
     fallingGroups: groupsWith('falling behind'),
   })
@@ -112,11 +121,16 @@ function Alerts({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
           All brokers are up, and the topics that you can see are in sync.
         </div>
       )}
-      {alerts.map(({ tone, title, advice, command }) => (
+      {alerts.map(({ tone, title, advice, command, brokerId }) => (
         <div key={title} class={`notice ${tone}`}>
           <strong>{title}</strong>
-          {advice}
-          <Command text={command} />
+          <span>
+            {advice}{' '}
+            {brokerId !== undefined && (
+              <a href={href(['brokers', String(brokerId)])}>Open broker {brokerId}</a>
+            )}
+          </span>
+          {command !== null && <Command text={command} />}
         </div>
       ))}
     </section>

@@ -156,7 +156,7 @@ describe('summaries of the console', () => {
       {
         title: '1 group falling behind',
         advice: expect.stringContaining('a\\u202eb'),
-        command: "vltava group describe 'a?b'",
+        command: 'vltava group list',
       },
     ])
   })

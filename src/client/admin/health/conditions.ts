@@ -61,11 +61,13 @@ export function partitionFindings(topics: readonly TopicCounts[]): readonly Part
 
 export function groupRemedy(verdict: 'stalled' | 'falling behind', group: string): Remedy {
   const name = printableLine(group)
+  // A leading dash would read as an option, and quoting replaces control characters, so neither names the group.
+  const isTypable = name === group && !group.startsWith('-')
   return {
     advice:
       verdict === 'stalled'
         ? `Records wait for ${name}, but its members do not move on. Check their logs.`
         : `Records arrive faster than ${name} processes them. Add members, or make its handler faster.`,
-    command: `group describe ${shellQuote(group)}`,
+    command: isTypable ? `group describe ${shellQuote(group)}` : 'group list',
   }
 }
