@@ -3,12 +3,12 @@ import { randomBytes } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { homedir } from 'node:os'
 import { addAbortSignal } from 'node:stream'
-import {
-  CREDENTIAL_FILE_MAX_BYTES,
-  decodeCredentialFile,
-  parsePasswordFile,
-} from '../../server/security/credential-file.ts'
 import { type Terminal, UsageError } from './terminal.ts'
+
+/** Imported lazily, so that a command without credentials loads no code of a node. */
+function loadFileRules(): Promise<typeof import('../../server/security/credential-file.ts')> {
+  return import('../../server/security/credential-file.ts')
+}
 
 export interface SecretFile {
   /** The file's path; null means stdin. */
@@ -18,11 +18,13 @@ export interface SecretFile {
 }
 
 export async function readPassword(file: SecretFile, terminal: Terminal): Promise<string> {
+  const { parsePasswordFile } = await loadFileRules()
   return parsePasswordFile(await readBytes(file, terminal), (problem) => invalidFileError(file, problem))
 }
 
 /** Reads an auth token, removing whitespace introduced by wrapping or indentation. */
 export async function readToken(file: SecretFile, terminal: Terminal): Promise<string> {
+  const { decodeCredentialFile } = await loadFileRules()
   const content = decodeCredentialFile(await readBytes(file, terminal), (problem) =>
     invalidFileError(file, problem),
   )
@@ -46,6 +48,7 @@ export function expandHome(path: string): string {
 }
 
 async function readBytes({ path, source }: SecretFile, terminal: Terminal): Promise<Buffer> {
+  const { CREDENTIAL_FILE_MAX_BYTES } = await loadFileRules()
   let bytes = Buffer.alloc(0)
   try {
     const input = path === null ? terminal.stdin : createReadStream(path)
