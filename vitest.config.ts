@@ -1,5 +1,4 @@
-// `npm test` runs the projects without a prefix, and `npm run test:rest` those named `slow:*`.
-// Each test file is in exactly one.
+// `npm test` runs the projects without a prefix, and `npm run test:rest` those named `slow*`. Each test file is in exactly one.
 import { availableParallelism } from 'node:os'
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config'
 
@@ -11,22 +10,9 @@ interface Group {
   readonly slow: readonly string[]
   /** Whether each file gets a new process. Otherwise a worker loads and compiles the source only once. */
   readonly isolate?: true
-  /** Further options of the group's projects. */
-  readonly options?: TestProjectInlineConfiguration['test']
 }
 
 const GROUPS: readonly Group[] = [
-  {
-    // The files of deploy/, as processes in namespaces. A hook may have to wait for the build of the image.
-    name: 'deploy',
-    files: ['deploy/**/*'],
-    slow: ['deploy/**/*'],
-    options: {
-      globalSetup: 'test/deploy/support/global-setup.ts',
-      hookTimeout: 720_000,
-      testTimeout: 360_000,
-    },
-  },
   {
     name: 'end-to-end',
     files: ['browser/*', 'end-to-end/*', 'console/{cluster-views,records-and-groups}'],
@@ -94,20 +80,26 @@ const GROUPS: readonly Group[] = [
 
 const toPaths = (globs: readonly string[]): string[] => globs.map((glob) => `test/${glob}.test.ts`)
 
-function projectsOf(
-  { name, files, slow, isolate, options }: Group,
-  index: number,
-): TestProjectInlineConfiguration[] {
-  const earlier = GROUPS.slice(0, index).flatMap((group) => group.files)
+const DEPLOY_FILES = 'deploy/**/*'
+
+/** Runs the files of deploy/ in namespaces. Its prefix differs because it is a step of its own in `npm run test:rest`. */
+const DEPLOY_PROJECT: TestProjectInlineConfiguration = {
+  extends: true,
+  test: {
+    name: 'slow-deploy',
+    include: toPaths([DEPLOY_FILES]),
+    globalSetup: 'test/deploy/support/global-setup.ts',
+    // A hook may have to wait for the build of the image, and a test restarts several brokers in turn.
+    hookTimeout: 720_000,
+    testTimeout: 360_000,
+  },
+}
+
+function projectsOf({ name, files, slow, isolate }: Group, index: number): TestProjectInlineConfiguration[] {
+  const earlier = [DEPLOY_FILES, ...GROUPS.slice(0, index).flatMap((group) => group.files)]
   const project = (title: string, include: readonly string[], exclude: readonly string[]) => ({
     extends: true as const,
-    test: {
-      name: title,
-      include: toPaths(include),
-      exclude: toPaths(exclude),
-      isolate: isolate === true,
-      ...options,
-    },
+    test: { name: title, include: toPaths(include), exclude: toPaths(exclude), isolate: isolate === true },
   })
   const quick = project(name, files, [...earlier, ...slow])
   return slow.length === 0 ? [quick] : [quick, project(`slow:${name}`, slow, earlier)]
@@ -115,7 +107,7 @@ function projectsOf(
 
 export default defineConfig({
   test: {
-    projects: GROUPS.flatMap(projectsOf),
+    projects: [...GROUPS.flatMap(projectsOf), DEPLOY_PROJECT],
     pool: 'forks',
     // Vitest's default leaves one core to its main process, which is idle most of the time.
     maxWorkers: availableParallelism(),

@@ -26,6 +26,10 @@ const simulation = step('simulation', 'exec node dist-simulation/test/simulation
 await step('lint', 'npm run --silent lint')
 await step('types', 'npm run --silent typecheck')
 await step('slow tests', 'vitest run --project "slow:*" "$@"', { args: process.argv.slice(2) })
+await step('deployment', 'vitest run --project slow-deploy "$@"', {
+  // Its report must not overwrite that of the slow tests.
+  args: process.argv.slice(2).map((arg) => arg.replace(/^(--outputFile.*)\.json$/, '$1-deploy.json')),
+})
 await step('demo', 'node bin/vltava.cjs demo')
 await step('benchmarks', 'npm run --silent build:benchmarks && node dist-benchmarks/main.js --small')
 // Node 20 has no zstd.

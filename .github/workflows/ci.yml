@@ -30,3 +30,20 @@ jobs:
       # .ci/run installs system packages only as root. The runner image already has Chromium.
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends kcat
       - run: .ci/run
+
+  # The deployment tests need root, so the job above skips most of them.
+  deployment:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+          cache: npm
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends strace
+      - run: '"$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/tools" --override-channels --channel conda-forge docker-compose kubernetes-helm prometheus'
+      - run: npm ci && npm run build
+      - run: sudo env "PATH=$PATH" "DEPLOY_TOOLS=$RUNNER_TEMP/tools/bin" REQUIRE_DEPLOY_TOOLS=1 npx vitest run --project slow-deploy
