@@ -39,6 +39,6 @@ USER 1000:1000
 VOLUME /var/lib/vltava
 EXPOSE 7101 9092
 HEALTHCHECK --interval=10s --timeout=10s --start-period=60s CMD ["vltava", "health"]
-# Node is PID 1. It needs no init process, because a broker handles its signals and starts no child processes.
+# Node is PID 1. It needs no init process, because a broker handles its signals and leaves no orphans to reap.
 ENTRYPOINT ["vltava"]
 CMD ["serve"]

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { roundTrip } from './support/clients.ts'
+import { httpGet, roundTrip } from './support/clients.ts'
 import { type Container, type ContainerOptions, createVolume, startContainer } from './support/container.ts'
 import { builtImage } from './support/image.ts'
 import { createNetwork, type Network } from './support/network.ts'
@@ -25,7 +25,7 @@ describeWith(['namespaces'], 'the image without arguments', () => {
       mounts: image.volumes.map((path) => createVolume(network, image, path)),
     }
     broker = startContainer(options)
-    await broker.waitUntilHealthy(['vltava', 'broker', 'list', '-b', '127.0.0.1:7101'])
+    await broker.waitUntilHealthy()
   })
   afterAll(() => network?.close())
 
@@ -53,16 +53,8 @@ describeWith(['namespaces'], 'the image without arguments', () => {
   })
 
   it('the console and the metrics: served through the published port', async () => {
-    const get = (path: string) =>
-      succeed(
-        network.outside.run([
-          process.execPath,
-          '-e',
-          `fetch('http://localhost:7101${path}', { headers: { accept: 'text/html' } }).then((response) => response.text()).then(console.log)`,
-        ]),
-      )
-    expect(await get('/')).toContain('<script')
-    expect(await get('/metrics')).toContain('vltava_')
+    expect(await httpGet(network.outside, 'http://localhost:7101/')).toContain('<script')
+    expect(await httpGet(network.outside, 'http://localhost:7101/metrics')).toContain('vltava_')
   })
 
   it('clients of both protocols: in another container and on the host -> write and read', async () => {
@@ -91,7 +83,7 @@ describeWith(['namespaces'], 'the image without arguments', () => {
       await succeed(broker.exec(['vltava', 'produce', signal, 'ahoj']))
       expect((await broker.stop(signal)).code).toEqual(code)
       broker = startContainer({ ...options, host: await network.addHost(`after-${signal}`) })
-      await broker.waitUntilHealthy(['vltava', 'broker', 'list', '-b', '127.0.0.1:7101'])
+      await broker.waitUntilHealthy()
       expect(await succeed(broker.exec(['vltava', 'consume', signal, '--exit-at-end']))).toContain('ahoj')
     },
   )

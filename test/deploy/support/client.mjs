@@ -17,6 +17,7 @@ const {
   user,
   password,
   replicationFactor = 3,
+  retries = 10,
 } = JSON.parse(process.argv[2])
 const ca = caFile === undefined ? undefined : readFileSync(caFile, 'utf8')
 
@@ -44,7 +45,7 @@ async function connectKafka() {
     logLevel: kafkajs.logLevel.NOTHING,
     // The defaults give up after about ten seconds, which a busy test machine can exceed.
     connectionTimeout: 10_000,
-    retry: { retries: 10, maxRetryTime: 3_000 },
+    retry: { retries, maxRetryTime: 3_000 },
     ...(ca && { ssl: { ca } }),
     ...(user && { sasl: { mechanism: 'scram-sha-256', username: user, password } }),
   })

@@ -14,6 +14,8 @@ export interface ClientOptions {
   readonly topic: string
   /** Default: 3. */
   readonly replicationFactor?: number
+  /** How often kafkajs retries. Default: 10. */
+  readonly retries?: number
   readonly caFile?: string
   readonly user?: string
   readonly password?: string
@@ -45,4 +47,25 @@ export async function roundTrip(host: Host, options: ClientOptions): Promise<str
   const load = startLoad(host, options)
   await load.progress()
   return load.finish()
+}
+
+/** Restarts each broker in turn while the clients send, and asserts that no send fails and no record is lost. */
+export async function restartUnderLoad<Broker>(
+  loads: readonly Load[],
+  brokers: readonly Broker[],
+  restart: (broker: Broker) => Promise<unknown>,
+): Promise<string[][]> {
+  const progress = (): Promise<unknown> => Promise.all(loads.map((load) => load.progress()))
+  await progress()
+  for (const broker of brokers) {
+    await restart(broker)
+    await progress()
+  }
+  return Promise.all(loads.map((load) => load.finish()))
+}
+
+/** The body of the response to a GET request from the host. */
+export function httpGet(host: Host, url: string): Promise<string> {
+  const script = `console.log(await (await fetch(process.argv[1], { headers: { accept: 'text/html' } })).text())`
+  return succeed(host.run([process.execPath, '--input-type=module', '-e', script, url]))
 }

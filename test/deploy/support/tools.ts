@@ -13,7 +13,8 @@ export type Requirement =
   | 'docker-compose'
   | 'helm'
   | 'openssl'
-  | 'promtool'
+  | 'prometheus'
+  | 'strace'
   | 'systemd-analyze'
 
 const NAMESPACE_TOOLS = ['chroot', 'ip', 'mount', 'nsenter', 'prlimit', 'setpriv', 'unshare']

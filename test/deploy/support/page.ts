@@ -1,0 +1,25 @@
+// The commands of the deployment page, which the tests execute so that they stay true.
+import { symlinkSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
+import { readDocument } from '../../docs/documents.ts'
+import { codeBlocks } from '../../docs/markdown.ts'
+import type { Host, Network } from './network.ts'
+import { succeed } from './processes.ts'
+import { CHECKOUT } from './tools.ts'
+
+const PAGE = 'docs/operations/deployment.md'
+
+/** The code block that follows the comment `<!-- mark -->`. */
+export function pageBlock(mark: string): string {
+  const block = codeBlocks(readDocument(PAGE)).find((found) => found.mark === mark)
+  if (block === undefined) throw new Error(`${PAGE} has no block marked "${mark}".`)
+  return block.text
+}
+
+/** Runs a block as a user would, with the checkout's `vltava` on PATH. Returns its output. */
+export function runPageBlock(mark: string, network: Network, host: Host, cwd: string): Promise<string> {
+  const bin = network.makeDirectory()
+  symlinkSync(join(CHECKOUT, 'bin/vltava.cjs'), join(bin, 'vltava'))
+  const env = { PATH: `${bin}${delimiter}${process.env['PATH']}`, XDG_CONFIG_HOME: bin }
+  return succeed(host.run(['sh', '-ec', pageBlock(mark)], { cwd, env }))
+}

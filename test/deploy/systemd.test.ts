@@ -1,0 +1,190 @@
+import { chmodSync, chownSync, cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { restartUnderLoad, startLoad } from './support/clients.ts'
+import { type Container, type ContainerOptions, startContainer } from './support/container.ts'
+import { builtImage, type Image } from './support/image.ts'
+import { createNetwork, type Host, type Network } from './support/network.ts'
+import { pageBlock, runPageBlock } from './support/page.ts'
+import { run, succeed } from './support/processes.ts'
+import { BASE_PATH } from './support/root-filesystem.ts'
+import { CHECKOUT, describeWith, tool } from './support/tools.ts'
+
+const UNIT = join(CHECKOUT, 'deploy/systemd/vltava.service')
+const NAMES = [1, 2, 3].map((id) => `vltava-${id}.example.com`)
+
+/** The values of all lines that set a directive of the unit. */
+function directives(name: string): string[] {
+  return [...readFileSync(UNIT, 'utf8').matchAll(new RegExp(`^${name}=(.*)$`, 'gm'))].map(
+    ([, value]) => value!,
+  )
+}
+
+const words = (name: string): string[] => directives(name).flatMap((value) => value.split(' '))
+
+/** Resolves the groups of system calls, such as @system-service, as the installed systemd defines them. */
+async function allowedSystemCalls(): Promise<Set<string>> {
+  const listing = await succeed(run([tool('systemd-analyze'), 'syscall-filter']))
+  const groups = new Map(
+    listing
+      .split(/\n(?=@)/)
+      .map((section) => [section.split('\n')[0]!, section.match(/(?<=^ +)[@\w-]+$/gm) ?? []]),
+  )
+  const expand = (name: string): string[] =>
+    name.startsWith('@') ? groups.get(name)!.flatMap(expand) : [name]
+  const allowed = new Set<string>()
+  for (const filter of directives('SystemCallFilter'))
+    for (const call of filter.replace('~', '').split(' ').flatMap(expand))
+      if (filter.startsWith('~')) allowed.delete(call)
+      else allowed.add(call)
+  return allowed
+}
+
+/** A machine after the page's installation. The image stands in for Node and the installed package. */
+async function installMachine(
+  network: Network,
+  image: Image,
+  files: string,
+  name: string,
+): Promise<ContainerOptions> {
+  const host = await network.addHost(name.split('.')[0]!, [name])
+  const [etc, state] = [network.makeDirectory(), network.makeDirectory()]
+  cpSync(join(image.layers[1], 'etc'), etc, { recursive: true })
+  chmodSync(etc, 0o755)
+  mkdirSync(join(etc, 'systemd/system'), { recursive: true })
+  writeFileSync(join(etc, 'hosts'), '')
+  const machine = { network, host, image: { ...image, env: { PATH: BASE_PATH }, volumes: [] } }
+  const installation = startContainer({
+    ...machine,
+    user: '0:0',
+    entrypoint: [
+      'sh',
+      '-ec',
+      `cd /mnt\n${pageBlock('systemd: install the files')}\nid -u ${words('User')}\nid -g ${words('Group')}`,
+    ],
+    mounts: [
+      { source: etc, target: '/etc' },
+      { source: files, target: '/mnt' },
+    ],
+  })
+  const [uid, gid] = (await succeed(installation.exited)).trim().split('\n').map(Number)
+  chownSync(state, uid!, gid!)
+  return {
+    ...machine,
+    user: `${uid}:${gid}`,
+    entrypoint: words('ExecStart'),
+    env: Object.fromEntries(words('Environment').map((pair) => pair.split('='))),
+    openFilesMax: Number(words('LimitNOFILE')),
+    mounts: [
+      { source: etc, target: '/etc', readOnly: true },
+      { source: state, target: `/var/lib/${words('StateDirectory')}` },
+    ],
+  }
+}
+
+describeWith(['systemd-analyze'], 'systemd-analyze security', () => {
+  it('the unit -> an exposure of at most 1.5 out of 10', async () => {
+    const report = await succeed(
+      run([tool('systemd-analyze'), 'security', '--offline=true', '--threshold=15', UNIT]),
+    )
+    expect(report).toContain('Overall exposure level for vltava.service')
+  })
+})
+
+// The tests follow the deployment page, so each builds on the one before.
+describeWith(['namespaces', 'openssl', 'strace', 'systemd-analyze'], 'three machines with the unit', () => {
+  let network: Network
+  let workstation: Host
+  let directory: string
+  let traceDirectory: string
+  let machines: ContainerOptions[]
+  let nodes: Container[]
+
+  beforeAll(async () => {
+    const image = await builtImage()
+    network = await createNetwork()
+    workstation = await network.addHost('workstation')
+    directory = network.makeDirectory()
+    traceDirectory = network.makeDirectory()
+    chmodSync(traceDirectory, 0o777)
+    cpSync(join(CHECKOUT, 'deploy/systemd'), directory, {
+      recursive: true,
+      filter: (path) => basename(path) !== 'secrets',
+    })
+    await runPageBlock('systemd: create the secrets', network, workstation, directory)
+    machines = await Promise.all(
+      NAMES.map((name, index) =>
+        installMachine(network, image, join(directory, `secrets/node-${index + 1}`), name),
+      ),
+    )
+  })
+  afterAll(() => network?.close())
+
+  it('systemd-analyze verify on the installed unit -> no complaint', async () => {
+    const machine = machines[0]!
+    const verification = startContainer({
+      ...machine,
+      user: '0:0',
+      entrypoint: ['systemd-analyze', 'verify', '/etc/systemd/system/vltava.service'],
+      mounts: [...machine.mounts!, { source: null, target: '/tmp' }, { source: null, target: '/run' }],
+    })
+    expect(await verification.exited).toEqual({ code: 0, stdout: '', stderr: '' })
+  })
+
+  it('an invalid config -> the exit code after which the unit does not restart', async () => {
+    const { code } = await startContainer({ ...machines[0]!, env: { VLTAVA_LOGIN: 'maybe' } }).exited
+    expect(words('RestartPreventExitStatus')).toEqual([String(code)])
+  })
+
+  it('a cold start -> a healthy cluster that admits the admin, and nobody without credentials', async () => {
+    const [first, ...others] = machines as [ContainerOptions, ...ContainerOptions[]]
+    // With -D the node stays PID 1, and so receives the stop signal.
+    const traced = {
+      ...first,
+      entrypoint: ['strace', '-D', '-f', '-o', '/mnt/trace', ...first.entrypoint!],
+      mounts: [...first.mounts!, { source: traceDirectory, target: '/mnt' }],
+    }
+    nodes = [traced, ...others].map(startContainer)
+    expect(await runPageBlock('systemd: connect', network, workstation, directory)).toContain('orders')
+    const anonymous = await nodes[1]!.exec([
+      'vltava',
+      'topic',
+      'list',
+      '-b',
+      `wss://${NAMES[1]}:7101`,
+      '--ca',
+      '/etc/vltava/ca.pem',
+    ])
+    expect(anonymous).toMatchObject({ code: 1, stderr: expect.stringMatching(/authenticat/i) })
+  })
+
+  it('a rolling restart under load -> no failed send and no lost record', async () => {
+    const password = readFileSync(join(directory, 'secrets/admin.password'), 'utf8').trim()
+    const login = { caFile: join(directory, 'secrets/ca.pem'), user: 'admin', password }
+    const native = NAMES.map((name) => `wss://${name}:7101`)
+    const kafka = NAMES.map((name) => `${name}:9092`)
+    const loads = [
+      startLoad(workstation, { ...login, protocol: 'native', bootstrap: native, topic: 'native' }),
+      startLoad(workstation, { ...login, protocol: 'kafka', bootstrap: kafka, topic: 'kafka' }),
+    ]
+    const waitForIsr = pageBlock('systemd: restart').replace('systemctl restart vltava\n', '')
+    // The traced node is last, so that its trace includes the restarts of the others.
+    const addresses = await restartUnderLoad(loads, [2, 1, 0], async (index) => {
+      await succeed(nodes[index]!.stop())
+      await succeed(startContainer(machines[index]!).exec(['sh', '-ec', waitForIsr]))
+    })
+    expect(addresses).toEqual([native, kafka])
+  })
+
+  it("the system calls and sockets of a node's whole life: allowed by the unit's filters", async () => {
+    const trace = readFileSync(join(traceDirectory, 'trace'), 'utf8')
+    const found = (pattern: RegExp): string[] => [...new Set(trace.match(pattern))]
+    const allowed = await allowedSystemCalls()
+    const calls = found(/(?<=^\d+ +)\w+(?=\()/gm)
+    const families = found(/(?<= socket\()\w+/g)
+    expect(calls).toContain('fdatasync')
+    expect(families).toContain('AF_INET')
+    expect(calls.filter((call) => !allowed.has(call))).toEqual([])
+    expect(words('RestrictAddressFamilies')).toEqual(expect.arrayContaining(families))
+  })
+})
