@@ -53,6 +53,7 @@ const ITEM_BUDGETS: readonly MemoryBudgetName[] = [
   'group_members',
   'fetch_sessions',
   'waiting_fetches',
+  'traffic_history',
 ]
 
 function formulaBytes({ usedBytes }: MemorySample): number {

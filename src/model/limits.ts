@@ -191,6 +191,10 @@ export const LAG_SCAN_PARTITIONS_MAX = 100_000
 
 /** Topics or partitions in one statistics response for the console; ten times the cluster size it is designed for. */
 export const STATS_RESPONSE_ROWS_MAX = 100_000
+/** One step of a broker's traffic history. A chart of an hour has about four pixels for each. */
+export const TRAFFIC_HISTORY_STEP_MS = 30_000
+/** Finished steps in a traffic history: one hour, and 2 KB for each topic. */
+export const TRAFFIC_HISTORY_STEPS = 120
 /**
  * Record timestamps that a leader caches to compute consumer lag in seconds, about 2 MB. The cache holds up to twice this number,
  * in two sets.

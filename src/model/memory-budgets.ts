@@ -23,6 +23,8 @@ export const MEMORY_BYTES_PER_ITEM = {
   waitingFetch: 4 * KIB,
   /** One partition in a delayed fetch without a session. */
   waitingPartition: 512,
+  /** An hour of the traffic of one topic. */
+  trafficHistory: 2.5 * KIB,
 } as const
 
 /** In-memory size of a controller's metadata log, as a multiple of the encoded bytes between two snapshots. */
@@ -67,6 +69,12 @@ export const MEMORY_BUDGETS = {
     maxBytes: FETCH_SESSION_PARTITIONS_PER_BROKER_MAX * MEMORY_BYTES_PER_ITEM.sessionPartition,
   },
   waiting_fetches: { relativeTo: 'spare', divisor: 4, maxBytes: NO_MAXIMUM },
+  // Enough for as many topics as the budget `replicas` allows.
+  traffic_history: {
+    relativeTo: 'spare',
+    divisor: 16,
+    maxBytes: REPLICAS_PER_BROKER_MAX * MEMORY_BYTES_PER_ITEM.trafficHistory,
+  },
 } as const satisfies Record<string, MemoryBudget>
 
 export type MemoryBudgetName = keyof typeof MEMORY_BUDGETS

@@ -33,6 +33,7 @@ import { downConvert } from './metadata-batch.ts'
 import type { MetricsSource } from './metrics/metric-row.ts'
 import { MetricsEndpoint } from './metrics/metrics-endpoint.ts'
 import { addStatsHandlers } from './metrics/surveys.ts'
+import type { TrafficSampler } from './metrics/traffic-sampler.ts'
 import type { Environment } from './node-environment.ts'
 import { makeSecurityServices } from './node-guard.ts'
 import { PeerConnections } from './peer-connections.ts'
@@ -77,6 +78,7 @@ interface NodeComponents extends Roles {
   readonly url: string
   readonly kafka: KafkaListener | null
   readonly heapTuning: Timer | undefined
+  readonly traffic: TrafficSampler | null
   readonly bootstrapAdmin: BootstrapAdmin | null
 }
 
@@ -199,6 +201,7 @@ export class NodeServer {
   async #stop(): Promise<void> {
     const { broker, controller, guard, peers, listeners, directory, heapTuning } = this.#components
     heapTuning?.cancel()
+    this.#components.traffic?.stop()
     this.#components.bootstrapAdmin?.stop()
     this.#network?.stop()
     const failures: unknown[] = []
@@ -285,6 +288,7 @@ async function assembleNodeComponents(
     controller: null,
     guard,
     capacity: environment.listenerCapacity,
+    traffic: null,
   }
   const loopback = new MemoryNetwork(clock)
   const onChannel = (channel: Channel): void => void accept(channel)
@@ -314,10 +318,13 @@ async function assembleNodeComponents(
     Object.assign(roles, makeRoles({ options, directory, current, peers, voters, guard, identity: broker }))
     addHandlers(authentication.wrap(router), roles)
     kafka?.serve(roles.broker!)
-    if (roles.broker !== null) addStatsHandlers(router, { ...options, directory, broker: roles.broker })
+    const traffic = roles.broker && addStatsHandlers(router, { ...options, directory, broker: roles.broker })
+    Object.assign(roles, { traffic })
     options.network?.start(guard.metadata)
     await roles.controller?.start()
     roles.broker?.start()
+    // No browser can reach an in-memory network, and the simulation's recorded seeds depend on its timers.
+    if (environment.frameListeners !== undefined) traffic?.start()
     if (roles.broker !== null) bootstrapAdmin?.start(roles.broker)
     const heapTuning = environment.tuneHeap?.()
     return { directory, listeners, kafka, peers, ...roles, url, heapTuning, bootstrapAdmin }

@@ -86,6 +86,7 @@ const CALLS: readonly [string, (client: Client, wrong: never) => unknown, readon
   ],
   ['surveys.logs', ({ admin }, wrong) => admin.surveys.logs(wrong), [5, {}, []]],
   ['surveys.replicas', ({ admin }, wrong) => admin.surveys.replicas(wrong), [undefined, -1, 'x', {}]],
+  ['surveys.traffic', ({ admin }, wrong) => admin.surveys.traffic(wrong), [5, {}, []]],
   ['surveys.topics', ({ admin }, wrong) => admin.surveys.topics(wrong), [5, 'x', {}]],
   ['producer.send', (client, wrong) => client.producer().send(wrong), [undefined, ...NO_OBJECTS]],
   [

@@ -332,6 +332,7 @@ describe('router', () => {
         'survey-topics': client,
         'survey-logs': client,
         'survey-lags': client,
+        'survey-traffic': client,
         'describe-permissions': client,
         'list-groups': client,
         'describe-group': client,

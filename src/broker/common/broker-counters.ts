@@ -22,6 +22,8 @@ export class TopicCounters {
 
 export class BrokerCounters {
   readonly #topics = new Map<TopicId, TopicCounters>()
+  /** The client traffic of deleted topics, so that the broker's total never decreases. */
+  readonly deletedTopics = new TopicCounters()
   isrShrinks = 0
   isrExpands = 0
   /** ISR proposals that the controller rejected or did not respond to. */
@@ -42,6 +44,10 @@ export class BrokerCounters {
   }
 
   forget(topicId: TopicId): void {
+    const counted = this.#topics.get(topicId)
+    if (counted === undefined) return
+    for (const name of ['messagesIn', 'messagesOut', 'bytesIn', 'bytesOut'] as const)
+      this.deletedTopics[name] += counted[name]
     this.#topics.delete(topicId)
   }
 }

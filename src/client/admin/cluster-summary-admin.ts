@@ -1,7 +1,9 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
+import type { Connection } from '../../net/connection.ts'
 import type { Api, ResponseOf } from '../../protocol/api.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
+import { surveyTraffic } from '../../protocol/surveys/traffic.ts'
 import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
@@ -16,6 +18,12 @@ const TIMEOUT_MS = 5_000
 export type BrokerStats = ResponseOf<typeof surveyBroker>
 /** How many partitions of a topic are offline or short of replicas. */
 export type TopicHealth = NonNullable<ResponseOf<typeof surveyTopics>['topics']>[number]
+
+/** The traffic counters of one broker, and their growth in the last hour. */
+export interface BrokerTraffic extends ResponseOf<typeof surveyTraffic> {
+  /** When the last of `steps` ended, by the client's clock. */
+  readonly receivedAtMs: number
+}
 
 /** The result of `surveys.topics`. */
 export interface TopicHealthSnapshot {
@@ -113,6 +121,25 @@ export class ClusterSummaryAdmin {
     return brokers.map((broker) => ({ ...broker, answer: broker.answer && toGroupLagSummary(broker.answer) }))
   }
 
+  /**
+   * Asks every broker for its traffic in the last hour, of one topic or, with null, of all. A broker of an earlier release
+   * reports the counters of all topics without `steps`, and has the error UNSUPPORTED_VERSION for one topic.
+   */
+  async traffic(
+    topic: string | null,
+    options: AbortOptions = {},
+  ): Promise<readonly BrokerResult<BrokerTraffic>[]> {
+    const request = { topic: topic === null ? null : requireTopicName(topic, 'surveys.traffic') }
+    const calls = this.#calls(options, 'surveys.traffic')
+    return await askBrokers(calls, async (connection) => {
+      const { body } =
+        topic === null && !connection.supports(surveyTraffic)
+          ? await calls.query(connection, surveyBroker, {}, { timeoutMs: TIMEOUT_MS })
+          : await calls.query(connection, surveyTraffic, request, { timeoutMs: TIMEOUT_MS })
+      return { steps: [], ...body, receivedAtMs: this.#context.environment.clock.wallMs() }
+    })
+  }
+
   #calls(options: AbortOptions, call: string): ClusterRequests {
     return abortableContext(this.#context, resolveSignal(options, call), call).calls
   }
@@ -127,23 +154,33 @@ export class ClusterSummaryAdmin {
     }: { readonly options: AbortOptions; readonly call: string; readonly only?: NodeId },
   ): Promise<readonly BrokerResult<Response>[]> {
     const calls = this.#calls(options, call)
-    const { brokers } = await calls.metadata([], calls.deadlineMs(TIMEOUT_MS))
-    const query = async (broker: BrokerView): Promise<BrokerResult<Response>> => {
-      try {
-        // Skip fenced brokers: connecting to a dead host would delay the result.
-        if (broker.fenced) throw new VltavaError('BROKER_FENCED')
-        const connection = await calls.dial(broker)
-        const { body } = await calls.query(connection, api, request, { timeoutMs: TIMEOUT_MS })
-        return { ...broker, answer: body, error: null }
-      } catch (error) {
-        return { ...broker, answer: null, error: toVltavaError(error) }
-      }
-    }
-    const queried = brokers.filter(({ brokerId }) => only === undefined || brokerId === only)
-    return await calls.abort.step(() =>
-      Promise.all(queried.toSorted((a, b) => a.brokerId - b.brokerId).map(query)),
+    return await askBrokers(
+      calls,
+      async (connection) => (await calls.query(connection, api, request, { timeoutMs: TIMEOUT_MS })).body,
+      only,
     )
   }
+}
+
+async function askBrokers<Response>(
+  calls: ClusterRequests,
+  ask: (connection: Connection) => Promise<Response>,
+  only?: NodeId,
+): Promise<readonly BrokerResult<Response>[]> {
+  const { brokers } = await calls.metadata([], calls.deadlineMs(TIMEOUT_MS))
+  const query = async (broker: BrokerView): Promise<BrokerResult<Response>> => {
+    try {
+      // Skip fenced brokers: connecting to a dead host would delay the result.
+      if (broker.fenced) throw new VltavaError('BROKER_FENCED')
+      return { ...broker, answer: await ask(await calls.dial(broker)), error: null }
+    } catch (error) {
+      return { ...broker, answer: null, error: toVltavaError(error) }
+    }
+  }
+  const queried = brokers.filter(({ brokerId }) => only === undefined || brokerId === only)
+  return await calls.abort.step(() =>
+    Promise.all(queried.toSorted((a, b) => a.brokerId - b.brokerId).map(query)),
+  )
 }
 
 function toGroupLagSummary(response: GroupLagsResponse): GroupLagSummary {

@@ -43,6 +43,7 @@ export const ACTIONS = {
       ? permissions.checkDeleteTopic(topic)
       : permissions.checkDeleteTopicById(topic.topicId),
   ),
+  describeTraffic: topicOrClusterAction('describe'),
   describeConfigs: topicOrClusterAction('describe-configs'),
   alterConfigs: topicOrClusterAction('alter-configs'),
 

@@ -34,6 +34,7 @@ import { createToken } from '../../protocol/security/create-token.ts'
 import { logIn } from '../../protocol/security/login.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
+import { surveyTraffic } from '../../protocol/surveys/traffic.ts'
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
 import { ACTIONS, type QuotaClass } from './actions.ts'
 import {
@@ -211,6 +212,7 @@ const STATS_POLICIES: readonly Policy[] = [
   policy(surveyLogs, ACTIONS.anyone, async ({ permissions, serve }) => ({
     body: { logs: (await serve()).body.logs.filter(({ topic }) => permissions.mayDescribe(topic)) },
   })),
+  authorizeRequest(surveyTraffic, ACTIONS.describeTraffic, ({ topic }) => topic),
   policy(surveyLags, ACTIONS.anyone, async ({ permissions, serve }) => {
     const survey: AuthorizedLagRequest = {
       mayDescribe: (resource, name) => permissions.may('describe', resource, name),

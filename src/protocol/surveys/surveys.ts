@@ -62,7 +62,7 @@ export const surveyBroker = defineApi({
     offlineLogs: nonNegativeInteger,
     /** Number of partitions that the broker leads. */
     leaders: nonNegativeInteger,
-    /** The broker's monotonic clock, for computing rates. The counters decrease after a restart or a topic deletion. */
+    /** The broker's monotonic clock, for computing rates. The counters restart with the broker. */
     clockMs: nonNegativeInteger,
     /** Records received from producers. */
     recordsIn: nonNegativeInteger,

@@ -37,6 +37,7 @@ import { createToken } from '../security/create-token.ts'
 import { logIn } from '../security/login.ts'
 import { describePermissions } from '../security/permissions.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
+import { surveyTraffic } from '../surveys/traffic.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'
 
 export const APIS: readonly AnyApi[] = [
@@ -96,6 +97,7 @@ export const APIS: readonly AnyApi[] = [
   surveyTopics,
   surveyLogs,
   surveyLags,
+  surveyTraffic,
   listGroups,
   describeGroup,
   deleteGroup,

@@ -40,6 +40,7 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
   group_members: ({ broker }) => broker?.groups.memory.membersMemoryUse,
   fetch_sessions: ({ broker }) => broker?.services.fetch.sessions.memory,
   waiting_fetches: ({ broker }) => broker?.services.fetch.waitingFetches.memory,
+  traffic_history: ({ traffic }) => traffic?.memory,
 }
 
 function memoryBudgetMetric(name: string, help: string, field: keyof MemoryUse): MetricDefinition {

@@ -3,12 +3,14 @@ import type { ControllerNode } from '../../controller/controller-node.ts'
 import type { SecurityServices } from '../../guard/guard.ts'
 import type { ListenerCapacity } from '../../net/node/listening.ts'
 import type { GroupLagReport } from './group-survey.ts'
+import type { TrafficSampler } from './traffic-sampler.ts'
 
 export interface MetricsSource {
   readonly broker: BrokerNode | null
   readonly controller: ControllerNode | null
   readonly guard?: SecurityServices
   readonly capacity?: ListenerCapacity | undefined
+  readonly traffic?: TrafficSampler | null
 }
 
 type Labels = Readonly<Record<string, string | number>>

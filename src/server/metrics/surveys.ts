@@ -9,7 +9,6 @@ import type { AuthorizedLagRequest } from '../../guard/acl/native-policies.ts'
 import { nonObserverReplicas, type TopicImage } from '../../metadata/cluster-image.ts'
 import { minIsrLookup } from '../../metadata/eligible-replicas.ts'
 import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import type { Router } from '../../net/router.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
@@ -20,9 +19,11 @@ import {
   surveyLogs,
   surveyTopics,
 } from '../../protocol/surveys/surveys.ts'
+import { surveyTraffic } from '../../protocol/surveys/traffic.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import { measureGroupLag } from './group-survey.ts'
 import { countWhere, hostedPartitions, isUnderReplicated } from './hosted-partitions.ts'
+import { TrafficSampler, totalTraffic } from './traffic-sampler.ts'
 
 export interface StatsSource {
   readonly software: string
@@ -35,8 +36,11 @@ type TopicHealthRow = NonNullable<ResponseOf<typeof surveyTopics>['topics']>[num
 type LogStatsRow = ResponseOf<typeof surveyLogs>['logs'][number]
 type GroupLagsResponse = ResponseOf<typeof surveyLags>
 
-export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSource): void {
+/** @returns the sampler behind survey-traffic, which the caller starts and stops */
+export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSource): TrafficSampler {
   const { broker } = node
+  const traffic = new TrafficSampler(broker, node.environment)
+  router.handle(surveyTraffic, ({ body }) => ({ body: traffic.survey(body.topic) }))
   router.handle(surveyBroker, () => ({ body: brokerStats(node) }))
   router.handle(surveyTopics, ({ body }) => {
     broker.requireMetadata()
@@ -56,6 +60,7 @@ export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSour
     })
     return { body: await lags }
   })
+  return traffic
 }
 
 function brokerStats({
@@ -64,15 +69,6 @@ function brokerStats({
   environment,
   software,
 }: StatsSource): ResponseOf<typeof surveyBroker> {
-  const traffic = { recordsIn: 0, recordsOut: 0, bytesIn: 0, bytesOut: 0 }
-  const internalId = broker.image.topicIds.get(OFFSETS_TOPIC)
-  for (const [topicId, counted] of broker.counters.topics) {
-    if (topicId === internalId) continue
-    traffic.recordsIn += counted.messagesIn
-    traffic.recordsOut += counted.messagesOut
-    traffic.bytesIn += counted.bytesIn
-    traffic.bytesOut += counted.bytesOut
-  }
   // Elastic file systems report 8 EiB, which exceeds the protocol's integer range.
   const safeOrNull = (bytes: number | undefined): number | null =>
     Number.isSafeInteger(bytes) ? bytes! : null
@@ -87,7 +83,7 @@ function brokerStats({
     offlineLogs: broker.registry.offlineLogs?.length ?? 0,
     leaders: countWhere(broker.registry.hostedPartitions, ({ leader }) => leader !== null),
     clockMs: Math.floor(environment.clock.monotonicMs()),
-    ...traffic,
+    ...totalTraffic(broker),
     isStopping: broker.isStopped,
     replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
   }

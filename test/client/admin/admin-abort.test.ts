@@ -36,6 +36,7 @@ const READS: Readonly<Record<string, Call>> = {
   'surveys.lags': ({ surveys }, options) => surveys.lags(options),
   'surveys.logs': ({ surveys }, options) => surveys.logs(null, options),
   'surveys.replicas': ({ surveys }, options) => surveys.replicas(1, options),
+  'surveys.traffic': ({ surveys }, options) => surveys.traffic(null, options),
   'surveys.topics': ({ surveys }, options) => surveys.topics(null, options),
   // Brokers store nothing about a token.
   'tokens.create': ({ tokens }, options) => tokens.create({ scopes, ...options }),

@@ -119,6 +119,8 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['survey-topics', [], { knownOffset: null }],
   ['survey-logs', [], { topic, everyReplica: false }],
   ['survey-lags', [], {}],
+  ['survey-traffic', ['describe cluster'], { topic: null }],
+  ['survey-traffic', ['describe topic'], { topic }],
   ['describe-quorum', ['describe cluster'], {}],
   ['add-voter', ['alter cluster'], { nodeId: 1, directoryId: null }],
   ['remove-voter', ['alter cluster'], { nodeId: 9, directoryId: null }],

@@ -1,0 +1,130 @@
+// The last hour of one broker's traffic, in total and for each topic, as counts in steps of equal length. No I/O and no timers.
+import type { TopicId } from '../../model/ids.ts'
+import { TRAFFIC_HISTORY_STEP_MS, TRAFFIC_HISTORY_STEPS } from '../../model/limits.ts'
+import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
+import { TRAFFIC_COUNTERS, type Traffic, type TrafficStep } from '../../protocol/surveys/traffic.ts'
+
+export const NO_TRAFFIC: Traffic = { recordsIn: 0, recordsOut: 0, bytesIn: 0, bytesOut: 0 }
+
+/** The closed steps and the one in progress. */
+const SLOTS = TRAFFIC_HISTORY_STEPS + 1
+const WIDTH = TRAFFIC_COUNTERS.length
+
+interface Series {
+  /** The counters at the last sample. */
+  counted: Traffic
+  /** The traffic before this time is unknown. */
+  sinceMs: number
+  /** A ring of SLOTS steps; null if there was no traffic in the last hour. 32-bit floats are exact enough for a chart. */
+  ring: Float32Array | null
+  /** The latest step with traffic. The slots of later steps still hold older ones. */
+  newestStep: number
+}
+
+/** All times are those of one clock that never goes backwards and is never negative. Steps begin at multiples of their length. */
+export class TrafficHistory {
+  readonly #startMs: number
+  readonly #limitBytes: number
+  readonly #total: Series
+  readonly #topics = new Map<TopicId, Series>()
+  #topicRings = 0
+  #sampledMs: number
+
+  constructor({ startMs, limitBytes }: { readonly startMs: number; readonly limitBytes: number }) {
+    this.#startMs = startMs
+    this.#sampledMs = startMs
+    this.#limitBytes = limitBytes
+    this.#total = emptySeries(startMs)
+  }
+
+  get memory(): MemoryUse {
+    const usedBytes = this.#topicRings * MEMORY_BYTES_PER_ITEM.trafficHistory
+    return { usedBytes, limitBytes: this.#limitBytes }
+  }
+
+  /**
+   * Adds what the counters have gained since the last sample. They start at 0 and never decrease.
+   * @param topics a topic that is missing here has been deleted, and loses its history
+   */
+  sample(nowMs: number, total: Traffic, topics: ReadonlyMap<TopicId, Traffic>): void {
+    for (const [topicId, series] of this.#topics) {
+      const isDeleted = !topics.has(topicId)
+      if (isDeleted) this.#topics.delete(topicId)
+      if (series.ring !== null && (isDeleted || series.newestStep <= stepAt(nowMs) - SLOTS)) {
+        series.ring = null
+        this.#topicRings--
+      }
+    }
+    for (const [topicId, counted] of topics) this.#sampleTopic(topicId, counted, nowMs)
+    if (hasGrown(this.#total.counted, total)) addGrowth(this.#total, total, this.#sampledMs, nowMs)
+    this.#sampledMs = nowMs
+  }
+
+  /** The steps of a topic or, with null, of the total: oldest first, without gaps, up to the last sample. */
+  steps(topicId: TopicId | null): readonly TrafficStep[] {
+    const series = topicId === null ? this.#total : (this.#topics.get(topicId) ?? emptySeries(this.#startMs))
+    const lastStep = stepAt(this.#sampledMs)
+    const steps: TrafficStep[] = []
+    for (let step = Math.max(stepAt(series.sinceMs), lastStep - SLOTS + 1); step <= lastStep; step++) {
+      const counts = { ...NO_TRAFFIC, durationMs: overlapMs(step, series.sinceMs, this.#sampledMs) }
+      if (series.ring !== null && step <= series.newestStep)
+        for (const [i, name] of TRAFFIC_COUNTERS.entries())
+          counts[name] = Math.round(series.ring[slotOf(step) + i]!)
+      steps.push(counts)
+    }
+    return steps
+  }
+
+  #sampleTopic(topicId: TopicId, counted: Traffic, nowMs: number): void {
+    const known = this.#topics.get(topicId)
+    if (!hasGrown(known?.counted ?? NO_TRAFFIC, counted)) return
+    const series = known ?? emptySeries(this.#startMs)
+    this.#topics.set(topicId, series)
+    if (series.ring === null) {
+      if (this.memory.usedBytes + MEMORY_BYTES_PER_ITEM.trafficHistory > this.#limitBytes) {
+        // Zeros would claim that the topic was idle, so its history begins after the traffic that is not kept.
+        series.counted = counted
+        series.sinceMs = nowMs
+        return
+      }
+      this.#topicRings++
+    }
+    addGrowth(series, counted, this.#sampledMs, nowMs)
+  }
+}
+
+function emptySeries(sinceMs: number): Series {
+  return { counted: NO_TRAFFIC, sinceMs, ring: null, newestStep: -1 }
+}
+
+function hasGrown(before: Traffic, after: Traffic): boolean {
+  return TRAFFIC_COUNTERS.some((name) => after[name] > before[name])
+}
+
+/** Spreads the growth evenly over its interval, so that a late sample, as after a pause of the process, makes no spike. */
+function addGrowth(series: Series, counted: Traffic, fromMs: number, toMs: number): void {
+  const ring = series.ring ?? new Float32Array(SLOTS * WIDTH)
+  const lastStep = stepAt(toMs)
+  const oldestStep = Math.max(0, lastStep - SLOTS + 1)
+  for (let step = Math.max(series.newestStep + 1, oldestStep); step <= lastStep; step++)
+    ring.fill(0, slotOf(step), slotOf(step) + WIDTH)
+  for (let step = Math.max(stepAt(fromMs), oldestStep); step <= lastStep; step++) {
+    const share = toMs === fromMs ? 1 : overlapMs(step, fromMs, toMs) / (toMs - fromMs)
+    for (const [i, name] of TRAFFIC_COUNTERS.entries())
+      ring[slotOf(step) + i]! += share * (counted[name] - series.counted[name])
+  }
+  Object.assign(series, { counted, ring, newestStep: lastStep })
+}
+
+function stepAt(timeMs: number): number {
+  return Math.floor(timeMs / TRAFFIC_HISTORY_STEP_MS)
+}
+
+function slotOf(step: number): number {
+  return (step % SLOTS) * WIDTH
+}
+
+function overlapMs(step: number, fromMs: number, toMs: number): number {
+  const startMs = step * TRAFFIC_HISTORY_STEP_MS
+  return Math.min(toMs, startMs + TRAFFIC_HISTORY_STEP_MS) - Math.max(fromMs, startMs)
+}

@@ -1,0 +1,100 @@
+// Feeds a broker's counters into its traffic history, at the end of each step and before each response.
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { Process } from '../../base/process.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
+import type { TopicCounters } from '../../broker/common/broker-counters.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { TopicId } from '../../model/ids.ts'
+import { TRAFFIC_HISTORY_STEP_MS } from '../../model/limits.ts'
+import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
+import { type surveyTraffic, TRAFFIC_COUNTERS, type Traffic } from '../../protocol/surveys/traffic.ts'
+import { NO_TRAFFIC, TrafficHistory } from './traffic-history.ts'
+
+type CountingBroker = Pick<BrokerNode, 'counters' | 'image'>
+
+export class TrafficSampler {
+  readonly #broker: CountingBroker
+  readonly #clock: Clock
+  /**
+   * Shifts the monotonic clock so that steps begin at round times of day. Brokers with synchronized clocks then have the same
+   * steps, and their sum stays level when a leader moves. Later jumps of the wall clock have no effect.
+   */
+  readonly #phaseMs: number
+  readonly #history: TrafficHistory
+  #timer: Timer | null = null
+
+  constructor(
+    broker: CountingBroker,
+    environment: { readonly clock: Clock; readonly process: Pick<Process, 'memoryMaxBytes'> },
+  ) {
+    const { clock, process } = environment
+    this.#broker = broker
+    this.#clock = clock
+    const aheadMs = Math.round(clock.wallMs() - clock.monotonicMs())
+    this.#phaseMs = (aheadMs % TRAFFIC_HISTORY_STEP_MS) + TRAFFIC_HISTORY_STEP_MS
+    const limitBytes = budgetBytes('traffic_history', process.memoryMaxBytes)
+    this.#history = new TrafficHistory({ startMs: this.#nowMs(), limitBytes })
+  }
+
+  get memory(): MemoryUse {
+    return this.#history.memory
+  }
+
+  /** Without this timer, the traffic between two requests is spread evenly over that time. */
+  start(): void {
+    const leftMs = TRAFFIC_HISTORY_STEP_MS - (this.#nowMs() % TRAFFIC_HISTORY_STEP_MS)
+    this.#timer = this.#clock.setTimer(leftMs, () => {
+      this.#sample()
+      this.start()
+    })
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+  }
+
+  /** @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
+  survey(topic: string | null): ResponseOf<typeof surveyTraffic> {
+    const { image, counters } = this.#broker
+    const topicId = topic === null ? null : image.topicIds.get(topic)
+    if (topicId === undefined)
+      throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${JSON.stringify(topic)}.`)
+    this.#sample()
+    return {
+      clockMs: Math.floor(this.#clock.monotonicMs()),
+      ...(topicId === null ? totalTraffic(this.#broker) : trafficOf(counters.topics.get(topicId))),
+      steps: this.#history.steps(topicId),
+    }
+  }
+
+  #sample(): void {
+    const topics = new Map<TopicId, Traffic>()
+    for (const [topicId, counted] of this.#broker.counters.topics)
+      if (counted.bytesIn + counted.bytesOut > 0) topics.set(topicId, trafficOf(counted))
+    this.#history.sample(this.#nowMs(), totalTraffic(this.#broker), topics)
+  }
+
+  #nowMs(): number {
+    return Math.floor(this.#clock.monotonicMs()) + this.#phaseMs
+  }
+}
+
+/** The traffic of clients since the broker started. It includes deleted topics, so it never decreases, but not offset commits. */
+export function totalTraffic({ counters, image }: CountingBroker): Traffic {
+  const total = { ...trafficOf(counters.deletedTopics) }
+  const internalId = image.topicIds.get(OFFSETS_TOPIC)
+  for (const [topicId, counted] of counters.topics) {
+    if (topicId === internalId) continue
+    const traffic = trafficOf(counted)
+    for (const name of TRAFFIC_COUNTERS) total[name] += traffic[name]
+  }
+  return total
+}
+
+function trafficOf(counted: TopicCounters | undefined): Traffic {
+  if (counted === undefined) return NO_TRAFFIC
+  const { messagesIn, messagesOut, bytesIn, bytesOut } = counted
+  return { recordsIn: messagesIn, recordsOut: messagesOut, bytesIn, bytesOut }
+}
