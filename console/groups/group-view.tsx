@@ -22,7 +22,7 @@ import { ResetDialog } from './reset-dialog.tsx'
 import { VERDICTS } from './verdict.tsx'
 import './groups.css'
 
-/** 30 minutes at the shortest poll interval. Brokers keep no history, so the charts start when the view opens. */
+/** 30 minutes at the shortest poll interval. Brokers keep no history of lag, so the charts start when the view opens. */
 const SAMPLES_MAX = 900
 
 interface GroupHistory {

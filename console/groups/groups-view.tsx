@@ -3,43 +3,17 @@ import { printableLine } from '../../src/base/printable.ts'
 import { type GroupLag, type GroupLags, useGroupLags } from '../app/group-lags.ts'
 import { href, useRoute } from '../app/route.ts'
 import { Command } from '../ui/copy.tsx'
-import { count, duration } from '../ui/format.ts'
+import { count } from '../ui/format.ts'
 import { Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { type Column, SearchBox, Table, useSearch } from '../ui/table.tsx'
-import { VERDICTS, Verdict } from './verdict.tsx'
+import { GROUP_COLUMNS } from './group-columns.tsx'
 
 const NAMED_TOPICS_MAX = 3
 
 const COLUMNS: readonly Column<GroupLag>[] = [
-  {
-    title: 'Group',
-    sortBy: ({ group }) => group,
-    cell: ({ group }) => (
-      <a class="name" href={href(['groups', group])}>
-        {printableLine(group)}
-      </a>
-    ),
-  },
-  {
-    title: 'Verdict',
-    sortBy: ({ verdict }) => VERDICTS[verdict].rank,
-    cell: ({ verdict }) => <Verdict verdict={verdict} />,
-  },
-  { title: 'Lag', isNumber: true, sortBy: ({ lag }) => lag ?? -1, cell: ({ lag }) => count(lag) },
-  {
-    title: 'Lag in time',
-    isNumber: true,
-    sortBy: ({ lagMs }) => lagMs ?? -1,
-    cell: ({ lagMs }) => duration(lagMs),
-  },
-  {
-    title: 'Members',
-    isNumber: true,
-    sortBy: ({ members }) => members,
-    cell: ({ members }) => count(members),
-  },
-  { title: 'Topics', cell: topicsText },
+  ...GROUP_COLUMNS,
+  { title: 'Topics', cell: (row) => <div class="prose">{topicsText(row)}</div> },
 ]
 
 function topicsText({ topics }: GroupLag): string {

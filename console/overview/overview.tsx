@@ -13,25 +13,20 @@ import { useGroupLags } from '../app/group-lags.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
-import { Chart } from '../ui/chart.tsx'
+import { TrafficCharts } from '../traffic/traffic-charts.tsx'
 import { Command } from '../ui/copy.tsx'
-import { byteSize, count } from '../ui/format.ts'
-import { Card, Page, Stat } from '../ui/page.tsx'
+import { count } from '../ui/format.ts'
+import { Page, Stat } from '../ui/page.tsx'
 import { Loaded } from '../ui/states.tsx'
 import { brokerStatus, clusterAlerts } from './alerts.ts'
 import { Brokers } from './brokers.tsx'
 import { Events } from './events.tsx'
-import { type Rates, ratesBetween } from './traffic.ts'
 import { useDrainable } from './use-drainable.ts'
-
-/** Five minutes of samples. */
-const SAMPLES_MAX = 150
 
 interface Cluster {
   readonly controllerId: number | null
   readonly brokers: readonly BrokerResult<BrokerStats>[]
   readonly survey: TopicHealthSnapshot
-  readonly samples: readonly { readonly timeMs: number; readonly rates: Rates | null }[]
 }
 
 export function Overview(): VNode {
@@ -41,8 +36,6 @@ export function Overview(): VNode {
   const canDescribe = allowed.includes('describe')
   const polled = usePoll(
     useCallback((last: Cluster | null) => loadCluster(admin, last, canDescribe), [admin, canDescribe]),
-    // A chart line needs two rates (three samples), so poll faster at first.
-    ({ samples }) => (samples.length < 3 ? 500 : 2_000),
   )
   return (
     <Page title="Overview">
@@ -51,7 +44,7 @@ export function Overview(): VNode {
           <>
             {polled.error === null && <Alerts {...cluster} />}
             <ClusterStats {...cluster} />
-            {canDescribe && <Traffic {...cluster} />}
+            {canDescribe && <TrafficCharts topic={null} />}
             <Brokers {...cluster} />
             {canDescribe && allowed.includes('describe-configs') && <Events survey={cluster.survey} />}
           </>
@@ -69,9 +62,7 @@ async function loadCluster(admin: Admin, last: Cluster | null, canDescribe: bool
     canDescribe ? admin.surveys.brokers() : null,
   ])
   const brokers = surveyed ?? cluster.brokers.map((broker) => ({ ...broker, answer: null, error: null }))
-  const sample = { timeMs: Date.now(), rates: ratesBetween(last?.brokers ?? [], brokers) }
-  const samples = [...(last?.samples ?? []), sample].slice(-SAMPLES_MAX)
-  return { controllerId: cluster.controllerId, brokers, survey, samples }
+  return { controllerId: cluster.controllerId, brokers, survey }
 }
 
 /**
@@ -159,33 +150,5 @@ function ClusterStats({ controllerId, brokers, survey: { topics } }: Cluster): V
       </Stat>
       <Stat label="At minimum">{known(sumField(topics, 'atMinimum'))}</Stat>
     </dl>
-  )
-}
-
-const CHARTS = [
-  ['Records per second', 'records', count],
-  ['Bytes per second', 'bytes', byteSize],
-] as const
-
-function Traffic({ samples }: Cluster): VNode {
-  const timesMs = samples.map(({ timeMs }) => timeMs)
-  const seriesOf = (unit: 'records' | 'bytes') =>
-    (['In', 'Out'] as const).map((label) => ({
-      label,
-      values: samples.map(({ rates }) => rates?.[`${unit}${label}`] ?? null),
-    }))
-  return (
-    <div class="halves">
-      {CHARTS.map(([title, unit, format]) => (
-        <Card key={unit} title={title}>
-          <Chart
-            label={`Chart of the ${unit} in and out`}
-            timesMs={timesMs}
-            series={seriesOf(unit)}
-            format={format}
-          />
-        </Card>
-      ))}
-    </div>
   )
 }

@@ -10,6 +10,7 @@ import { href } from '../app/route.ts'
 import { DeadLettersView, RecordsView } from '../lazy-views.tsx'
 import { Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
+import { Activity } from './activity.tsx'
 import { TopicConfigs } from './configs.tsx'
 import { Partitions } from './partitions.tsx'
 import { AddPartitions, DeleteTopic, EmptyTopic } from './topic-dialogs.tsx'
@@ -17,6 +18,7 @@ import { AddPartitions, DeleteTopic, EmptyTopic } from './topic-dialogs.tsx'
 const TABS = [
   { path: 'dead-letters', label: 'Dead letters', needsOneOf: ['read'], View: DeadLettersView },
   { path: 'records', label: 'Records', needsOneOf: ['read', 'write'], View: RecordsView },
+  { path: 'activity', label: 'Traffic and consumers', needsOneOf: ['describe'], View: Activity },
   { path: 'partitions', label: 'Partitions', needsOneOf: ['describe'], View: Partitions },
   { path: 'settings', label: 'Settings', needsOneOf: ['describe-configs'], View: TopicConfigs },
 ] as const

@@ -7,6 +7,11 @@ export function count(value: number | null): string {
   return value === null ? UNKNOWN : COUNT.format(value)
 }
 
+/** Like `count`, but keeps a small rate from reading 0. */
+export function rate(value: number): string {
+  return value < 10 ? String(Number(value.toFixed(2))) : count(value)
+}
+
 export function plural(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
 }

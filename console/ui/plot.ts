@@ -8,6 +8,8 @@ export interface PlotData {
   /** Each series has one value per entry of `timesMs`; null leaves a gap. */
   readonly series: readonly { readonly label: string; readonly values: readonly (number | null)[] }[]
   readonly format: (value: number) => string
+  /** Shades the chart up to this time, to mark incomplete values. */
+  readonly shadedUntilMs?: number
 }
 
 export interface Plot {
@@ -26,6 +28,7 @@ export function createPlot(
   options: { readonly timeZone: string; readonly lines: number },
 ): Plot {
   let format: PlotData['format'] = String
+  let shadedUntilMs = 0
   const time = timeFormat(options.timeZone)
   const size = () => ({ width: container.clientWidth, height: container.clientHeight })
   const axis = {
@@ -57,9 +60,16 @@ export function createPlot(
         },
         y: { range: (_plot, _min, max) => [0, Math.max(4, max * 1.1)] },
       },
+      hooks: { drawAxes: [(drawn) => shade(drawn, shadedUntilMs)] },
       series: [{}, ...lines],
       axes: [
-        { ...axis, size: 26, space: 90, values: (_plot, ticks) => ticks.map((ms) => time(ms).slice(11, 19)) },
+        {
+          ...axis,
+          size: 26,
+          space: 70,
+          values: (_plot, ticks, _axis, _space, stepMs) =>
+            ticks.map((ms) => time(ms).slice(11, stepMs < 60_000 ? 19 : 16)),
+        },
         {
           ...axis,
           size: 70,
@@ -76,6 +86,7 @@ export function createPlot(
   return {
     show(data) {
       format = data.format
+      shadedUntilMs = data.shadedUntilMs ?? 0
       plot.setData([[...data.timesMs], ...data.series.map(({ values }) => [...values])])
     },
     destroy() {
@@ -83,4 +94,14 @@ export function createPlot(
       plot.destroy()
     },
   }
+}
+
+function shade(plot: UPlot, untilMs: number): void {
+  const { ctx, bbox } = plot
+  const width = Math.min(bbox.width, plot.valToPos(untilMs, 'x', true) - bbox.left)
+  if (!(width > 0)) return
+  ctx.save()
+  ctx.fillStyle = '#88888830'
+  ctx.fillRect(bbox.left, bbox.top, width, bbox.height)
+  ctx.restore()
 }
