@@ -15,8 +15,12 @@ interface Group {
 const GROUPS: readonly Group[] = [
   {
     name: 'end-to-end',
-    files: ['browser/*', 'end-to-end/*', 'console/{cluster-views,records-and-groups}'],
-    slow: ['browser/*', 'end-to-end/!(one-failover)', 'console/{cluster-views,records-and-groups}'],
+    files: ['browser/*', 'end-to-end/*', 'console/{cluster-views,layout-and-json,records-and-groups}'],
+    slow: [
+      'browser/*',
+      'end-to-end/!(one-failover)',
+      'console/{cluster-views,layout-and-json,records-and-groups}',
+    ],
     isolate: true,
   },
   {

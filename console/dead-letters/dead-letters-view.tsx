@@ -1,12 +1,12 @@
 // The view to inspect and replay the letters of a dead-letter topic.
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
-import { printableLine } from '../../src/base/printable.ts'
 import type { DeadLetter, DeadLetterList, DeadLetterTopicDescription } from '../../src/client/browser.ts'
 import { describeExpired, describeReplay } from '../../src/client/dead-letters/replay-result.ts'
 import { usePoll } from '../app/poll.ts'
 import { useTimeZone } from '../app/preferences.ts'
 import { href, setQuery, useRoute } from '../app/route.ts'
+import { headerText, LetterError } from '../records/letter-error.tsx'
 import { formatRecordId, preview } from '../records/record-table.tsx'
 import { count, timeFormat } from '../ui/format.ts'
 import { Badge, Stat } from '../ui/page.tsx'
@@ -18,7 +18,6 @@ import { useDeadLetters } from './use-dead-letters.ts'
 const LISTED_LETTERS_MAX = 500
 /** Longer than elsewhere, because counting a shared topic reads its pending letters. */
 const POLL_MS = 5_000
-const SHOWN_TEXT_MAX_CHARACTERS = 300
 
 type Snapshot = DeadLetterTopicDescription & DeadLetterList
 
@@ -97,20 +96,21 @@ function Letters({ snapshot, all }: { readonly snapshot: Snapshot; readonly all:
           A record appears here when its last attempt has failed.
         </Empty>
       ) : (
-        <Table label="Dead letters" columns={columns} rows={letters} keyOf={formatRecordId} />
+        <div class="letters">
+          <Table label="Dead letters" columns={columns} rows={letters} keyOf={formatRecordId} />
+        </div>
       )}
       {hasMore && <small>These are the first {count(letters.length)}. “vltava dlq list” shows more.</small>}
     </>
   )
 }
 
-/** Headers may hold text of any length, with control characters. */
-function headerText(text: string | null | undefined): string {
-  return printableLine((text ?? '').slice(0, SHOWN_TEXT_MAX_CHARACTERS))
-}
-
 function recordLink(topic: string, place: Pick<DeadLetter, 'partition' | 'offset'>, text: string): VNode {
-  return <a href={href(['topics', topic, 'records'], { record: formatRecordId(place) })}>{text}</a>
+  return (
+    <a class="name" href={href(['topics', topic, 'records'], { record: formatRecordId(place) })}>
+      {text}
+    </a>
+  )
 }
 
 function letterColumns(timeZone: string): readonly Column<DeadLetter>[] {
@@ -126,10 +126,16 @@ function letterColumns(timeZone: string): readonly Column<DeadLetter>[] {
         source &&
         recordLink(source.topic, source, `${headerText(source.topic)}/${source.partition}@${source.offset}`),
     },
-    { title: 'Group', cell: ({ source }) => headerText(source?.group) },
+    {
+      title: 'Group',
+      cell: ({ source }) => source?.group && <span class="name">{headerText(source.group)}</span>,
+    },
     { title: 'Attempts', isNumber: true, cell: ({ source }) => source?.attempts },
     { title: 'Key', cell: ({ key }) => <span class="name mono">{preview(key, 'no key')}</span> },
-    { title: 'Error', cell: errorCell },
+    {
+      title: 'Error',
+      cell: ({ source }) => (source ? <LetterError {...source} /> : <i class="muted">not a dead letter</i>),
+    },
     {
       title: 'Action',
       cell: (letter) => (
@@ -144,15 +150,4 @@ function letterColumns(timeZone: string): readonly Column<DeadLetter>[] {
       ),
     },
   ]
-}
-
-function errorCell({ source }: DeadLetter): VNode {
-  if (source === null) return <i class="muted">not a dead letter</i>
-  const { name, message, cause } = source.error
-  return (
-    <span class="name">
-      {headerText(name === null ? message : `${name}: ${message}`)}
-      {cause !== null && <div class="muted">Caused by {headerText(cause)}</div>}
-    </span>
-  )
 }

@@ -9,7 +9,9 @@ import { CopyButton } from '../ui/copy.tsx'
 import { Dialog } from '../ui/dialog.tsx'
 import { byteSize, plural, timeFormat } from '../ui/format.ts'
 import { ErrorNotice } from '../ui/states.tsx'
-import { isDeadLetter } from './logic/dead-letters.ts'
+import { JsonView } from './json-view.tsx'
+import { LetterError } from './letter-error.tsx'
+import { asDeadLetter, isDeadLetter } from './logic/dead-letters.ts'
 import { decodeUtf8, detectFormats, formatBytes, toHex } from './logic/formats.ts'
 import { toJsonLine } from './logic/json-lines.ts'
 import { SHOWN_HEADERS_MAX } from './logic/limits.ts'
@@ -83,11 +85,13 @@ async function readOne(client: Client, topic: string, recordId: string): Promise
 function Contents({ record }: { readonly record: ConsumerRecord }): VNode {
   const timeZone = useTimeZone()
   const { timestampMs, key, value, headers } = record
+  const letter = asDeadLetter(record)
   return (
     <>
       <p class="muted">
         {timeFormat(timeZone)(timestampMs)} ({timeZone})
       </p>
+      {letter && <LetterError {...letter} />}
       {key === null ? <p>The record has no key.</p> : <Bytes name="Key" bytes={key} isOneLine />}
       {value === null ? (
         <p>The record has no value: it is a tombstone.</p>
@@ -127,7 +131,10 @@ function Bytes(props: {
   const { name, bytes, isOneLine } = props
   const formats = useMemo(() => detectFormats(bytes), [bytes])
   const [format, setFormat] = useState(formats[0])
-  const { text, isCut } = useMemo(() => formatBytes(bytes, format), [bytes, format])
+  const { text, isCut } = useMemo(
+    () => (format === 'json' ? { text: decodeUtf8(bytes), isCut: false } : formatBytes(bytes, format)),
+    [bytes, format],
+  )
   return (
     <section aria-label={name}>
       <div class="heading">
@@ -151,7 +158,11 @@ function Bytes(props: {
           <CopyButton text={() => (format === 'hex' ? toHex(bytes) : decodeUtf8(bytes))} />
         </div>
       </div>
-      <pre class={format}>{isOneLine && format === 'text' ? printableLine(text) : text}</pre>
+      {format === 'json' ? (
+        <JsonView json={text} />
+      ) : (
+        <pre class={format}>{isOneLine && format === 'text' ? printableLine(text) : text}</pre>
+      )}
       {isCut && <small>This is only the beginning. “Copy” takes all of it.</small>}
     </section>
   )

@@ -1,9 +1,13 @@
-import type { VNode } from 'preact'
+import type { ComponentChildren, VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
 import type { ConsumerRecord } from '../../src/client/browser.ts'
 import { useTimeZone } from '../app/preferences.ts'
 import { timeFormat } from '../ui/format.ts'
+import { colourJson } from './json-view.tsx'
+import { LetterError } from './letter-error.tsx'
+import { asDeadLetter } from './logic/dead-letters.ts'
 import { previewText } from './logic/formats.ts'
+import './records.css'
 
 type OnOpen = (record: ConsumerRecord) => void
 
@@ -67,6 +71,7 @@ function Row({
     const onClick = ({ target }: Event): void => {
       if (target instanceof HTMLButtonElement || getSelection()?.isCollapsed) onOpen(record)
     }
+    const letter = asDeadLetter(record)
     return (
       <tr onClick={onClick}>
         <td>
@@ -77,12 +82,17 @@ function Row({
         <td class="number">{record.partition}</td>
         <td class="number">{record.offset}</td>
         <td class="mono">{preview(record.key, 'no key')}</td>
-        <td class="mono">{preview(record.value, 'tombstone')}</td>
+        <td>
+          <div class="mono value">{preview(record.value, 'tombstone')}</div>
+          {letter && <LetterError {...letter} />}
+        </td>
       </tr>
     )
   }, [record, time, onOpen])
 }
 
-export function preview(bytes: Uint8Array | null, whenNull: string): VNode | string {
-  return bytes?.length ? previewText(bytes) : <i class="muted">{bytes === null ? whenNull : 'empty'}</i>
+export function preview(bytes: Uint8Array | null, whenNull: string): ComponentChildren {
+  if (!bytes?.length) return <i class="muted">{bytes === null ? whenNull : 'empty'}</i>
+  const text = previewText(bytes)
+  return /^\s*[[{]/.test(text) ? colourJson(text) : text
 }

@@ -17,7 +17,6 @@ import { RecordDialog } from './record-dialog.tsx'
 import { formatRecordId } from './record-table.tsx'
 import { Results } from './results.tsx'
 import { SearchForm } from './search-form.tsx'
-import './records.css'
 
 provideConsumer(Consumer)
 

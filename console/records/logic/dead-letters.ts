@@ -1,7 +1,11 @@
-import type { ConsumerRecord } from '../../../src/client/browser.ts'
+import type { ConsumerRecord, DeadLetterInfo } from '../../../src/client/browser.ts'
 import { parseDeadLetter, parseReplayedRecord } from '../../../src/client/group/dead-letter-format.ts'
 
-/** The copies in a retry topic have the same headers, but are no dead letters. */
+/** Returns null for any other record. The copies in a retry topic have the same headers, but are no dead letters. */
+export function asDeadLetter(record: ConsumerRecord): DeadLetterInfo | null {
+  return parseReplayedRecord(record) === null ? parseDeadLetter(record) : null
+}
+
 export function isDeadLetter(record: ConsumerRecord): boolean {
-  return parseDeadLetter(record) !== null && parseReplayedRecord(record) === null
+  return asDeadLetter(record) !== null
 }

@@ -2,8 +2,6 @@
 
 const STRING = String.raw`"[^"\\]*(?:\\.[^"\\]*)*"`
 const NUMBER = String.raw`-?\d[\d.eE+-]*`
-/** Caps the indentation, which would otherwise make the output quadratic in the size of deeply nested input. */
-const INDENT_LEVELS_MAX = 20
 
 /** A JSON value with type prefixes: strings and keys start with `s`, and numbers are strings that start with `n`. */
 export type TaggedJson =
@@ -38,23 +36,4 @@ export function compareTagged(a: TaggedJson, b: TaggedJson): number {
   if (a[0] === 's') return a < b ? -1 : 1
   const [x, y] = [a.slice(1), b.slice(1)]
   return /^-?\d+$/.test(x) && /^-?\d+$/.test(y) ? Number(BigInt(x) - BigInt(y)) : Number(x) - Number(y)
-}
-
-/** Pretty-prints valid JSON, changing only whitespace. Stops once the output exceeds `maxChars`. */
-export function indentJson(text: string, maxChars: number): string {
-  let depth = 0
-  let result = ''
-  const newLine = (): string => `\n${'  '.repeat(Math.min(depth, INDENT_LEVELS_MAX))}`
-  for (const [token] of text.matchAll(new RegExp(String.raw`${STRING}|\{\}|\[\]|[\w.+-]+|\S`, 'g'))) {
-    if (token === '{' || token === '[') {
-      depth++
-      result += token + newLine()
-    } else if (token === '}' || token === ']') {
-      depth--
-      result += newLine() + token
-    } else if (token === ',') result += token + newLine()
-    else result += token === ':' ? ': ' : token
-    if (result.length > maxChars) break
-  }
-  return result
 }

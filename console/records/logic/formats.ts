@@ -1,6 +1,6 @@
-// Formats record bytes as text, JSON or hex.
+// Detects whether record bytes are JSON, text or binary, and formats them as text or hex.
 import { printable, printableLine } from '../../../src/base/printable.ts'
-import { indentJson, isJson } from './exact-json.ts'
+import { isJson } from './exact-json.ts'
 import { PREVIEW_MAX_BYTES, SHOWN_MAX_CHARS } from './limits.ts'
 
 export type Format = 'json' | 'text' | 'hex'
@@ -51,14 +51,9 @@ export function previewText(bytes: Uint8Array): string {
 
 export function formatBytes(
   bytes: Uint8Array,
-  format: Format,
+  format: Exclude<Format, 'json'>,
 ): { readonly text: string; readonly isCut: boolean } {
-  const text =
-    format === 'hex'
-      ? hexDump(bytes)
-      : format === 'json'
-        ? indentJson(decodeUtf8(bytes), SHOWN_MAX_CHARS)
-        : decodeUtf8(bytes)
+  const text = format === 'hex' ? hexDump(bytes) : decodeUtf8(bytes)
   return { text: printable(text.slice(0, SHOWN_MAX_CHARS)), isCut: text.length > SHOWN_MAX_CHARS }
 }
 

@@ -19,5 +19,11 @@ export const PARALLEL_READS_MAX = 6
 export const PREVIEW_MAX_BYTES = 240
 /** Characters of a key or value rendered in the record dialog. Copies and downloads are not truncated. */
 export const SHOWN_MAX_CHARS = 200_000
+/** Lines of JSON that the record dialog renders at first, and with each "Show more lines". */
+export const JSON_PAGE_LINES = 1_000
+/** Characters rendered of one JSON string, so that an embedded file does not hide the fields after it. */
+export const JSON_TOKEN_MAX_CHARS = 5_000
+/** Deeper JSON is not indented further, which would leave no width for its text. */
+export const JSON_INDENT_LEVELS_MAX = 20
 /** Lines that can be produced in one paste. */
 export const PASTED_LINES_MAX = 10_000

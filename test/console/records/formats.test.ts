@@ -31,29 +31,17 @@ describe('formats', () => {
     expect([detectFormats(encodeUtf8(text))[0], previewText(encodeUtf8(text))]).toEqual([format, line])
   })
 
-  it.each(['text', 'json'] as const)('%s: bidi, C1 and line separators -> escaped', (format) => {
-    expect(formatBytes(encodeUtf8('"a\u202e\u2067\u009b\u2028"'), format).text).toBe(
+  it('text: bidi, C1 and line separators -> escaped', () => {
+    expect(formatBytes(encodeUtf8('"a\u202e\u2067\u009b\u2028"'), 'text').text).toBe(
       '"a\\u202e\\u2067\\u009b\\u2028"',
     )
-  })
-
-  it('JSON: large numbers, repeated and numeric names -> as written', () => {
-    expect(formatBytes(encodeUtf8('{"2":9007199254740993,"1":1.0,"1":1e999}'), 'json').text).toBe(
-      '{\n  "2": 9007199254740993,\n  "1": 1.0,\n  "1": 1e999\n}',
-    )
-  })
-
-  it('JSON: any value -> indented as by JSON.stringify', () => {
-    const isSame = (value: unknown): boolean =>
-      formatBytes(encodeUtf8(JSON.stringify(value)), 'json').text === JSON.stringify(value, null, 2)
-    fc.assert(fc.property(fc.jsonValue(), isSame), { seed: 1 })
   })
 
   it('hex: bytes -> place, digits and letters', () => {
     expect(formatBytes(Uint8Array.of(0, 65, 255), 'hex').text).toMatch(/^000000 {2}00 41 ff +\.A\.\n$/)
   })
 
-  it.each(['json', 'text', 'hex'] as const)('%s: a huge value -> cut, and says so', (format) => {
+  it.each(['text', 'hex'] as const)('%s: a huge value -> cut, and says so', (format) => {
     const { text, isCut } = formatBytes(encodeUtf8('['.repeat(200_000) + ']'.repeat(200_000)), format)
     expect([text.length, isCut]).toEqual([SHOWN_MAX_CHARS, true])
   })
