@@ -81,9 +81,9 @@ function Row({
         </td>
         <td class="number">{record.partition}</td>
         <td class="number">{record.offset}</td>
-        <td class="mono">{preview(record.key, 'no key')}</td>
+        <td><div class="mono clamped">{preview(record.key, 'no key')}</div></td>
         <td>
-          <div class="mono value">{preview(record.value, 'tombstone')}</div>
+          <div class="mono clamped">{preview(record.value, 'tombstone')}</div>
           {letter && <LetterError {...letter} />}
         </td>
       </tr>

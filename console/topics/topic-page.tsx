@@ -18,7 +18,7 @@ import { AddPartitions, DeleteTopic, EmptyTopic } from './topic-dialogs.tsx'
 const TABS = [
   { path: 'dead-letters', label: 'Dead letters', needsOneOf: ['read'], View: DeadLettersView },
   { path: 'records', label: 'Records', needsOneOf: ['read', 'write'], View: RecordsView },
-  { path: 'activity', label: 'Traffic and consumers', needsOneOf: ['describe'], View: Activity },
+  { path: 'activity', label: 'Activity', needsOneOf: ['describe'], View: Activity },
   { path: 'partitions', label: 'Partitions', needsOneOf: ['describe'], View: Partitions },
   { path: 'settings', label: 'Settings', needsOneOf: ['describe-configs'], View: TopicConfigs },
 ] as const

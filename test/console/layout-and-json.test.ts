@@ -126,7 +126,7 @@ describeInChromium('console: layout, JSON and the activity of a topic', (open) =
 
   it('a topic -> its traffic, and its groups with their lag on this topic', async () => {
     const page = await open(consoleUrl(cluster, '/topics/orders'))
-    await page.getByRole('link', { name: 'Traffic and consumers' }).click()
+    await page.getByRole('link', { name: 'Activity' }).click()
     await eventually(() => cellsOf(page.getByRole('table', { name: 'Consumer groups' }))).toEqual([
       ['billing', 'stopped', '3', expect.any(String), '0', 'empty'],
     ])
