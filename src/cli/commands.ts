@@ -21,7 +21,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'topic',
     summary: 'create, alter, list, describe and delete topics, and produce and consume their records',
-    load: async () => (await import('./topic.ts')).addTopicCommands,
+    load: async (args) => (await import('./topic.ts')).loadTopicCommands(args),
   },
   {
     usage: 'partition',

@@ -35,7 +35,7 @@ async function buildProgram(
   const named = args.filter((arg) => !arg.startsWith('-')).slice(0, args[0] === 'help' ? 2 : 1)
   for (const entry of COMMANDS) {
     const command = program.command(entry.usage).description(entry.summary)
-    if (named.includes(commandName(entry))) (await entry.load())(command, terminal, run)
+    if (named.includes(commandName(entry))) (await entry.load(args))(command, terminal, run)
   }
   program.addHelpText(
     'after',

@@ -3,15 +3,13 @@ import { splitList } from '../base/text-list.ts'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { offlineReason } from '../client/cluster/cluster-view.ts'
 import { toVltavaError } from '../model/errors.ts'
-import { parseConfigChange } from './config.ts'
-import { addConsumeCommand } from './consume.ts'
-import { addProduceCommand } from './produce.ts'
 import {
   type CommonOptions,
   requireYes,
   withClient,
   withConnectionOptions,
 } from './terminal/client-options.ts'
+import type { ConfigureCommand } from './terminal/command-entry.ts'
 import { examples } from './terminal/help-text.ts'
 import { withOptionAliases } from './terminal/option-alias.ts'
 import { formatByteSize, formatSeconds, plural, table } from './terminal/output.ts'
@@ -79,7 +77,21 @@ function withTopicArgument(command: Command, count: 'one' | 'several'): Command 
     .option('--topic <name>', 'an alternative to the argument, as in kafka-topics', collectRepeatedOption)
 }
 
-export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAction): void {
+/** `produce` and `consume` are loaded only if `args` names them, so that the other subcommands start without their modules. */
+export async function loadTopicCommands(args?: readonly string[]): Promise<ConfigureCommand> {
+  const isNeeded = (name: string): boolean => args?.includes(name) ?? true
+  const addProduce = isNeeded('produce') ? (await import('./produce.ts')).addProduceCommand : null
+  const addConsume = isNeeded('consume') ? (await import('./consume.ts')).addConsumeCommand : null
+  return (topic, terminal, run) => {
+    addTopicCommands(topic, terminal, run)
+    const produce = topic.command('produce <topic> [records...]').description('the same as "vltava produce"')
+    const consume = topic.command('consume <topics...>').description('the same as "vltava consume"')
+    addProduce?.(produce, terminal, run)
+    addConsume?.(consume, terminal, run)
+  }
+}
+
+function addTopicCommands(topic: Command, terminal: Terminal, run: RunAction): void {
   addCreateCommand(topic.command('create'), terminal, run)
   addAlterCommand(topic.command('alter').alias('alter-config'), terminal, run)
   withConnectionOptions(topic.command('list').alias('ls'))
@@ -113,16 +125,6 @@ export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAct
     .action((name: string, options: DeleteRecordsOptions) =>
       run(() => deleteRecords(name, options, terminal)),
     )
-  addProduceCommand(
-    topic.command('produce <topic> [records...]').description('the same as "vltava produce"'),
-    terminal,
-    run,
-  )
-  addConsumeCommand(
-    topic.command('consume <topics...>').description('the same as "vltava consume"'),
-    terminal,
-    run,
-  )
 }
 
 function addCreateCommand(command: Command, terminal: Terminal, run: RunAction): void {
@@ -188,6 +190,7 @@ async function alter(name: string, options: AlterOptions, terminal: Terminal): P
   const hasConfigs = given.set.length + given.delete.length > 0
   if (partitions === null && !hasConfigs)
     throw new UsageError('give --partitions <count>, --config <name=value> or --delete-config <name>')
+  const { parseConfigChange } = await import('./config.ts')
   const change = hasConfigs ? { topic: name, ...parseConfigChange(given, '--config') } : null
   await withClient(options, terminal, async ({ admin }) => {
     if (partitions !== null) {

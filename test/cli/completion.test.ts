@@ -26,6 +26,7 @@ describe('vltava completion', () => {
     [['vltava', 'ver'], 'verify version'],
     [['vltava', 'profile', 'u'], 'use'],
     [['vltava', 'demo', 'spl'], 'split-brain'],
+    [['vltava', 'topic', 'consume', 'orders', '--exit'], '--exit-at-end'],
     [['vltava', 'topic', 'cre'], 'create'],
     [['vltava', 'topic', 'create', 'orders', '--part'], '--partitions'],
     [['vltava', 'consume', 'orders', '--from-'], '--from-beginning'],

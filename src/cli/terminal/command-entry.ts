@@ -6,7 +6,8 @@ export type ConfigureCommand = (command: Command, terminal: Terminal, run: RunAc
 export interface CommandEntry {
   readonly usage: string
   readonly summary: string
-  readonly load: () => Promise<ConfigureCommand>
+  /** With the arguments of the command line, it may leave out the options of subcommands that these do not name. */
+  readonly load: (args?: readonly string[]) => Promise<ConfigureCommand>
 }
 
 export function commandName({ usage }: CommandEntry): string {
