@@ -1,31 +1,12 @@
-import type { Document, ErrorCode, LineCounter, ParsedNode, Scalar, YAMLMap } from 'yaml'
-import { decodeText } from '../base/text-encoding.ts'
+import type { Document, LineCounter, ParsedNode, Scalar, YAMLMap } from 'yaml'
 import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../metadata/settings/node-settings.ts'
 import { CONFIG_FILE_ENTRIES_MAX, CONFIG_FILE_MAX_BYTES } from '../model/limits.ts'
 import { type ConfigSources, invalidSettingError } from './config-sources.ts'
 import { readBoundedFile } from './security/bounded-file.ts'
+import { decodeYaml, firstSyntaxError, REPLACEMENT_CHARACTER } from './yaml/yaml-syntax.ts'
 
 type ConfigFile = NonNullable<ConfigSources['file']>
 type SettingValue = string | number
-
-const NO_BREAK_SPACE = '\u00a0'
-
-/** What decoding puts in place of invalid UTF-8. */
-const REPLACEMENT_CHARACTER = '\ufffd'
-const MALFORMED_KEY_MESSAGE =
-  'a name needs a colon and a blank behind it, and a quote or bracket its other one'
-/** Messages by the parser's error code. The parser's own messages may quote the value, which may be the secret. */
-const YAML_ERROR_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
-  TAB_AS_INDENT: 'the line begins with a tab; use blanks',
-  DUPLICATE_KEY: 'the name is there already; names must be unique',
-  BAD_INDENT: 'the line begins in the wrong column, or a bracket before it is not closed',
-  BLOCK_AS_IMPLICIT_KEY: 'the value needs quotes, or the next line begins in the wrong column',
-  MULTILINE_IMPLICIT_KEY: MALFORMED_KEY_MESSAGE,
-  MISSING_CHAR: MALFORMED_KEY_MESSAGE,
-  BLOCK_IN_FLOW: 'a comma or a bracket is missing',
-  BAD_DQ_ESCAPE: 'a backslash in double quotes begins an escape; use single quotes',
-  MULTIPLE_DOCS: 'a second document begins here; keep one',
-}
 
 /** Reads a YAML config file, in which `log: { dir: /data }` is the same as `log.dir: /data`. Throws INVALID_CONFIG. */
 export async function readConfigFile(path: string): Promise<ConfigFile> {
@@ -38,8 +19,7 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
   // Loaded lazily: most nodes have no config file, and the parser adds 38 ms to startup.
   const yaml = await import('yaml')
   const lineCounter = new yaml.LineCounter()
-  // The YAML parser does not treat a lone carriage return as a line break.
-  const text = decodeText(bytes).replaceAll(/\r\n?/g, '\n')
+  const text = decodeYaml(bytes)
   if (countEntries(text) > CONFIG_FILE_ENTRIES_MAX)
     throw invalidSettingError(
       path,
@@ -74,11 +54,9 @@ class SettingsReader {
 
   read(): ConfigFile {
     const { path, yaml, document } = this.#parsedYaml
-    // The parser only warns about an unknown tag, and then drops that part of the value.
-    const error = document.errors[0] ?? document.warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED')
-    if (error !== undefined) {
-      const { line, col } = this.#parsedYaml.lineCounter.linePos(error.pos[0])
-      const problem = this.#describeError(error.code, line, col)
+    const error = firstSyntaxError(this.#parsedYaml)
+    if (error !== null) {
+      const { line, col, problem } = error
       // Do not attach the parser's error as the cause: it would be logged, and may quote the secret.
       throw invalidSettingError(`${path}, line ${line}, column ${col}`, `is not valid YAML: ${problem}`)
     }
@@ -91,16 +69,6 @@ class SettingsReader {
       values: Object.fromEntries(this.#values),
       lines: Object.fromEntries(this.#lineNumberBySetting),
     }
-  }
-
-  #describeError(code: ErrorCode, line: number, col: number): string {
-    const text = this.#parsedYaml.text.split('\n')[line - 1] ?? ''
-    if (text.includes(NO_BREAK_SPACE)) return 'the line has a no-break space, which is no blank to YAML'
-    const isAtStart = text.slice(0, col - 1).trim() === ''
-    return (
-      YAML_ERROR_MESSAGES[code] ??
-      (isAtStart ? 'the line begins in the wrong column' : 'the value needs quotes')
-    )
   }
 
   #readMap(map: ParsedNode, prefix: string): void {
