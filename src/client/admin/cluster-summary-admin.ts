@@ -6,10 +6,13 @@ import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protoc
 import { surveyTraffic } from '../../protocol/surveys/traffic.ts'
 import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
-import type { BrokerView } from '../cluster/cluster-view.ts'
+import type { BrokerView, MetadataResponse } from '../cluster/cluster-view.ts'
 import { type AbortOptions, resolveSignal } from '../common/abort.ts'
 import { requireNonNegativeInteger, requireTopicName } from '../common/options.ts'
+import { startCall } from './admin-call.ts'
+import type { TimeoutOptions } from './admin-options.ts'
 import type { GroupVerdict } from './group-description.ts'
+import { freshestMetadata } from './metadata-freshness.ts'
 
 /** Timeout per request; short, because the console polls again soon. */
 const TIMEOUT_MS = 5_000
@@ -85,6 +88,12 @@ export class ClusterSummaryAdmin {
       if (body.topics === null && last !== null) return last
       return { ...body, topics: (body.topics ?? []).toSorted((a, b) => (a.name < b.name ? -1 : 1)) }
     }, calls.deadlineMs(TIMEOUT_MS))
+  }
+
+  /** The brokers, and the partitions and config overrides of all topics, from one moment. Stale if `controllerId` is null. */
+  async metadata(options: TimeoutOptions = {}): Promise<MetadataResponse> {
+    const { context, deadlineMs } = startCall(this.#context, options, 'surveys.metadata')
+    return await freshestMetadata(context, null, deadlineMs)
   }
 
   /** Asks every broker for the sizes of the logs that it leads, of one topic or, with null, of all. */

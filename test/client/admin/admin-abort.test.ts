@@ -35,6 +35,7 @@ const READS: Readonly<Record<string, Call>> = {
   'surveys.brokers': ({ surveys }, options) => surveys.brokers(options),
   'surveys.lags': ({ surveys }, options) => surveys.lags(options),
   'surveys.logs': ({ surveys }, options) => surveys.logs(null, options),
+  'surveys.metadata': ({ surveys }, options) => surveys.metadata(options),
   'surveys.replicas': ({ surveys }, options) => surveys.replicas(1, options),
   'surveys.traffic': ({ surveys }, options) => surveys.traffic(null, options),
   'surveys.topics': ({ surveys }, options) => surveys.topics(null, options),
