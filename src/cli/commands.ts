@@ -74,6 +74,16 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./access/profile.ts')).addProfileCommands,
   },
   {
+    usage: 'apply',
+    summary: 'make topics, configs, ACLs and quotas match a file; deletes nothing unless asked',
+    load: async () => (await import('./apply/apply.ts')).addApplyCommand,
+  },
+  {
+    usage: 'export',
+    summary: 'write the topics, configs, ACLs and quotas of a cluster as a file for apply',
+    load: async () => (await import('./apply/export.ts')).addExportCommand,
+  },
+  {
     usage: 'explain <topic/partition>',
     summary: "show every change of a partition's leader and ISR, with its time and its cause",
     load: async () => (await import('./explain.ts')).addExplainCommand,

@@ -63,6 +63,10 @@ export const JWKS_MAX_BYTES = 1024 * 1024
 export const CONFIG_FILE_MAX_BYTES = 1024 * 1024
 /** Keys, list items and brackets in a configuration file. Parse time is quadratic in their number. */
 export const CONFIG_FILE_ENTRIES_MAX = 10_000
+/** Size of the file of `vltava apply`: enough for 10,000 topics and 50,000 ACLs. The YAML parser needs about a second per MB. */
+export const APPLY_FILE_MAX_BYTES = 8 * 1024 * 1024
+/** Keys and values in the file of `vltava apply`, with every alias expanded, because nested aliases grow exponentially. */
+export const APPLY_FILE_VALUES_MAX = 1_000_000
 /** Size of the cluster secret file, so that a wrong path cannot exhaust memory. */
 export const SECRET_FILE_MAX_BYTES = 16 * 1024 * 1024
 /** Size of a reassignment plan, which the CLI holds in memory: enough for 300,000 partitions. */

@@ -56,6 +56,7 @@ describe('a lost quorum', () => {
     ['topic describe orders', /^topic orders.*stale metadata/],
     ['topic describe orders --json', /^\{"isStale":true,"name":"orders"/],
     ['config describe --topic orders', /^NAME/],
+    ['export', /^vltava: The metadata is stale/],
     ['group describe absent', /^vltava: /],
   ])('%s -> the warning first', async (line, rest) => {
     const text = await vltava(line)

@@ -1,7 +1,6 @@
 // vltava quota set | describe. --name and --default select whose quota is meant, since --user is for authentication.
 
 import type { Command } from 'commander'
-import { parseSizeBytes } from '../../base/units.ts'
 import { userNameOf } from '../../model/login.ts'
 import {
   QUOTA_DEFAULT,
@@ -15,6 +14,7 @@ import { examples } from '../terminal/help-text.ts'
 import { jsonLine, table } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption, parseChoice, parsePair } from '../terminal/text-options.ts'
+import { readQuotaValue } from './quota-value.ts'
 
 interface QuotaOptions extends CommonOptions {
   readonly name?: readonly string[]
@@ -94,14 +94,9 @@ function parseEntity(options: QuotaOptions): Partial<QuotaEntity> {
 function parseQuota(pair: string): readonly [QuotaName, number] {
   const given = parsePair(pair, 'a quota')
   const name = parseChoice(given.name, QUOTA_NAMES, 'a quota')
-  const isBytes = name.endsWith('_byte_rate')
-  // Reject a byte count that has decimals but no unit: "1.000" means one thousand in some locales.
-  const isPlain = (isBytes ? /^\d+ ?$/ : /^\d+(\.\d+)? ?$/).test(given.value)
-  const value = isPlain ? Number(given.value) : isBytes ? parseSizeBytes(given.value) : null
-  if (value !== null && value > 0 && (!isBytes || Number.isSafeInteger(value))) return [name, value]
-  throw new UsageError(
-    `${name}: must be a number above 0${isBytes ? ', such as 1048576, 512KiB or 1MiB' : ''}, got ${JSON.stringify(given.value)}; --delete removes a quota`,
-  )
+  const read = readQuotaValue(name, given.value)
+  if ('problem' in read) throw new UsageError(`${name}: ${read.problem}; --delete removes a quota`)
+  return [name, read.value]
 }
 
 async function setQuotas(

@@ -20,7 +20,7 @@ import {
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 const TOPIC_ID_BYTES = 16
-const REPLICATION_FACTOR_DEFAULT = 3
+export const REPLICATION_FACTOR_DEFAULT = 3
 
 export interface CreateTopic {
   readonly name: string

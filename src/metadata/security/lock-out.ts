@@ -39,7 +39,7 @@ export function checkNotLastAdministrator({ image, authorizer }: AccessContext, 
   )
 }
 
-function affectsClusterAlter({ resource, operation }: Acl): boolean {
+export function affectsClusterAlter({ resource, operation }: Acl): boolean {
   return resource === 'cluster' && (operation === 'alter' || operation === 'all')
 }
 

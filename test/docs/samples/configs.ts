@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { LineCounter, parseAllDocuments, visit } from 'yaml'
+import { readApplyFile } from '../../../src/cli/apply/read-file.ts'
 import { NODE_SETTINGS } from '../../../src/metadata/settings/node-settings.ts'
 import { readConfig } from '../../../src/server/config.ts'
 import { readConfigFile } from '../../../src/server/config-file.ts'
@@ -45,6 +46,12 @@ export async function problemsOfYaml(sample: Sample): Promise<readonly string[]>
   const error = documents.flatMap(({ errors }) => errors)[0]
   if (error !== undefined) return [problemAt(sample, lineAt(error.pos[0]), error.message)]
   if (isNodeConfig(documents[0]?.toJS())) return await problemsOfNodeConfig(sample)
+  if (/^(?:brokerSettings|topics|acls|quotas):$/m.test(sample.text)) {
+    const read = readApplyFile(Buffer.from(sample.text))
+    return 'problems' in read
+      ? read.problems.map(({ line, message }) => problemAt(sample, (line ?? 1) - 1, message))
+      : []
+  }
   const checks: Promise<readonly string[]>[] = []
   for (const document of documents) {
     visit(document, {

@@ -1,0 +1,60 @@
+// What a cluster has, as far as the caller may see it.
+import type { Permissions } from '../../client/admin/permissions.ts'
+import type { TopicSettingName } from '../../metadata/settings/topic-configs.ts'
+import type { Acl } from '../../model/acls.ts'
+import type { Quota } from '../../model/quotas.ts'
+
+export const MIN_ISR: TopicSettingName = 'min.insync.replicas'
+
+export type Configs = ReadonlyMap<string, string>
+
+export interface ReplicaCounts {
+  readonly replicationFactor: number
+  readonly observers: number
+}
+
+export interface ActualTopic {
+  readonly name: string
+  readonly partitions: number
+  /** The distinct counts of its partitions, the highest replication factor first. Reassignments can make them differ. */
+  readonly replicaCounts: readonly [ReplicaCounts, ...ReplicaCounts[]]
+  /** The overrides, without defaults. Incomplete without the permission `describe-configs`. */
+  readonly configs: Configs
+}
+
+/** A section that the caller may not read, or that the broker's release lacks. */
+export interface Unreadable {
+  readonly reason: string
+}
+
+export interface ActualState {
+  /** The brokers that can take new replicas, which are those that are not cordoned. */
+  readonly brokersCount: number
+  /** Without internal topics. */
+  readonly topics: readonly ActualTopic[]
+  /** Whether ACLs hide topics from the caller, or the broker does not say. */
+  readonly mayHideTopics: boolean
+  readonly brokerSettings: Configs | Unreadable
+  readonly acls: readonly Acl[] | Unreadable
+  readonly quotas: readonly Quota[] | Unreadable
+  /** The names of the SCRAM users, whose quotas are never taken for those of a certificate subject. */
+  readonly users: ReadonlySet<string>
+  /** If they are enforced, they cover the topics of the cluster and of the file. */
+  readonly permissions: Permissions
+}
+
+export function isUnreadable(section: object): section is Unreadable {
+  return 'reason' in section
+}
+
+export function mayOnTopic(
+  { isEnforced, topics }: Permissions,
+  operation: Acl['operation'],
+  topic: string,
+): boolean {
+  return !isEnforced || topics.get(topic)?.includes(operation) === true
+}
+
+export function describeReplicaCounts({ replicationFactor, observers }: ReplicaCounts): string {
+  return `replication factor ${replicationFactor}${observers === 0 ? '' : ` and ${observers} observer${observers === 1 ? '' : 's'}`}`
+}

@@ -1,0 +1,92 @@
+// The planner's input and output. `vltava apply --json` prints changes and extras as they are here.
+import type { Acl } from '../../model/acls.ts'
+import type { QuotaEntity } from '../../model/quotas.ts'
+import type { Problem } from './desired-state.ts'
+
+/** What `--prune` can delete. `configs` are the overrides of the topics that the file lists. */
+export const PRUNE_KINDS = ['topics', 'configs', 'acls', 'quotas', 'broker-settings'] as const
+export type PruneKind = (typeof PRUNE_KINDS)[number]
+
+export interface PlanOptions {
+  readonly prune: readonly PruneKind[]
+  /** Topics to delete even if they are protected. */
+  readonly pruneTopics: readonly string[]
+  readonly allowMassDelete: boolean
+}
+
+/** A config or a quota. Null means that it is not set. */
+export interface ValueChange<Value = string> {
+  readonly name: string
+  readonly from: Value | null
+  readonly to: Value | null
+}
+
+export type Change = { readonly warnings: readonly string[] } & (
+  | { readonly action: 'alter-broker-settings'; readonly configs: readonly ValueChange[] }
+  | {
+      readonly action: 'create-topic'
+      readonly topic: string
+      readonly partitions: number
+      readonly replicationFactor: number
+      readonly observers: number
+      readonly configs: readonly ValueChange[]
+    }
+  | { readonly action: 'add-partitions'; readonly topic: string; readonly from: number; readonly to: number }
+  | {
+      readonly action: 'alter-configs'
+      readonly topic: string
+      readonly configs: readonly ValueChange[]
+      /** Whether it deletes records only because overrides are pruned, and not because of a value in the file. */
+      readonly prunesRecords: boolean
+    }
+  | { readonly action: 'delete-topic'; readonly topic: string }
+  | {
+      readonly action: 'alter-quotas'
+      readonly entity: QuotaEntity
+      readonly quotas: readonly ValueChange<number>[]
+    }
+  | {
+      readonly action: 'add-acl' | 'remove-acl'
+      readonly acl: Acl
+      /** The caller may be unable to change ACLs afterwards, so the remaining changes must be in the same request. */
+      readonly mayLockOut?: true
+    }
+)
+
+/** Something that the cluster has and the file lacks, and that stays. */
+export type Extra =
+  | { readonly kind: 'topics'; readonly topic: string; readonly isProtected: boolean }
+  | { readonly kind: 'configs'; readonly topic: string; readonly name: string; readonly value: string }
+  | { readonly kind: 'acls'; readonly acl: Acl }
+  | { readonly kind: 'quotas'; readonly entity: QuotaEntity; readonly name: string; readonly value: number }
+  | { readonly kind: 'broker-settings'; readonly name: string; readonly value: string }
+
+export interface Plan {
+  /** In the order in which they must be made. */
+  readonly changes: Change[]
+  readonly extras: Extra[]
+  readonly warnings: string[]
+  /** If there are any, no change may be made. */
+  readonly problems: Problem[]
+}
+
+/** The changes that turn `actual` into `desired`, sorted by name. Values that only `actual` has are kept unless pruned. */
+export function diffValues<Value>(
+  desired: ReadonlyMap<string, Value>,
+  actual: ReadonlyMap<string, Value>,
+  prunes: boolean,
+): {
+  readonly changed: readonly ValueChange<Value>[]
+  readonly kept: readonly { name: string; value: Value }[]
+} {
+  const differences = [...new Set([...desired.keys(), ...actual.keys()])]
+    .sort()
+    .map((name) => ({ name, from: actual.get(name) ?? null, to: desired.get(name) ?? null }))
+    .filter(({ from, to }) => from !== to)
+  return {
+    changed: differences.filter(({ to }) => prunes || to !== null),
+    kept: differences.flatMap(({ name, from, to }) =>
+      prunes || to !== null ? [] : [{ name, value: from! }],
+    ),
+  }
+}

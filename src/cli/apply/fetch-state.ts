@@ -1,0 +1,112 @@
+// Reads a cluster's state with a number of requests that hardly depends on its size.
+import type { Admin } from '../../client/admin/admin.ts'
+import type { Permissions } from '../../client/admin/permissions.ts'
+import type { PartitionView } from '../../client/cluster/cluster-view.ts'
+import { toConfigMap } from '../../metadata/settings/topic-configs.ts'
+import type { AclOperation } from '../../model/acls.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
+import {
+  type ActualState,
+  type ActualTopic,
+  isUnreadable,
+  type ReplicaCounts,
+  type Unreadable,
+} from './actual-state.ts'
+
+/** @param listedTopics topics that may not exist, but whose permissions are needed */
+export async function fetchState(admin: Admin, listedTopics: readonly string[]): Promise<ActualState> {
+  const metadata = await admin.surveys.metadata()
+  if (metadata.controllerId === null)
+    throw new VltavaError(
+      'NOT_CONTROLLER',
+      'The metadata is stale, so the state of the cluster is not known. Try again when it has an active controller.',
+    )
+  const visible = metadata.topics.filter(({ error, name }) => error === null && name !== OFFSETS_TOPIC)
+  const permissions = await fetchPermissions(admin, [
+    ...new Set([...visible.map(({ name }) => name), ...listedTopics]),
+  ])
+  const readIfAllowed = async <Content>(
+    operation: AclOperation,
+    read: () => Promise<Content>,
+  ): Promise<Content | Unreadable> => {
+    if (!permissions.cluster.includes(operation))
+      return {
+        reason: `${permissions.principal} lacks the permission "${operation}" on the cluster. Ask an administrator for it, or skip the section with --only.`,
+      }
+    try {
+      return await read()
+    } catch (error) {
+      if (!(error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION')) throw error
+      return {
+        reason:
+          'A node runs a release that lacks this feature. Finish the upgrade, or skip the section with --only.',
+      }
+    }
+  }
+  const [brokerSettings, acls, quotas, users, reassignments] = await Promise.all([
+    readIfAllowed('describe-configs', async () =>
+      toConfigMap((await admin.brokers.describeConfigs(null)).filter(({ isDefault }) => !isDefault)),
+    ),
+    readIfAllowed('describe', () => admin.acls.list()),
+    readIfAllowed('describe-configs', () => admin.quotas.describe()),
+    readIfAllowed('describe', () => admin.users.list()),
+    readIfAllowed('describe', () => admin.listReassignments()),
+  ])
+  const targets = new Map(
+    isUnreadable(reassignments)
+      ? []
+      : reassignments.map(({ topic, partition, target }) => [`${topic}/${partition}`, target]),
+  )
+  return {
+    brokersCount: metadata.brokers.filter(({ cordoned }) => !cordoned).length,
+    topics: visible.map(({ name, partitions, configs }) => ({
+      name,
+      partitions: partitions.length,
+      // While a partition moves, it has its old and its new replicas.
+      replicaCounts: distinctReplicaCounts(
+        partitions.map((one) => ({
+          ...one,
+          replicas: targets.get(`${name}/${one.partition}`) ?? one.replicas,
+        })),
+      ),
+      configs: toConfigMap(configs),
+    })),
+    mayHideTopics: metadata.hidesTopics || !permissions.cluster.includes('describe'),
+    brokerSettings,
+    acls,
+    quotas,
+    users: new Set(isUnreadable(users) ? [] : users.map(({ name }) => name)),
+    permissions,
+  }
+}
+
+async function fetchPermissions(admin: Admin, names: readonly string[]): Promise<Permissions> {
+  const general = await admin.permissions()
+  const parts: Permissions[] = []
+  for (let i = 0; general.isEnforced && i < names.length; i += PERMISSION_QUERY_RESOURCES_MAX)
+    parts.push(await admin.permissions({ topics: names.slice(i, i + PERMISSION_QUERY_RESOURCES_MAX) }))
+  return {
+    ...general,
+    topics: new Map(parts.flatMap(({ topics }) => [...topics])),
+    deletableThroughCluster: parts.flatMap((part) => part.deletableThroughCluster ?? []),
+  }
+}
+
+function distinctReplicaCounts(
+  partitions: readonly Pick<PartitionView, 'replicas' | 'observers'>[],
+): ActualTopic['replicaCounts'] {
+  const distinct = new Map<string, ReplicaCounts>()
+  for (const partition of partitions) {
+    const observers = partition.replicas.filter((id) => partition.observers.includes(id)).length
+    distinct.set(`${partition.replicas.length}/${observers}`, {
+      replicationFactor: partition.replicas.length - observers,
+      observers,
+    })
+  }
+  const [first, ...rest] = [...distinct.values()].sort(
+    (a, b) => b.replicationFactor - a.replicationFactor || b.observers - a.observers,
+  )
+  return [first!, ...rest]
+}

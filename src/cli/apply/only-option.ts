@@ -1,0 +1,15 @@
+import { splitCommas } from '../access/acl-options.ts'
+import { collectRepeatedOption, parseChoice } from '../terminal/text-options.ts'
+import { SECTIONS, type Section } from './desired-state.ts'
+
+export const ONLY_OPTION = [
+  '--only <sections>',
+  `limit the command to these sections, comma-separated: ${SECTIONS.join(', ')}`,
+  collectRepeatedOption,
+] as const
+
+export function parseOnly(lists: readonly string[] | undefined): readonly Section[] {
+  return lists === undefined
+    ? SECTIONS
+    : splitCommas(lists).map((name) => parseChoice(name, SECTIONS, '--only'))
+}

@@ -1,0 +1,242 @@
+import { hasDeadLetterPrefix } from '../../client/dead-letters/dead-letter-names.ts'
+import { REPLICATION_FACTOR_DEFAULT } from '../../metadata/decisions/decide-create-topic.ts'
+import type { AclOperation } from '../../model/acls.ts'
+import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
+import { formatCount, plural } from '../terminal/output.ts'
+import {
+  type ActualState,
+  type ActualTopic,
+  type Configs,
+  describeReplicaCounts,
+  MIN_ISR,
+  mayOnTopic,
+  type ReplicaCounts,
+} from './actual-state.ts'
+import { type Change, diffValues, type Plan, type PlanOptions } from './changes.ts'
+import { type DesiredTopic, plainConfigs } from './desired-state.ts'
+import { recordLossWarnings } from './record-loss.ts'
+
+export function planTopics(
+  plan: Plan,
+  desired: readonly DesiredTopic[],
+  actual: ActualState,
+  options: PlanOptions,
+): void {
+  const planner = new TopicPlanner(plan, actual, options)
+  const existing = new Map(actual.topics.map((topic) => [topic.name, topic]))
+  const listed = new Set(desired.map(({ name }) => name))
+  const unlisted = actual.topics
+    .map(({ name }) => name)
+    .filter((name) => !listed.has(name))
+    .sort()
+  const lookAlikes = new Map(unlisted.map((name) => [lookAlikeKey(name), name]))
+  for (const topic of desired) {
+    const found = existing.get(topic.name)
+    if (options.pruneTopics.includes(topic.name))
+      planner.refuse(
+        topic.line,
+        `The file lists ${topic.name}, but --prune-topic deletes it. Remove one of the two.`,
+      )
+    // Without `describe`, a topic that exists looks like one that does not.
+    else if (!planner.requirePermission('describe', topic)) continue
+    else if (found === undefined) planner.create(topic, lookAlikes.get(lookAlikeKey(topic.name)))
+    else planner.alter(topic, found)
+  }
+  planner.checkReplicasLimit()
+  for (const name of unlisted) planner.deleteOrKeep(name)
+  const { principal } = actual.permissions
+  if (actual.mayHideTopics && (options.prune.includes('topics') || options.pruneTopics.length > 0))
+    plan.warnings.push(`ACLs may hide topics from ${principal}. Those are not pruned.`)
+}
+
+/** Kafka's tools and metrics take `a.b` and `a_b` for one topic, and so do people. */
+function lookAlikeKey(name: string): string {
+  return name.toLowerCase().replaceAll('_', '.')
+}
+
+/** Workers create these topics themselves, so files rarely list them, and they hold records that nobody has processed. */
+export function isWorkerTopic(name: string): boolean {
+  return hasDeadLetterPrefix(name) || name.startsWith('retry.')
+}
+
+class TopicPlanner {
+  readonly #plan: Plan
+  readonly #actual: ActualState
+  readonly #options: PlanOptions
+  #newReplicasCount = 0
+
+  constructor(plan: Plan, actual: ActualState, options: PlanOptions) {
+    this.#plan = plan
+    this.#actual = actual
+    this.#options = options
+  }
+
+  refuse(line: number | null, message: string): void {
+    this.#plan.problems.push({ line, message })
+  }
+
+  requirePermission(
+    operation: AclOperation,
+    { name, line }: { readonly name: string; readonly line: number | null },
+  ): boolean {
+    const { permissions } = this.#actual
+    if (mayOnTopic(permissions, operation, name)) return true
+    this.refuse(
+      line,
+      `${permissions.principal} lacks the permission "${operation}" on topic ${name}. Ask an administrator for an ACL (vltava acl add).`,
+    )
+    return false
+  }
+
+  create(topic: DesiredTopic, lookAlike: string | undefined): void {
+    const { name, line } = topic
+    if (lookAlike !== undefined && !this.#options.pruneTopics.includes(lookAlike))
+      this.refuse(
+        line,
+        `The cluster has no topic ${name}, but it has ${lookAlike}. Correct the name, or list both if you want two topics.`,
+      )
+    this.requirePermission('create', topic)
+    // The next run needs it to compare the configs.
+    if (topic.configs.size > 0) this.requirePermission('describe-configs', topic)
+    const partitions = topic.partitions?.value ?? 1
+    const observers = topic.observers?.value ?? 0
+    const replicationFactor =
+      topic.replicationFactor?.value ??
+      Math.max(1, Math.min(REPLICATION_FACTOR_DEFAULT, this.#actual.brokersCount - observers))
+    const counts = { replicationFactor, observers }
+    this.#placeReplicas(
+      { name, line: (topic.replicationFactor ?? topic.observers ?? topic).line },
+      partitions,
+      counts,
+    )
+    this.#checkMinIsr(topic, replicationFactor)
+    const { changed: configs } = diffValues(plainConfigs(topic.configs), new Map<string, string>(), false)
+    this.#add({ action: 'create-topic', topic: name, partitions, ...counts, configs, warnings: [] })
+  }
+
+  alter(topic: DesiredTopic, found: ActualTopic): void {
+    const { name, partitions } = topic
+    if (this.#checkReplicaCounts(topic, found))
+      this.#checkMinIsr(topic, found.replicaCounts[0].replicationFactor)
+    if (partitions !== null && partitions.value < found.partitions)
+      this.refuse(
+        partitions.line,
+        `Topic ${name} has ${plural(found.partitions, 'partition')} and cannot have fewer, because their records would be lost. Write "partitions: ${found.partitions}".`,
+      )
+    else if (partitions !== null && partitions.value > found.partitions) {
+      this.requirePermission('alter', { name, line: partitions.line })
+      this.#placeReplicas(
+        { name, line: partitions.line },
+        partitions.value - found.partitions,
+        found.replicaCounts[0],
+      )
+      const warnings = [
+        'Keys move to other partitions, so new records of a key can be read before its old ones.',
+      ]
+      this.#add({
+        action: 'add-partitions',
+        topic: name,
+        from: found.partitions,
+        to: partitions.value,
+        warnings,
+      })
+    }
+    if (mayOnTopic(this.#actual.permissions, 'describe-configs', name)) this.#alterConfigs(topic, found)
+    else if (topic.configs.size > 0 || this.#options.prune.includes('configs'))
+      this.requirePermission('describe-configs', topic)
+  }
+
+  deleteOrKeep(name: string): void {
+    const { prune, pruneTopics } = this.#options
+    const isProtected = isWorkerTopic(name)
+    if (pruneTopics.includes(name) || (prune.includes('topics') && !isProtected)) {
+      if (!this.#actual.permissions.deletableThroughCluster?.includes(name))
+        this.requirePermission('delete', { name, line: null })
+      this.#add({ action: 'delete-topic', topic: name, warnings: ['All its records are deleted.'] })
+    } else this.#plan.extras.push({ kind: 'topics', topic: name, isProtected })
+  }
+
+  checkReplicasLimit(): void {
+    const { topics, brokersCount } = this.#actual
+    const total = topics.reduce(
+      (sum, { partitions, replicaCounts: [counts] }) => sum + partitions * replicasPerPartition(counts),
+      this.#newReplicasCount,
+    )
+    if (this.#newReplicasCount > 0 && total > brokersCount * REPLICAS_PER_BROKER_MAX)
+      this.refuse(
+        null,
+        `The topics would have ${formatCount(total)} replicas on ${plural(brokersCount, 'broker')}, and a broker holds at most ${formatCount(REPLICAS_PER_BROKER_MAX)}. Use fewer partitions, or add brokers.`,
+      )
+  }
+
+  #alterConfigs(topic: DesiredTopic, { name, configs: before, replicaCounts }: ActualTopic): void {
+    const desired = plainConfigs(topic.configs)
+    const { replicationFactor } = replicaCounts[0]
+    // Brokers cap min.insync.replicas at the replication factor, so a higher stored value already has this effect.
+    if (Number(desired.get(MIN_ISR)) === replicationFactor && Number(before.get(MIN_ISR)) > replicationFactor)
+      desired.set(MIN_ISR, before.get(MIN_ISR)!)
+    const prunes = this.#options.prune.includes('configs')
+    const { changed, kept } = diffValues(desired, before, prunes)
+    for (const config of kept) this.#plan.extras.push({ kind: 'configs', topic: name, ...config })
+    if (changed.length === 0) return
+    this.requirePermission('alter-configs', topic)
+    const unpruned: Configs = new Map([...before, ...desired])
+    const after = prunes ? desired : unpruned
+    const warnings = recordLossWarnings(before, after)
+    const prunesRecords = warnings.length > 0 && recordLossWarnings(unpruned, after).length > 0
+    this.#add({ action: 'alter-configs', topic: name, configs: changed, prunesRecords, warnings })
+  }
+
+  #checkReplicaCounts(
+    { name, replicationFactor, observers }: DesiredTopic,
+    { replicaCounts }: ActualTopic,
+  ): boolean {
+    const matching = replicaCounts.filter(
+      (counts) => (replicationFactor?.value ?? counts.replicationFactor) === counts.replicationFactor,
+    )
+    if (matching.some((counts) => (observers?.value ?? counts.observers) === counts.observers)) {
+      if (replicaCounts.length > 1 && (replicationFactor ?? observers) !== null)
+        this.#plan.warnings.push(
+          `Only some partitions of ${name} have the replicas that the file says; see vltava topic describe ${name}.`,
+        )
+      return true
+    }
+    this.refuse(
+      (matching.length === 0 ? replicationFactor : observers)!.line,
+      `Topic ${name} has ${describeReplicaCounts(replicaCounts[0])}, and apply does not move replicas. Write what it has, or change it first with vltava partition ${matching.length === 0 ? 'reassign' : 'reassign, promote or demote'}.`,
+    )
+    return false
+  }
+
+  #checkMinIsr({ name, configs }: DesiredTopic, replicationFactor: number): void {
+    const minIsr = configs.get(MIN_ISR)
+    if (minIsr !== undefined && Number(minIsr.value) > replicationFactor)
+      this.refuse(
+        minIsr.line,
+        `${MIN_ISR} is ${minIsr.value}, but topic ${name} has replication factor ${replicationFactor}. Write at most ${replicationFactor}.`,
+      )
+  }
+
+  #placeReplicas(
+    { name, line }: { readonly name: string; readonly line: number },
+    partitions: number,
+    counts: ReplicaCounts,
+  ): void {
+    const { brokersCount } = this.#actual
+    const needed = replicasPerPartition(counts)
+    if (needed <= brokersCount) this.#newReplicasCount += partitions * needed
+    else
+      this.refuse(
+        line,
+        `With ${describeReplicaCounts(counts)}, topic ${name} needs ${plural(needed, 'broker')}, but the cluster has ${brokersCount} that can take replicas. Use fewer replicas, or add or uncordon brokers.`,
+      )
+  }
+
+  #add(change: Change): void {
+    this.#plan.changes.push(change)
+  }
+}
+
+function replicasPerPartition({ replicationFactor, observers }: ReplicaCounts): number {
+  return replicationFactor + observers
+}

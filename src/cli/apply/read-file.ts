@@ -1,0 +1,168 @@
+// Reads an apply file, and finds every problem that can be found without a cluster.
+import { withPlainNumbers } from '../../client/common/config-units.ts'
+import {
+  checkedDynamicName,
+  checkedDynamicValue,
+  DYNAMIC_SETTING_NAMES,
+  isNodeSetting,
+} from '../../metadata/settings/node-settings.ts'
+import { checkTopicConfigs, TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
+import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
+import { topicNameValidationError } from '../../model/topic-name.ts'
+import { decodeYaml, REPLACEMENT_CHARACTER } from '../../server/yaml/yaml-syntax.ts'
+import { parseInteger } from '../terminal/text-options.ts'
+import {
+  type DesiredConfigs,
+  type DesiredState,
+  type DesiredTopic,
+  EXPORT_FOOTER,
+  EXPORT_HEADER,
+  type Located,
+  type Problem,
+  SECTIONS,
+} from './desired-state.ts'
+import { readAcls } from './read-acls.ts'
+import { readQuotas } from './read-quotas.ts'
+import { quote, ValueReader } from './value-reader.ts'
+import { parseYamlTree, type YamlValue } from './yaml-tree.ts'
+
+const TOPIC_KEYS = ['name', 'partitions', 'replicationFactor', 'observers', 'configs'] as const
+const EMPTY_FILE_MESSAGE = `The file is empty. Give it at least one of the sections ${SECTIONS.join(', ')}; vltava export writes an example.`
+
+interface ConfigRules {
+  readonly key: string
+  readonly example: string
+  readonly names: readonly string[]
+  /** Whether the name is spelled right, even if it cannot be set here. */
+  readonly isKnown: (name: string) => boolean
+  readonly canonicalValue: (name: string, plainValue: string) => string
+}
+
+const TOPIC_CONFIG_RULES: ConfigRules = {
+  key: 'configs',
+  example: 'retention.ms: 7d',
+  names: Object.keys(TOPIC_SETTINGS),
+  isKnown: (name) => Object.hasOwn(TOPIC_SETTINGS, name),
+  canonicalValue: (name, value) => [...checkTopicConfigs([{ name, value }]).values()][0]!,
+}
+
+const BROKER_SETTING_RULES: ConfigRules = {
+  key: 'brokerSettings',
+  example: 'replica.lag.time.max.ms: 10s',
+  names: DYNAMIC_SETTING_NAMES,
+  isKnown: isNodeSetting,
+  canonicalValue: (name, value) => checkedDynamicValue(checkedDynamicName(name), value),
+}
+
+export function readApplyFile(
+  bytes: Uint8Array,
+): { readonly desired: DesiredState } | { readonly problems: readonly Problem[] } {
+  const reader = new ValueReader()
+  const text = decodeYaml(bytes)
+  const root = isIntact(text, reader) ? parseYamlTree(text, reader.problems) : null
+  const desired = root === null ? null : readSections(root, reader)
+  return desired === null || reader.problems.length > 0 ? { problems: reader.problems } : { desired }
+}
+
+function isIntact(text: string, reader: ValueReader): boolean {
+  const lines = text.trimEnd().split('\n')
+  // Bytes of another encoding do no harm in a comment line.
+  const damaged = lines.findIndex((line) => line.includes(REPLACEMENT_CHARACTER) && !/^\s*#/.test(line))
+  if (damaged >= 0) reader.report(damaged + 1, 'This line is not UTF-8. Save the file as UTF-8.')
+  const has = (comment: string): boolean => lines.some((line) => line.trimStart().startsWith(comment))
+  if (has(EXPORT_HEADER) && !has(EXPORT_FOOTER))
+    reader.report(
+      lines.length,
+      `The file seems cut off, because its last line "${EXPORT_FOOTER}" is missing. Restore the file, or add that line if nothing else is missing.`,
+    )
+  return reader.problems.length === 0
+}
+
+function readSections(root: YamlValue, reader: ValueReader): DesiredState | null {
+  if (root.kind === 'null') return reader.report(null, EMPTY_FILE_MESSAGE)
+  const entries = reader.entries(root, 'The file', 'topics:')
+  if (entries === null) return null
+  // As in Compose files, keys that begin with x- only hold anchors.
+  const fields = reader.fields(new Map([...entries].filter(([key]) => !key.startsWith('x-'))), SECTIONS)
+  const read = <Result>(
+    value: YamlValue | undefined,
+    readSection: (value: YamlValue, reader: ValueReader) => Result,
+  ): Result | null => (value === undefined || value.kind === 'null' ? null : readSection(value, reader))
+  const desired = {
+    brokerSettings: read(fields.brokerSettings, (value) => readConfigs(value, BROKER_SETTING_RULES, reader)),
+    topics: read(fields.topics, readTopics),
+    acls: read(fields.acls, readAcls),
+    quotas: read(fields.quotas, readQuotas),
+  }
+  const isEmpty = reader.problems.length === 0 && SECTIONS.every((section) => desired[section] === null)
+  return isEmpty ? reader.report(null, EMPTY_FILE_MESSAGE) : desired
+}
+
+function readTopics(section: YamlValue, reader: ValueReader): readonly DesiredTopic[] {
+  const topics = new Map<string, DesiredTopic>()
+  for (const item of reader.items(section, 'topics', 'name: orders')) {
+    const topic = readTopic(item, reader)
+    if (topic === null) continue
+    const first = topics.get(topic.name)
+    if (first === undefined) topics.set(topic.name, topic)
+    else reader.report(topic.line, `Topic ${topic.name} is in line ${first.line} already. List it once.`)
+  }
+  return [...topics.values()]
+}
+
+function readTopic(item: YamlValue, reader: ValueReader): DesiredTopic | null {
+  const entries = reader.entries(item, 'A topic', 'name: orders')
+  if (entries === null) return null
+  const fields = reader.fields(entries, TOPIC_KEYS, (key) => {
+    if (TOPIC_CONFIG_RULES.isKnown(key)) return 'Indent it below "configs:".'
+    if (key === 'topic') return 'Did you mean name?'
+    return /^(replicas|replication|rf)$/.test(key) ? 'Did you mean replicationFactor?' : undefined
+  })
+  const count = (key: (typeof TOPIC_KEYS)[number], min: number, max: number): Located<number> | null => {
+    const text = fields[key] === undefined ? null : reader.text(fields[key], key)
+    return (
+      text &&
+      reader.check(text.line, () => ({
+        line: text.line,
+        value: parseInteger(text.value, { option: key, min, max }),
+      }))
+    )
+  }
+  const topic = {
+    partitions: count('partitions', 1, PARTITIONS_PER_TOPIC_MAX),
+    replicationFactor: count('replicationFactor', 1, REPLICAS_MAX),
+    observers: count('observers', 0, REPLICAS_MAX - 1),
+    configs: readConfigs(fields.configs, TOPIC_CONFIG_RULES, reader),
+  }
+  if (fields.name === undefined)
+    return reader.report(item.line, 'This topic has no name. Add one, such as "name: orders".')
+  const name = reader.text(fields.name, 'name')
+  if (name === null) return null
+  const problem = topicNameValidationError(name.value)
+  return problem === null
+    ? { ...topic, name: name.value, line: name.line }
+    : reader.report(name.line, problem)
+}
+
+function readConfigs(given: YamlValue | undefined, rules: ConfigRules, reader: ValueReader): DesiredConfigs {
+  const configs = new Map<string, Located<string>>()
+  if (given === undefined || given.kind === 'null') return configs
+  for (const [name, { line, value }] of reader.entries(given, rules.key, rules.example) ?? []) {
+    if (!rules.isKnown(name)) {
+      const remedy =
+        reader.suggestion(name, rules.names) ??
+        `Use a name that vltava config describe lists, as in "${rules.example}".`
+      reader.report(line, `Unknown name ${quote(name)} in ${rules.key}. ${remedy}`)
+      continue
+    }
+    const parts =
+      name === 'cleanup.policy' ? reader.texts(value, name) : [reader.text(value, name) ?? []].flat()
+    if (parts.length === 0) continue
+    const text = parts.map((part) => part.value).join(',')
+    const canonical = reader.check(line, () =>
+      rules.canonicalValue(name, withPlainNumbers({ [name]: text })[name]!),
+    )
+    if (canonical !== null) configs.set(name, { value: canonical, line })
+  }
+  return configs
+}

@@ -1,0 +1,38 @@
+// Writes values as people do. Units are used only where they are exact, so that reading the text gives the same value.
+import { configUnit } from '../../client/common/config-units.ts'
+import { isByteRate } from '../access/quota-value.ts'
+
+type Units = readonly (readonly [suffix: string, size: number])[]
+
+const DURATION_UNITS: Units = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['m', 60_000],
+  ['s', 1_000],
+]
+const SIZE_UNITS: Units = [
+  ['TiB', 1024 ** 4],
+  ['GiB', 1024 ** 3],
+  ['GB', 1e9],
+  ['MiB', 1024 ** 2],
+  ['MB', 1e6],
+  ['KiB', 1024],
+]
+
+export function configText(name: string, value: string): string {
+  // Brokers store a tiny ratio with an exponent, but do not accept one.
+  if (/^[\d.]+e-\d+$/.test(value)) return Number(value).toFixed(15).replace(/0+$/, '')
+  const unit = configUnit(name)
+  if (!/^\d+$/.test(value)) return value
+  return withUnit(Number(value), unit === 'ms' ? DURATION_UNITS : unit === 'bytes' ? SIZE_UNITS : [])
+}
+
+export function quotaText(name: string, value: number): string {
+  if (value > Number.MAX_SAFE_INTEGER) return value.toExponential()
+  return withUnit(value, isByteRate(name) ? SIZE_UNITS : [])
+}
+
+function withUnit(value: number, units: Units): string {
+  const unit = units.find(([, size]) => value > 0 && value % size === 0)
+  return unit === undefined ? String(value) : `${value / unit[1]}${unit[0]}`
+}

@@ -1,0 +1,192 @@
+// Writes a cluster's state as an apply file. The same state always gives the same text, so that exports can be compared.
+import { Document, isScalar, visit } from 'yaml'
+import { starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
+import { ACL_OPERATIONS, ACL_WILDCARD, type Acl } from '../../model/acls.ts'
+import { userNameOf } from '../../model/login.ts'
+import { QUOTA_ENTITY_FIELDS, type Quota, quotaKey, toQuotaValueList } from '../../model/quotas.ts'
+import { THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
+import {
+  type ActualState,
+  type ActualTopic,
+  type Configs,
+  describeReplicaCounts,
+  isUnreadable,
+  MIN_ISR,
+  mayOnTopic,
+  type Unreadable,
+} from './actual-state.ts'
+import { EXPORT_FOOTER, EXPORT_HEADER, SECTIONS, type Section } from './desired-state.ts'
+import { aclDoubt, KEY_BY_RESOURCE, ROLES, roleOperations } from './read-acls.ts'
+import { configText, quotaText } from './value-text.ts'
+
+/** Characters that are invisible, or that the reader takes for damage. */
+const CHARACTERS_TO_ESCAPE = /[\u00a0\ufeff\ufffd-\uffff]/g
+
+export interface Export {
+  readonly text: string
+  /** What the file lacks, because the caller may not see it. */
+  readonly omissions: readonly string[]
+  /** Where the file can only approximate the cluster. */
+  readonly warnings: readonly string[]
+}
+
+export function writeApplyFile(
+  actual: ActualState,
+  sections: readonly Section[],
+  format: 'yaml' | 'json',
+): Export {
+  const omissions: string[] = []
+  const warnings: string[] = []
+  const readable = <Content extends object>(
+    section: Section,
+    content: Content | Unreadable,
+    write: (content: Content) => unknown,
+  ): unknown => {
+    if (!isUnreadable(content)) return write(content)
+    omissions.push(`The section ${section} is missing: ${content.reason}`)
+    return undefined
+  }
+  const writers: Readonly<Record<Section, () => unknown>> = {
+    brokerSettings: () =>
+      readable('brokerSettings', actual.brokerSettings, (settings: Configs) =>
+        configEntries(new Map([...settings].filter(([name]) => !THROTTLE_SETTINGS.includes(name)))),
+      ),
+    topics: () => topicEntries(actual, { omissions, warnings }),
+    acls: () => readable('acls', actual.acls, aclEntries),
+    quotas: () => readable('quotas', actual.quotas, quotaEntries),
+  }
+  const content = Object.fromEntries(
+    SECTIONS.filter((section) => sections.includes(section)).map((section) => [section, writers[section]()]),
+  )
+  const text =
+    format === 'json' ? `${JSON.stringify(content, null, 2)}\n` : toYaml(content, omissions.length > 0)
+  const escaped = text.replace(
+    CHARACTERS_TO_ESCAPE,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+  return { text: escaped, omissions, warnings }
+}
+
+function toYaml(content: object, isPartial: boolean): string {
+  // With `compat`, names such as no and 1_000 are quoted for the tools that read YAML 1.1.
+  const document = new Document(content, { compat: 'yaml-1.1', aliasDuplicateObjects: false })
+  visit(document, {
+    Seq(_key, list) {
+      list.flow = list.items.every(isScalar)
+    },
+    Scalar(_key, scalar) {
+      if (String(scalar.value).search(CHARACTERS_TO_ESCAPE) >= 0) scalar.type = 'QUOTE_DOUBLE'
+    },
+  })
+  const body = document.toString({ lineWidth: 0, flowCollectionPadding: false })
+  const partial = isPartial ? '# This export is partial: it has only what its user was allowed to see.\n' : ''
+  return `${EXPORT_HEADER} Keep the last line: vltava apply uses it to detect a file that was cut off.\n${partial}${body}${EXPORT_FOOTER}\n`
+}
+
+function topicEntries(
+  actual: ActualState,
+  notes: { readonly omissions: string[]; readonly warnings: string[] },
+): readonly object[] {
+  const { principal } = actual.permissions
+  const topics = sortedBy(actual.topics, ({ name }) => name)
+  const hidesConfigs = ({ name }: ActualTopic): boolean =>
+    !mayOnTopic(actual.permissions, 'describe-configs', name)
+  if (actual.mayHideTopics)
+    notes.omissions.push(
+      `Topics may be missing: ${principal} needs the permission "describe" on the cluster and on the topic "*".`,
+    )
+  const hidden = topics.filter(hidesConfigs)
+  if (hidden.length > 0)
+    notes.omissions.push(
+      `Topic ${hidden[0]!.name}${hidden.length > 1 ? ` and ${hidden.length - 1} more are` : ' is'} missing: ${principal} lacks the permission "describe-configs" there.`,
+    )
+  return topics.filter((topic) => !hidesConfigs(topic)).map((topic) => topicEntry(topic, notes.warnings))
+}
+
+function topicEntry(
+  { name, partitions, replicaCounts, configs: stored }: ActualTopic,
+  warnings: string[],
+): object {
+  const { replicationFactor, observers } = replicaCounts[0]
+  if (replicaCounts.length > 1)
+    warnings.push(
+      `The partitions of ${name} differ in their replicas. The file has ${describeReplicaCounts(replicaCounts[0])} for all.`,
+    )
+  const configs = new Map(stored)
+  if (Number(configs.get(MIN_ISR)) > replicationFactor) {
+    warnings.push(
+      `${name} has ${MIN_ISR} ${configs.get(MIN_ISR)}, above its replication factor. The file has ${replicationFactor}, which is in effect.`,
+    )
+    configs.set(MIN_ISR, String(replicationFactor))
+  }
+  return {
+    name,
+    partitions,
+    replicationFactor,
+    ...(observers > 0 && { observers }),
+    ...(configs.size > 0 && { configs: configEntries(configs) }),
+  }
+}
+
+function configEntries(configs: Configs): object {
+  return Object.fromEntries(
+    sortedBy([...configs], ([name]) => name).map(([name, value]) => [
+      name,
+      unquoted(configText(name, value)),
+    ]),
+  )
+}
+
+/** One entry for each principal, host and resource, so that a change of permissions changes few lines. */
+function aclEntries(acls: readonly Acl[]): readonly object[] {
+  const groups = new Map<string, Acl[]>()
+  for (const acl of acls) {
+    const key = [acl.principal, acl.permission, acl.host, acl.resource, acl.name, acl.pattern].join('\n')
+    groups.set(key, [...(groups.get(key) ?? []), acl])
+  }
+  return sortedBy([...groups], ([key]) => key).map(([, group]) => aclEntry(group))
+}
+
+function aclEntry(group: readonly Acl[]): object {
+  const { principal, permission, host, resource, name, pattern } = group[0]!
+  const operations = ACL_OPERATIONS.filter((operation) => group.some((acl) => acl.operation === operation))
+  const role = ROLES.find((one) => {
+    const granted = roleOperations([one], resource)
+    return (
+      permission === 'allow' &&
+      granted.length === operations.length &&
+      granted.every((operation) => operations.includes(operation))
+    )
+  })
+  const isAmbiguous = pattern === 'literal' ? starredPrefix(name) !== null : resource === 'cluster'
+  const needsPattern = isAmbiguous || group.some((acl) => aclDoubt(acl) !== null)
+  const shownName = pattern === 'prefixed' && !needsPattern ? `${name}*` : name
+  return {
+    [permission]: toPrincipal(userNameOf(principal)) === principal ? userNameOf(principal) : principal,
+    ...(host !== ACL_WILDCARD && { host }),
+    ...(role === undefined ? { operation: operations.length === 1 ? operations[0] : operations } : { role }),
+    [KEY_BY_RESOURCE[resource]]: resource === 'cluster' ? true : shownName,
+    ...(needsPattern && { pattern }),
+  }
+}
+
+function quotaEntries(quotas: readonly Quota[]): readonly object[] {
+  return sortedBy(quotas, ({ entity }) => quotaKey(entity)).map(({ entity, values }) => ({
+    ...Object.fromEntries(
+      QUOTA_ENTITY_FIELDS.filter((key) => entity[key] !== null).map((key) => [key, entity[key]]),
+    ),
+    ...Object.fromEntries(
+      toQuotaValueList(values).map(({ name, value }) => [name, unquoted(quotaText(name, value))]),
+    ),
+  }))
+}
+
+function unquoted(text: string): string | number | boolean {
+  if (text === 'true' || text === 'false') return text === 'true'
+  return String(Number(text)) === text ? Number(text) : text
+}
+
+/** Sorts by code units, which unlike a locale are the same on every machine. */
+function sortedBy<Item>(items: readonly Item[], keyOf: (item: Item) => string): readonly Item[] {
+  return items.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
+}

@@ -1,0 +1,135 @@
+// Turns YAML or JSON into a tree of texts with line numbers. Scalars stay as they were written, so that 1.10, 007 and no are names.
+import {
+  isAlias,
+  isMap,
+  isScalar,
+  LineCounter,
+  type ParsedNode,
+  parseDocument,
+  type Scalar,
+  type YAMLMap,
+} from 'yaml'
+import { APPLY_FILE_VALUES_MAX } from '../../model/limits.ts'
+import { firstSyntaxError } from '../../server/yaml/yaml-syntax.ts'
+import { formatCount } from '../terminal/output.ts'
+import type { Problem } from './desired-state.ts'
+
+export type YamlValue = { readonly line: number } & (
+  | { readonly kind: 'text'; readonly text: string }
+  /** `text` is empty, `null` or `~`. */
+  | { readonly kind: 'null'; readonly text: string }
+  | { readonly kind: 'list'; readonly items: readonly YamlValue[] }
+  | { readonly kind: 'map'; readonly entries: ReadonlyMap<string, YamlEntry> }
+)
+
+export interface YamlEntry {
+  /** The line of the key. */
+  readonly line: number
+  readonly value: YamlValue
+}
+
+const MERGE_KEY = '<<'
+
+/** Returns null if the problems make it pointless to read on. */
+export function parseYamlTree(text: string, problems: Problem[]): YamlValue | null {
+  const lineCounter = new LineCounter()
+  // The parser's own check for duplicate keys takes quadratic time.
+  const document = parseDocument(text, { lineCounter, prettyErrors: false, uniqueKeys: false })
+  const error = firstSyntaxError({ text, document, lineCounter })
+  if (error !== null) {
+    problems.push({
+      line: error.line,
+      message: `This is not valid YAML at column ${error.col}: ${error.problem}.`,
+    })
+    return null
+  }
+  const builder = new TreeBuilder(lineCounter, problems)
+  const root = builder.build(document.contents, 1)
+  return builder.isBroken ? null : root
+}
+
+/** An alias shares the value of its anchor, so the tree stays small however large it would be when expanded. */
+class TreeBuilder {
+  readonly #lineCounter: LineCounter
+  readonly #problems: Problem[]
+  readonly #anchors = new Map<string, { readonly value: YamlValue; readonly valuesCount: number }>()
+  #valuesCount = 0
+  isBroken = false
+
+  constructor(lineCounter: LineCounter, problems: Problem[]) {
+    this.#lineCounter = lineCounter
+    this.#problems = problems
+  }
+
+  build(node: ParsedNode | null, parentLine: number): YamlValue {
+    if (node === null || this.#valuesCount > APPLY_FILE_VALUES_MAX)
+      return { kind: 'null', text: '', line: parentLine }
+    const { line } = this.#lineCounter.linePos(node.range[0])
+    if (isAlias(node)) return this.#resolveAlias(node.source, line)
+    const countBefore = this.#valuesCount
+    this.#count(1, line)
+    let value: YamlValue
+    if (isScalar(node)) value = scalarValue(node, line)
+    else if (isMap(node)) value = this.#buildMap(node, line)
+    else value = { kind: 'list', line, items: node.items.map((item) => this.build(item, line)) }
+    // An anchor is known only after its value, so an alias cannot form a cycle.
+    if (node.anchor !== undefined)
+      this.#anchors.set(node.anchor, { value, valuesCount: this.#valuesCount - countBefore })
+    return value
+  }
+
+  #resolveAlias(name: string, line: number): YamlValue {
+    const anchor = this.#anchors.get(name)
+    if (anchor === undefined) {
+      this.#fail(
+        line,
+        `No anchor &${name} ends before the alias *${name}. If this is text, put it in quotes.`,
+      )
+      return { kind: 'null', text: '', line }
+    }
+    this.#count(anchor.valuesCount, line)
+    return { ...anchor.value, line }
+  }
+
+  #buildMap(node: YAMLMap.Parsed, line: number): YamlValue {
+    const entries = new Map<string, YamlEntry>()
+    const merged: YamlValue[] = []
+    for (const pair of node.items) {
+      const key = this.build(pair.key, line)
+      const value = this.build(pair.value, key.line)
+      if (this.isBroken) break
+      if (key.kind === 'list' || key.kind === 'map')
+        this.#fail(key.line, 'A key must be text. If this is a template, fill in its placeholders first.')
+      else if (key.text === MERGE_KEY)
+        for (const one of value.kind === 'list' ? value.items : [value]) merged.push(one)
+      else if (entries.has(key.text)) {
+        const message = `${key.text} is set in line ${entries.get(key.text)!.line} already. Set it once.`
+        this.#problems.push({ line: key.line, message })
+      } else entries.set(key.text, { line: key.line, value })
+    }
+    for (const source of merged) {
+      if (source.kind !== 'map')
+        this.#fail(source.line, '<< needs the alias of a map, as in "<<: *defaults".')
+      else for (const [name, entry] of source.entries) if (!entries.has(name)) entries.set(name, entry)
+    }
+    return { kind: 'map', line, entries }
+  }
+
+  #count(valuesCount: number, line: number): void {
+    this.#valuesCount += valuesCount
+    if (this.#valuesCount > APPLY_FILE_VALUES_MAX)
+      this.#fail(
+        line,
+        `With its aliases expanded, the file has more than ${formatCount(APPLY_FILE_VALUES_MAX)} keys and values. Nest fewer aliases, or split the file.`,
+      )
+  }
+
+  #fail(line: number, message: string): void {
+    if (!this.isBroken) this.#problems.push({ line, message })
+    this.isBroken = true
+  }
+}
+
+function scalarValue({ value, source }: Scalar.Parsed, line: number): YamlValue {
+  return { kind: value === null ? 'null' : 'text', text: source, line }
+}
