@@ -145,7 +145,7 @@ describeWith(['namespaces', 'openssl', 'strace', 'systemd-analyze'], 'three mach
       mounts: [...first.mounts!, { source: traceDirectory, target: '/mnt' }],
     }
     nodes = [traced, ...others].map(startContainer)
-    expect(await runPageBlock('systemd: connect', network, workstation, directory)).toContain('orders')
+    expect(await runPageBlock('systemd: connect', network, workstation, directory)).toContain('3 of 3 up')
     const anonymous = await nodes[1]!.exec([
       'vltava',
       'topic',
