@@ -16,6 +16,7 @@ import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import type { Connection } from '../net/connection.ts'
 import type { Router } from '../net/router.ts'
+import type { AnyApi } from '../protocol/api.ts'
 import { clusterMetadata } from '../protocol/cluster-metadata.ts'
 import { describeConfigs } from '../protocol/configs.ts'
 import { deleteRecords } from '../protocol/delete-records.ts'
@@ -24,6 +25,7 @@ import { fetch, read } from '../protocol/fetch.ts'
 import { measureLag } from '../protocol/groups/measure-lag.ts'
 import { listOffsets } from '../protocol/list-offsets.ts'
 import { initProducerId, produce } from '../protocol/produce.ts'
+import { addVoter, describeQuorum, removeVoter } from '../protocol/quorum-admin.ts'
 import { flushNotification, highWatermarkNotification, replicaFetch } from '../protocol/replica-fetch.ts'
 import { replicaRead } from '../protocol/replica-read.ts'
 import { describePermissions } from '../protocol/security/permissions.ts'
@@ -60,8 +62,9 @@ import { IsrProposer } from './partition/isr-proposer.ts'
 import { LagCheck } from './partition/lag-check.ts'
 import type { Partition } from './partition/partition.ts'
 import { PartitionRegistry } from './partition/partition-registry.ts'
+import { ClientAddresses } from './requests/client-addresses.ts'
 import { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
-import { describeCluster, withDialedUrl, withTlsUrls } from './requests/describe-cluster.ts'
+import { describeCluster } from './requests/describe-cluster.ts'
 import { describeResourceConfigs } from './requests/describe-configs.ts'
 import { DescribeReplicasHandler } from './requests/describe-replicas-flow.ts'
 import { forwardToController } from './requests/forward-to-controller.ts'
@@ -381,9 +384,22 @@ export class BrokerNode {
   addHandlers(router: Pick<Router, 'handle'>): void {
     const { services, counters } = this
     const { environment, settings, registry } = services
+    const addressesFor = (connection: Connection): ClientAddresses =>
+      new ClientAddresses(this.image, this.#options.identity, connection)
+    const apisWithUrls: readonly AnyApi[] = [describeQuorum, addVoter, removeVoter]
     for (const api of APIS) {
-      if (api.servedBy !== 'controller through any broker') continue
+      if (api.servedBy !== 'controller through any broker' || apisWithUrls.includes(api)) continue
       router.handle(api, async ({ body }) => ({ body: await services.forward(api, body) }))
+    }
+    router.handle(describeQuorum, async ({ body, connection }) => {
+      const quorum = await services.forward(describeQuorum, body)
+      return { body: { ...quorum, members: addressesFor(connection).inQuorum(quorum.members) } }
+    })
+    for (const api of [addVoter, removeVoter]) {
+      router.handle(api, async ({ body, connection }) => {
+        const changed = await services.forward(api, body)
+        return { body: { ...changed, voters: addressesFor(connection).inQuorum(changed.voters) } }
+      })
     }
     addGroupHandlers(router, this.groups, { settings: settings.groups, lagTrends: this.lagTrends })
     router.handle(produce, async ({ body, payload }) => ({
@@ -410,9 +426,7 @@ export class BrokerNode {
         body,
         this.isMetadataStale ? null : this.#controllerChannel.controllerId,
       )
-      const { nodeId, isUrlGuess = false } = this.#options.identity
-      const response = isUrlGuess ? withDialedUrl(metadata, nodeId, connection.dialedUrl) : metadata
-      return { body: connection.tls === null ? response : withTlsUrls(response) }
+      return { body: addressesFor(connection).inMetadata(metadata) }
     })
     router.handle(describePermissions, permissionsHandler(services.guard.authorizer))
     router.handle(describeConfigs, ({ body }) => ({ body: services.describeConfigs(body) }))

@@ -1,10 +1,12 @@
 // vltava health: probes the node on this machine, for container health checks and rolling restarts.
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, Option } from 'commander'
 import { printableLine } from '../base/printable.ts'
-import { expandTilde, readConfig } from '../server/config.ts'
+import { expandTilde, readSettings } from '../server/config.ts'
 import { readConfigFile } from '../server/config-file.ts'
 import type { ConfigSource } from '../server/config-sources.ts'
+import { interBrokerEndpoint } from '../server/listeners/listener-plan.ts'
 import { environmentVariable } from '../server/setting-names.ts'
 import { type ReadyzRequest, type ReadyzResponse, requestReadyz } from './local/readyz-request.ts'
 import { examples } from './terminal/help-text.ts'
@@ -15,7 +17,12 @@ const RESPONSE_TIMEOUT_MS = 4_000
 const POLL_INTERVAL_MS = 250
 const WAIT_MAX_MS = 7 * 86_400_000
 /** The probe reads no other setting: some may be valid only together with the options of `vltava serve`, which it cannot see. */
-const ADDRESS_SETTINGS = ['listener.host', 'listener.port'] as const
+const ADDRESS_SETTINGS = [
+  'listener.host',
+  'listener.port',
+  'listeners',
+  'inter.broker.listener.name',
+] as const
 
 interface HealthOptions {
   readonly live?: boolean
@@ -69,19 +76,20 @@ async function health(options: HealthOptions, terminal: Terminal): Promise<numbe
   return result.healthy ? EXIT.done : EXIT.failed
 }
 
-/** Finds the node's listener in the same environment variables and config file as `vltava serve`. */
+/** Finds the node's inter-broker listener in the same environment variables and config file as `vltava serve`. */
 async function nodeAddress(options: HealthOptions, terminal: Terminal): Promise<Address> {
   const { config: path = '' } = options
   const file = path.trim() === '' ? null : await readConfigFile(expandTilde(path, '--config'))
-  const config = readConfig({
+  const config = readSettings({
     flags: {},
     environment: pick(terminal.env, ADDRESS_SETTINGS.map(environmentVariable)),
     file: file === null ? null : { ...file, values: pick(file.values, ADDRESS_SETTINGS) },
   })
-  const host = options.host ?? config.texts['listener.host']!
+  const endpoint = interBrokerEndpoint(config)
+  const host = options.host ?? endpoint.host
   const port =
     options.port === undefined
-      ? config.integers['listener.port']
+      ? endpoint.port
       : parseInteger(options.port, { option: '--port', min: 1, max: 65_535 })
   if (port === 0) throw new UsageError('the node picks a free port; name that port with --port')
   return { host: loopbackIfWildcard(host.replace(/^\[(.*)\]$/, '$1')), port }

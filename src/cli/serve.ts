@@ -5,6 +5,7 @@ import { readClusterSecret } from '../server/cluster-secret.ts'
 import { expandTilde, type NodeConfig, readConfig } from '../server/config.ts'
 import { readConfigFile } from '../server/config-file.ts'
 import type { ConfigSource } from '../server/config-sources.ts'
+import { planListeners } from '../server/listeners/listener-plan.ts'
 import { createLogger } from '../server/logger.ts'
 import { createNodeEnvironment } from '../server/node-environment.ts'
 import { NodeServer } from '../server/node-server.ts'
@@ -135,7 +136,9 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
     threadPoolSize: Number(terminal.env['UV_THREADPOOL_SIZE'] ?? 4) || 4,
     defaultKafkaPort: defaultKafkaPortOf(config),
   })
-  log.info('serving', { url: server.url, kafka: server.kafka, dataDir: config.texts['log.dir'] })
+  const listeners = server.listeners.filter(({ name }) => name !== null)
+  const addresses = { url: server.url, kafka: server.kafka, ...(listeners.length > 0 && { listeners }) }
+  log.info('serving', { ...addresses, dataDir: config.texts['log.dir'] })
   await whenAborted(terminal.interrupted)
   log.info('stopping')
   await server.stop()
@@ -144,9 +147,12 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
 }
 
 /** Disabled (-1) if the node has peers; otherwise 9092, or any free port (0) if the node's own port is near 9092. */
-function defaultKafkaPortOf({ peers, integers }: NodeConfig): number {
-  if (peers !== null) return -1
-  return Math.abs(integers['listener.port'] - KAFKA_PORT) < NEARBY_PORT_RANGE ? 0 : KAFKA_PORT
+function defaultKafkaPortOf(config: NodeConfig): number {
+  if (config.peers !== null) return -1
+  const isNear = planListeners(config, 'native').some(
+    ({ port }) => Math.abs(port - KAFKA_PORT) < NEARBY_PORT_RANGE,
+  )
+  return isNear ? 0 : KAFKA_PORT
 }
 
 function whenAborted(signal: AbortSignal): Promise<void> {

@@ -16,6 +16,7 @@ import type {
   TopicName,
   TopicPartition,
 } from '../model/ids.ts'
+import type { AdvertisedListeners } from '../model/listeners.ts'
 import type { Quota } from '../model/quotas.ts'
 import type { User } from '../model/users.ts'
 import type { TruncatedLogEnd } from './truncated-log-ends.ts'
@@ -48,6 +49,8 @@ export interface BrokerImage {
   readonly metadataVersion: number
   /** host:port of the broker's Kafka listener; null if it has none, or if some node is too old to read this field. */
   readonly kafkaAddress: string | null
+  /** The addresses of the broker's named listeners; null if it has none, or if some node is too old to read them. */
+  readonly listeners: AdvertisedListeners | null
 }
 
 /** A partition reassignment in progress. Until it completes, the partition has both the original and the target replicas. */

@@ -51,6 +51,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
       return
     case 'broker-cordon-changed':
     case 'kafka-address-changed':
+    case 'listeners-changed':
       applyBrokerChange(draft, record)
       return
     case 'broker-unregistered':
@@ -96,11 +97,12 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
 
 function applyBrokerChange(
   draft: ImageDraft,
-  record: MetadataRecordOf<'broker-cordon-changed' | 'kafka-address-changed'>,
+  record: MetadataRecordOf<'broker-cordon-changed' | 'kafka-address-changed' | 'listeners-changed'>,
 ): void {
   const broker = draft.broker(record.brokerId)
   assert(broker !== undefined, `${record.type} of broker ${record.brokerId}, which is not registered`)
   if (record.type === 'broker-cordon-changed') draft.setBroker({ ...broker, cordoned: record.cordoned })
+  else if (record.type === 'listeners-changed') draft.setBroker({ ...broker, listeners: record.listeners })
   else draft.setBroker({ ...broker, kafkaAddress: record.kafkaAddress })
 }
 
@@ -150,6 +152,8 @@ function applyRegistration(
     cordoned: previous?.cordoned ?? false,
     metadataVersion: record.metadataVersion,
     kafkaAddress: null,
+    // Kept until the first heartbeat, so that clients are not given another listener's address meanwhile.
+    listeners: previous?.listeners ?? null,
   })
 }
 

@@ -16,6 +16,7 @@ import {
 } from '../model/id-schemas.ts'
 import { kafkaAddressSchema } from '../model/kafka-address.ts'
 import { REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS, VOTERS_MAX } from '../model/limits.ts'
+import { advertisedListenersSchema } from '../model/listeners.ts'
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { quotaEntitySchema, quotaValuesSchema } from '../model/quotas.ts'
 import { rackSchema } from '../model/rack.ts'
@@ -251,6 +252,12 @@ export const metadataRecordSchema = union({
   'quota-changed': quotaRecordSchema,
   /** Written once all nodes support the write-ahead journal. Brokers then use it, and older releases refuse their directories. */
   'journal-enabled': struct({}),
+  /** The addresses of the broker's named listeners. They stay valid across registrations. */
+  'listeners-changed': struct({
+    brokerId: nodeIdSchema,
+    /** null if the broker has no named listener. */
+    listeners: advertisedListenersSchema,
+  }),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

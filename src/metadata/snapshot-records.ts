@@ -1,5 +1,6 @@
 // The record schemas of a metadata snapshot. They hold state rather than changes, and the compiler checks that they cover every
 // image field. Append new image fields here, with a fallback.
+
 import {
   brokerEpochSchema,
   clusterIdSchema,
@@ -15,6 +16,7 @@ import {
 import type { BrokerEpoch } from '../model/ids.ts'
 import { kafkaAddressSchema } from '../model/kafka-address.ts'
 import { REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS, VOTERS_MAX } from '../model/limits.ts'
+import { advertisedListenersSchema } from '../model/listeners.ts'
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { rackSchema } from '../model/rack.ts'
 import {
@@ -64,6 +66,8 @@ const brokerFields: FieldsOf<BrokerImage> = {
   metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
   /** host:port of the broker's Kafka listener, or null. */
   kafkaAddress: kafkaAddressSchema,
+  /** The addresses of the broker's named listeners, or null. */
+  listeners: advertisedListenersSchema,
 }
 
 const partitionFields: FieldsOf<PartitionImage> = {

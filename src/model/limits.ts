@@ -151,6 +151,11 @@ export const RELAYS_PER_CONNECTION_MAX = 16
 export const QUORUM_MEMBERS_MAX = 64
 /** Nodes per cluster. */
 export const NODES_MAX = 1_000
+/** Named listeners of a node, per protocol. Every heartbeat carries their addresses. */
+export const LISTENERS_MAX = 8
+export const LISTENER_NAME_MAX_CHARACTERS = 50
+/** An advertised URL or host:port, as the metadata stores it. */
+export const ADDRESS_MAX_CHARACTERS = 500
 /** Logs that one heartbeat reports as truncated after an unclean shutdown; after a power loss this can be all of them. */
 export const REPORTED_TRUNCATED_LOGS_MAX = 80_000
 /** Partitions in one produce, fetch or list-offsets request. */

@@ -23,6 +23,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'acl-removed' },
   { record: 'quota-changed' },
   { record: 'journal-enabled' },
+  { record: 'listeners-changed' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */

@@ -77,6 +77,7 @@ export interface Dispatcher {
 }
 
 export interface ConnectionOptions {
+  readonly listenerName?: string | null
   readonly channel: Channel
   readonly router: Dispatcher
   readonly clock: Clock
@@ -93,6 +94,8 @@ export class Connection {
   readonly remoteAddress: string
   /** The URL that the remote end says it connected to; null if unknown. */
   readonly dialedUrl: string | null
+  /** The listener that accepted the connection; null if it has no name, and on the dialing side. */
+  readonly listenerName: string | null
   /** Set on the accepting side of a connection with TLS. */
   readonly tls: TlsInfo | null
   /** Detects a dead connection; null for in-process channels. */
@@ -142,6 +145,7 @@ export class Connection {
     this.#requests = new RequestTable(clock, this.transferMonitor)
     this.remoteAddress = channel.remoteAddress
     this.dialedUrl = channel.dialedUrl ?? null
+    this.listenerName = options.listenerName ?? null
     this.tls = channel.tls ?? null
     this.inboundRequests = new InboundRequestTracker(channel)
     this.closed = this.#closed.promise

@@ -57,7 +57,7 @@ export interface AcceptorOptions extends PeerIdentity {
   readonly secret: Uint8Array | null
 }
 
-export type Acceptor = (channel: Channel) => Connection
+export type Acceptor = (channel: Channel, listenerName?: string | null) => Connection
 
 /** Registers hello and authenticate. The acceptor closes connections whose handshake takes longer than HELLO_TIMEOUT_MS. */
 export function registerHandshake(options: AcceptorOptions): Acceptor {
@@ -89,8 +89,8 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
   }
   router.handle(hello, (call) => ({ body: onHello(call) }), { closeAfterError: 'REFUSED' })
   router.handle(authenticate, (call) => ({ body: onAuthenticate(call) }), { closeAfterError: 'REFUSED' })
-  return (channel) => {
-    const connection = new Connection({ channel, router, clock, log, side: 'accepted' })
+  return (channel, listenerName = null) => {
+    const connection = new Connection({ channel, router, clock, log, side: 'accepted', listenerName })
     const timer = setTimerAfterIo(clock, HELLO_TIMEOUT_MS, () => {
       if (!connection.isAdmitted) connection.close('HELLO_TIMEOUT')
     })

@@ -44,6 +44,10 @@ export function isWildcardUrl(url: string): boolean {
   return WILDCARD_HOSTS.has(parseHostname(url) ?? '')
 }
 
+export function isWildcardHost(host: string): boolean {
+  return isWildcardUrl(`ws://${hostInUrl(host)}`)
+}
+
 /** @param host without brackets, as in a `ServerUrl`. */
 export function isLoopbackHost(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(\.\d+){1,3}$/.test(host)

@@ -158,6 +158,8 @@ export interface ListenOptions {
   readonly allowedOrigins?: readonly string[]
   /** Additional allowed origins, which may change at runtime. */
   readonly consoleOrigins?: () => readonly string[]
+  /** Paths such as `/broker-1` below which everything is served too, for proxies that keep their prefix. Default: none. */
+  readonly pathPrefixes?: readonly string[]
   /** Ignored by in-memory listeners. Default: no TLS. */
   readonly tls?: ListenerTls
 }

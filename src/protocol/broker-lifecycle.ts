@@ -17,6 +17,7 @@ import {
   REPLICAS_PER_BROKER_MAX,
   REPORTED_TRUNCATED_LOGS_MAX,
 } from '../model/limits.ts'
+import { advertisedListenersSchema } from '../model/listeners.ts'
 import { METADATA_VERSION, metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { rackSchema } from '../model/rack.ts'
 import {
@@ -121,6 +122,8 @@ export const brokerHeartbeat = defineApi({
     replicasMax: withOmittedFallback(integer(0, Number.MAX_SAFE_INTEGER), REPLICAS_PER_BROKER_MAX),
     /** The broker is configured to use a journal, which the controller enables once all nodes support it. */
     wantsJournal: withOmittedFallback(boolean(), false),
+    /** The addresses of the broker's named listeners; null if it has none. */
+    listeners: advertisedListenersSchema,
   }),
   response: struct({ fenced: boolean(), mayShutDown: boolean() }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],

@@ -8,6 +8,7 @@ import {
   topicIdSchema,
 } from '../model/id-schemas.ts'
 import {
+  LISTENER_NAME_MAX_CHARACTERS,
   NODES_MAX,
   PARTITIONS_PER_TOPIC_MAX,
   REPLICAS_MAX,
@@ -69,6 +70,7 @@ export const clusterMetadata = defineApi({
     brokers: list(
       struct({
         brokerId: nodeIdSchema,
+        /** The broker's address on the listener that the client used. */
         url: text(500),
         fenced: boolean(),
         isController: boolean(),
@@ -76,6 +78,17 @@ export const clusterMetadata = defineApi({
         rack: rackSchema,
         /** A cordoned broker is assigned no new replicas. */
         cordoned: withOmittedFallback(boolean(), false),
+        /** The listener that the client used; null if it has no name. */
+        listener: withOmittedFallback(
+          nullable(
+            struct({
+              name: text(LISTENER_NAME_MAX_CHARACTERS),
+              /** The broker lacks this listener, so `url` is that of its inter-broker listener. */
+              isMissing: boolean(),
+            }),
+          ),
+          null,
+        ),
       }),
       NODES_MAX,
     ),

@@ -164,9 +164,9 @@ export function withFallback<T>(inner: Schema<T>, value: T): Schema<T> {
  * Like `withFallback`, but writers omit a trailing field that has the default value, so the encoding of messages that do not use
  * it is unchanged.
  */
-export function withOmittedFallback<T extends null | boolean | number | string>(
+export function withOmittedFallback<T>(
   inner: Schema<T>,
-  value: NoInfer<T>,
+  value: NoInfer<T> & (null | boolean | number | string),
 ): Schema<T> {
   return { ...inner, fallback: { value, isOmitted: true } }
 }

@@ -13,7 +13,6 @@ import {
   type NodeSettingName,
   type TextSetting,
 } from '../metadata/settings/node-settings.ts'
-import { hostInUrl } from '../net/server-address.ts'
 import { JOURNAL_MIN_BYTES } from '../storage/journal/journal-format.ts'
 import {
   type ConfigSources,
@@ -26,6 +25,7 @@ import {
   type SourcedValue,
 } from './config-sources.ts'
 import { nodeIdFromHostname } from './hostname-ordinal.ts'
+import { findListenerConflict } from './listeners/listener-conflicts.ts'
 import { TLS_FILE_SETTINGS } from './security/tls-config.ts'
 import {
   type UnknownSettingName,
@@ -106,6 +106,15 @@ function checkSettingNamesInFile(file: ConfigSources['file']): void {
  * ```
  */
 export function readConfig(sources: ConfigSources): NodeConfig {
+  const config = checkSettingConflicts(readSettings(sources))
+  const sourceOf = (name: NodeSettingName): string => resolveValue(name, sources)?.source ?? name
+  const conflict = findListenerConflict(config, sourceOf)
+  if (conflict !== null) throw invalidSettingError(sourceOf(conflict.setting), conflict.problem)
+  return withTildesExpanded(config)
+}
+
+/** Validates each setting by itself, but not their combination. */
+export function readSettings(sources: ConfigSources): Omit<NodeConfig, 'roles' | 'rules' | 'peers'> {
   checkSources(sources)
   checkSettingNamesInFile(sources.file)
   const integers: Record<string, number> = {}
@@ -122,14 +131,13 @@ export function readConfig(sources: ConfigSources): NodeConfig {
   }
   if (texts['node.id.from.hostname'] === 'true') integers['node.id'] = nodeIdFromHostname(hostname(), sources)
   const unknownNames = [...unknownFlags(sources.flags), ...unknownEnvVariables(sources.environment)]
-  const config = checkSettingConflicts({
+  return {
     integers: integers as NodeConfig['integers'],
     texts: texts as NodeConfig['texts'],
     named,
     ...(secret === null ? {} : { secretSource: secret.source }),
     ...(unknownNames.length === 0 ? {} : { unknownNames }),
-  })
-  return withTildesExpanded(config)
+  }
 }
 
 function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): NodeConfig {
@@ -143,11 +151,6 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
     roles: resolveRoles(texts['process.roles'] ?? '', isVoter),
     rules: parseAuthorizerSettings(texts),
     peers,
-  }
-  const host = texts['listener.host'] ?? ''
-  if (hostInUrl(host) === null && texts['advertised.url'] === null) {
-    const problem = `${JSON.stringify(host)} is no name or address that a URL can carry, so nothing could reach this node; an address with a zone needs advertised.url beside it`
-    throw invalidSettingError('listener.host', problem)
   }
   if (config.roles.controller && !isVoter) {
     throw invalidSettingError(

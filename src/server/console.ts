@@ -3,8 +3,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { extname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import type { AnyHttpResponse, HttpRequest, ListenOptions } from '../net/transport.ts'
-import { consoleOriginsOf } from '../net/web-origin.ts'
+import type { AnyHttpResponse, HttpHandler, HttpRequest } from '../net/transport.ts'
 import { packageFile } from './package-files.ts'
 
 const CONTENT_TYPES: Readonly<Record<string, string>> = {
@@ -36,11 +35,8 @@ interface ConsoleStaticFile {
   readonly compressed: ReadonlyMap<string, Uint8Array>
 }
 
-/** Adds the console's routes to a listener, and allows the origins of all registered brokers. */
-export function withConsole(
-  options: ListenOptions,
-  brokers: () => Iterable<{ readonly url: string }>,
-): ListenOptions {
+/** Adds the console's routes to an HTTP handler. All listeners of a node share the result, and so one copy of the files. */
+export function withConsole(handler: HttpHandler): HttpHandler {
   let files: Promise<ReadonlyMap<string, ConsoleStaticFile>> | null = null
   const serve = async (request: HttpRequest): Promise<AnyHttpResponse | null> => {
     files ??= readConsoleFiles().catch((error: unknown) => {
@@ -53,14 +49,8 @@ export function withConsole(
     const file = (await files).get(request.path)
     return file === undefined ? null : fileResponse(request, file)
   }
-  return {
-    ...options,
-    consoleOrigins: () => [...brokers()].flatMap(({ url }) => consoleOriginsOf(url)),
-    httpHandler: (request) =>
-      request.path === '/' || request.path.startsWith('/assets/')
-        ? serve(request)
-        : (options.httpHandler?.(request) ?? null),
-  }
+  return (request) =>
+    request.path === '/' || request.path.startsWith('/assets/') ? serve(request) : handler(request)
 }
 
 /** Reads all files at once, so that they stay consistent if the package is upgraded while the broker runs. */

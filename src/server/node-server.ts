@@ -14,20 +14,23 @@ import { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
-import { registerHandshake } from '../net/handshake.ts'
+import { type Acceptor, registerHandshake } from '../net/handshake.ts'
 import { MemoryNetwork } from '../net/memory-transport.ts'
 import { type Handler, Router } from '../net/router.ts'
-import type { Channel, Listener, ListenOptions } from '../net/transport.ts'
+import type { Channel, Listener } from '../net/transport.ts'
 import type { AnyApi } from '../protocol/api.ts'
 import { readMetadataLog } from '../protocol/metadata-log.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
 import { LogDirectory } from '../storage/log-directory.ts'
-import { resolveAdvertisedUrl } from './advertised-url.ts'
 import type { NodeConfig } from './config.ts'
 import { withConsole } from './console.ts'
 import { computeReadiness, healthHandler, type Readiness } from './health.ts'
 import { InSyncLatch } from './in-sync-latch.ts'
-import { type KafkaListener, type KafkaListenerOptions, listenForKafka } from './kafka-listener.ts'
+import { KafkaListeners } from './listeners/kafka-listeners.ts'
+import type { PlannedListener } from './listeners/listener-plan.ts'
+import { missingListenerLogger, missingListenerWarnings } from './listeners/missing-listeners.ts'
+import { type NativeListener, openNativeListeners, warnOfGuessedUrls } from './listeners/native-listeners.ts'
+import { brokerAddresses } from './listeners/registered-addresses.ts'
 import { withMemoryDefaults } from './memory-defaults.ts'
 import { downConvert } from './metadata-batch.ts'
 import type { MetricsSource } from './metrics/metric-row.ts'
@@ -46,11 +49,9 @@ import { type PeerAddress, parseOrigins } from './setting-readers.ts'
 const SECRET_BYTES = 32
 const THREAD_POOL_SIZE_DEFAULT = 4
 const LOOPBACK_URL = 'ws://self:1'
-const GUESSED_URL_WARNING =
-  'This node listens on all addresses, and nothing but this URL says where others reach it. If they do not, set advertised.url (--advertised-url).'
 
 /** The options of `NodeServer.start()`. */
-export interface NodeServerOptions extends Pick<KafkaListenerOptions, 'defaultKafkaPort'> {
+export interface NodeServerOptions {
   /** The clock, network, disk and logger of the node, from `createNodeEnvironment()`. */
   readonly environment: Environment
   /** The settings of the node, from `readConfig()`. */
@@ -61,6 +62,8 @@ export interface NodeServerOptions extends Pick<KafkaListenerOptions, 'defaultKa
   readonly software: string
   /** Size of the libuv thread pool (UV_THREADPOOL_SIZE), which bounds concurrent fsyncs. Default 4, as in Node. */
   readonly threadPoolSize?: number
+  /** The port to try if neither `kafka.listener.port` nor `kafka.listeners` is set; falls back to a free port if it is in use. Default: no listener. */
+  readonly defaultKafkaPort?: number
 }
 
 interface OptionsWithSecuredNetwork extends NodeServerOptions {
@@ -73,10 +76,11 @@ type Roles = Pick<MetricsSource, 'broker' | 'controller'>
 interface NodeComponents extends Roles {
   readonly guard: SecurityServices
   readonly directory: LogDirectory
-  readonly listeners: readonly Listener[]
+  readonly ports: readonly Pick<Listener, 'close'>[]
+  readonly native: readonly NativeListener[]
   readonly peers: PeerConnections
   readonly url: string
-  readonly kafka: KafkaListener | null
+  readonly kafka: KafkaListeners
   readonly heapTuning: Timer | undefined
   readonly traffic: TrafficSampler | null
   readonly bootstrapAdmin: BootstrapAdmin | null
@@ -100,7 +104,7 @@ interface NodeComponents extends Roles {
  * ```
  */
 export class NodeServer {
-  /** The advertised URL. */
+  /** The advertised URL; with several listeners, that of the inter-broker listener. */
   readonly url: string
   readonly #components: NodeComponents
   readonly #network: SecuredNetwork | null
@@ -161,14 +165,26 @@ export class NodeServer {
     }
   }
 
-  /** The port that the node listens on. Read it when `listener.port` is 0. */
+  /** The port of the inter-broker listener. Read it when `listener.port` is 0. */
   get port(): number {
-    return this.#components.listeners[0]!.port
+    return this.#components.native.find(({ isDefault }) => isDefault)!.port
   }
 
-  /** The advertised host:port for Kafka clients; null without a Kafka listener. */
+  /** The advertised host:port of the first Kafka listener; null without one. */
   get kafka(): string | null {
-    return this.#components.kafka?.address ?? null
+    return this.#components.kafka.address
+  }
+
+  /** Every open listener, with the port that it is bound to and its advertised URL or host:port. `name` is null for `listener.port` and `kafka.listener.port`. */
+  get listeners(): readonly {
+    protocol: 'native' | 'kafka'
+    name: string | null
+    port: number
+    address: string
+  }[] {
+    const { native, kafka } = this.#components
+    const all = [...native.map((listener) => ({ ...listener, address: listener.url })), ...kafka.listeners]
+    return all.map(({ protocol, name, port, address }) => ({ protocol, name, port, address }))
   }
 
   /** The open data directory. Only tests of the broker need it. */
@@ -199,7 +215,7 @@ export class NodeServer {
 
   /** Runs every shutdown step even if one fails, and then throws the first error. */
   async #stop(): Promise<void> {
-    const { broker, controller, guard, peers, listeners, directory, heapTuning } = this.#components
+    const { broker, controller, guard, peers, ports, directory, heapTuning } = this.#components
     heapTuning?.cancel()
     this.#components.traffic?.stop()
     this.#components.bootstrapAdmin?.stop()
@@ -217,7 +233,7 @@ export class NodeServer {
     await attempt(() => controller?.stop())
     guard.quotas.delayedRequests.stop()
     peers.close()
-    for (const listener of listeners) await attempt(() => listener.close())
+    for (const port of ports) await attempt(() => port.close())
     const cleanBrokerEpoch = failures.length === 0 ? (broker?.cleanBrokerEpoch ?? null) : null
     await attempt(() => directory.close({ cleanBrokerEpoch }))
     if (failures.length > 0) throw failures[0]
@@ -291,13 +307,19 @@ async function assembleNodeComponents(
     traffic: null,
   }
   const loopback = new MemoryNetwork(clock)
+  const tlsFor: SecuredNetwork['tlsFor'] = (listener) => options.network?.tlsFor(listener) ?? {}
+  const kafka = new KafkaListeners({ ...options, tlsFor })
+  const own = { nodeId: identity.nodeId, listeners: [] as PlannedListener[] }
+  const warnings = (): readonly string[] => [
+    ...(options.network?.warnings() ?? []),
+    ...(roles.broker === null ? [] : missingListenerWarnings(roles.broker.image, own)),
+  ]
+  const native = await listen(options, { roles, directory, accept, tlsFor, warnings })
   const onChannel = (channel: Channel): void => void accept(channel)
-  const listener = await listen(options, roles, directory, onChannel)
-  const listeners = [listener, await loopback.listen({ host: 'self', port: 1, onChannel })]
-  const { url, isGuess: isUrlGuess } = resolveAdvertisedUrl(config, listener)
-  // A single node (no cluster secret) needs no advertised URL: each client is given the address that it connected to.
-  if (isUrlGuess && options.secret !== null)
-    log.warn('advertised-url-guessed', { url, reason: GUESSED_URL_WARNING })
+  const nativePorts = [...native, await loopback.listen({ host: 'self', port: 1, onChannel })]
+  const { url } = native.find(({ isDefault }) => isDefault)!
+  const isSingleNode = options.secret === null
+  if (!isSingleNode) warnOfGuessedUrls(log, native)
   const voters = config.peers ?? [{ nodeId: identity.nodeId, url }]
   const peers = new PeerConnections({
     environment,
@@ -310,14 +332,14 @@ async function assembleNodeComponents(
     configuredUrl: (id) => voters.find((voter) => voter.nodeId === id)?.url ?? null,
   })
   try {
-    const kafka = await listenForKafka(options, { url, isGuess: isUrlGuess })
-    if (kafka !== null) listeners.push(kafka)
-    // A single node does not register its Kafka address, so that release 0.1.0 can still read its metadata.
-    const kafkaAddress = options.secret === null ? null : (kafka?.address ?? null)
-    const broker = { ...identity, url, isUrlGuess, kafkaAddress, rack: config.texts['broker.rack'] }
+    await kafka.open(native)
+    own.listeners.push(...native, ...kafka.listeners)
+    if (config.roles.broker) guard.metadata.onImage(missingListenerLogger(log, own))
+    const addresses = brokerAddresses(native, kafka.listeners, { isSingleNode })
+    const broker = { ...identity, ...addresses, rack: config.texts['broker.rack'] }
     Object.assign(roles, makeRoles({ options, directory, current, peers, voters, guard, identity: broker }))
     addHandlers(authentication.wrap(router), roles)
-    kafka?.serve(roles.broker!)
+    kafka.serve(roles.broker)
     const traffic = roles.broker && addStatsHandlers(router, { ...options, directory, broker: roles.broker })
     Object.assign(roles, { traffic })
     options.network?.start(guard.metadata)
@@ -327,44 +349,53 @@ async function assembleNodeComponents(
     if (environment.frameListeners !== undefined) traffic?.start()
     if (roles.broker !== null) bootstrapAdmin?.start(roles.broker)
     const heapTuning = environment.tuneHeap?.()
-    return { directory, listeners, kafka, peers, ...roles, url, heapTuning, bootstrapAdmin }
+    const ports = [...nativePorts, ...kafka.closables]
+    return { directory, ports, native, kafka, peers, ...roles, url, heapTuning, bootstrapAdmin }
   } catch (error) {
     peers.close()
-    await Promise.all(listeners.map((open) => open.close()))
+    await Promise.all([...nativePorts, ...kafka.closables].map((open) => open.close()))
     throw error
   }
 }
 
 function listen(
-  { environment, config, network, bootstrapAdmin }: OptionsWithSecuredNetwork,
-  roles: Required<MetricsSource>,
-  directory: LogDirectory,
-  onChannel: (channel: Channel) => void,
-): Promise<Listener> {
+  { environment, config, bootstrapAdmin }: OptionsWithSecuredNetwork,
+  parts: Pick<SecuredNetwork, 'tlsFor' | 'warnings'> & {
+    readonly roles: Required<MetricsSource>
+    readonly directory: LogDirectory
+    readonly accept: Acceptor
+  },
+): Promise<readonly NativeListener[]> {
+  const { roles, directory, accept, tlsFor, warnings } = parts
   const metrics = new MetricsEndpoint(roles)
   const inSync = new InSyncLatch(config.integers['node.id'])
-  const listening: ListenOptions = {
-    host: config.texts['listener.host'] ?? '127.0.0.1',
-    port: config.integers['listener.port'],
-    allowedOrigins: parseOrigins(config.texts['allowed.origins'] ?? ''),
-    httpHandler: healthHandler({
-      identity: () => ({
-        nodeId: config.integers['node.id'],
-        clusterId: directory.clusterId,
-        runId: directory.runId,
-      }),
-      readiness: () => readiness(roles, bootstrapAdmin),
-      outOfSyncReason: () => (roles.broker === null ? null : inSync.outOfSyncReason(roles.broker.image)),
-      metrics: metricsWithAccessControl(roles.guard, config, () => metrics.scrape()),
-      warnings: network?.warnings,
-      isMetadataStale: () => roles.broker?.isMetadataStale ?? false,
-      readOnlyReason: () => directory.readOnlyReason,
+  const health = healthHandler({
+    identity: () => ({
+      nodeId: config.integers['node.id'],
+      clusterId: directory.clusterId,
+      runId: directory.runId,
     }),
-    onChannel,
-  }
+    readiness: () => readiness(roles, bootstrapAdmin),
+    outOfSyncReason: () => (roles.broker === null ? null : inSync.outOfSyncReason(roles.broker.image)),
+    metrics: metricsWithAccessControl(roles.guard, config, () => metrics.scrape()),
+    warnings,
+    isMetadataStale: () => roles.broker?.isMetadataStale ?? false,
+    readOnlyReason: () => directory.readOnlyReason,
+  })
   const hasConsole = config.roles.broker && config.texts['console.enable'] === 'true'
-  const brokers = () => roles.broker?.image.brokers.values() ?? []
-  return environment.listeners.listen(hasConsole ? withConsole(listening, brokers) : listening)
+  const httpHandler = hasConsole ? withConsole(health) : health
+  const allowedOrigins = parseOrigins(config.texts['allowed.origins'] ?? '')
+  return openNativeListeners({
+    config,
+    factory: environment.listeners,
+    consoleBrokers: hasConsole ? () => roles.broker?.image.brokers.values() ?? [] : null,
+    optionsFor: (listener) => ({
+      allowedOrigins,
+      httpHandler,
+      ...tlsFor(listener),
+      onChannel: (channel) => void accept(channel, listener.name),
+    }),
+  })
 }
 
 function makeRoles(parts: {

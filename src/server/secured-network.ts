@@ -1,7 +1,10 @@
-// Wraps a node's listeners and transport with its TLS settings, so that no connection can bypass them.
+// Applies a node's TLS settings to its transport and to each of its listeners.
+
 import type { MetadataCache } from '../guard/common/metadata-cache.ts'
 import { VltavaError } from '../model/errors.ts'
+import type { ListenerTls } from '../net/tls.ts'
 import type { NodeConfig } from './config.ts'
+import { interBrokerListener, type PlannedListener } from './listeners/listener-plan.ts'
 import type { Environment } from './node-environment.ts'
 import { NetworkExposureCheck } from './security/exposure.ts'
 import { NodeTls } from './security/node-tls.ts'
@@ -10,6 +13,7 @@ import { loadCaFile } from './security/tls-files.ts'
 
 export interface SecuredNetwork {
   readonly environment: Environment
+  readonly tlsFor: (listener: PlannedListener) => { readonly tls?: ListenerTls }
   /** Security warnings, shown by GET /readyz and `cluster status`. */
   readonly warnings: () => readonly string[]
   /** Must be called before the node's broker and controller roles start. */
@@ -35,20 +39,14 @@ export async function secureNetwork(
     )
   }
   const exposure = new NetworkExposureCheck(config)
-  const tls =
-    tlsConfig && (await NodeTls.open({ config: tlsConfig, hasPeers: config.peers !== null, clock, log }))
+  // Nodes present no certificate to an inter-broker listener without TLS.
+  const hasPeers = config.peers !== null && interBrokerListener(config).tls !== 'off'
+  const tls = tlsConfig && (await NodeTls.open({ config: tlsConfig, hasPeers, clock, log }))
   return {
     environment:
-      tls === null
-        ? environment
-        : {
-            ...environment,
-            transport: tls.secure(environment.transport),
-            listeners: {
-              listen: (options) => environment.listeners.listen({ ...options, tls: tls.listener }),
-            },
-            frameListeners: { listen: (options) => frameListeners.listen({ ...options, tls: tls.listener }) },
-          },
+      tls === null ? environment : { ...environment, transport: tls.secure(environment.transport) },
+    tlsFor: (listener) =>
+      listener.tls === 'off' ? {} : { tls: { ...tls!.listener, allowsPlain: listener.tls === 'optional' } },
     warnings: () => [...exposure.warnings, ...(tls?.warnings ?? [])],
     start(metadata) {
       exposure.watch(metadata, environment)

@@ -4,6 +4,15 @@ import { INT32_MAX } from '../model/id-schemas.ts'
 import type { NodeId } from '../model/ids.ts'
 import { parseServerAddress, withoutBrackets } from '../net/server-address.ts'
 import { parseOrigin } from '../net/web-origin.ts'
+import {
+  ADVERTISED_HOSTS,
+  ADVERTISED_URLS,
+  advertisedUrlProblem,
+  BIND_ADDRESSES,
+  PROTOCOL_MAP,
+  readEntries,
+  readListenerName,
+} from './listeners/listener-syntax.ts'
 
 type ParseResult = { readonly text: string } | { readonly problem: string }
 
@@ -21,12 +30,12 @@ export function readSetting(form: TextSetting['form'], text: string): ParseResul
 
 const readUrl: SettingReader = (text) => {
   const url = parseServerAddress(text.trim())
-  return url === null
-    ? { problem: `${JSON.stringify(text)} is no address with a port from 1 to 65535` }
-    : { text: url }
+  if (url === null) return { problem: `${JSON.stringify(text)} is no address with a port from 1 to 65535` }
+  const problem = advertisedUrlProblem(url)
+  return problem === null ? { text: url } : { problem: `${JSON.stringify(text)} ${problem}` }
 }
 
-/** Entries are `id@host:port`, optionally with `ws://` or `wss://` before the host. */
+/** Entries are `id@host:port`, or `id@` and a URL, which may have a path. */
 const readVoters: SettingReader = (text) => {
   const peers: PeerAddress[] = []
   for (const entry of splitList(text)) {
@@ -35,12 +44,16 @@ const readVoters: SettingReader = (text) => {
       const problem = `${JSON.stringify(entry)} is no id@host:port with a port from 1 to 65535 (an IPv6 address in brackets)`
       return { problem }
     }
+    const urlProblem = advertisedUrlProblem(peer.url)
+    if (urlProblem !== null) return { problem: `${JSON.stringify(entry)} ${urlProblem}` }
     if (peers.some(({ nodeId }) => nodeId === peer.nodeId)) {
       return { problem: `names a node id twice in ${JSON.stringify(text)}` }
     }
     peers.push(peer)
   }
-  return { text: peers.map(({ nodeId, url }) => `${nodeId}@${url.replace(/^ws:\/\//, '')}`).join(',') }
+  return {
+    text: peers.map(({ nodeId, url }) => `${nodeId}@${url.replace(/^ws:\/\/(?=[^/]+$)/, '')}`).join(','),
+  }
 }
 
 /** The voter list must already be validated. */
@@ -72,6 +85,11 @@ const READERS: Readonly<Record<NonNullable<TextSetting['form']>, SettingReader>>
   mechanisms: (text) => ({ text: splitList(text.toUpperCase()).join(',') }),
   principals: (text) => ({ text: splitAtSeparator(text, ';').join(';') }),
   claims: (text) => ({ text: splitAtSeparator(text, ',').join(',') }),
+  listeners: (text) => readEntries(BIND_ADDRESSES, text),
+  'listener-name': readListenerName,
+  'advertised-urls': (text) => readEntries(ADVERTISED_URLS, text),
+  'advertised-hosts': (text) => readEntries(ADVERTISED_HOSTS, text),
+  'security-protocols': (text) => readEntries(PROTOCOL_MAP, text),
 }
 
 /** Splits at the separator and at line breaks, for entries that may contain spaces, such as certificate subjects. */
@@ -91,7 +109,6 @@ export function parseOrigins(text: string): readonly string[] {
 function parsePeer(entry: string): PeerAddress | null {
   const [, id, address] = /^(\d{1,10})@(.+)$/.exec(entry) ?? []
   const url = address === undefined ? null : parseServerAddress(address)
-  // Reject a URL path: it is only for proxies in front of clients, and nodes connect to each other directly.
-  if (url === null || !/:\d+$/.test(url) || Number(id) > INT32_MAX) return null
+  if (url === null || Number(id) > INT32_MAX) return null
   return { nodeId: Number(id), url }
 }

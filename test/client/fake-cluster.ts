@@ -402,6 +402,7 @@ export class FakeCluster {
         isController: id === 1,
         rack: null,
         cordoned: false,
+        listener: null,
       })),
       topics: (names ?? [...this.topics.keys()]).map((name) => this.#topicMetadata(name)),
     }

@@ -74,6 +74,7 @@ export class TestBroker {
       unreachable: [],
       diskFull: false,
       kafkaAddress: null,
+      listeners: null,
       replicasMax: REPLICAS_PER_BROKER_MAX,
       wantsJournal: false,
       ...fields,

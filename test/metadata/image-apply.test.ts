@@ -76,6 +76,7 @@ describe('apply a batch', () => {
     expect(image.brokers.get(2)).toEqual({
       rack: 'eu-1a',
       kafkaAddress: null,
+      listeners: null,
       cordoned: false,
       metadataVersion: METADATA_VERSION,
       brokerId: 2,

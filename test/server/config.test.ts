@@ -180,20 +180,14 @@ describe('lists, addresses and names as people type them', () => {
     expect(texts['controller.quorum.voters']).toBe('1@a:1,2@[::1]:2,3@wss://c:3')
   })
 
-  it.each([
-    '1@a',
-    '1@a:0',
-    '1@a:99999',
-    '1@::1:7101',
-    '1@http://a:1',
-    'a:1',
-    '9999999999@a:1',
-    '1@ws://a:1/path',
-  ])('voters: %j is refused by its name', (entry) => {
-    expect(() => read('controller.quorum.voters', `1@b:1,${entry}`)).toThrow(
-      `controller.quorum.voters: ${JSON.stringify(entry)} is no id@host:port`,
-    )
-  })
+  it.each(['1@a', '1@a:0', '1@a:99999', '1@::1:7101', '1@http://a:1', 'a:1', '9999999999@a:1', '1@a:1/path'])(
+    'voters: %j is refused by its name',
+    (entry) => {
+      expect(() => read('controller.quorum.voters', `1@b:1,${entry}`)).toThrow(
+        `controller.quorum.voters: ${JSON.stringify(entry)} is no id@host:port`,
+      )
+    },
+  )
 
   it.each<[NodeSettingName, string, string]>([
     [
@@ -215,7 +209,7 @@ describe('lists, addresses and names as people type them', () => {
   it.each<[NodeSettingName, string, RegExp]>([
     ['allowed.origins', 'https://a.example b.example', /^allowed\.origins: "b\.example" is no origin/],
     ['advertised.url', 'ws://a:99999', /^advertised\.url: "ws:\/\/a:99999" is no address/],
-    ['advertised.url', 'ws://a:1/path', /^advertised\.url: must be a URL/],
+    ['advertised.url', 'ws://a:1/metrics', /^advertised\.url: .* has a path that the node serves itself/],
     ['process.roles', 'leader', /^process\.roles: must be "broker", "controller"/],
     ['log.level', 'loud', /^log\.level: must be debug, info/],
   ])('%s: %j is refused', (name, given, message) => {

@@ -90,7 +90,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ],
   ['kafka-wire', ['codec', 'apis']],
   ['kafka', ['serving', 'data', 'admin', 'groups', 'policies', 'listener']],
-  ['server', ['metrics', 'security', 'yaml', '.']],
+  ['server', ['listeners', 'metrics', 'security', 'yaml', '.']],
   ['testing', ['network', 'process', 'recording', 'cluster', 'simulation', 'scenario', '.']],
   [
     'cli',

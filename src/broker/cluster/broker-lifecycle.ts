@@ -194,6 +194,7 @@ export class BrokerLifecycle {
           kafkaAddress: this.#options.identity.kafkaAddress ?? null,
           replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
           wantsJournal: directory.wantsJournal,
+          listeners: this.#options.identity.listeners ?? null,
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.
         {

@@ -6,6 +6,7 @@ import type { Process } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'
 import type { ComponentSettings } from '../../metadata/settings/node-settings.ts'
 import type { IncarnationId, NodeId } from '../../model/ids.ts'
+import type { AdvertisedListeners, ClientListener } from '../../model/listeners.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { RequestMemoryTracker } from '../../net/transport.ts'
 import type { LogScrubSettings } from '../../storage/upkeep/log-scrub.ts'
@@ -40,13 +41,21 @@ export type GroupSettings = ComponentSettings<'groups'>
 /** Returns an authenticated connection to a node, possibly this one. Reuses an open connection. */
 export type ConnectPeer = (nodeId: NodeId, url: string | null) => Promise<Connection>
 
+/** A native listener of this broker. */
+export interface OwnListener extends ClientListener {
+  readonly url: string
+  /** Whether `url` was guessed and may not work for every client. If so, each client gets back the URL that it dialed. */
+  readonly isGuess: boolean
+}
+
 export interface BrokerIdentity {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
-  /** The advertised URL, for clients and other brokers. */
+  /** The advertised URL of the inter-broker listener. */
   readonly url: string
-  /** Whether `url` was guessed and may not work for every client. If so, each client gets back the URL that it dialed. */
-  readonly isUrlGuess?: boolean
+  readonly nativeListeners?: readonly OwnListener[]
   readonly rack: string | null
   readonly kafkaAddress?: string | null
+  /** The named listeners to record in the metadata. */
+  readonly listeners?: AdvertisedListeners | null
 }

@@ -1,7 +1,6 @@
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { toSecureUrl } from '../../net/tls-transport.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import { wireError } from '../../protocol/error-schema.ts'
@@ -79,24 +78,8 @@ export function describeCluster(
       isController: image.voters.some(({ nodeId }) => nodeId === brokerId),
       rack,
       cordoned,
+      listener: null,
     })),
     topics,
-  }
-}
-
-/** Replaces this broker's URL with the one that the client dialed, unless `url` is null. */
-export function withDialedUrl(response: Response, brokerId: NodeId, url: string | null): Response {
-  if (url === null) return response
-  const brokers = response.brokers.map((broker) =>
-    broker.brokerId === brokerId ? { ...broker, url } : broker,
-  )
-  return { ...response, brokers }
-}
-
-/** Nodes advertise ws:// while they also accept plaintext. That must not downgrade a client that uses TLS. */
-export function withTlsUrls(response: Response): Response {
-  return {
-    ...response,
-    brokers: response.brokers.map((broker) => ({ ...broker, url: toSecureUrl(broker.url) })),
   }
 }

@@ -44,6 +44,7 @@ const RESERVED_SETTINGS: readonly string[] = [
   'listener.host',
   'listener.port',
   'advertised.url',
+  'listeners',
   'controller.quorum.voters',
   'process.roles',
 ]

@@ -1,4 +1,5 @@
 // Validates the settings of `cluster up` before anything is created, including the environment variables that brokers inherit.
+import { LISTENER_SETTINGS } from '../../metadata/settings/listener-settings.ts'
 import { type NodeConfig, readConfig } from '../../server/config.ts'
 import { environmentVariable } from '../../server/setting-names.ts'
 import { parseSetOptions } from '../terminal/set-option.ts'
@@ -29,6 +30,13 @@ export function parseUpSettings(pairs: readonly string[], env: Terminal['env']):
   const named = Object.entries(parseSetOptions(pairs, RESERVED_SETTINGS))
   const fromSetFlags = Object.fromEntries(named.filter(([, value]) => value.trim() !== ''))
   const fixed = Object.fromEntries(RESERVED_SETTINGS.map((name) => [environmentVariable(name), undefined]))
+  for (const name of Object.keys(LISTENER_SETTINGS) as (keyof typeof LISTENER_SETTINGS)[]) {
+    const variable = environmentVariable(name)
+    if (fromSetFlags[name] === undefined && (env[variable] ?? '').trim() === '') continue
+    throw new UsageError(
+      `${name} (${variable}): a local cluster assigns the listeners of its brokers; remove it, or use "vltava serve"`,
+    )
+  }
   const config = readConfig({ flags: fromSetFlags, environment: { ...env, ...fixed }, file: null })
   const host = config.texts['listener.host'] ?? ''
   if (!LOCAL_HOSTS.test(host)) {

@@ -26,7 +26,10 @@ export async function findCoordinator(
       const { brokerId } = await broker.groups.finder.find({ groupId, create: true })
       const address = kafkaBroker(broker, connection, brokerId)
       if (address !== null) return address
-      const detail = `Broker ${brokerId} coordinates group ${groupId} and has no Kafka listener. Set its kafka.listener.port.`
+      const { name } = connection.listener
+      const fix =
+        name === null ? '. Set its kafka.listener.port' : ` ${name}. Add that to its kafka.listeners`
+      const detail = `Broker ${brokerId} coordinates group ${groupId} and has no Kafka listener${fix}.`
       throw new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
     } catch (error) {
       // Retriable: the offsets topic can be created once enough brokers have started.

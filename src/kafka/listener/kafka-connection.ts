@@ -11,6 +11,7 @@ import {
   MESSAGE_UNAUTHENTICATED_MAX_BYTES,
   REQUESTS_IN_FLIGHT_MAX,
 } from '../../model/limits.ts'
+import type { ClientListener } from '../../model/listeners.ts'
 import { ANONYMOUS, type Login } from '../../model/login.ts'
 import type { FrameStream } from '../../net/frame-stream.ts'
 import { PendingResponse, type ResponseOutput } from '../../net/pending-response.ts'
@@ -31,6 +32,7 @@ export interface KafkaConnectionOptions {
   readonly clock: Clock
   readonly dispatch: Pick<Dispatcher, 'serve'>
   readonly brokerAddress: KafkaAddress
+  readonly listener: ClientListener
   readonly onReject: (reason: CloseReason) => void
 }
 
@@ -45,6 +47,7 @@ export class KafkaConnection implements KafkaClientConnection {
   readonly host: string
   readonly tls: TlsInfo | null
   readonly brokerAddress: KafkaAddress
+  readonly listener: ClientListener
   login: Login = ANONYMOUS
   readonly #stream: FrameStream
   readonly #output: ResponseOutput
@@ -69,6 +72,7 @@ export class KafkaConnection implements KafkaClientConnection {
     this.host = stream.remoteHost
     this.tls = stream.tls ?? null
     this.brokerAddress = options.brokerAddress
+    this.listener = options.listener
     this.#stream = stream
     this.#output = {
       remoteAddress: stream.remoteHost,

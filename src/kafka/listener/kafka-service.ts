@@ -3,6 +3,7 @@ import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { remoteIp } from '../../guard/common/remote-ip.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
+import type { ClientListener } from '../../model/listeners.ts'
 import type { FrameStream } from '../../net/frame-stream.ts'
 import { allHandlers } from './all-handlers.ts'
 import type { CloseReason } from './close-reasons.ts'
@@ -29,7 +30,7 @@ export class KafkaService {
     this.#acceptPollSleep = new InterruptibleSleep(broker.services.environment.clock)
   }
 
-  async accept(stream: FrameStream, brokerAddress: KafkaAddress): Promise<void> {
+  async accept(stream: FrameStream, brokerAddress: KafkaAddress, listener: ClientListener): Promise<void> {
     const broker = this.#broker
     for (
       let waitedMs = 0;
@@ -58,7 +59,7 @@ export class KafkaService {
       )
     const { clock } = broker.services.environment
     const dispatch: Pick<Dispatcher, 'serve'> = { serve: (frame, caller) => entryPoint.serve(frame, caller) }
-    const connection = new KafkaConnection(stream, { clock, dispatch, brokerAddress, onReject })
+    const connection = new KafkaConnection(stream, { clock, dispatch, brokerAddress, listener, onReject })
     const isAnonymous = broker.services.guard.authenticator.mode === 'off' && !connection.tls?.subject
     const entryPoint = isAnonymous
       ? this.#dispatcher

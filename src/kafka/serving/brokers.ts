@@ -1,6 +1,7 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type KafkaAddress, parseKafkaAddress } from '../../model/kafka-address.ts'
+import { addressOnListener } from '../../model/listeners.ts'
 import type { KafkaClientConnection } from './call.ts'
 
 export interface KafkaBroker extends KafkaAddress {
@@ -10,15 +11,16 @@ export interface KafkaBroker extends KafkaAddress {
 }
 
 type Broker = Pick<BrokerServices, 'nodeId' | 'image'>
-type Caller = Pick<KafkaClientConnection, 'brokerAddress'>
+type Caller = Pick<KafkaClientConnection, 'brokerAddress' | 'listener'>
 
-/** null if the broker is unknown or has no Kafka listener. */
+/** null if the broker is unknown or lacks the listener that the client used. */
 export function kafkaBroker(broker: Broker, connection: Caller, nodeId: NodeId): KafkaBroker | null {
   const found = broker.image.brokers.get(nodeId)
   if (found === undefined) return null
-  const { rack, fenced: isFenced, kafkaAddress } = found
+  const { rack, fenced: isFenced } = found
   if (nodeId === broker.nodeId) return { nodeId, ...connection.brokerAddress, rack, isFenced }
-  return kafkaAddress === null ? null : { nodeId, ...parseKafkaAddress(kafkaAddress), rack, isFenced }
+  const address = addressOnListener(found, connection.listener)
+  return address === null ? null : { nodeId, ...parseKafkaAddress(address), rack, isFenced }
 }
 
 /** Always includes this broker, because it reports itself as the controller and clients mishandle an empty list. */

@@ -3,6 +3,7 @@
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
+import type { ClientListener } from '../../model/listeners.ts'
 import type { Login } from '../../model/login.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
@@ -12,6 +13,7 @@ export interface KafkaClientConnection {
   readonly tls: TlsInfo | null
   /** This broker's address as advertised to this client. */
   readonly brokerAddress: KafkaAddress
+  readonly listener: ClientListener
   readonly login: Login
   readonly isOpen: boolean
   /** Calls back immediately if already closed. Returns a function that unsubscribes. */

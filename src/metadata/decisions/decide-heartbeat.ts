@@ -1,4 +1,5 @@
 // Most broker heartbeats produce no records; others unfence the broker, report failed logs, or request a shutdown.
+
 import { VltavaError } from '../../model/errors.ts'
 import {
   type BrokerEpoch,
@@ -7,6 +8,7 @@ import {
   partitionKey,
   type TopicPartition,
 } from '../../model/ids.ts'
+import { type AdvertisedListeners, isSameListeners } from '../../model/listeners.ts'
 import { type BrokerImage, isInIsrOrElr } from '../cluster-image.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import {
@@ -40,6 +42,7 @@ export interface Heartbeat {
   readonly metadataVersion: number
   /** host:port of the broker's Kafka listener, if any. */
   readonly kafkaAddress?: string | null
+  readonly listeners?: AdvertisedListeners | null
 }
 
 export interface HeartbeatResponse {
@@ -56,7 +59,7 @@ export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat):
     !broker.shuttingDown &&
     heartbeat.metadataOffset >= broker.brokerEpoch
   const serves = unfencesBroker || !broker.fenced
-  const records = kafkaAddressRecords(context, broker, heartbeat)
+  const records = addressRecords(context, broker, heartbeat)
   if (heartbeat.metadataVersion !== broker.metadataVersion) {
     records.push(metadataVersionRecord(context, broker, heartbeat))
   }
@@ -114,15 +117,19 @@ function metadataVersionRecord(
   })
 }
 
-/** Every heartbeat carries the Kafka listener address, so recording it can wait until all nodes can read the record (ADR 32). */
-function kafkaAddressRecords(
+/** Every heartbeat carries the listeners' addresses, so recording them can wait until all nodes can read the record (ADR 32). */
+function addressRecords(
   context: DecisionContext,
   broker: BrokerImage,
-  { kafkaAddress = null }: Heartbeat,
+  { kafkaAddress = null, listeners = null }: Heartbeat,
 ): MetadataRecord[] {
-  if (kafkaAddress === broker.kafkaAddress) return []
-  const record: MetadataRecord = { type: 'kafka-address-changed', brokerId: broker.brokerId, kafkaAddress }
-  return context.nodesBelowVersion(metadataVersionNeeded(record)).length === 0 ? [record] : []
+  const { brokerId } = broker
+  const records: MetadataRecord[] = []
+  if (kafkaAddress !== broker.kafkaAddress)
+    records.push({ type: 'kafka-address-changed', brokerId, kafkaAddress })
+  if (!isSameListeners(listeners, broker.listeners))
+    records.push({ type: 'listeners-changed', brokerId, listeners })
+  return records.filter((record) => context.nodesBelowVersion(metadataVersionNeeded(record)).length === 0)
 }
 
 function brokerCaughtUpCause(context: DecisionContext, broker: BrokerImage): Cause {

@@ -7,6 +7,7 @@ import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { RACK_PATTERN } from '../../model/rack.ts'
 import { AUTHORIZER_SETTINGS } from './authorizer-settings.ts'
 import { CONNECTION_SETTINGS } from './connection-settings.ts'
+import { LISTENER_SETTINGS } from './listener-settings.ts'
 import { LOGIN_SETTINGS } from './login-settings.ts'
 import { TLS_SETTINGS } from './tls-settings.ts'
 
@@ -47,6 +48,11 @@ export interface TextSetting extends SettingBase {
     | 'mechanisms'
     | 'principals'
     | 'claims'
+    | 'listeners'
+    | 'listener-name'
+    | 'advertised-urls'
+    | 'advertised-hosts'
+    | 'security-protocols'
   /** Accepted aliases for values. YAML 1.1 tools such as Helm and Ansible turn on/off into true/false. */
   readonly synonyms?: Readonly<Record<string, string>>
   /** Whether a configuration file may give the value as a list instead of a string. */
@@ -131,8 +137,8 @@ export const NODE_SETTINGS = {
     type: 'text',
     fallback: null,
     form: 'url',
-    pattern: { regex: /^wss?:\/\/[^\s/]+$/, meaning: 'a URL such as ws://host:7101' },
-    doc: 'The URL at which clients and other nodes reach this node; by default ws://<listener.host>:<listener.port>. A node that listens on all addresses (0.0.0.0, ::) uses its own entry in controller.quorum.voters. Without such an entry, each client is given the address that it connected to.',
+    pattern: { regex: /^wss?:\/\/\S+$/, meaning: 'a URL such as ws://host:7101' },
+    doc: 'The URL at which clients and other nodes reach this node; by default ws://<listener.host>:<listener.port>. A node that listens on all addresses (0.0.0.0, ::) uses its own entry in controller.quorum.voters. Without such an entry, each client is given the address that it connected to. Behind a proxy, the URL may have a path. With several listeners, it describes the inter-broker listener.',
     clusterWide: false,
   },
   'kafka.listener.port': readOnlySetting(
@@ -156,6 +162,7 @@ export const NODE_SETTINGS = {
     { unit: 'count', fallback: 0, min: 0, max: 65_535 },
     'The port at which Kafka clients reach this broker. 0 means the port that it listens on.',
   ),
+  ...LISTENER_SETTINGS,
   ...LOGIN_SETTINGS,
   'auto.create.topics.enable': {
     type: 'text',
@@ -184,10 +191,10 @@ export const NODE_SETTINGS = {
     form: 'voters',
     isList: true,
     pattern: {
-      regex: /^\d+@[^\s,@]+:\d+(,\d+@[^\s,@]+:\d+)*$/,
+      regex: /^\d+@[^\s,@]+(,\d+@[^\s,@]+)*$/,
       meaning: 'a list such as 1@127.0.0.1:7101,2@127.0.0.1:7102',
     },
-    doc: 'The controllers, as id@host:port. Without it, this node is a single-node cluster.',
+    doc: 'The controllers, as id@host:port, or as id@wss://host/path behind a proxy. Without it, this node is a single-node cluster.',
     clusterWide: true,
   },
   'cluster.secret.file': {

@@ -18,7 +18,7 @@ export function checkUpgrade(
   options: Pick<ListenOptions, 'allowedOrigins' | 'consoleOrigins' | 'tls'>,
 ): UpgradeRejection | null {
   if (requestPath(request) !== '/') {
-    return { status: 404, problem: 'WebSockets are served at / only' }
+    return { status: 404, problem: 'WebSockets are served at / and at the path of the advertised URL only' }
   }
   if (!offersSubprotocol(request)) {
     return { status: 400, problem: `the WebSocket subprotocol must be ${SUBPROTOCOL}` }
@@ -44,6 +44,16 @@ export function requestPath(request: IncomingMessage): string {
   const url = request.url ?? '/'
   const query = url.indexOf('?')
   return query === -1 ? url : url.slice(0, query)
+}
+
+/** Removes a proxy's prefix from the request's URL. Returns the prefix if it was the whole path, without a trailing slash. */
+export function stripPathPrefix(request: IncomingMessage, prefixes: readonly string[] = []): string | null {
+  if (prefixes.length === 0) return null
+  const path = requestPath(request)
+  const prefix = prefixes.find((known) => path === known || path.startsWith(`${known}/`)) ?? ''
+  // A proxy that replaces /broker-1 with / turns /broker-1/ into //.
+  request.url = (request.url ?? '/').slice(prefix.length).replace(/^\/*/, '/')
+  return path === prefix ? prefix : null
 }
 
 /**

@@ -22,7 +22,13 @@ import { type ListenerSettings, listenOn, resolveCapacity } from './listening.ts
 import type { OutputBuffers } from './output-buffers.ts'
 import type { RequestMemoryPool } from './request-memory-pool.ts'
 import { type AcceptedSocket, TlsTerminator } from './tls-terminator.ts'
-import { checkUpgrade, dialedUrlFromHeaders, requestPath, type UpgradeRejection } from './upgrade-check.ts'
+import {
+  checkUpgrade,
+  dialedUrlFromHeaders,
+  requestPath,
+  stripPathPrefix,
+  type UpgradeRejection,
+} from './upgrade-check.ts'
 import { WsChannel } from './ws-channel.ts'
 import { type WebSocket, WebSocketServer, WS_OPTIONS } from './ws-library.ts'
 
@@ -85,12 +91,16 @@ class WsListener implements Listener {
     this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket))
     this.#server.on('drop', () => this.#warnConnectionsDropped())
     this.#server.on('request', (request, response) => {
+      const barePrefix = stripPathPrefix(request, options.pathPrefixes)
       const rejection = HEALTH_CHECK_PATHS.has(requestPath(request))
         ? null
         : this.#checkPlaintext(request.socket)
       const tls = this.#tlsSockets.get(request.socket)?.tls ?? null
       if (rejection !== null)
         response.writeHead(rejection.status, { Connection: 'close' }).end(`${rejection.problem}\n`)
+      else if (barePrefix !== null && request.headers['sec-websocket-key'] === undefined)
+        // The console's relative links need the trailing slash.
+        response.writeHead(302, { Location: `${barePrefix}/`, Connection: 'close' }).end()
       else serveHttp({ request, response, tls, handler: options.httpHandler, log: this.#log, outputBuffers })
     })
     this.#server.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
@@ -184,6 +194,7 @@ class WsListener implements Listener {
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    stripPathPrefix(request, this.#options.pathPrefixes)
     const rejection =
       this.#checkPlaintext(request.socket) ??
       (this.#fullyClosedDeferred === null ? checkUpgrade(request, this.#options) : SHUTTING_DOWN_REJECTION)
@@ -239,7 +250,8 @@ const CLIENT_ERROR_STATUS: Readonly<Record<string, number>> = {
 
 const WRONG_PROTOCOL_HINTS = {
   TLS: 'This port has no TLS. Use ws:// or http://.',
-  'a Kafka client': "This port speaks WebSocket and HTTP. Kafka's clients connect to kafka.listener.port.",
+  'a Kafka client':
+    "This port speaks WebSocket and HTTP. Kafka's clients connect to kafka.listener.port or kafka.listeners.",
 } as const
 
 const SHUTTING_DOWN_REJECTION: UpgradeRejection = { status: 503, problem: 'this node is stopping' }

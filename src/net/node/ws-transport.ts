@@ -27,6 +27,7 @@ export class WsTransport implements Transport {
     return new Promise((resolve, reject) => {
       const address = parseServerUrl(url)
       const { signal, timeoutMs } = options
+      const deadlineMs = this.#clock.monotonicMs() + timeoutMs
       const masking = options.isPeer || isZeroMaskSafe(address) ? 'zero-key' : 'random-key'
       const readBuffers = address.isSecure ? null : new FrameReadBuffers()
       let sockets: { readonly socket: Socket; readonly tcp: Socket }
@@ -61,7 +62,13 @@ export class WsTransport implements Transport {
         const reason = response.headers[TLS_PROBLEM_HEADER]
         if (typeof reason === 'string')
           failTls(reason.slice(0, TLS_ERROR_MAX_CHARACTERS).replace(/[^ -~]/g, '?'))
-        else fail(`answered HTTP ${response.statusCode} instead of opening a WebSocket; is it a Vltava node?`)
+        else if (isRedirectToSlash(url, response)) {
+          // nginx responds so to /broker-1 if its location is /broker-1/.
+          const remainingMs = Math.max(1, Math.ceil(deadlineMs - this.#clock.monotonicMs()))
+          resolve(this.connect(`${url}/`, { ...options, timeoutMs: remainingMs }))
+          fail('redirected.')
+        } else
+          fail(`answered HTTP ${response.statusCode} instead of opening a WebSocket; is it a Vltava node?`)
       }
       const onAbort = (): void => fail('the caller gave up.')
       // ws's handshake timeout restarts with every received byte, so a slow server could extend it indefinitely.
@@ -85,6 +92,12 @@ export class WsTransport implements Transport {
       if (signal?.aborted === true) onAbort()
     })
   }
+}
+
+function isRedirectToSlash(url: string, { statusCode = 0, headers }: IncomingMessage): boolean {
+  const { pathname } = new URL(url)
+  const isRedirect = statusCode >= 300 && statusCode < 400
+  return isRedirect && !pathname.endsWith('/') && headers.location?.endsWith(`${pathname}/`) === true
 }
 
 function clientOptions(hasZeroMask: boolean, dial: () => Socket): ClientOptions {

@@ -1,33 +1,56 @@
-// Security checks and warnings for a node that listens on a non-loopback address (SEC-06).
+// Security checks and warnings for the listeners on a non-loopback address (SEC-06).
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
 import type { MetadataCache } from '../../guard/common/metadata-cache.ts'
 import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { isLoopbackHost } from '../../net/server-address.ts'
-
-const TLS_HINT =
-  'Set ssl.certificate.location and ssl.key.location, or allow.plaintext.listeners=true on a trusted network.'
+import {
+  describeListener,
+  type ListenerConfig,
+  type PlannedListener,
+  planListeners,
+  SETTINGS_BY_PROTOCOL,
+} from '../listeners/listener-plan.ts'
 
 export class NetworkExposureCheck {
   readonly #textSettings: StaticSettings['texts']
-  readonly #host: string
+  readonly #exposed: readonly PlannedListener[]
+  /** The first exposed listener without TLS, unless the operator has allowed such listeners. */
+  readonly #plaintextWithoutOptIn: PlannedListener | undefined
   #hasUsersOrAcls = false
 
-  /** Throws INVALID_CONFIG if the settings forbid this node to listen without TLS. */
-  constructor({ texts }: StaticSettings) {
+  /** Throws INVALID_CONFIG if the settings forbid a listener of this node to serve without TLS. */
+  constructor(config: ListenerConfig) {
+    const { texts } = config
     this.#textSettings = texts
-    this.#host = texts['listener.host'] ?? '127.0.0.1'
-    if (!this.#isPlaintextWithoutOptIn) return
+    // An unnamed Kafka listener may also be opened by default, unless its port is set to -1.
+    const isKafkaOff =
+      config.named.has('kafka.listener.port') && config.integers['kafka.listener.port'] === -1
+    const hasKafka = config.roles.broker && !isKafkaOff
+    const listeners = [
+      ...planListeners(config, 'native'),
+      ...(hasKafka ? planListeners(config, 'kafka') : []),
+    ]
+    this.#exposed = listeners.filter(({ host }) => !isLoopbackHost(host))
+    this.#plaintextWithoutOptIn =
+      texts['allow.plaintext.listeners'] === 'true'
+        ? undefined
+        : this.#exposed.find(({ tls }) => tls === 'off')
+    if (this.#plaintextWithoutOptIn === undefined) return
     if (texts['allow.plaintext.listeners'] === 'false')
       throw this.#configError('allow.plaintext.listeners is false')
     if (texts.login !== 'off') throw this.#configError('logins are on')
     if (texts.authorizer === 'on') throw this.#configError('the authorizer is on')
+    if (texts['ssl.certificate.location'] !== null) throw this.#configError('it has a certificate')
   }
 
   get warnings(): readonly string[] {
-    if (isLoopbackHost(this.#host)) return []
-    return [this.#plaintextWarning(), this.#anonymousAccessWarning()].filter((text) => text !== null)
+    const warnings = [
+      ...this.#exposed.map((listener) => this.#plaintextWarning(listener)),
+      ...this.#exposed.map((listener) => this.#anonymousAccessWarning(listener)),
+    ]
+    return [...new Set(warnings)].filter((text) => text !== null)
   }
 
   /**
@@ -39,7 +62,8 @@ export class NetworkExposureCheck {
     { log, process }: { readonly log: Log; readonly process: Pick<Process, 'fail'> },
   ): void {
     for (const reason of this.warnings) log.warn('node-exposed', { reason })
-    if (!this.#isPlaintextWithoutOptIn) return
+    const plaintext = this.#plaintextWithoutOptIn
+    if (plaintext === undefined) return
     // A broker's first metadata image contains everything up to its own registration.
     let isStarting = true
     metadata.onImage(({ users, acls }) => {
@@ -47,45 +71,53 @@ export class NetworkExposureCheck {
       this.#hasUsersOrAcls = users.size + acls.size > 0
       if (this.#hasUsersOrAcls && !hadSome) {
         if (isStarting) process.fail(this.#configError('the cluster has users or rules').message, null)
-        else log.warn('node-exposed', { reason: this.#plaintextWarning() })
+        else log.warn('node-exposed', { reason: this.#plaintextWarning(plaintext) })
       }
       isStarting = false
     })
   }
 
-  get #hasTls(): boolean {
-    return this.#textSettings['ssl.certificate.location'] !== null
-  }
-
-  get #allowsPlaintext(): boolean {
-    return this.#textSettings['allow.plaintext.listeners'] === 'true'
-  }
-
-  get #isPlaintextWithoutOptIn(): boolean {
-    return !isLoopbackHost(this.#host) && !this.#hasTls && !this.#allowsPlaintext
-  }
-
-  #plaintextWarning(): string | null {
-    const plain = `The node serves on ${this.#host} without TLS`
-    if (this.#hasTls)
-      return this.#allowsPlaintext
-        ? `${plain} too. Remove allow.plaintext.listeners once all callers use TLS.`
-        : null
+  #plaintextWarning(listener: PlannedListener): string | null {
+    if (listener.tls === 'required') return null
+    const plain = `The node serves on ${describeHost(listener)} without TLS`
+    if (listener.tls === 'optional')
+      return `${plain} too. Remove allow.plaintext.listeners once all callers use TLS.`
     if (this.#hasUsersOrAcls)
-      return `${plain}, and will not start so again, because the cluster has users or rules. ${TLS_HINT}`
-    return `${plain}, so the network can read and change all traffic. Set ssl.certificate.location and ssl.key.location.`
+      return `${plain}, and will not start so again, because the cluster has users or rules. ${this.#optInHint(listener)}`
+    return `${plain}, so the network can read and change all traffic. ${this.#tlsHint(listener)}.`
   }
 
-  #anonymousAccessWarning(): string | null {
-    const needsCertificate = this.#textSettings['ssl.client.auth'] === 'required' && !this.#allowsPlaintext
+  #anonymousAccessWarning(listener: PlannedListener): string | null {
+    const needsCertificate =
+      this.#textSettings['ssl.client.auth'] === 'required' && listener.tls === 'required'
     if (needsCertificate || this.#textSettings.login === 'required') return null
-    return `The node serves on ${this.#host} without requiring a login. Set login=required.`
+    return `The node serves on ${listener.host} without requiring a login. Set login=required.`
+  }
+
+  #tlsHint({ name, securityProtocol }: PlannedListener): string {
+    const steps = [
+      ...(this.#textSettings['ssl.certificate.location'] === null
+        ? ['ssl.certificate.location and ssl.key.location']
+        : []),
+      ...(securityProtocol === null ? [] : [`${name}:SSL in listener.security.protocol.map`]),
+    ]
+    return `Set ${steps.join(', and ')}`
+  }
+
+  #optInHint(listener: PlannedListener): string {
+    return `${this.#tlsHint(listener)}, or allow.plaintext.listeners=true on a trusted network.`
   }
 
   #configError(because: string): VltavaError {
+    const listener = this.#plaintextWithoutOptIn!
+    const setting = listener.name === null ? 'listener.host' : SETTINGS_BY_PROTOCOL[listener.protocol].list
     return new VltavaError(
       'INVALID_CONFIG',
-      `listener.host: the node may not listen on ${this.#host} without TLS, because ${because}. ${TLS_HINT}`,
+      `${setting}: the node may not listen on ${describeHost(listener)} without TLS, because ${because}. ${this.#optInHint(listener)}`,
     )
   }
+}
+
+function describeHost(listener: PlannedListener): string {
+  return listener.name === null ? listener.host : `${listener.host} (${describeListener(listener)})`
 }

@@ -28,7 +28,7 @@ interface LoadedTls {
 }
 
 export class NodeTls {
-  readonly listener: ListenerTls
+  readonly listener: Omit<ListenerTls, 'allowsPlain'>
   readonly #options: NodeTlsOptions
   #loadedTls: LoadedTls
   #lastReadCredentials: TlsCredentials
@@ -37,11 +37,11 @@ export class NodeTls {
   #reloadTimer: Timer | null = null
 
   private constructor(options: NodeTlsOptions, credentials: TlsCredentials) {
-    const { clientAuth, allowsPlain } = options.config
+    const { clientAuth } = options.config
     this.#options = options
     this.#loadedTls = parseAndCheckTlsFiles(credentials, options)
     this.#lastReadCredentials = credentials
-    this.listener = { clientAuth, allowsPlain, credentials: () => this.#loadedTls.credentials }
+    this.listener = { clientAuth, credentials: () => this.#loadedTls.credentials }
   }
 
   /** Throws INVALID_CONFIG if the TLS files are unusable. */

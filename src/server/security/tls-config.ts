@@ -1,6 +1,7 @@
 import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ListenerTls } from '../../net/tls.ts'
+import { interBrokerListener } from '../listeners/listener-plan.ts'
 
 export const TLS_FILE_SETTINGS = {
   cert: 'ssl.certificate.location',
@@ -8,13 +9,14 @@ export const TLS_FILE_SETTINGS = {
   ca: 'ssl.ca.location',
 } as const
 
-export interface TlsConfig extends Omit<ListenerTls, 'credentials'> {
+export interface TlsConfig extends Pick<ListenerTls, 'clientAuth'> {
   readonly paths: { readonly cert: string; readonly key: string; readonly ca: string | null }
   readonly dialsPeersInPlaintext: boolean
 }
 
 /** Returns null for a node without TLS. Throws INVALID_CONFIG for contradictory settings. */
-export function readTlsConfig({ texts }: StaticSettings): TlsConfig | null {
+export function readTlsConfig(config: StaticSettings): TlsConfig | null {
+  const { texts } = config
   const { [TLS_FILE_SETTINGS.cert]: cert, [TLS_FILE_SETTINGS.key]: key, [TLS_FILE_SETTINGS.ca]: ca } = texts
   const clientAuth = texts['ssl.client.auth'] as TlsConfig['clientAuth']
   const interBrokerProtocol = texts['security.inter.broker.protocol']
@@ -34,13 +36,13 @@ export function readTlsConfig({ texts }: StaticSettings): TlsConfig | null {
     throw invalidConfigError(
       'ssl.client.auth: needs ssl.ca.location, or every public authority could name your clients.',
     )
-  const allowsPlain = texts['allow.plaintext.listeners'] === 'true'
-  const dialsPeersInPlaintext = interBrokerProtocol === 'plaintext'
-  if (dialsPeersInPlaintext && !allowsPlain)
+  const { tls } = interBrokerListener(config)
+  const dialsPeersInPlaintext = interBrokerProtocol === 'plaintext' || tls === 'off'
+  if (dialsPeersInPlaintext && tls === 'required')
     throw invalidConfigError(
       'security.inter.broker.protocol: PLAINTEXT needs allow.plaintext.listeners=true, or the nodes would refuse each other.',
     )
-  return { paths: { cert, key, ca }, clientAuth, allowsPlain, dialsPeersInPlaintext }
+  return { paths: { cert, key, ca }, clientAuth, dialsPeersInPlaintext }
 }
 
 function invalidConfigError(message: string): VltavaError {

@@ -55,6 +55,7 @@ function answerOf(
       isController: false,
       rack: null,
       cordoned: false,
+      listener: null,
     })),
     topics,
   }

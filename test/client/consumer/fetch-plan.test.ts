@@ -28,6 +28,7 @@ function viewOf(leaders: readonly (number | null)[]): ClusterView {
         isController: false,
         rack: null,
         cordoned: false,
+        listener: null,
       })),
       topics: [
         {

@@ -28,7 +28,14 @@ function contextOf(known: Known, readFrom: ReadFrom, seed = 1) {
     brokers: [1, 2, 3, 4, 5]
       .filter((brokerId) => !unknown.includes(brokerId))
       .map((brokerId) => ({
-        ...{ brokerId, url: `ws://b${brokerId}:1`, isController: false, rack: null, cordoned: false },
+        ...{
+          brokerId,
+          url: `ws://b${brokerId}:1`,
+          isController: false,
+          rack: null,
+          cordoned: false,
+          listener: null,
+        },
         fenced: fenced.includes(brokerId),
       })),
     topics: [

@@ -36,6 +36,7 @@ export class KafkaGroup implements KafkaClientConnection, KafkaRouter {
   readonly tls = null
   readonly login = ANONYMOUS
   readonly brokerAddress = { host: 'localhost', port: 9092 }
+  readonly listener = { protocol: 'kafka', name: null, isDefault: true } as const
   isOpen = true
   readonly #group: WiredGroup
   readonly #handlers = new Map<KafkaApi, unknown>()

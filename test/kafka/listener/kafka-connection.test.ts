@@ -33,6 +33,7 @@ class Rig implements FrameStream {
   readonly connection = new KafkaConnection(this, {
     clock: this.clock,
     brokerAddress: { host: 'broker', port: 1 },
+    listener: { protocol: 'kafka', name: null, isDefault: true },
     onReject: ({ looksLike }) => this.refusals.push(looksLike),
     dispatch: {
       serve: (frame) => {

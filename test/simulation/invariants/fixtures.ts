@@ -232,6 +232,7 @@ export function brokerImage(brokerId: number, change: Partial<BrokerImage> = {})
     rack: null,
     cordoned: false,
     kafkaAddress: null,
+    listeners: null,
     metadataVersion: 0,
     ...change,
   }

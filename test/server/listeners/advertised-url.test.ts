@@ -2,12 +2,12 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, vi } from 'vitest'
-import { createClient } from '../../src/client/node.ts'
-import { resolveAdvertisedUrl } from '../../src/server/advertised-url.ts'
-import { readConfig } from '../../src/server/config.ts'
-import { createNodeEnvironment } from '../../src/server/node-environment.ts'
-import { NodeServer } from '../../src/server/node-server.ts'
-import { RecordingLog } from '../../src/testing/process/recording-log.ts'
+import { createClient } from '../../../src/client/node.ts'
+import { readConfig } from '../../../src/server/config.ts'
+import { resolveAdvertisedUrl } from '../../../src/server/listeners/advertised-url.ts'
+import { createNodeEnvironment } from '../../../src/server/node-environment.ts'
+import { NodeServer } from '../../../src/server/node-server.ts'
+import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 
 describe('where others reach a node', () => {
   const voters = { 'controller.quorum.voters': '1@kafka-1:7201,2@kafka-2:7202' }

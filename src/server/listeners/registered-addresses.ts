@@ -1,0 +1,22 @@
+import type { BrokerIdentity } from '../../broker/common/broker-environment.ts'
+import type { KafkaListener } from './kafka-listeners.ts'
+import type { NativeListener } from './native-listeners.ts'
+
+type Addresses = Pick<BrokerIdentity, 'url' | 'nativeListeners' | 'kafkaAddress' | 'listeners'>
+
+/** The addresses that a broker registers, and those that it gives its own clients. */
+export function brokerAddresses(
+  native: readonly NativeListener[],
+  kafka: readonly KafkaListener[],
+  { isSingleNode }: { readonly isSingleNode: boolean },
+): Addresses {
+  const own = { url: native.find(({ isDefault }) => isDefault)!.url, nativeListeners: native }
+  // A single node registers only its URL, so that every release can still read its metadata.
+  if (isSingleNode) return own
+  const listeners = {
+    native: native.flatMap(({ name, url }) => (name === null ? [] : [{ name, address: url }])),
+    kafka: kafka.flatMap(({ name, address }) => (name === null ? [] : [{ name, address }])),
+  }
+  const hasNames = listeners.native.length + listeners.kafka.length > 0
+  return { ...own, kafkaAddress: kafka[0]?.address ?? null, listeners: hasNames ? listeners : null }
+}
