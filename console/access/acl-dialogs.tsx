@@ -27,13 +27,13 @@ export const RESOURCE_LABELS: Readonly<Record<AclResource, string>> = {
   cluster: 'Cluster',
   'transactional-id': 'Transactional id',
 }
-const ROLES = { producer: 'A producer', consumer: 'A consumer', custom: 'Chosen operations' }
+const ROLES = { producer: 'A producer', consumer: 'A consumer', custom: 'My own choice' }
 const PERMISSIONS = { allow: 'Allow', deny: 'Deny, which overrides allow' }
 
 export function resourceText({ resource, name, pattern }: Acl): string {
   if (resource === 'cluster') return 'the cluster'
   const kind = RESOURCE_LABELS[resource].toLowerCase()
-  if (pattern === 'prefixed') return `${kind}s starting with ${name}`
+  if (pattern === 'prefixed') return `${kind}s starting with “${name}”`
   return name === ACL_WILDCARD ? `all ${kind}s` : `${kind} ${name}`
 }
 

@@ -39,7 +39,7 @@ const COLUMNS: readonly Column<Quota>[] = [
       title: QUOTA_LABELS[name],
       isNumber: true,
       sortBy: ({ values }) => values[name] ?? -1,
-      cell: ({ values }) => (values[name] === undefined ? '–' : quotaText(name, values[name])),
+      cell: ({ values }) => (values[name] === undefined ? null : quotaText(name, values[name])),
     }),
   ),
 ]
@@ -87,7 +87,7 @@ function QuotaDialog({ entry, onChanged, onClose }: EntryDialogProps<Quota | nul
   const save = async (field: (name: string) => string): Promise<void> => {
     const typed = (part: keyof QuotaEntity): string | null => {
       const name = part === 'user' ? userNameOf(field(part).trim()) : field(part).trim()
-      return parts.includes(part) ? name || QUOTA_DEFAULT : null
+      return parts.includes(part) ? name : null
     }
     const entity =
       entry?.entity ?? withCanonicalIp({ user: typed('user'), clientId: typed('clientId'), ip: typed('ip') })
@@ -115,9 +115,9 @@ function QuotaDialog({ entry, onChanged, onClose }: EntryDialogProps<Quota | nul
           <Field
             key={part}
             label={ENTITY_LABELS[part]}
-            hint="Empty sets the default for each one without its own quota."
+            hint={`Type ${QUOTA_DEFAULT} for each one without its own quota.`}
           >
-            <input name={part} autocomplete="off" autocapitalize="off" spellcheck={false} />
+            <input name={part} required autocomplete="off" autocapitalize="off" spellcheck={false} />
           </Field>
         ))}
       {names.map((name) => (

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { useState } from 'preact/hooks'
+import { useRef, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { UserListing } from '../../src/client/browser.ts'
 import { userNameValidationError } from '../../src/model/users.ts'
@@ -28,6 +28,8 @@ export function PasswordDialog({ entry, onChanged, onClose }: EntryDialogProps<U
   const [source, setSource] = useState<keyof typeof SOURCES>('generated')
   /** The user whose generated password is on display. */
   const [savedFor, setSavedFor] = useState<string | null>(null)
+  // The form closes after a success, which must not take the password along.
+  const mayClose = useRef(true)
   const save = async (field: (name: string) => string): Promise<void> => {
     const name = entry?.name ?? field('name').trim()
     const problem = userNameValidationError(name)
@@ -42,7 +44,9 @@ export function PasswordDialog({ entry, onChanged, onClose }: EntryDialogProps<U
       await users.setPassword({ ...user, mechanisms, iterations })
     }
     onChanged()
-    if (source === 'generated' && !isOwn) setSavedFor(name)
+    if (source === 'typed' || isOwn) return
+    mayClose.current = false
+    setSavedFor(name)
   }
   if (savedFor !== null) return <GeneratedPassword user={savedFor} password={generated} onClose={onClose} />
   return (
@@ -51,7 +55,7 @@ export function PasswordDialog({ entry, onChanged, onClose }: EntryDialogProps<U
       submit={entry === null ? 'Create' : 'Replace the password'}
       isDangerous={entry !== null}
       onSubmit={save}
-      onClose={onClose}
+      onClose={() => mayClose.current && onClose()}
     >
       {entry === null ? (
         <Field label="Name">
@@ -81,12 +85,12 @@ export function PasswordDialog({ entry, onChanged, onClose }: EntryDialogProps<U
       )}
       {/* The login form replaces this view as soon as one's own password changes, so it must be saved first. */}
       {source === 'generated' && isOwn && (
-        <>
+        <div class="stack password">
           <Command text={generated} />
           <label class="check">
             <input type="checkbox" required /> I have saved this password. It will not be shown again.
           </label>
-        </>
+        </div>
       )}
     </FormDialog>
   )
@@ -99,7 +103,7 @@ function GeneratedPassword(props: {
 }): VNode {
   return (
     <Dialog title={`The password of ${printableLine(props.user)}`} ignoresEscape onClose={props.onClose}>
-      <div class="stack">
+      <div class="stack password">
         <p>Copy it now. It is shown only this once, because the cluster stores only a hash.</p>
         <Command text={props.password} />
         <div class="row end">

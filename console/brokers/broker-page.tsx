@@ -97,7 +97,7 @@ async function loadHosted(admin: Admin, broker: NodeId): Promise<Hosted> {
 function Storage(props: { readonly broker: Broker; readonly replicas: readonly ReplicaRow[] | null }): VNode {
   const { replicas } = props
   const { answer } = props.broker
-  const mayDescribe = usePermissions().cluster.includes('describe')
+  const { cluster, isEnforced } = usePermissions()
   const { diskBytes = null, diskFreeBytes = null, journalBytes = null, offlineLogs = 0 } = answer ?? {}
   const tone = answer?.isDiskFull ? 'bad' : answer?.isRoomScarce ? 'warn' : ''
   const replicaCount = (isCounted: (row: ReplicaRow) => boolean): string =>
@@ -114,7 +114,7 @@ function Storage(props: { readonly broker: Broker; readonly replicas: readonly R
         </label>
       ) : (
         <p class="muted">
-          {mayDescribe
+          {cluster.includes('describe')
             ? 'The broker does not report the size of its disk.'
             : 'To see the disk, you need “describe” on the cluster.'}
         </p>
@@ -133,6 +133,7 @@ function Storage(props: { readonly broker: Broker; readonly replicas: readonly R
         <Fact label="Their size">{byteSize(replicas && totalBytes(replicas))}</Fact>
         <Fact label="Journal">{byteSize(journalBytes)}</Fact>
       </dl>
+      {isEnforced && <small>Only the topics that you may describe are counted.</small>}
     </Card>
   )
 }

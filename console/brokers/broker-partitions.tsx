@@ -43,7 +43,7 @@ export function BrokerPartitions({ replicas }: { readonly replicas: readonly Rep
     return <Empty title="No partitions">The broker hosts no replica of a topic that you can see.</Empty>
   const rows = replicas.filter(({ name, role, state }) => matches(name) || matches(role) || matches(state))
   return (
-    <>
+    <div class="stack replicas">
       <div class="row">
         <SearchBox label="Search by topic, role or state" />
       </div>
@@ -52,6 +52,6 @@ export function BrokerPartitions({ replicas }: { readonly replicas: readonly Rep
       ) : (
         <Table label="Partitions" columns={COLUMNS} rows={rows} keyOf={({ name }) => name} />
       )}
-    </>
+    </div>
   )
 }

@@ -57,7 +57,11 @@ export function BrokerSettings({ broker }: { readonly broker: NodeId | null }): 
           rows.length === 0 ? (
             <Empty title="No setting matches">Shorten the search, or show all settings.</Empty>
           ) : (
-            <ConfigTable rows={rows} onSave={mayAlter ? save : null} />
+            <ConfigTable
+              rows={rows}
+              onSave={mayAlter ? save : null}
+              whenEmpty={`to remove ${broker === null ? 'the value for all brokers' : 'this broker’s own value'}`}
+            />
           )
         }
       </Loaded>

@@ -118,8 +118,8 @@ function* brokerAlerts(broker: BrokerResult<BrokerStats>, cluster: ClusterState)
   const isDrainable = cluster.hasController && cluster.drainable?.includes(brokerId)
   const drain = isDrainable ? `broker drain ${brokerId} --dry-run` : null
   if (brokerStatus(broker) === 'down') {
-    const start = `Start it again${LOOPBACK_URL.test(url) ? ', with “vltava cluster up” if that started it' : ''}.`
-    const advice = `${start} If it is gone for good, ${isDrainable ? 'move its replicas to other brokers' : 'its page says what it takes to remove it'}.`
+    const start = `Start it again${LOOPBACK_URL.test(url) ? ', in a local cluster with “vltava cluster up”' : ''}.`
+    const advice = `${start} If it is gone for good, ${isDrainable ? 'drain it' : 'see its page for how to replace it'}.`
     yield { tone: 'warn', title: `${name} is down`, advice, command: drain ?? 'broker list', brokerId }
   }
   if (brokerStatus(broker) === 'no answer') {

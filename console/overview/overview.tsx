@@ -7,6 +7,7 @@ import type {
 } from '../../src/client/admin/cluster-summary-admin.ts'
 import { sumField } from '../../src/client/admin/health/conditions.ts'
 import { type Admin, type GroupVerdict, VltavaError } from '../../src/client/browser.ts'
+import { ANONYMOUS_PRINCIPAL } from '../../src/model/login.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { type Freshness, useFreshness } from '../app/freshness.tsx'
 import { useGroupLags } from '../app/group-lags.ts'
@@ -83,7 +84,7 @@ function Alerts({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
   const groupsWith = (wanted: GroupVerdict): readonly string[] =>
     groups.filter(({ verdict }) => verdict === wanted).map(({ group }) => group)
   const { admin } = useClient()
-  const allowed = usePermissions().cluster
+  const { cluster: allowed, principal } = usePermissions()
   const canDescribeQuorum = allowed.includes('describe')
   // Polled separately, because this request blocks while there is no controller.
   const load = useCallback(
@@ -105,26 +106,31 @@ function Alerts({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
     fallingGroups: groupsWith('falling behind'),
   })
   return (
-    <section class="halves" aria-label="Needs attention" aria-live="polite">
-      {alerts.length === 0 && (
-        <div class="notice good">
-          <strong>Nothing needs attention</strong>
-          All brokers are up, and the topics that you can see are in sync.
-        </div>
+    <>
+      <section class="halves" aria-label="Needs attention" aria-live="polite">
+        {alerts.length === 0 && (
+          <div class="notice good">
+            <strong>Nothing needs attention</strong>
+            All brokers are up, and the topics that you can see are in sync.
+          </div>
+        )}
+        {alerts.map(({ tone, title, advice, command, brokerId }) => (
+          <div key={title} class={`notice ${tone}`}>
+            <strong>{title}</strong>
+            <span>
+              {advice}{' '}
+              {brokerId !== undefined && (
+                <a href={href(['brokers', String(brokerId)])}>Open broker {brokerId}</a>
+              )}
+            </span>
+            {command !== null && <Command text={command} />}
+          </div>
+        ))}
+      </section>
+      {principal !== ANONYMOUS_PRINCIPAL && alerts.some(({ command }) => command !== null) && (
+        <small>Commands take your credentials from a profile, or from --user and --password-file.</small>
       )}
-      {alerts.map(({ tone, title, advice, command, brokerId }) => (
-        <div key={title} class={`notice ${tone}`}>
-          <strong>{title}</strong>
-          <span>
-            {advice}{' '}
-            {brokerId !== undefined && (
-              <a href={href(['brokers', String(brokerId)])}>Open broker {brokerId}</a>
-            )}
-          </span>
-          {command !== null && <Command text={command} />}
-        </div>
-      ))}
-    </section>
+    </>
   )
 }
 

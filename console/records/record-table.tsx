@@ -81,7 +81,9 @@ function Row({
         </td>
         <td class="number">{record.partition}</td>
         <td class="number">{record.offset}</td>
-        <td><div class="mono clamped">{preview(record.key, 'no key')}</div></td>
+        <td>
+          <div class="mono clamped">{preview(record.key, 'no key')}</div>
+        </td>
         <td>
           <div class="mono clamped">{preview(record.value, 'tombstone')}</div>
           {letter && <LetterError {...letter} />}

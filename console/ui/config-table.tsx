@@ -29,6 +29,8 @@ const COLUMNS: readonly Column<ConfigDescription>[] = [
 export function ConfigTable(props: {
   readonly rows: readonly ConfigDescription[]
   readonly onSave: Save | null
+  /** Completes "Leave it empty", where removing a value does not always bring back the default. */
+  readonly whenEmpty?: string
 }): VNode {
   const { rows, onSave } = props
   const [edited, setEdited] = useState<ConfigDescription | null>(null)
@@ -45,7 +47,9 @@ export function ConfigTable(props: {
   return (
     <>
       <Table label="Settings" columns={columns} rows={rows} keyOf={({ name }) => name} />
-      {edited && onSave && <ConfigDialog config={edited} onSave={onSave} onClose={() => setEdited(null)} />}
+      {edited && onSave && (
+        <ConfigDialog {...props} config={edited} onSave={onSave} onClose={() => setEdited(null)} />
+      )}
     </>
   )
 }
@@ -53,9 +57,11 @@ export function ConfigTable(props: {
 export function ConfigDialog(props: {
   readonly config: ConfigDescription
   readonly onSave: Save
+  readonly whenEmpty?: string
   readonly onClose: () => void
 }): VNode {
   const { name, value, allowed, defaultValue, doc } = props.config
+  const { whenEmpty = `for the default, ${configText(name, defaultValue)}` } = props
   const unit = configUnit(name)
   const examples =
     unit === null ? '' : unit === 'bytes' ? 'Write 512KiB, 64MiB or 10GiB. ' : 'Write 30s, 15m, 12h or 7d. '
@@ -76,7 +82,7 @@ export function ConfigDialog(props: {
       <p>{meaning(doc)}</p>
       <Field
         label="Value"
-        hint={`Allowed: ${withReadableRange(name, allowed)}. ${examples}Leave it empty for the default, ${configText(name, defaultValue)}.`}
+        hint={`Allowed: ${withReadableRange(name, allowed)}. ${examples}Leave it empty ${whenEmpty}.`}
       >
         <input
           name="value"
