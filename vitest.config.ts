@@ -15,11 +15,15 @@ interface Group {
 const GROUPS: readonly Group[] = [
   {
     name: 'end-to-end',
-    files: ['browser/*', 'end-to-end/*', 'console/{cluster-views,layout-and-json,records-and-groups}'],
+    files: [
+      'browser/*',
+      'end-to-end/*',
+      'console/{access-views,broker-views,cluster-views,layout-and-json,records-and-groups}',
+    ],
     slow: [
       'browser/*',
       'end-to-end/!(one-failover)',
-      'console/{cluster-views,layout-and-json,records-and-groups}',
+      'console/{access-views,broker-views,cluster-views,layout-and-json,records-and-groups}',
     ],
     isolate: true,
   },

@@ -1,5 +1,4 @@
 import { once } from 'node:events'
-import type { Locator, Page } from 'playwright-core'
 import { expect, it, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
 import { silentLog } from '../../src/base/log.ts'
@@ -10,31 +9,12 @@ import {
   removeTemporaryDirectory,
 } from '../../src/platform/node/temporary-directory.ts'
 import { createNodeEnvironment, NodeServer, readConfig } from '../../src/server/index.ts'
-import type { StartClusterOptions } from '../../src/testing/cluster/start-cluster.ts'
 import { writeCertificates } from '../support/certificates.ts'
 import { consoleUrl } from './chromium.ts'
-import { cellsOf, describeInChromium, eventually, startConsoleCluster } from './harness.ts'
+import { describeInChromium, eventually } from './harness.ts'
+import { button, column, follow, rows, shows, start, submit } from './steps.ts'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
-
-async function start(options: StartClusterOptions) {
-  const cluster = await startConsoleCluster({ brokers: 1, ...options })
-  onTestFinished(() => cluster.stop())
-  const client = cluster.client()
-  return { cluster, client, admin: client.admin }
-}
-
-const button = (page: Page, name: string): Locator => page.getByRole('button', { name, exact: true })
-const follow = (page: Page, name: string): Promise<void> =>
-  page.getByRole('link', { name, exact: true }).click()
-const rows = (page: Page, name: string): Promise<string[][]> => cellsOf(page.getByRole('table', { name }))
-const column = async (page: Page, name: string, at: number) => (await rows(page, name)).map((row) => row[at])
-const shows = (page: Page, text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor()
-
-async function submit(page: Page, label: string | RegExp, text: string): Promise<void> {
-  await page.getByRole('main').locator('form').getByLabel(label).fill(text)
-  await page.keyboard.press('Enter')
-}
 
 describeInChromium('console: overview, topics and login', (open) => {
   it('the broker that served the page is killed and comes back -> each view tells it, without a reload', async () => {
