@@ -1,7 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { BrokerListing, Drained } from '../client/admin/broker-admin.ts'
+import { followMoves, type MoveRound } from '../client/admin/moves/follow-moves.ts'
 import type { Client } from '../client/client.ts'
+import { AT_ONCE_OPTION, parseAtOnce, reportUnmovablePartitions } from './moves/move-options.ts'
+import { progressBar } from './moves/progress-bar.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
 import { formatColumns, plural } from './terminal/output.ts'
@@ -14,12 +17,10 @@ import {
   type RunAction,
   type Terminal,
 } from './terminal/terminal.ts'
-import { parseId, parseInteger } from './terminal/text-options.ts'
+import { parseId } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
 const REQUEST_TIMEOUT_MS = 15_000
-const CONCURRENT_REASSIGNMENTS_MAX = 10_000
-const POLL_INTERVAL_MS = 500
 
 type BrokerChange = 'cordon' | 'uncordon' | 'unregister'
 
@@ -37,7 +38,7 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
     .description(
       'prepare a broker for decommissioning: cordon it, move all its replicas to other brokers, and wait until none is left',
     )
-    .option('--at-once <count>', 'how many replicas may move at the same time', '10')
+    .option(...AT_ONCE_OPTION)
     .option('--dry-run', 'only show what would move')
     .addHelpText('after', examples('vltava broker drain 4 --dry-run'))
     .action((id: string, options: DrainOptions) => run(() => drain(id, options, terminal)))
@@ -115,17 +116,13 @@ const DONE_MESSAGES: Readonly<Record<BrokerChange, (broker: number) => string>> 
 
 async function drain(id: string, options: DrainOptions, terminal: Terminal): Promise<number> {
   const broker = parseId(id, '<broker>')
-  const movesMax = parseInteger(options.atOnce, {
-    option: '--at-once',
-    min: 1,
-    max: CONCURRENT_REASSIGNMENTS_MAX,
-  })
+  const movesMax = parseAtOnce(options.atOnce)
   return withClient(options, terminal, async (client) => {
     if (options.dryRun !== true) return drainAll(client, { broker, movesMax }, terminal)
     const plan = await client.admin.brokers.drain({ broker, movesMax: 0 })
     for (const { topic, partition, replicas } of plan.moves)
       terminal.stdout.write(`${topic}/${partition} to ${replicas!.join(',')}\n`)
-    reportUnmovablePartitions(plan, terminal)
+    reportUnmovablePartitions(plan.stuck, terminal)
     printToStderr(
       terminal,
       `${plural(plan.moves.length, 'replica')} would move, ${plan.underWay} are moving already.`,
@@ -141,26 +138,31 @@ async function drainAll(
 ): Promise<number> {
   const { broker } = wanted
   let left = 0
-  const progress = new ProgressLine(terminal, () => `${plural(left, 'replica')} left on broker ${broker}`)
+  let total = 1
+  const progress = new ProgressLine(
+    terminal,
+    () => `${progressBar(1 - left / total)}  ${plural(left, 'replica')} left on broker ${broker}`,
+  )
+  const round = async (): Promise<MoveRound<number>> => {
+    const drained = await client.admin.brokers.drain(wanted)
+    left = drained.moves.length + drained.underWay + drained.stuck.length
+    total = Math.max(total, left)
+    const outcome = drainOutcome(drained)
+    if (outcome === null) return { left }
+    progress.end()
+    return { outcome: reportOutcome(outcome, { broker, drained }, terminal) }
+  }
   try {
-    while (!terminal.interrupted.aborted) {
-      const drained = await client.admin.brokers.drain(wanted)
-      left = drained.moves.length + drained.underWay + drained.stuck.length
-      const outcome = drainOutcome(drained)
-      if (outcome !== null) {
-        progress.end()
-        return reportOutcome(outcome, { broker, drained }, terminal)
-      }
-      await delay(POLL_INTERVAL_MS, undefined, { signal: terminal.interrupted }).catch(() => {})
-    }
+    return await followMoves(round, (ms) => delay(ms, undefined, { signal: terminal.interrupted }))
+  } catch (error) {
+    if (!terminal.interrupted.aborted) throw error
+    progress.printLine(
+      `${plural(left, 'replica')} left on broker ${broker}; what has begun goes on. Run it again to go on.`,
+    )
+    return EXIT.interrupted
   } finally {
     progress.end()
   }
-  printToStderr(
-    terminal,
-    `${plural(left, 'replica')} left on broker ${broker}; what has begun goes on. Run it again to go on.`,
-  )
-  return EXIT.interrupted
 }
 
 /** The final result of draining a broker; null while reassignments are in progress. */
@@ -190,16 +192,11 @@ function reportOutcome(
     return EXIT.done
   }
   for (const { error } of drained.results) if (error !== null) printToStderr(terminal, error.message)
-  reportUnmovablePartitions(drained, terminal)
+  reportUnmovablePartitions(drained.stuck, terminal)
   printToStderr(
     terminal,
     `Broker ${broker} still hosts ${plural(drained.moves.length + drained.stuck.length, 'replica')}, and gets no new ones until ` +
       `"vltava broker uncordon ${broker}".`,
   )
   return EXIT.failed
-}
-
-function reportUnmovablePartitions({ stuck }: Pick<Drained, 'stuck'>, terminal: Terminal): void {
-  for (const { topic, partition, reason } of stuck)
-    printToStderr(terminal, `${topic}/${partition} stays: ${reason}.`)
 }

@@ -1,6 +1,11 @@
 import type { Command } from 'commander'
 import { decodeText } from '../base/text-encoding.ts'
 import { splitList } from '../base/text-list.ts'
+import {
+  removeThrottleIfUnused,
+  setThrottle,
+  type ThrottleState,
+} from '../client/admin/moves/move-throttle.ts'
 import type {
   OngoingReassignment,
   ReassignmentStarted,
@@ -10,7 +15,7 @@ import type { Client } from '../client/client.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
 import { readBoundedFile } from '../server/security/bounded-file.ts'
-import { parseThrottle, removeThrottleIfUnused, setThrottle, type ThrottleState } from './move-throttle.ts'
+import { parseThrottle, printThrottleState } from './moves/move-options.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
 import { table } from './terminal/output.ts'
@@ -118,15 +123,6 @@ export function parseThrottleOption(
   if (throttle === undefined) return null
   if (isList || isVerify || cancel) throw new UsageError('--throttle goes with moves that begin')
   return parseThrottle(throttle)
-}
-
-function printThrottleState(throttle: ThrottleState, terminal: Terminal): void {
-  if (throttle === 'removed') printToStderr(terminal, 'The throttle was taken away.')
-  if (throttle === 'kept')
-    printToStderr(
-      terminal,
-      'The throttle stays: "vltava partition reassign --verify" takes it away when nothing moves.',
-    )
 }
 
 async function readReassignmentFile(path: string): Promise<string> {

@@ -44,6 +44,15 @@ export type {
   ReplicaRoleOptions,
   TimeoutOptions,
 } from './admin/admin-options.ts'
+export type { BalanceOptions } from './admin/balance/balance-cluster.ts'
+export type {
+  BalanceMove,
+  BalancePlan,
+  BalanceProgress,
+  BalanceResult,
+  BrokerBalance,
+  BrokerLoad,
+} from './admin/balance/balance-types.ts'
 export type {
   BrokerAdmin,
   BrokerListing,

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
+import { parseThrottle } from '../../src/cli/moves/move-options.ts'
+import { parseReassignments, parseThrottleOption, reassignmentRow } from '../../src/cli/reassign.ts'
+import type { ConfigDescription } from '../../src/client/admin/config-calls.ts'
 import {
-  parseThrottle,
   removeThrottleIfUnused,
   setThrottle,
   type ThrottleAdmin,
-} from '../../src/cli/move-throttle.ts'
-import { parseReassignments, parseThrottleOption, reassignmentRow } from '../../src/cli/reassign.ts'
-import type { ConfigDescription } from '../../src/client/admin/config-calls.ts'
+} from '../../src/client/admin/moves/move-throttle.ts'
 import type { OngoingReassignment } from '../../src/client/admin/reassign-calls.ts'
 
 describe('the moves that partition reassign asks for', () => {

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { runCommand } from '../../src/cli/main.ts'
-import { parseThrottle } from '../../src/cli/move-throttle.ts'
+import { parseThrottle } from '../../src/cli/moves/move-options.ts'
 import { EXIT } from '../../src/cli/terminal/terminal.ts'
 import { parseTime } from '../../src/cli/terminal/time-text.ts'
 import type { Client } from '../../src/client/client.ts'

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import type { RunAction, Terminal } from '../terminal/terminal.ts'
+import { addBalanceCommand } from './balance.ts'
 import { addDownCommand } from './down.ts'
 import { addHealthCommand } from './health.ts'
 import { addLogsCommand } from './logs.ts'
@@ -12,4 +13,5 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
   addLogsCommand(cluster, terminal, run)
   addDownCommand(cluster, terminal, run)
   addHealthCommand(cluster, terminal, run)
+  addBalanceCommand(cluster, terminal, run)
 }

@@ -105,13 +105,13 @@ export async function withClient<T>(
   options: CommonOptions,
   terminal: Terminal,
   task: (client: Client) => Promise<T>,
-  { warnsOfStaleMetadata = true } = {},
+  { warnsOfStaleMetadata = true, closesOnInterrupt = true } = {},
 ): Promise<T> {
   const target = resolveTarget(options, terminal)
   const { onlyReads = false } = options
   if (!onlyReads) reportProfile(target, terminal)
   try {
-    return await withClientOf(target, { options, terminal, warnsOfStaleMetadata }, task)
+    return await withClientOf(target, { options, terminal, warnsOfStaleMetadata, closesOnInterrupt }, task)
   } catch (thrown) {
     if (onlyReads && !terminal.interrupted.aborted) reportProfile(target, terminal)
     throw thrown
@@ -124,7 +124,13 @@ async function withClientOf<T>(
     options: flags,
     terminal,
     warnsOfStaleMetadata,
-  }: { readonly options: CommonOptions; readonly terminal: Terminal; readonly warnsOfStaleMetadata: boolean },
+    closesOnInterrupt,
+  }: {
+    readonly options: CommonOptions
+    readonly terminal: Terminal
+    readonly warnsOfStaleMetadata: boolean
+    readonly closesOnInterrupt: boolean
+  },
   task: (client: Client) => Promise<T>,
 ): Promise<T> {
   const { options, env } =
@@ -142,7 +148,7 @@ async function withClientOf<T>(
     client.close({ timeoutMs: CLOSE_AFTER_SIGINT_TIMEOUT_MS }).catch(() => {})
   }
   const { interrupted } = terminal
-  interrupted.addEventListener('abort', interrupt, { once: true })
+  if (closesOnInterrupt) interrupted.addEventListener('abort', interrupt, { once: true })
   try {
     interrupted.throwIfAborted()
     return await (warnsOfStaleMetadata ? withStaleMetadataWarning(client, terminal, task) : task(client))

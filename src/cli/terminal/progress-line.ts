@@ -17,17 +17,19 @@ export class ProgressLine {
 
   /** Prints a permanent line above the progress line. */
   printLine(line: string): void {
-    if (this.#redrawTimer !== null) this.#clear()
+    this.clear()
     printToStderr(this.#terminal, line)
   }
 
   end(): void {
     if (this.#redrawTimer === null) return
     clearInterval(this.#redrawTimer)
-    this.#clear()
+    this.clear()
   }
 
-  #clear(): void {
+  /** Erases the line until the next redraw, to make way for other output. */
+  clear(): void {
+    if (this.#redrawTimer === null) return
     this.#show('')
     this.#terminal.stderr.write('\r')
   }

@@ -13,7 +13,6 @@ import { alterConfigs } from '../../protocol/configs.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { readMetadataLog } from '../../protocol/metadata-log.ts'
-import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import { changeReplicaRole } from '../../protocol/replica-role.ts'
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
 import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
@@ -67,9 +66,10 @@ import { QuorumAdmin } from './quorum-admin.ts'
 import { QuotaAdmin } from './quota-admin.ts'
 import {
   checkReassignments,
+  listMoves,
   type OngoingReassignment,
   type ReassignmentStarted,
-  toReassignmentResults,
+  startMoves,
   type WantedReplicas,
 } from './reassign-calls.ts'
 import { fetchReplicaStates, type ReplicaState } from './replica-calls.ts'
@@ -369,20 +369,13 @@ export class Admin {
   ): Promise<readonly ReassignmentStarted[]> {
     checkReassignments(partitions)
     const { calls, deadlineMs } = startCall(this.#context, options, 'reassignPartitions')
-    return toReassignmentResults(
-      await sendToController(calls, {
-        api: alterPartitionReassignments,
-        request: { partitions },
-        deadlineMs,
-      }),
-    )
+    return await startMoves(calls, partitions, deadlineMs)
   }
 
   /** Lists the reassignments in progress, at most 10,000. */
   async listReassignments(options: TimeoutOptions = {}): Promise<readonly OngoingReassignment[]> {
     const { calls, deadlineMs } = startCall(this.#context, options, 'listReassignments')
-    return (await sendToController(calls, { api: listPartitionReassignments, request: {}, deadlineMs }))
-      .partitions
+    return await listMoves(calls, deadlineMs)
   }
 
   /** Lists the topics, sorted by name. `__consumer_offsets` is included only with `internal: true`. */

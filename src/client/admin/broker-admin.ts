@@ -2,7 +2,6 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts'
 import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
-import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
@@ -18,11 +17,10 @@ import {
 import { awaitPropagation, sendMutation, sendToController } from './controller-requests.ts'
 import { type DrainPlan, drainPlan } from './drain-plan.ts'
 import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
-import { type ReassignmentStarted, toReassignmentResults } from './reassign-calls.ts'
+import { CONCURRENT_MOVES_MAX } from './moves/follow-moves.ts'
+import { listMoves, type ReassignmentStarted, startMoves } from './reassign-calls.ts'
 
 const DRAIN_REASSIGNMENTS_DEFAULT = 100
-/** The most reassignments that fit into one request. */
-const DRAIN_REASSIGNMENTS_MAX = 10_000
 
 /** The options of `brokers.drain`. */
 export interface DrainOptions extends TimeoutOptions {
@@ -128,17 +126,13 @@ export class BrokerAdmin {
       ...rest
     } = requireObject(options, 'brokers.drain')
     requireNonNegativeInteger(drainedBrokerId, 'brokers.drain: the broker')
-    if (!Number.isInteger(movesMax) || movesMax < 0 || movesMax > DRAIN_REASSIGNMENTS_MAX) {
-      const detail = `brokers.drain: movesMax must be a whole number from 0 to ${DRAIN_REASSIGNMENTS_MAX}, got ${showValue(movesMax)}.`
+    if (!Number.isInteger(movesMax) || movesMax < 0 || movesMax > CONCURRENT_MOVES_MAX) {
+      const detail = `brokers.drain: movesMax must be a whole number from 0 to ${CONCURRENT_MOVES_MAX}, got ${showValue(movesMax)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     const { calls, deadlineMs } = startCall(this.#context, rest, 'brokers.drain')
     if (movesMax > 0) await setCordoned(calls, { brokerId: drainedBrokerId, cordoned: true }, deadlineMs)
-    const { partitions: ongoingReassignments } = await sendToController(calls, {
-      api: listPartitionReassignments,
-      request: {},
-      deadlineMs,
-    })
+    const ongoingReassignments = await listMoves(calls, deadlineMs)
     const { brokers, topics, hidesTopics } = await calls.metadata(null, deadlineMs)
     if (!brokers.some(({ brokerId }) => brokerId === drainedBrokerId))
       throw unknownBrokerError(drainedBrokerId, brokers)
@@ -152,9 +146,7 @@ export class BrokerAdmin {
     const plan = drainPlan({ drainedBrokerId, brokers, topics, ongoingReassignments })
     const partitions = plan.moves.slice(0, Math.max(0, movesMax - plan.underWay))
     if (partitions.length === 0) return { ...plan, results: [] }
-    const request = { partitions }
-    const response = await sendToController(calls, { api: alterPartitionReassignments, request, deadlineMs })
-    return { ...plan, results: toReassignmentResults(response) }
+    return { ...plan, results: await startMoves(calls, partitions, deadlineMs) }
   }
 
   /**

@@ -1,9 +1,15 @@
 import type { ClientContext } from '../cluster/client-context.ts'
+import { startCall } from './admin-call.ts'
+import type { TimeoutOptions } from './admin-options.ts'
+import { type BalanceOptions, balanceCluster } from './balance/balance-cluster.ts'
+import { balancePlan } from './balance/balance-plan.ts'
+import type { BalancePlan, BalanceResult } from './balance/balance-types.ts'
+import { readBalanceInput } from './balance/read-balance-input.ts'
 import { type ClusterHealthOptions, checkHealth } from './health/check-health.ts'
 import type { ClusterHealth } from './health/health-report.ts'
 
 /**
- * Checks the cluster as a whole: `client.admin.cluster`.
+ * Checks and balances the cluster as a whole: `client.admin.cluster`.
  * @example
  * ```ts
  * import { createClient } from 'vltava/client'
@@ -11,6 +17,8 @@ import type { ClusterHealth } from './health/health-report.ts'
  * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
  * const { status, problems } = await client.admin.cluster.health({ waitMs: 60_000 })
  * for (const { message, advice } of problems) console.log(`${status}: ${message}. ${advice}`)
+ *
+ * if (status === 'healthy') await client.admin.cluster.balance({ throttleBytesPerSecond: 50 * 1024 * 1024 })
  * ```
  */
 export class ClusterAdmin {
@@ -28,5 +36,25 @@ export class ClusterAdmin {
    */
   health(options: ClusterHealthOptions = {}): Promise<ClusterHealth> {
     return checkHealth(this.#context, options)
+  }
+
+  /**
+   * Returns what `balance` would do now, and changes nothing.
+   * @throws VltavaError TOPIC_AUTHORIZATION_FAILED if ACLs hide a topic; CONNECTION_FAILED or REQUEST_TIMED_OUT if a broker that is
+   * not fenced does not respond; INVALID_ARGUMENT
+   */
+  async planBalance(options: TimeoutOptions = {}): Promise<BalancePlan> {
+    const { context, deadlineMs } = startCall(this.#context, options, 'cluster.planBalance')
+    return balancePlan(await readBalanceInput(context, deadlineMs))
+  }
+
+  /**
+   * Spreads the replicas evenly over the brokers by size and count, and the replicas of each partition over the racks. Then it
+   * spreads the preferred leaders, and elects them. It first waits for reassignments in progress, and resolves when all its own have
+   * ended. At the end it removes the cluster-wide throttle, also one that it did not set. An interrupted call can be repeated.
+   * @throws VltavaError the errors of `planBalance`; REASSIGNMENT_IN_PROGRESS if the moves wait a minute for a broker that is down
+   */
+  balance(options: BalanceOptions = {}): Promise<BalanceResult> {
+    return balanceCluster(this.#context, options)
   }
 }

@@ -1,7 +1,7 @@
-import type { NodeId, PartitionIndex } from '../../model/ids.ts'
+import type { NodeId } from '../../model/ids.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
-import type { OngoingReassignment, WantedReplicas } from './reassign-calls.ts'
+import { type OngoingReassignment, partitionName, type WantedReplicas } from './reassign-calls.ts'
 
 export interface DrainInput {
   readonly drainedBrokerId: NodeId
@@ -37,16 +37,14 @@ export function drainPlan(input: DrainInput): DrainPlan {
   const { drainedBrokerId, topics } = input
   const replicaCounts = countReplicas(input)
   const rackOf = racksByBroker(input)
-  const ongoing = new Map(
-    input.ongoingReassignments.map((move) => [partitionName(move.topic, move.partition), move]),
-  )
+  const ongoing = new Map(input.ongoingReassignments.map((move) => [partitionName(move), move]))
   const moves: WantedReplicas[] = []
   const stuck: StuckPartition[] = []
   let underWay = 0
   for (const { name: topic, partitions } of topics) {
     for (const { partition, replicas } of partitions) {
       if (!replicas.includes(drainedBrokerId)) continue
-      const move = ongoing.get(partitionName(topic, partition))
+      const move = ongoing.get(partitionName({ topic, partition }))
       if (move !== undefined && !move.target.includes(drainedBrokerId)) {
         underWay++
         continue
@@ -68,10 +66,6 @@ export function drainPlan(input: DrainInput): DrainPlan {
     }
   }
   return { moves, underWay, stuck }
-}
-
-function partitionName(topic: string, partition: PartitionIndex): string {
-  return `${topic}/${partition}`
 }
 
 function countReplicas({ drainedBrokerId, brokers, topics }: DrainInput): Map<NodeId, number> {

@@ -1,10 +1,11 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
-import type { alterPartitionReassignments } from '../../protocol/reassign.ts'
+import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { isNonNegativeInteger } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
+import { sendToController } from './controller-requests.ts'
 
 /** The new replicas of one partition, for `admin.reassignPartitions`. */
 export interface WantedReplicas extends TopicPartition {
@@ -32,9 +33,29 @@ export interface OngoingReassignment extends TopicPartition {
   readonly observers: readonly NodeId[]
 }
 
-export function toReassignmentResults(
-  response: ResponseOf<typeof alterPartitionReassignments>,
-): readonly ReassignmentStarted[] {
+export function partitionName({ topic, partition }: TopicPartition): string {
+  return `${topic}/${partition}`
+}
+
+export async function listMoves(
+  calls: ClusterRequests,
+  deadlineMs: number,
+): Promise<readonly OngoingReassignment[]> {
+  return (await sendToController(calls, { api: listPartitionReassignments, request: {}, deadlineMs }))
+    .partitions
+}
+
+/** Starts or cancels reassignments. */
+export async function startMoves(
+  calls: ClusterRequests,
+  partitions: readonly WantedReplicas[],
+  deadlineMs: number,
+): Promise<readonly ReassignmentStarted[]> {
+  const response = await sendToController(calls, {
+    api: alterPartitionReassignments,
+    request: { partitions },
+    deadlineMs,
+  })
   return response.partitions.map(({ error, ...partition }) => {
     return { ...partition, error: error === null ? null : fromWireError(error) }
   })

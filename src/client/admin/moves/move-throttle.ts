@@ -1,11 +1,10 @@
-// The cluster-wide replication throttle of `vltava partition reassign --throttle`.
-import type { AlterBrokerConfigsOptions, ConfigDescription } from '../client/admin/config-calls.ts'
-import type { OngoingReassignment } from '../client/admin/reassign-calls.ts'
-import { THROTTLE_SETTINGS, throttleConfigs } from '../model/reassignment-throttle.ts'
-import { parseQuantity } from './terminal/text-options.ts'
+// The cluster-wide replication throttle of a reassignment or a balance.
+import { THROTTLE_SETTINGS, throttleConfigs } from '../../../model/reassignment-throttle.ts'
+import type { AlterBrokerConfigsOptions, ConfigDescription } from '../config-calls.ts'
+import type { OngoingReassignment } from '../reassign-calls.ts'
 
-/** The minimum throttle in bytes per second; with less, a reassignment would never finish. */
-const BYTES_PER_SECOND_MIN = 1_024
+/** In bytes per second. Below the minimum, a reassignment would never finish. */
+export const THROTTLE_RANGE = { min: 1_024, max: Number.MAX_SAFE_INTEGER - 1 } as const
 
 export interface ThrottleAdmin {
   listReassignments(): Promise<readonly OngoingReassignment[]>
@@ -17,16 +16,6 @@ export interface ThrottleAdmin {
 
 /** The replication throttle was not set (`none`), stays for ongoing reassignments (`kept`), or was just `removed`. */
 export type ThrottleState = 'none' | 'kept' | 'removed'
-
-/** Parses --throttle into bytes per second. */
-export function parseThrottle(text: string): number {
-  return parseQuantity(text, {
-    option: '--throttle',
-    unit: 'bytes',
-    min: BYTES_PER_SECOND_MIN,
-    max: Number.MAX_SAFE_INTEGER - 1,
-  })
-}
 
 /** Sets the cluster-wide leader and follower replication throttles, which apply to replicas being added. */
 export async function setThrottle({ brokers }: ThrottleAdmin, bytesPerSecond: number): Promise<void> {

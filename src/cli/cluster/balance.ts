@@ -1,0 +1,186 @@
+// vltava cluster balance: spreads replicas and preferred leaders evenly over the brokers.
+import type { Command } from 'commander'
+import { copiedReplicas } from '../../client/admin/balance/balance-plan.ts'
+import type { BalancePlan, BalanceProgress, BalanceResult } from '../../client/admin/balance/balance-types.ts'
+import type { StuckPartition } from '../../client/admin/drain-plan.ts'
+import type { Client } from '../../client/client.ts'
+import {
+  AT_ONCE_OPTION,
+  parseAtOnce,
+  parseThrottle,
+  printThrottleState,
+  reportUnmovablePartitions,
+} from '../moves/move-options.ts'
+import { progressBar } from '../moves/progress-bar.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { examples } from '../terminal/help-text.ts'
+import { formatByteSize, formatColumns, formatCount, plural } from '../terminal/output.ts'
+import { ProgressLine } from '../terminal/progress-line.ts'
+import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+
+/** A broker that is down can hold back thousands of partitions; --json lists them all. */
+const LISTED_PARTITIONS_MAX = 10
+const RETRY_ADVICE = 'Run it again when "vltava cluster health" finds the cluster healthy.'
+
+interface BalanceOptions extends CommonOptions {
+  readonly dryRun?: boolean
+  readonly throttle?: string
+  readonly atOnce: string
+}
+
+export function addBalanceCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+  withConnectionOptions(cluster.command('balance'))
+    .description(
+      'spread replicas evenly over the brokers by size, count and rack, such as after adding a broker',
+    )
+    .option('--dry-run', 'only show the moves, and each broker before and after')
+    .option(
+      '--throttle <bytes>',
+      'the most bytes per second that each broker sends and receives for new replicas, such as 50MiB; removed at the end',
+    )
+    .option(...AT_ONCE_OPTION)
+    .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      examples('vltava cluster balance --dry-run', 'vltava cluster balance --throttle 50MiB'),
+    )
+    .action((options: BalanceOptions) => run(() => balance(options, terminal)))
+}
+
+async function balance(options: BalanceOptions, terminal: Terminal): Promise<number> {
+  const movesMax = parseAtOnce(options.atOnce)
+  const throttleBytesPerSecond = options.throttle === undefined ? null : parseThrottle(options.throttle)
+  const isJson = options.json === true
+  if (options.dryRun === true)
+    return showPlan(
+      await withClient(options, terminal, ({ admin }) => admin.cluster.planBalance()),
+      isJson,
+      terminal,
+    )
+  const result = await withClient(
+    options,
+    terminal,
+    (client) => runBalance(client, { movesMax, throttleBytesPerSecond, isJson }, terminal),
+    // After Ctrl-C, the client still has to cancel the moves and remove the throttle.
+    { closesOnInterrupt: false },
+  )
+  if (isJson) printJson(terminal, result)
+  return reportResult(result, terminal)
+}
+
+function showPlan(plan: BalancePlan, isJson: boolean, terminal: Terminal): number {
+  if (isJson) printJson(terminal, plan)
+  else {
+    const moves = plan.moves.map(({ topic, partition, from, replicas, bytes }) => [
+      `${topic}/${partition}`,
+      from.join(','),
+      replicas.join(','),
+      formatByteSize(bytes),
+    ])
+    if (moves.length > 0)
+      terminal.stdout.write(`${formatColumns([['PARTITION', 'FROM', 'TO', 'COPIES'], ...moves])}\n\n`)
+    terminal.stdout.write(brokerTable(plan))
+  }
+  reportStaying(plan.skipped, terminal)
+  if (plan.underWay > 0)
+    printToStderr(
+      terminal,
+      `The plan assumes the end of ${plural(plan.underWay, 'reassignment')} in progress.`,
+    )
+  printToStderr(terminal, plan.moves.length === 0 ? nothingToMove(plan) : `Would ${describeMoves(plan)}.`)
+  return plan.skipped.length > 0 ? EXIT.failed : EXIT.done
+}
+
+async function runBalance(
+  { admin }: Client,
+  wanted: {
+    readonly movesMax: number
+    readonly throttleBytesPerSecond: number | null
+    readonly isJson: boolean
+  },
+  terminal: Terminal,
+): Promise<BalanceResult> {
+  const { isJson, ...limits } = wanted
+  let latest: BalanceProgress | null = null
+  const line = new ProgressLine(terminal, () => (latest === null ? '' : progressText(latest)))
+  const onProgress = (progress: BalanceProgress): void => {
+    const { plan, underWay } = progress
+    if (plan === null && latest === null)
+      line.printLine(`Waiting for ${plural(underWay, 'reassignment')} in progress.`)
+    if (plan !== null && plan !== latest?.plan) {
+      line.clear()
+      if (!isJson) terminal.stdout.write(brokerTable(plan))
+      if (plan.moves.length > 0) line.printLine(`Starting to ${describeMoves(plan)}.`)
+    }
+    latest = progress
+  }
+  try {
+    return await admin.cluster.balance({ ...limits, onProgress, signal: terminal.interrupted })
+  } catch (error) {
+    if (latest !== null) line.printLine(await describeStop(admin))
+    throw error
+  } finally {
+    line.end()
+  }
+}
+
+async function describeStop(admin: Client['admin']): Promise<string> {
+  const ongoing = await admin.listReassignments({ timeoutMs: 3_000 }).catch(() => null)
+  return ongoing?.length === 0
+    ? 'Stopped. Finished moves stay, the others were cancelled, and no throttle is left. Run it again to continue.'
+    : 'Stopped. Some moves may go on, and a throttle stays for them. Run it again to continue and to remove the throttle.'
+}
+
+export function progressText({ plan, movesEnded, bytesEnded, underWay }: BalanceProgress): string {
+  if (plan === null) return `${plural(underWay, 'reassignment')} left`
+  const bytes = totalBytes(plan)
+  // Both count, because a plan may have a few large moves, or many empty ones.
+  const byCount = movesEnded / Math.max(1, plan.moves.length)
+  const bar = progressBar(bytes === 0 ? byCount : (byCount + bytesEnded / bytes) / 2)
+  return `${bar}  ${formatCount(movesEnded)} of ${plural(plan.moves.length, 'move')}, ${formatByteSize(bytesEnded)} of ${formatByteSize(bytes)}`
+}
+
+function reportResult(result: BalanceResult, terminal: Terminal): number {
+  const { moves, failed, skipped, throttle } = result
+  reportStaying([...failed, ...skipped], terminal)
+  printThrottleState(throttle, terminal)
+  const isComplete = failed.length + skipped.length === 0
+  const done = `${formatCount(moves.length - failed.length)} of ${plural(moves.length, 'move')} done.`
+  if (moves.length === 0) printToStderr(terminal, nothingToMove(result))
+  else printToStderr(terminal, `${done} ${isComplete ? 'The cluster is balanced.' : RETRY_ADVICE}`)
+  return isComplete ? EXIT.done : EXIT.failed
+}
+
+function nothingToMove({ skipped }: BalancePlan): string {
+  return skipped.length > 0
+    ? `Nothing can move now. ${RETRY_ADVICE}`
+    : 'Nothing to move: no move would improve the balance.'
+}
+
+function totalBytes({ moves }: BalancePlan): number {
+  return moves.reduce((sum, { bytes }) => sum + bytes, 0)
+}
+
+function describeMoves(plan: BalancePlan): string {
+  const copies = plan.moves.reduce((sum, move) => sum + copiedReplicas(move), 0)
+  const leaders = plan.moves.filter(({ from, replicas }) => from[0] !== replicas[0]).length
+  return `move ${plural(copies, 'replica')} (${formatByteSize(totalBytes(plan))}) and change ${plural(leaders, 'preferred leader')}`
+}
+
+export function brokerTable({ brokers }: BalancePlan): string {
+  const hasRacks = brokers.some(({ rack }) => rack !== null)
+  const rows = brokers.map(({ id, rack, restriction, before, after }) => [
+    restriction === null ? String(id) : `${id} (${restriction})`,
+    ...(hasRacks ? [rack ?? '-'] : []),
+    `${before.replicas} -> ${after.replicas}`,
+    `${formatByteSize(before.bytes)} -> ${formatByteSize(after.bytes)}`,
+    `${before.leaders} -> ${after.leaders}`,
+  ])
+  return `${formatColumns([['BROKER', ...(hasRacks ? ['RACK'] : []), 'REPLICAS', 'SIZE', 'LEADERS'], ...rows])}\n`
+}
+
+function reportStaying(partitions: readonly StuckPartition[], terminal: Terminal): void {
+  reportUnmovablePartitions(partitions.slice(0, LISTED_PARTITIONS_MAX), terminal)
+  const more = partitions.length - LISTED_PARTITIONS_MAX
+  if (more > 0) printToStderr(terminal, `And ${formatCount(more)} more; --json lists them all.`)
+}

@@ -1,0 +1,117 @@
+// Plans the moves that even out a cluster. No I/O, and the same cluster always gives the same plan.
+import type { NodeId } from '../../../model/ids.ts'
+import type { StuckPartition } from '../drain-plan.ts'
+import { partitionName } from '../reassign-calls.ts'
+import type { BalanceMove, BalancePlan, BrokerLoad } from './balance-types.ts'
+import {
+  type BalanceInput,
+  type BalancePartition,
+  type BrokerState,
+  mayGiveUp,
+  meanOf,
+  originalVoters,
+  type PartitionState,
+} from './layout.ts'
+import { spreadLeaders } from './spread-leaders.ts'
+import { spreadReplicas } from './spread-replicas.ts'
+
+type Brokers = ReadonlyMap<NodeId, BrokerState>
+
+export function balancePlan(input: BalanceInput): BalancePlan {
+  const states = input.brokers
+    .map((broker): BrokerState => ({ ...broker, replicas: 0, bytes: 0, leaders: 0 }))
+    .sort((a, b) => a.id - b.id)
+  const byId: Brokers = new Map(states.map((broker) => [broker.id, broker]))
+  const { partitions, skipped } = placePartitions(input, byId)
+  const before = states.map(loadOf)
+  const layout = {
+    brokers: states.filter(mayGiveUp),
+    partitions,
+    meanPartitionBytes: meanOf(
+      input.topics.flatMap((topic) => topic.partitions),
+      ({ bytes }) => bytes,
+    ),
+  }
+  spreadReplicas(layout)
+  for (const partition of partitions) restoreOrder(partition, byId)
+  // Partitions that change anyway are the first to get another preferred leader.
+  const isCopied = (partition: PartitionState): number => Number(addedReplicas(partition) > 0)
+  const copiedFirst = partitions.toSorted((a, b) => isCopied(b) - isCopied(a))
+  spreadLeaders({ ...layout, partitions: copiedFirst })
+  return {
+    brokers: states.map((broker, i) => {
+      const { id, rack, restriction } = broker
+      return { id, rack, restriction, before: before[i]!, after: loadOf(broker) }
+    }),
+    moves: copiedFirst.flatMap((partition) => toMove(partition) ?? []),
+    underWay: input.ongoingReassignments.length,
+    skipped,
+  }
+}
+
+function loadOf({ replicas, bytes, leaders }: BrokerState): BrokerLoad {
+  return { replicas, bytes, leaders }
+}
+
+/** Adds every partition to the load of its brokers, and returns those that may change. */
+function placePartitions(
+  { topics, ongoingReassignments }: BalanceInput,
+  brokers: Brokers,
+): { readonly partitions: readonly PartitionState[]; readonly skipped: readonly StuckPartition[] } {
+  const targets = new Map(ongoingReassignments.map((move) => [partitionName(move), move.target]))
+  const movable: (PartitionState & { readonly rank: number })[] = []
+  const skipped: StuckPartition[] = []
+  for (const { name: topic, partitions } of topics.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
+    for (const original of partitions) {
+      const { partition, bytes, observers } = original
+      const target = targets.get(partitionName({ topic, partition }))
+      const replicas = target ?? original.replicas
+      for (const broker of replicas.flatMap((id) => brokers.get(id) ?? [])) {
+        broker.replicas++
+        broker.bytes += bytes
+      }
+      const voters = originalVoters({ replicas, observers }).flatMap((id) => brokers.get(id) ?? [])
+      if (voters[0] !== undefined) voters[0].leaders++
+      if (target !== undefined) continue
+      const reason = whyPartitionMustStay(original)
+      if (reason !== null) skipped.push({ topic, partition, reason })
+      else movable.push({ topic, original, voters, rank: (partition + 0.5) / partitions.length })
+    }
+  }
+  // The topics take turns in proportion to their partitions, so that a new broker gets its share of each.
+  return { partitions: movable.sort((a, b) => a.rank - b.rank), skipped }
+}
+
+/** A reassignment ends only when all its voters are in sync, so it would wait for a missing one. */
+export function whyPartitionMustStay(partition: Omit<BalancePartition, 'bytes'>): string | null {
+  if (partition.leader === null) return 'it has no leader'
+  const missing = originalVoters(partition).find((id) => !partition.isr.includes(id))
+  return missing === undefined ? null : `its replica on broker ${missing} is not in sync`
+}
+
+/** Puts the replicas that stay back in their places, which the search may have changed, and updates the preferred leader's count. */
+function restoreOrder(partition: PartitionState, brokers: Brokers): void {
+  const { voters, original } = partition
+  const added = voters.filter(({ id }) => !original.replicas.includes(id))
+  const before = originalVoters(original).map((id) => brokers.get(id)!)
+  partition.voters = before.map((broker) => (voters.includes(broker) ? broker : added.shift()!))
+  before[0]!.leaders--
+  partition.voters[0]!.leaders++
+}
+
+function addedReplicas({ voters, original }: PartitionState): number {
+  return voters.filter(({ id }) => !original.replicas.includes(id)).length
+}
+
+function toMove(state: PartitionState): BalanceMove | null {
+  const { partition, replicas: from, observers, bytes } = state.original
+  const voters = state.voters.map(({ id }) => id)
+  const replicas = from.map((id) => (observers.includes(id) ? id : voters.shift()!))
+  if (replicas.every((id, i) => id === from[i])) return null
+  return { topic: state.topic, partition, from, replicas, bytes: bytes * addedReplicas(state) }
+}
+
+/** The number of replicas that a move copies to other brokers; 0 if it only changes the preferred leader. */
+export function copiedReplicas({ from, replicas }: BalanceMove): number {
+  return replicas.filter((id) => !from.includes(id)).length
+}

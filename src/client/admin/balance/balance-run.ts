@@ -1,0 +1,199 @@
+// Carries out one balance. It stores nothing: after an interruption, the next run waits for the moves in progress and plans anew.
+import { VltavaError } from '../../../model/errors.ts'
+import type { NodeId } from '../../../model/ids.ts'
+import { electLeaders } from '../../../protocol/elect-leaders.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import type { PartitionView } from '../../cluster/cluster-view.ts'
+import { sendToController } from '../controller-requests.ts'
+import type { StuckPartition } from '../drain-plan.ts'
+import { followMoves, type MoveRound } from '../moves/follow-moves.ts'
+import { listMoves, type OngoingReassignment, partitionName, startMoves } from '../reassign-calls.ts'
+import { balancePlan, copiedReplicas, whyPartitionMustStay } from './balance-plan.ts'
+import type { BalanceMove, BalancePlan, BalanceProgress } from './balance-types.ts'
+import { originalVoters } from './layout.ts'
+import { readBalanceInput } from './read-balance-input.ts'
+
+/** Limits the topics of one metadata request, and the size of one metadata batch. */
+const MOVES_PER_REQUEST_MAX = 500
+const CONCURRENT_ELECTIONS = 20
+/** How long all moves may wait for a broker that is down before the run gives up. A restart takes less. */
+const BLOCKED_MAX_MS = 60_000
+const CHANGED_MEANWHILE = 'something else changed or deleted it during the balance'
+
+export interface BalanceRunOptions {
+  readonly movesMax: number
+  /** For each request. */
+  readonly timeoutMs: number
+  readonly onProgress: ((progress: BalanceProgress) => void) | null
+}
+
+export class BalanceRun {
+  readonly #context: ClientContext
+  readonly #options: BalanceRunOptions
+  /** The moves that were sent and have not been seen to end, by partition name. */
+  readonly #started = new Map<string, BalanceMove>()
+  readonly #refusals = new Map<string, string>()
+  #plan: BalancePlan | null = null
+  #nextMove = 0
+  #bytesTaken = 0
+  #blockedSinceMs: number | null = null
+
+  constructor(context: ClientContext, options: BalanceRunOptions) {
+    this.#context = context
+    this.#options = options
+  }
+
+  /** Whether this run started that reassignment. */
+  owns(move: OngoingReassignment): boolean {
+    return isSame(this.#started.get(partitionName(move))?.replicas ?? [], move.target)
+  }
+
+  /** @param first the plan for the cluster as it is now */
+  async run(first: BalancePlan): Promise<BalancePlan & { readonly failed: readonly StuckPartition[] }> {
+    let plan = first
+    if (plan.underWay > 0) {
+      await this.#follow()
+      plan = balancePlan(await readBalanceInput(this.#context, this.#deadlineMs()))
+    }
+    this.#plan = plan
+    await this.#follow()
+    const partitions = await this.#readPartitions(null)
+    await this.#electPreferredLeaders(plan, partitions)
+    const failed = plan.moves
+      .filter((move) => !isSame(partitions.get(partitionName(move))?.replicas ?? [], move.replicas))
+      .map(({ topic, partition }) => {
+        const reason = this.#refusals.get(partitionName({ topic, partition })) ?? CHANGED_MEANWHILE
+        return { topic, partition, reason }
+      })
+    return { ...plan, failed }
+  }
+
+  #deadlineMs(): number {
+    return this.#context.calls.deadlineMs(this.#options.timeoutMs)
+  }
+
+  #follow(): Promise<null> {
+    return followMoves(
+      () => this.#round(),
+      (ms) => this.#context.calls.pause(ms),
+    )
+  }
+
+  async #round(): Promise<MoveRound<null>> {
+    const plan = this.#plan
+    const ongoing = await listMoves(this.#context.calls, this.#deadlineMs())
+    const names = new Set(ongoing.map(partitionName))
+    for (const name of this.#started.keys()) if (!names.has(name)) this.#started.delete(name)
+    this.#options.onProgress?.({
+      plan,
+      movesEnded: this.#nextMove - this.#started.size,
+      bytesEnded: [...this.#started.values()].reduce((sum, { bytes }) => sum - bytes, this.#bytesTaken),
+      underWay: ongoing.length,
+    })
+    const left = plan === null ? ongoing.length : plan.moves.length - this.#nextMove + this.#started.size
+    if (left === 0) return { outcome: null }
+    const batch = this.#takeMoves(this.#options.movesMax - ongoing.length)
+    if (batch.length > 0) await this.#start(batch)
+    else await this.#throwIfBlocked(ongoing)
+    return { left }
+  }
+
+  /** Changes of the preferred leader end at once, so they need no free slot. */
+  #takeMoves(freeSlots: number): readonly BalanceMove[] {
+    const batch: BalanceMove[] = []
+    let slots = freeSlots
+    while (batch.length < MOVES_PER_REQUEST_MAX) {
+      const move = this.#plan?.moves[this.#nextMove]
+      if (move === undefined || (copiedReplicas(move) > 0 && slots-- <= 0)) break
+      batch.push(move)
+      this.#nextMove++
+      this.#bytesTaken += move.bytes
+    }
+    return batch
+  }
+
+  /** The plan may be hours old, and must not undo what an operator has done to a partition since. */
+  async #start(batch: readonly BalanceMove[]): Promise<void> {
+    this.#blockedSinceMs = null
+    const partitions = await this.#readPartitions([...new Set(batch.map(({ topic }) => topic))])
+    const valid = batch.filter((move) => {
+      const now = partitions.get(partitionName(move))
+      const isAsPlanned =
+        now !== undefined &&
+        isSame(now.replicas, move.from) &&
+        now.observers.every((id) => move.replicas.includes(id))
+      const reason = isAsPlanned ? whyPartitionMustStay(now) : CHANGED_MEANWHILE
+      if (reason !== null) this.#refusals.set(partitionName(move), reason)
+      return reason === null
+    })
+    if (valid.length === 0) return
+    // Note them first, because an aborted request may still take effect.
+    for (const move of valid) this.#started.set(partitionName(move), move)
+    const wanted = valid.map(({ topic, partition, replicas }) => ({ topic, partition, replicas }))
+    for (const result of await startMoves(this.#context.calls, wanted, this.#deadlineMs())) {
+      if (result.error === null) continue
+      this.#started.delete(partitionName(result))
+      this.#refusals.set(partitionName(result), result.error.message)
+    }
+  }
+
+  async #throwIfBlocked(ongoing: readonly OngoingReassignment[]): Promise<void> {
+    const { calls, environment } = this.#context
+    const { brokers } = await calls.metadata([], this.#deadlineMs())
+    const fenced = new Set(brokers.filter((broker) => broker.fenced).map(({ brokerId }) => brokerId))
+    const awaited =
+      this.#plan === null || this.#started.size === 0 ? ongoing : ongoing.filter((move) => this.owns(move))
+    const isBlocked = ({ leader, target, observers }: OngoingReassignment): boolean =>
+      leader === null || originalVoters({ replicas: target, observers }).some((id) => fenced.has(id))
+    const nowMs = environment.clock.monotonicMs()
+    this.#blockedSinceMs =
+      awaited[0] !== undefined && awaited.every(isBlocked) ? (this.#blockedSinceMs ?? nowMs) : null
+    if (this.#blockedSinceMs === null || nowMs - this.#blockedSinceMs < BLOCKED_MAX_MS) return
+    throw new VltavaError(
+      'REASSIGNMENT_IN_PROGRESS',
+      `The move of ${partitionName(awaited[0]!)} has waited ${BLOCKED_MAX_MS / 1_000} s for brokers that are down: [${[...fenced].join(', ')}]. ` +
+        'Start them, or cancel the moves that "vltava partition reassign --list" still shows. Then balance again.',
+    )
+  }
+
+  async #readPartitions(
+    names: readonly string[] | null,
+  ): Promise<ReadonlyMap<string, PartitionView & { readonly topic: string }>> {
+    const { topics } = await this.#context.calls.metadata(names, this.#deadlineMs())
+    const all = topics.flatMap(({ name, partitions }) => partitions.map((one) => ({ ...one, topic: name })))
+    return new Map(all.map((one) => [partitionName(one), one]))
+  }
+
+  /** Covers all partitions, because an interrupted run may have changed preferred leaders too. A refused election changes nothing. */
+  async #electPreferredLeaders(
+    { brokers }: BalancePlan,
+    partitions: ReadonlyMap<string, PartitionView & { readonly topic: string }>,
+  ): Promise<void> {
+    const mayLead = new Set(brokers.filter(({ restriction }) => restriction === null).map(({ id }) => id))
+    const byTopic = new Map<string, number[]>()
+    for (const view of partitions.values()) {
+      const preferred = originalVoters(view)[0]!
+      if (view.leader === preferred || !mayLead.has(preferred) || !view.isr.includes(preferred)) continue
+      if (!byTopic.has(view.topic)) byTopic.set(view.topic, [])
+      byTopic.get(view.topic)!.push(view.partition)
+    }
+    const queue = byTopic.entries()
+    const work = async (): Promise<void> => {
+      for (const [topic, indexes] of queue) {
+        const request = { topic, partitions: indexes, election: 'preferred', replica: null } as const
+        await sendToController(this.#context.calls, {
+          api: electLeaders,
+          request,
+          deadlineMs: this.#deadlineMs(),
+        }).catch((error: unknown) => {
+          if (!(error instanceof VltavaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
+        })
+      }
+    }
+    await Promise.all(Array.from({ length: CONCURRENT_ELECTIONS }, work))
+  }
+}
+
+function isSame(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  return a.length === b.length && a.every((id, i) => id === b[i])
+}

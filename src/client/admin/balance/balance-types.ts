@@ -1,0 +1,69 @@
+import type { NodeId } from '../../../model/ids.ts'
+import type { TopicPartition } from '../../common/topic-partition.ts'
+import type { StuckPartition } from '../drain-plan.ts'
+
+/** What a broker hosts. */
+export interface BrokerLoad {
+  /** The number of replicas, including observers. */
+  readonly replicas: number
+  /** The size of those replicas in bytes, each taken to be as large as the largest replica of its partition. */
+  readonly bytes: number
+  /** The number of partitions whose preferred leader it is. */
+  readonly leaders: number
+}
+
+/** A broker before and after a balance. */
+export interface BrokerBalance {
+  /** The node id of the broker. */
+  readonly id: NodeId
+  /** The broker's `broker.rack`; null if it has none. */
+  readonly rack: string | null
+  /** Why it gets no replicas; null if it may. Replicas move off a `full` broker, but stay on the others. */
+  readonly restriction: 'fenced' | 'cordoned' | 'full' | null
+  /** Its load once the reassignments in progress have ended. */
+  readonly before: BrokerLoad
+  /** Its load after the planned moves. */
+  readonly after: BrokerLoad
+}
+
+/** A planned change of one partition. */
+export interface BalanceMove extends TopicPartition {
+  /** The current replicas, the preferred leader first. */
+  readonly from: readonly NodeId[]
+  /** The new replicas. If only their order differs, just the preferred leader changes. */
+  readonly replicas: readonly NodeId[]
+  /** The bytes to copy. */
+  readonly bytes: number
+}
+
+/** The result of `cluster.planBalance`. */
+export interface BalancePlan {
+  /** All brokers, sorted by id. */
+  readonly brokers: readonly BrokerBalance[]
+  /** The changes, in the order in which they start; empty if the cluster is balanced. */
+  readonly moves: readonly BalanceMove[]
+  /** The number of reassignments that are in progress already. The plan does not change those partitions. */
+  readonly underWay: number
+  /** The partitions that the plan leaves alone, because they lack a leader or an in-sync replica. */
+  readonly skipped: readonly StuckPartition[]
+}
+
+/** How far `cluster.balance` is. */
+export interface BalanceProgress {
+  /** The plan; null while the call waits for earlier reassignments. */
+  readonly plan: BalancePlan | null
+  /** The planned moves that have ended, also by failing. */
+  readonly movesEnded: number
+  /** The bytes of those moves. */
+  readonly bytesEnded: number
+  /** The number of reassignments in progress in the cluster. */
+  readonly underWay: number
+}
+
+/** The result of `cluster.balance`: its plan, and how that went. */
+export interface BalanceResult extends BalancePlan {
+  /** The planned moves that did not happen. Calling `balance` again plans around their causes. */
+  readonly failed: readonly StuckPartition[]
+  /** The cluster-wide throttle: there was `none`, it was `removed`, or it is `kept` for reassignments that others started. */
+  readonly throttle: 'none' | 'kept' | 'removed'
+}

@@ -1,0 +1,60 @@
+// The planner's input, and the working copy of it in which replicas are moved.
+import type { NodeId } from '../../../model/ids.ts'
+import type { PartitionView } from '../../cluster/cluster-view.ts'
+import type { OngoingReassignment } from '../reassign-calls.ts'
+import type { BrokerBalance } from './balance-types.ts'
+
+export interface BalanceBroker extends Pick<BrokerBalance, 'id' | 'rack' | 'restriction'> {
+  readonly replicasMax: number
+  /** The bytes that it may gain; Infinity if unknown. */
+  readonly spareBytes: number
+}
+
+export interface BalancePartition
+  extends Pick<PartitionView, 'partition' | 'leader' | 'replicas' | 'isr' | 'observers'> {
+  readonly bytes: number
+}
+
+export interface BalanceInput {
+  readonly brokers: readonly BalanceBroker[]
+  readonly topics: readonly { readonly name: string; readonly partitions: readonly BalancePartition[] }[]
+  readonly ongoingReassignments: readonly OngoingReassignment[]
+}
+
+export interface BrokerState extends BalanceBroker {
+  replicas: number
+  bytes: number
+  leaders: number
+  spareBytes: number
+}
+
+/** A partition that the plan may change. */
+export interface PartitionState {
+  readonly topic: string
+  readonly original: BalancePartition
+  /** The replicas that are not observers, the preferred leader first. Observers stay, as their replacements would be voters. */
+  voters: BrokerState[]
+}
+
+export interface Layout {
+  /** The brokers that may give up replicas, sorted by id. */
+  readonly brokers: readonly BrokerState[]
+  readonly partitions: readonly PartitionState[]
+  /** The mean size of all partitions. */
+  readonly meanPartitionBytes: number
+}
+
+export function mayGiveUp({ restriction }: BalanceBroker): boolean {
+  return restriction === null || restriction === 'full'
+}
+
+export function originalVoters({
+  replicas,
+  observers,
+}: Pick<BalancePartition, 'replicas' | 'observers'>): readonly NodeId[] {
+  return replicas.filter((id) => !observers.includes(id))
+}
+
+export function meanOf<T>(items: readonly T[], value: (item: T) => number): number {
+  return items.reduce((sum, item) => sum + value(item), 0) / Math.max(1, items.length)
+}
