@@ -69,6 +69,8 @@ async function tour(page: Page, killBroker: () => void): Promise<void> {
     await page.goto(consoleUrl(CLUSTER, `/topics/orders/${tab}`))
     await shoot(page, tab, 700)
   }
+  await page.goto(consoleUrl(CLUSTER, '/brokers/2'))
+  await shoot(page, 'broker', 900)
   await page.goto(consoleUrl(CLUSTER))
   await sleep(CHART_MS)
   killBroker()
