@@ -8,9 +8,9 @@ import {
   type BalancePartition,
   type BrokerState,
   mayGiveUp,
-  meanOf,
   originalVoters,
   type PartitionState,
+  partitionWeigher,
 } from './layout.ts'
 import { spreadLeaders } from './spread-leaders.ts'
 import { spreadReplicas } from './spread-replicas.ts'
@@ -19,19 +19,12 @@ type Brokers = ReadonlyMap<NodeId, BrokerState>
 
 export function balancePlan(input: BalanceInput): BalancePlan {
   const states = input.brokers
-    .map((broker): BrokerState => ({ ...broker, replicas: 0, bytes: 0, leaders: 0 }))
+    .map((broker): BrokerState => ({ ...broker, replicas: 0, bytes: 0, weight: 0, leaders: 0 }))
     .sort((a, b) => a.id - b.id)
   const byId: Brokers = new Map(states.map((broker) => [broker.id, broker]))
   const { partitions, skipped } = placePartitions(input, byId)
   const before = states.map(loadOf)
-  const layout = {
-    brokers: states.filter(mayGiveUp),
-    partitions,
-    meanPartitionBytes: meanOf(
-      input.topics.flatMap((topic) => topic.partitions),
-      ({ bytes }) => bytes,
-    ),
-  }
+  const layout = { brokers: states.filter(mayGiveUp), partitions }
   spreadReplicas(layout)
   for (const partition of partitions) restoreOrder(partition, byId)
   // Partitions that change anyway are the first to get another preferred leader.
@@ -55,27 +48,31 @@ function loadOf({ replicas, bytes, leaders }: BrokerState): BrokerLoad {
 
 /** Adds every partition to the load of its brokers, and returns those that may change. */
 function placePartitions(
-  { topics, ongoingReassignments }: BalanceInput,
+  input: BalanceInput,
   brokers: Brokers,
 ): { readonly partitions: readonly PartitionState[]; readonly skipped: readonly StuckPartition[] } {
+  const { topics, ongoingReassignments } = input
+  const weigh = partitionWeigher(input)
   const targets = new Map(ongoingReassignments.map((move) => [partitionName(move), move.target]))
   const movable: (PartitionState & { readonly rank: number })[] = []
   const skipped: StuckPartition[] = []
   for (const { name: topic, partitions } of topics.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
     for (const original of partitions) {
       const { partition, bytes, observers } = original
+      const weight = weigh(bytes)
       const target = targets.get(partitionName({ topic, partition }))
       const replicas = target ?? original.replicas
       for (const broker of replicas.flatMap((id) => brokers.get(id) ?? [])) {
         broker.replicas++
         broker.bytes += bytes
+        broker.weight += weight
       }
       const voters = originalVoters({ replicas, observers }).flatMap((id) => brokers.get(id) ?? [])
       if (voters[0] !== undefined) voters[0].leaders++
       if (target !== undefined) continue
       const reason = whyPartitionMustStay(original)
       if (reason !== null) skipped.push({ topic, partition, reason })
-      else movable.push({ topic, original, voters, rank: (partition + 0.5) / partitions.length })
+      else movable.push({ topic, original, weight, voters, rank: (partition + 0.5) / partitions.length })
     }
   }
   // The topics take turns in proportion to their partitions, so that a new broker gets its share of each.

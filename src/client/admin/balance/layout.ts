@@ -4,6 +4,11 @@ import type { PartitionView } from '../../cluster/cluster-view.ts'
 import type { OngoingReassignment } from '../reassign-calls.ts'
 import type { BrokerBalance } from './balance-types.ts'
 
+/** Below this mean size, a few records must not outweigh the counts. */
+const UNIT_BYTES_MIN = 64 * 1024
+/** Lighter partitions are only counted. Otherwise a broker with one huge partition would trade thousands of them for tinier ones. */
+const WEIGHT_MIN = 0.1
+
 export interface BalanceBroker extends Pick<BrokerBalance, 'id' | 'rack' | 'restriction'> {
   readonly replicasMax: number
   /** The bytes that it may gain; Infinity if unknown. */
@@ -24,6 +29,8 @@ export interface BalanceInput {
 export interface BrokerState extends BalanceBroker {
   replicas: number
   bytes: number
+  /** The sum of its replicas' weights. */
+  weight: number
   leaders: number
   spareBytes: number
 }
@@ -32,6 +39,8 @@ export interface BrokerState extends BalanceBroker {
 export interface PartitionState {
   readonly topic: string
   readonly original: BalancePartition
+  /** Its size for the search; see `partitionWeigher`. */
+  readonly weight: number
   /** The replicas that are not observers, the preferred leader first. Observers stay, as their replacements would be voters. */
   voters: BrokerState[]
 }
@@ -40,8 +49,16 @@ export interface Layout {
   /** The brokers that may give up replicas, sorted by id. */
   readonly brokers: readonly BrokerState[]
   readonly partitions: readonly PartitionState[]
-  /** The mean size of all partitions. */
-  readonly meanPartitionBytes: number
+}
+
+/** Returns the function that converts a size in bytes to a weight, where the mean partition weighs 1. */
+export function partitionWeigher({ topics }: BalanceInput): (bytes: number) => number {
+  const all = topics.flatMap(({ partitions }) => partitions)
+  const unitBytes = Math.max(
+    UNIT_BYTES_MIN,
+    meanOf(all, ({ bytes }) => bytes),
+  )
+  return (bytes) => (bytes < WEIGHT_MIN * unitBytes ? 0 : bytes / unitBytes)
 }
 
 export function mayGiveUp({ restriction }: BalanceBroker): boolean {

@@ -1,13 +1,11 @@
 // Spreads replicas by local search. A move is made if it improves the rack spread of its partition, or keeps that spread and lowers
 //
-//   the sum over the brokers of  replicas² + size²,   with sizes counted in mean partitions.
+//   the sum over the brokers of  replicas² + weight²,   where the weight is the size in mean partitions.
 //
 // So large partitions even out the bytes, and empty ones the counts. Every move lowers that measure, so the search ends. It ends
 // where no move is left, which depends on the layout alone: planning again finds nothing.
 import { type BrokerState, type Layout, mayGiveUp, meanOf, type PartitionState } from './layout.ts'
 
-/** Below this mean size, a few records must not outweigh the counts. */
-const UNIT_BYTES_MIN = 64 * 1024
 /** A move must narrow the gap between two brokers by this part of its size, or it is not worth copying. */
 const COPY_COST = 0.1
 
@@ -32,8 +30,7 @@ interface Search {
   readonly targets: readonly BrokerState[]
   /** As in the placement of new partitions, racks are a goal only if every broker has one. */
   readonly repairsRacks: boolean
-  readonly unitBytes: number
-  readonly meanBytes: number
+  readonly meanWeight: number
   readonly meanReplicas: number
 }
 
@@ -45,12 +42,11 @@ interface Move {
   readonly gain: number
 }
 
-export function spreadReplicas({ brokers, partitions, meanPartitionBytes }: Layout): void {
+export function spreadReplicas({ brokers, partitions }: Layout): void {
   const search: Search = {
     targets: brokers.filter(({ restriction }) => restriction === null),
     repairsRacks: brokers.every(({ rack }) => rack !== null),
-    unitBytes: Math.max(UNIT_BYTES_MIN, meanPartitionBytes),
-    meanBytes: meanOf(brokers, ({ bytes }) => bytes),
+    meanWeight: meanOf(brokers, ({ weight }) => weight),
     meanReplicas: meanOf(brokers, ({ replicas }) => replicas),
   }
   if (partitions.every((partition) => bestMove(search, partition, WORTH_STARTING) === null)) return
@@ -68,13 +64,13 @@ export function spreadReplicas({ brokers, partitions, meanPartitionBytes }: Layo
 }
 
 function bestMove(search: Search, partition: PartitionState, rule: Rule): Move | null {
-  const { targets, repairsRacks, unitBytes, meanBytes, meanReplicas } = search
-  const { voters, original } = partition
-  const size = original.bytes / unitBytes
-  const cost = size * (COPY_COST * size + (rule.sizeTolerance * meanBytes) / unitBytes)
-  const excess = ({ bytes, replicas }: BrokerState): number =>
-    (size * (bytes - meanBytes)) / unitBytes + replicas - meanReplicas
-  const halfStep = (size * size + 1) / 2
+  const { targets, repairsRacks, meanWeight, meanReplicas } = search
+  const { voters, weight } = partition
+  const cost = weight * (COPY_COST * weight + rule.sizeTolerance * meanWeight)
+  // Each of the two brokers adds its own part to the gain, which is half the decrease of the measure.
+  const excess = (broker: BrokerState): number =>
+    weight * (broker.weight - meanWeight) + broker.replicas - meanReplicas
+  const halfStep = (weight * weight + 1) / 2
   let best: Move | null = null
   for (const from of voters) {
     if (!mayGiveUp(from)) continue
@@ -116,6 +112,7 @@ function applyMove(partition: PartitionState, { from, to }: Move): void {
   ] as const) {
     broker.replicas += sign
     broker.bytes += sign * bytes
+    broker.weight += sign * partition.weight
     broker.spareBytes -= sign * bytes
   }
 }
