@@ -14,11 +14,15 @@ export class RateLimitedLog {
     this.#log = log
   }
 
-  /** @param kind the rate-limit key; must come from a fixed set, never from input */
-  warn(event: string, fields: LogFields, kind: string = event): void {
+  /**
+   * @param kind the rate-limit key; must come from a fixed set, never from input
+   * @returns whether the warning was logged
+   */
+  warn(event: string, fields: LogFields, kind: string = event): boolean {
     const nowMs = this.#clock.monotonicMs()
-    if (nowMs < (this.#nextAllowedMs.get(kind) ?? nowMs)) return
+    if (nowMs < (this.#nextAllowedMs.get(kind) ?? nowMs)) return false
     this.#nextAllowedMs.set(kind, nowMs + INTERVAL_MS)
     this.#log.warn(event, fields)
+    return true
   }
 }

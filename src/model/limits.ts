@@ -154,6 +154,8 @@ export const NODES_MAX = 1_000
 /** Named listeners of a node, per protocol. Every heartbeat carries their addresses. */
 export const LISTENERS_MAX = 8
 export const LISTENER_NAME_MAX_CHARACTERS = 50
+/** The IP addresses of Kafka clients that a broker remembers to detect unreachable advertised addresses; about 200 bytes each. */
+export const KAFKA_OBSERVED_CLIENTS_MAX = 10_000
 /** An advertised URL or host:port, as the metadata stores it. */
 export const ADDRESS_MAX_CHARACTERS = 500
 /** Logs that one heartbeat reports as truncated after an unclean shutdown; after a power loss this can be all of them. */

@@ -457,7 +457,7 @@ export class Admin {
       [],
       deadlineMs,
     )
-    const cluster = { clusterId, controllerId, brokers }
+    const cluster = { clusterId, controllerId, brokers: brokers.map(({ listener: _, ...broker }) => broker) }
     return controllerId === null ? { isStale: true, reachableBrokers, ...cluster } : cluster
   }
 

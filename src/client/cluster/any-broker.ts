@@ -8,8 +8,8 @@ import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import { type CallAbort, neverAborted } from '../common/abort.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { stripPeriod } from '../common/options.ts'
+import type { BrokerAddress } from './address-hint.ts'
 import type { ClusterView, MetadataResponse } from './cluster-view.ts'
-import type { BrokerAddress } from './connections.ts'
 import { isAuthenticationError, retryAction } from './retry.ts'
 
 export type BrokerRequest<T, C = Connection> = (connection: C, timeoutMs: number) => Promise<T>

@@ -12,15 +12,10 @@ import { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { groupChanged } from '../../protocol/groups/membership.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
+import { type BrokerAddress, withAddressHint } from './address-hint.ts'
 import { ClientLogin } from './client-login.ts'
 import type { MetadataChange } from './cluster-view.ts'
 import { retryDelayMs } from './retry.ts'
-
-export interface BrokerAddress {
-  readonly url: string
-  /** The broker expected at the URL; null for a bootstrap server, which may be any broker. */
-  readonly brokerId: NodeId | null
-}
 
 export interface ConnectionsOptions {
   readonly environment: ClientEnvironment
@@ -103,12 +98,17 @@ export class Connections {
       entry.dialInProgress ??= this.#dial(entry).finally(() => {
         entry.dialInProgress = null
       })
-      await entry.dialInProgress
+      try {
+        await entry.dialInProgress
+      } catch (error) {
+        throw entry.nodeId === brokerId ? error : withAddressHint(error, address)
+      }
     }
     const { connection, nodeId } = entry
     if (connection !== null && (brokerId === null || nodeId === brokerId)) return connection
     const reason = connection === null ? 'it closed the connection at once' : `node ${nodeId} answered`
-    throw new VltavaError('CONNECTION_FAILED', `${url} should be broker ${brokerId}, but ${reason}.`)
+    const error = new VltavaError('CONNECTION_FAILED', `${url} should be broker ${brokerId}, but ${reason}.`)
+    throw nodeId === brokerId ? error : withAddressHint(error, address)
   }
 
   /** Resolves once all connections are closed; requests in flight fail. */

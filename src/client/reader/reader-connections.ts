@@ -2,10 +2,10 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { hello } from '../../protocol/hello.ts'
+import { type BrokerAddress, withAddressHint } from '../cluster/address-hint.ts'
 import { CLIENT_SOFTWARE } from '../cluster/client-init.ts'
 import { ClientLogin } from '../cluster/client-login.ts'
 import type { ClusterView, MetadataChange } from '../cluster/cluster-view.ts'
-import type { BrokerAddress } from '../cluster/connections.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
 import { ReaderConnection } from './reader-connection.ts'
@@ -17,6 +17,8 @@ interface PoolEntry {
   nodeId?: NodeId
   opening?: Promise<ReaderConnection>
   hasFailed?: boolean
+  /** The node that an earlier connection found at this address. */
+  readonly lastNodeId?: NodeId | undefined
 }
 
 export class ReaderConnections {
@@ -59,14 +61,18 @@ export class ReaderConnections {
     const { url, brokerId } = address
     let entry = this.#entries.get(url)
     if (entry?.opening === undefined || entry.hasFailed || entry.connection?.isOpen === false) {
-      entry = {}
+      entry = { lastNodeId: entry?.nodeId ?? entry?.lastNodeId }
       entry.opening = this.#open(url, entry)
       this.#entries.set(url, entry)
     }
-    const connection = await entry.opening!
-    if (brokerId === null || entry.nodeId === brokerId) return connection
-    const detail = `${url} should be broker ${brokerId}, but node ${entry.nodeId} answered.`
-    throw new VltavaError('CONNECTION_FAILED', detail)
+    try {
+      const connection = await entry.opening!
+      if (brokerId === null || entry.nodeId === brokerId) return connection
+      const detail = `${url} should be broker ${brokerId}, but node ${entry.nodeId} answered.`
+      throw new VltavaError('CONNECTION_FAILED', detail)
+    } catch (error) {
+      throw entry.lastNodeId === brokerId ? error : withAddressHint(error, address)
+    }
   }
 
   async close(): Promise<void> {

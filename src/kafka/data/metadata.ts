@@ -39,7 +39,12 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices):
     await Promise.all(creating)
     const response = (): Response => buildResponse(broker, call, { errorsByName, ids })
     await broker.metadataDelay.whenFailoversComplete((nodeId) => listsNodeAsLeader(response(), nodeId))
-    return response()
+    const final = response()
+    call.connection.onAddressesGiven?.({
+      brokers: kafkaBrokers(broker, call.connection),
+      leadsRequestedTopic: !wantsAllTopics(call) && listsNodeAsLeader(final, broker.nodeId),
+    })
+    return final
   })
 }
 

@@ -33,6 +33,7 @@ export interface KafkaConnectionOptions {
   readonly dispatch: Pick<Dispatcher, 'serve'>
   readonly brokerAddress: KafkaAddress
   readonly listener: ClientListener
+  readonly onAddressesGiven?: KafkaClientConnection['onAddressesGiven']
   readonly onReject: (reason: CloseReason) => void
 }
 
@@ -48,6 +49,7 @@ export class KafkaConnection implements KafkaClientConnection {
   readonly tls: TlsInfo | null
   readonly brokerAddress: KafkaAddress
   readonly listener: ClientListener
+  readonly onAddressesGiven: KafkaClientConnection['onAddressesGiven']
   login: Login = ANONYMOUS
   readonly #stream: FrameStream
   readonly #output: ResponseOutput
@@ -73,6 +75,7 @@ export class KafkaConnection implements KafkaClientConnection {
     this.tls = stream.tls ?? null
     this.brokerAddress = options.brokerAddress
     this.listener = options.listener
+    this.onAddressesGiven = options.onAddressesGiven
     this.#stream = stream
     this.#output = {
       remoteAddress: stream.remoteHost,

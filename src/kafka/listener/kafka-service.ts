@@ -5,6 +5,7 @@ import { remoteIp } from '../../guard/common/remote-ip.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { ClientListener } from '../../model/listeners.ts'
 import type { FrameStream } from '../../net/frame-stream.ts'
+import { AddressAdvisor, isArrival } from './address-advisor.ts'
 import { allHandlers } from './all-handlers.ts'
 import type { CloseReason } from './close-reasons.ts'
 import type { Dispatcher } from './dispatch.ts'
@@ -22,15 +23,21 @@ export class KafkaService {
   readonly #dispatcher: Dispatcher
   readonly #warnings: RateLimitedLog
   readonly #acceptPollSleep: InterruptibleSleep
+  readonly #addressAdvisor: AddressAdvisor
 
   constructor(broker: BrokerNode) {
     this.#broker = broker
     this.#dispatcher = allHandlers(broker.services)
     this.#warnings = new RateLimitedLog(broker.services.environment)
     this.#acceptPollSleep = new InterruptibleSleep(broker.services.environment.clock)
+    this.#addressAdvisor = new AddressAdvisor(broker.services.nodeId, broker.services.environment)
   }
 
-  async accept(stream: FrameStream, brokerAddress: KafkaAddress, listener: ClientListener): Promise<void> {
+  async accept(
+    stream: FrameStream,
+    brokerAddress: KafkaAddress,
+    listener: ClientListener & { readonly port: number },
+  ): Promise<void> {
     const broker = this.#broker
     for (
       let waitedMs = 0;
@@ -52,14 +59,32 @@ export class KafkaService {
       return
     }
     const onReject = (reason: CloseReason): void =>
-      this.#warnings.warn(
+      void this.#warnings.warn(
         'kafka-connection-closed',
         { remoteAddress: stream.remoteHost, ...reason },
         reason.looksLike,
       )
     const { clock } = broker.services.environment
-    const dispatch: Pick<Dispatcher, 'serve'> = { serve: (frame, caller) => entryPoint.serve(frame, caller) }
-    const connection = new KafkaConnection(stream, { clock, dispatch, brokerAddress, listener, onReject })
+    const local = { host: remoteIp({ host: stream.localHost }), port: listener.port }
+    const client = { ip, local, listenerName: listener.name }
+    let hasArrived = false
+    const dispatch: Pick<Dispatcher, 'serve'> = {
+      serve: (frame, caller) => {
+        if (!hasArrived && isArrival(frame)) {
+          hasArrived = true
+          this.#addressAdvisor.onArrival(client)
+        }
+        return entryPoint.serve(frame, caller)
+      },
+    }
+    const connection = new KafkaConnection(stream, {
+      clock,
+      dispatch,
+      brokerAddress,
+      listener,
+      onAddressesGiven: (given) => this.#addressAdvisor.onAddressesGiven(client, given),
+      onReject,
+    })
     const isAnonymous = broker.services.guard.authenticator.mode === 'off' && !connection.tls?.subject
     const entryPoint = isAnonymous
       ? this.#dispatcher
@@ -70,5 +95,6 @@ export class KafkaService {
 
   stop(): void {
     this.#acceptPollSleep.stop()
+    this.#addressAdvisor.stop()
   }
 }

@@ -2,11 +2,19 @@
 
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { NodeId } from '../../model/ids.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { ClientListener } from '../../model/listeners.ts'
 import type { Login } from '../../model/login.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
+
+/** What a Metadata response has given a client. */
+export interface GivenAddresses {
+  readonly brokers: readonly (KafkaAddress & { readonly nodeId: NodeId })[]
+  /** Whether this broker leads a partition of a topic that the client named, so that the client has a reason to come here. */
+  readonly leadsRequestedTopic: boolean
+}
 
 export interface KafkaClientConnection {
   readonly host: string
@@ -14,6 +22,7 @@ export interface KafkaClientConnection {
   /** This broker's address as advertised to this client. */
   readonly brokerAddress: KafkaAddress
   readonly listener: ClientListener
+  readonly onAddressesGiven?: ((given: GivenAddresses) => void) | undefined
   readonly login: Login
   readonly isOpen: boolean
   /** Calls back immediately if already closed. Returns a function that unsubscribes. */

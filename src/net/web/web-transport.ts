@@ -55,6 +55,7 @@ export class WebTransport implements Transport {
       const { host, port } = parseServerUrl(url)
       const { signal, timeoutMs } = options
       if (signal?.aborted === true) throw new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`)
+      const deadlineMs = clock.monotonicMs() + timeoutMs
       const ws = new WebSocket(url, SUBPROTOCOL)
       ws.binaryType = 'arraybuffer'
       // A close event follows every error, but outside browsers an error without a listener is thrown.
@@ -76,11 +77,17 @@ export class WebTransport implements Transport {
         settle()
         resolve(new WebChannel(ws, clock, `${host}:${port}`))
       }
-      ws.onclose = () =>
+      ws.onclose = () => {
+        // A browser does not follow the redirect with which nginx responds to /broker-1 if its location is /broker-1/.
+        if (/\/\/.*\/[^/]+$/.test(url)) {
+          const remainingMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
+          resolve(this.connect(`${url}/`, { ...options, timeoutMs: remainingMs }))
+        }
         fail(
           'no WebSocket was opened, and the browser does not tell why. Check that a broker listens there, and that its setting ' +
             'allowed.origins has the origin of this page.',
         )
+      }
     })
   }
 }

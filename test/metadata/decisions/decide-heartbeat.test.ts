@@ -71,6 +71,21 @@ describe('a heartbeat', () => {
     expect(beat(upgraded, fields).records).toEqual([])
   })
 
+  it('with named listeners -> recorded once no node is too old, and again only when they change', () => {
+    const image = fenced(clusterOf([1, 2]), 1)
+    const named = (address: string) => ({ native: [{ name: 'A', address }], kafka: [] })
+    const fields = { brokerId: 1, listeners: named('ws://one:1') }
+    const mixed = decided(image, beat(image, fields, [2]))
+    expect(mixed.brokers.get(1)).toMatchObject({ fenced: false, listeners: null })
+    const upgraded = decided(mixed, beat(mixed, fields))
+    expect(upgraded.brokers.get(1)).toMatchObject(fields)
+    expect(beat(upgraded, { brokerId: 1, listeners: named('ws://one:1') }).records).toEqual([])
+    for (const listeners of [named('ws://one:2'), null])
+      expect(decided(upgraded, beat(upgraded, { brokerId: 1, listeners })).brokers.get(1)!.listeners).toEqual(
+        listeners,
+      )
+  })
+
   it('of an unknown broker or of another run -> an error that says so', () => {
     const image = clusterOf([1])
     expect(() => beat(image, { brokerId: 2 })).toThrow(

@@ -31,11 +31,14 @@ interface Fixture {
   client(bootstrap: string, options?: Partial<CreateClientOptions>): Client
   /** Runs after the test, in reverse order, before the nodes stop. */
   defer(cleanUp: () => unknown): void
+  /** Runs after the nodes have stopped. */
+  deferPastNodes(cleanUp: () => void): void
 }
 
 /** Nodes and clients that end with each test. */
 export function useNodes(): Fixture {
   const cleanUps: (() => unknown)[] = []
+  const lateCleanUps: (() => void)[] = []
   const fixture: Fixture = {
     nodes: new Nodes(),
     // Filling a journal in the memory file system would take most of each test's time.
@@ -45,6 +48,7 @@ export function useNodes(): Fixture {
       cleanUps.push(() => client.close({ timeoutMs: 0 }))
       return client
     },
+    deferPastNodes: (cleanUp) => void lateCleanUps.push(cleanUp),
     defer: (cleanUp) => void cleanUps.push(cleanUp),
   }
   beforeEach(() => {
@@ -53,6 +57,7 @@ export function useNodes(): Fixture {
   afterEach(async () => {
     for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp()
     await fixture.nodes.stop()
+    for (const cleanUp of lateCleanUps.splice(0)) cleanUp()
   })
   return fixture
 }

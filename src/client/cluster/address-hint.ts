@@ -1,0 +1,25 @@
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+
+export interface BrokerAddress {
+  readonly url: string
+  /** The broker expected at the URL; null for a bootstrap server, which may be any broker. */
+  readonly brokerId: NodeId | null
+  readonly fenced?: boolean
+  /** The named listener that the metadata came from. */
+  readonly listener?: { readonly name: string; readonly isMissing: boolean } | null
+}
+
+/**
+ * Adds the setting to change to a failure to connect to an advertised address. Call it only for an address at which this client
+ * has never found the broker: one that worked before is not the cause.
+ */
+export function withAddressHint(thrown: unknown, { brokerId, fenced, listener }: BrokerAddress): unknown {
+  const { code, message, cause } = toVltavaError(thrown)
+  if (code !== 'CONNECTION_FAILED' || brokerId === null || fenced) return thrown
+  const setting = listener ? `${listener.name} in its advertised.listeners` : 'its advertised.url'
+  const hint = listener?.isMissing
+    ? `has no listener ${listener.name}; add that to its listeners`
+    : `advertises this address; if it is running, set ${setting} to one that this client can reach`
+  return new VltavaError(code, `${message} Broker ${brokerId} ${hint}.`, { cause })
+}
