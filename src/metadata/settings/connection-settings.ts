@@ -18,7 +18,7 @@ export const CONNECTION_SETTINGS = {
   'max.connections.per.ip': {
     ...LIMIT_SETTING_TEMPLATE,
     usedAs: 'connections.perAddressMax',
-    doc: 'The most client connections from one IP address, on both ports together. There is no limit by default. Other nodes do not count.',
+    doc: 'The most client connections from one IP address, on all listeners together. There is no limit by default. Other nodes do not count.',
   },
   'max.connections.per.user': {
     ...LIMIT_SETTING_TEMPLATE,

@@ -5,7 +5,7 @@ const filePathSetting = (doc: string) => ({ type: 'text', fallback: null, doc, c
 
 export const TLS_SETTINGS = {
   'ssl.certificate.location': filePathSetting(
-    "A PEM file with the certificate of this node and its intermediates (Kafka's ssl.keystore.location with ssl.keystore.type=PEM). It turns on TLS for both ports. The certificate, key and CA files are reloaded when they change, without a restart.",
+    "A PEM file with the certificate of this node and its intermediates (Kafka's ssl.keystore.location with ssl.keystore.type=PEM). It turns on TLS for all listeners, unless listener.security.protocol.map says otherwise. The certificate, key and CA files are reloaded when they change, without a restart.",
   ),
   'ssl.key.location': filePathSetting(
     'A PEM file with the private key, without a passphrase. It may be the file of the certificate.',

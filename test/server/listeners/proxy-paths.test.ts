@@ -74,7 +74,7 @@ describe('two brokers behind one proxy', () => {
       const reader = createReader({ bootstrap: urls[0]! })
       fixture.defer(() => reader.close())
       const values: unknown[] = []
-      for await (const { value } of reader.topic('t', { value: text() }).records({ from: 'earliest' }))
+      for await (const { value } of reader.topic('t', { value: text() }).records({ from: 'beginning' }))
         if (values.push(value) === 4) break
       expect(values.toSorted()).toEqual(['browser', 'browser', 'node', 'node'])
     },

@@ -29,7 +29,7 @@ describe('a broker that advertises the address of another', () => {
     fixture.defer(() => vi.unstubAllGlobals())
     const reader = createReader({ bootstrap, requestTimeoutMs: 1_000 })
     fixture.defer(() => reader.close())
-    await expect(reader.topic('t', { value: text() }).records({ from: 'latest' }).ready()).rejects.toThrow(
+    await expect(reader.topic('t', { value: text() }).records({ from: 'end' }).ready()).rejects.toThrow(
       hint,
     )
   })
