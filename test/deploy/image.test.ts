@@ -57,20 +57,36 @@ describeWith(['namespaces'], 'the image without arguments', () => {
     expect(await httpGet(network.outside, 'http://localhost:7101/metrics')).toContain('vltava_')
   })
 
-  it('clients of both protocols: in another container and on the host -> write and read', async () => {
+  it('clients in another container and on the host -> write and read, at an address that they reach', async () => {
     const application = await network.addHost('application')
-    const single = { replicationFactor: 1 }
-    await Promise.all([
-      roundTrip(application, { ...single, protocol: 'native', bootstrap: ['ws://vltava:7101'], topic: 'a' }),
-      roundTrip(application, { ...single, protocol: 'kafka', bootstrap: ['vltava:9092'], topic: 'b' }),
-      roundTrip(network.outside, {
-        ...single,
-        protocol: 'native',
-        bootstrap: ['ws://localhost:7101'],
-        topic: 'c',
+    const kafkaAddress = `${broker.host.address}:9092`
+    const cases = [
+      [application, 'native', 'ws://vltava:7101', 'ws://vltava:7101'],
+      [application, 'kafka', 'vltava:9092', kafkaAddress],
+      [network.outside, 'native', 'ws://localhost:7101', 'ws://localhost:7101'],
+      [network.gateway, 'kafka', 'localhost:9092', kafkaAddress],
+    ] as const
+    const given = await Promise.all(
+      cases.map(([host, protocol, address], index) =>
+        roundTrip(host, { protocol, bootstrap: [address], topic: `topic-${index}`, replicationFactor: 1 }),
+      ),
+    )
+    expect(given).toEqual(cases.map((row) => [row[3]]))
+  })
+
+  it('VLTAVA_KAFKA_ADVERTISED_HOST -> a Kafka client works on a host without a route to the container', async () => {
+    await succeed(broker.stop())
+    broker = startContainer({ ...options, env: { VLTAVA_KAFKA_ADVERTISED_HOST: '127.0.0.1' } })
+    await broker.waitUntilHealthy()
+    const bootstrap = ['127.0.0.1:9092']
+    expect(
+      await roundTrip(network.outside, {
+        protocol: 'kafka',
+        bootstrap,
+        topic: 'desktop',
+        replicationFactor: 1,
       }),
-      roundTrip(network.gateway, { ...single, protocol: 'kafka', bootstrap: ['localhost:9092'], topic: 'd' }),
-    ])
+    ).toEqual(bootstrap)
   })
 
   it.each([
