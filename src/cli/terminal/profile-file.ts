@@ -22,7 +22,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { PROFILES_FILE_MAX_BYTES } from '../../model/limits.ts'
 import { type Profiles, parseProfiles } from './profile-format.ts'
 import { expandHome } from './secret-file.ts'
-import { envVar, type Terminal, UsageError } from './terminal.ts'
+import { envVar, type Terminal, UsageError, wallMs } from './terminal.ts'
 
 /** A command holds the lock for one write, so a lock of this age was left by one that was killed. */
 const LOCK_STALE_MS = 20_000
@@ -151,7 +151,7 @@ async function createLock(lock: string, signal: AbortSignal): Promise<number> {
       if (errorCode(error) !== 'EEXIST') throw error
     }
     const stats = statSync(lock, { throwIfNoEntry: false })
-    if (stats !== undefined && Date.now() - stats.mtimeMs > LOCK_STALE_MS) break
+    if (stats !== undefined && wallMs() - stats.mtimeMs > LOCK_STALE_MS) break
     await delay(LOCK_RETRY_MS, undefined, { signal })
   }
   const detail = `The profiles are locked. If no other "vltava profile" command is running, remove ${lock}.`

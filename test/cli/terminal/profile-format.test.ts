@@ -36,7 +36,7 @@ describe('the profiles file', () => {
 
   it('any user and password -> read back unchanged, and cannot add a line', () => {
     const unit = fc.oneof(
-      fc.constantFrom(...' "\\\n\r\t#;=[]\0\ufffd\ufeff\u2028'),
+      fc.constantFrom(...' "\\\n\r\t#;=[]\0\ufffd\ufeff\u2028'.split('')),
       fc.string({ unit: 'binary', maxLength: 1 }),
     )
     const text = fc.string({ unit, minLength: 1 }).filter((value) => value !== '')
