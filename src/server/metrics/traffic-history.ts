@@ -60,16 +60,26 @@ export class TrafficHistory {
     this.#sampledMs = nowMs
   }
 
-  /** The steps of a topic or, with null, of the total: oldest first, without gaps, up to the last sample. */
-  steps(topicId: TopicId | null): readonly TrafficStep[] {
+  /** Whether a step has ended since the last sample. */
+  needsSample(nowMs: number): boolean {
+    return stepAt(nowMs) > stepAt(this.#sampledMs)
+  }
+
+  /**
+   * The steps of a topic or, with null, of the total: oldest first, without gaps, up to now. Sample first if `needsSample`.
+   * @param counted the current counters. Their growth since the last sample completes the last step, so that a request need not
+   *   sample all topics.
+   */
+  steps(topicId: TopicId | null, nowMs: number, counted: Traffic): readonly TrafficStep[] {
     const series = topicId === null ? this.#total : (this.#topics.get(topicId) ?? emptySeries(this.#startMs))
-    const lastStep = stepAt(this.#sampledMs)
+    const lastStep = stepAt(nowMs)
     const steps: TrafficStep[] = []
     for (let step = Math.max(stepAt(series.sinceMs), lastStep - SLOTS + 1); step <= lastStep; step++) {
-      const counts = { ...NO_TRAFFIC, durationMs: overlapMs(step, series.sinceMs, this.#sampledMs) }
-      if (series.ring !== null && step <= series.newestStep)
-        for (const [i, name] of TRAFFIC_COUNTERS.entries())
-          counts[name] = Math.round(series.ring[slotOf(step) + i]!)
+      const counts = { ...NO_TRAFFIC, durationMs: overlapMs(step, series.sinceMs, nowMs) }
+      for (const [i, name] of TRAFFIC_COUNTERS.entries()) {
+        const sampled = step <= series.newestStep ? (series.ring?.[slotOf(step) + i] ?? 0) : 0
+        counts[name] = Math.round(sampled) + (step === lastStep ? counted[name] - series.counted[name] : 0)
+      }
       steps.push(counts)
     }
     return steps

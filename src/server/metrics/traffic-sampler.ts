@@ -1,4 +1,4 @@
-// Feeds a broker's counters into its traffic history, at the end of each step and before each response.
+// Feeds a broker's counters into its traffic history, once for each step.
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
@@ -46,7 +46,7 @@ export class TrafficSampler {
   start(): void {
     const leftMs = TRAFFIC_HISTORY_STEP_MS - (this.#nowMs() % TRAFFIC_HISTORY_STEP_MS)
     this.#timer = this.#clock.setTimer(leftMs, () => {
-      this.#sample()
+      this.#sample(this.#nowMs())
       this.start()
     })
   }
@@ -61,19 +61,17 @@ export class TrafficSampler {
     const topicId = topic === null ? null : image.topicIds.get(topic)
     if (topicId === undefined)
       throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${JSON.stringify(topic)}.`)
-    this.#sample()
-    return {
-      clockMs: Math.floor(this.#clock.monotonicMs()),
-      ...(topicId === null ? totalTraffic(this.#broker) : trafficOf(counters.topics.get(topicId))),
-      steps: this.#history.steps(topicId),
-    }
+    const nowMs = this.#nowMs()
+    if (this.#history.needsSample(nowMs)) this.#sample(nowMs)
+    const counted = topicId === null ? totalTraffic(this.#broker) : trafficOf(counters.topics.get(topicId))
+    return { clockMs: nowMs - this.#phaseMs, ...counted, steps: this.#history.steps(topicId, nowMs, counted) }
   }
 
-  #sample(): void {
+  #sample(nowMs: number): void {
     const topics = new Map<TopicId, Traffic>()
     for (const [topicId, counted] of this.#broker.counters.topics)
       if (counted.bytesIn + counted.bytesOut > 0) topics.set(topicId, trafficOf(counted))
-    this.#history.sample(this.#nowMs(), totalTraffic(this.#broker), topics)
+    this.#history.sample(nowMs, totalTraffic(this.#broker), topics)
   }
 
   #nowMs(): number {

@@ -12,26 +12,30 @@ const RING_BYTES = MEMORY_BYTES_PER_ITEM.trafficHistory
 function start(limitBytes = MIB, startMs = 0) {
   const history = new TrafficHistory({ startMs, limitBytes })
   const traffic = (recordsIn: number) => ({ ...NO_TRAFFIC, recordsIn })
+  let last = { nowMs: startMs, counts: {} as Readonly<Record<string, number>>, total: 0 }
   return {
     history,
-    sample: (nowMs: number, counts: Readonly<Record<string, number>>, total = 0) =>
-      history.sample(
-        nowMs,
-        traffic(total),
-        new Map(Object.entries(counts).map(([id, count]) => [id as TopicId, traffic(count)])),
-      ),
-    records: (id: string | null) => history.steps(id as TopicId | null).map(({ recordsIn }) => recordsIn),
+    sample(nowMs: number, counts: typeof last.counts, total = 0): void {
+      last = { nowMs, counts, total }
+      const topics = Object.entries(counts).map(([id, count]) => [id as TopicId, traffic(count)] as const)
+      history.sample(nowMs, traffic(total), new Map(topics))
+    },
+    records: (id: string | null) =>
+      history
+        .steps(id as TopicId | null, last.nowMs, traffic(id === null ? last.total : (last.counts[id] ?? 0)))
+        .map(({ recordsIn }) => recordsIn),
   }
 }
 
 describe('traffic history', () => {
-  it('a start and a sample within steps -> a short first and last step', () => {
+  it('a start and a request within steps -> a short first step, and a last one up to now', () => {
     const { history, sample } = start(MIB, 20_000)
     sample(65_000, {}, 45)
-    expect(history.steps(null).map(({ durationMs, recordsIn }) => [durationMs, recordsIn])).toEqual([
+    const steps = history.steps(null, 68_000, { ...NO_TRAFFIC, recordsIn: 48 })
+    expect(steps.map(({ durationMs, recordsIn }) => [durationMs, recordsIn])).toEqual([
       [10_000, 10],
       [30_000, 30],
-      [5_000, 5],
+      [8_000, 8],
     ])
   })
 
