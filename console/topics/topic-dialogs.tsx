@@ -3,6 +3,7 @@ import type { Admin } from '../../src/client/browser.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../src/model/limits.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { navigate } from '../app/route.ts'
+import { newTopicConfigFromInput, throwWithReadableRange } from '../ui/config-text.ts'
 import { ConfirmDialog, Field, FormDialog } from '../ui/dialog.tsx'
 
 const DELETE_CONCURRENCY = 16
@@ -18,12 +19,14 @@ export function CreateTopic({ onClose }: Pick<TopicDialogProps, 'onClose'>): VNo
   const { admin } = useClient()
   const create = async (field: (name: string) => string): Promise<void> => {
     const name = field('name').trim()
-    await admin.createTopic({
-      name,
-      partitions: Number(field('partitions')),
-      replicationFactor: field('replicas') === '' ? null : Number(field('replicas')),
-      configs: parseConfigs(field('settings')),
-    })
+    await admin
+      .createTopic({
+        name,
+        partitions: Number(field('partitions')),
+        replicationFactor: field('replicas') === '' ? null : Number(field('replicas')),
+        configs: parseConfigs(field('settings')),
+      })
+      .catch(throwWithReadableRange)
     navigate(['topics', name])
   }
   return (
@@ -60,7 +63,8 @@ function parseConfigs(text: string): Record<string, string> {
     lines.map((line) => {
       const at = line.indexOf('=')
       if (at < 1) throw new Error(`Write a setting as name=value, not as “${line}”.`)
-      return [line.slice(0, at).trim(), line.slice(at + 1).trim()]
+      const name = line.slice(0, at).trim()
+      return [name, newTopicConfigFromInput(name, line.slice(at + 1))]
     }),
   )
 }

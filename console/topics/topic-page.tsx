@@ -10,6 +10,7 @@ import { href } from '../app/route.ts'
 import { DeadLettersView, RecordsView } from '../lazy-views.tsx'
 import { Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
+import { Tabs } from '../ui/tabs.tsx'
 import { Activity } from './activity.tsx'
 import { TopicConfigs } from './configs.tsx'
 import { Partitions } from './partitions.tsx'
@@ -74,17 +75,12 @@ export function TopicPage({
     ) : (
       // Keyed by topic id, so that a recreated topic of the same name inherits no UI state, such as a typed confirmation.
       <Fragment key={found.topicId}>
-        <nav class="tabs" aria-label="Topic">
-          {tabs.map((one) => (
-            <a
-              key={one.path}
-              href={href(['topics', topic, one.path])}
-              aria-current={one === shown ? 'page' : undefined}
-            >
-              {one.label}
-            </a>
-          ))}
-        </nav>
+        <Tabs
+          label="Topic"
+          base={['topics', topic]}
+          tabs={Object.fromEntries(tabs.map(({ path, label }) => [path, label]))}
+          current={shown?.path ?? ''}
+        />
         {shown && <shown.View key={changes} topic={topic} />}
         {action && (
           <action.Dialog

@@ -3,7 +3,13 @@ import { useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { ConfigDescription } from '../../src/client/browser.ts'
 import { configUnit } from '../../src/client/common/config-units.ts'
-import { configFromInput, configText, configToInput, withReadableRange } from './config-text.ts'
+import {
+  configFromInput,
+  configText,
+  configToInput,
+  throwWithReadableRange,
+  withReadableRange,
+} from './config-text.ts'
 import { Field, FormDialog } from './dialog.tsx'
 import { Badge } from './page.tsx'
 import { type Column, Table } from './table.tsx'
@@ -66,11 +72,7 @@ export function ConfigDialog(props: {
   const examples =
     unit === null ? '' : unit === 'bytes' ? 'Write 512KiB, 64MiB or 10GiB. ' : 'Write 30s, 15m, 12h or 7d. '
   const save = async (typed: string): Promise<void> => {
-    try {
-      await props.onSave(name, configFromInput(props.config, typed) || null)
-    } catch (error) {
-      throw error instanceof Error ? new Error(withReadableRange(name, error.message)) : error
-    }
+    await props.onSave(name, configFromInput(props.config, typed) || null).catch(throwWithReadableRange)
   }
   return (
     <FormDialog

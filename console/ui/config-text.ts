@@ -9,6 +9,7 @@ export const NO_LIMIT = 'no limit'
 
 const LARGEST = String(Number.MAX_SAFE_INTEGER)
 const LARGEST_INT32 = String(2 ** 31 - 1)
+const TYPED_NO_LIMIT = /^\s*(no\s+limit|unlimited)\s*$/i
 const RANGE = /a whole number (?:of \w+ )?from (-?\d+) to (\d+)/
 
 type Units = readonly (readonly [typed: string, shown: string, size: number])[]
@@ -54,14 +55,27 @@ export function configFromInput(
   { name, allowed }: Pick<ConfigDescription, 'name' | 'allowed'>,
   typed: string,
 ): string {
-  if (!/^\s*(no\s+limit|unlimited)\s*$/i.test(typed)) return typed.trim()
+  if (!TYPED_NO_LIMIT.test(typed)) return typed.trim()
   const [, min = '', max = ''] = RANGE.exec(allowed) ?? []
   const value = [min, max].find((bound) => isNoLimit(name, bound))
   if (value === undefined) throw new Error(`${name} needs a limit: ${withReadableRange(name, allowed)}.`)
   return value
 }
 
-/** Rewrites the range in a broker's description of the allowed values, or in its error message. */
+/** Like `configFromInput`, for a topic that does not exist yet and so cannot describe its configs. */
+export function newTopicConfigFromInput(name: string, typed: string): string {
+  if (!TYPED_NO_LIMIT.test(typed)) return typed.trim()
+  return name.startsWith('retention.') ? '-1' : LARGEST
+}
+
+/** Throws a broker's refusal of a value again, with a readable range. Such a message begins with the name of the config. */
+export function throwWithReadableRange(error: unknown): never {
+  if (!(error instanceof Error && RANGE.test(error.message))) throw error
+  const message = withReadableRange(error.message.split(' ', 1)[0]!, error.message)
+  throw new Error(message.replace(`"${LARGEST}"`, `“${NO_LIMIT}”`), { cause: error })
+}
+
+/** Rewrites the range in a broker's description of the allowed values. */
 export function withReadableRange(name: string, text: string): string {
   return text.replace(RANGE, (whole, min: string, max: string) => {
     const unit = configUnit(name)

@@ -9,6 +9,7 @@ import { cellsOf, describeInChromium, eventually, startConsoleCluster } from './
 
 const TOPIC = 't'.repeat(200)
 const GROUP = 'g'.repeat(200)
+const USER = 'u'.repeat(100)
 const WORD = 'w'.repeat(400)
 const MARKUP = '<img src=x>'
 const ORDER = `{"id":9007199254740993,"items":[{"name":"${MARKUP}\u202e"},null],"note":"${WORD}"}`
@@ -43,6 +44,14 @@ describeInChromium('console: layout, JSON and the activity of a topic', (open) =
     ])
     await client.admin.groups.reset({ group: GROUP, topics: [TOPIC], to: 'beginning' })
     await client.admin.groups.reset({ group: 'billing', topics: [TOPIC, 'orders'], to: 'beginning' })
+    await client.admin.users.create({ name: USER, password: 'a long password' })
+    await client.admin.acls.add({
+      principal: `User:${USER}`,
+      operation: 'read',
+      resource: 'topic',
+      name: TOPIC,
+    })
+    await client.admin.quotas.set({ user: USER }, { producer_byte_rate: 1_000_000 })
   })
   afterAll(() => cluster?.stop())
 
@@ -59,12 +68,20 @@ describeInChromium('console: layout, JSON and the activity of a topic', (open) =
       ['/topics/dlq.long/dead-letters', 'Dead letters', 'Replay…'],
       ['/groups', 'Groups'],
       [`/groups/${GROUP}`, 'Partitions', 'Reset positions…'],
+      ['/brokers', 'Brokers'],
+      ['/brokers/settings', 'Settings', 'Change leader.replication.throttled.rate'],
+      ['/brokers/1/partitions', 'Partitions'],
+      ['/brokers/1/settings', 'Settings'],
+      ['/access/users', 'Users', 'Create user'],
+      ['/access/acls', 'ACLs', 'Add ACLs'],
+      ['/access/quotas', 'Quotas', 'Add quota'],
     ]
     const expectFit = async (where: string): Promise<void> => {
       expect.soft(await page.evaluate(OVERFLOWING), where).toEqual([])
       const fields = "[...document.querySelectorAll('input')].map((input) => input.value).join(' ')"
       const text = `${await page.locator('main').textContent()} ${await page.evaluate<string>(fields)}`
-      if (where.includes('settings')) expect.soft(text, where).not.toMatch(/9007199254740991|-1\b/)
+      if (where.includes('settings'))
+        expect.soft(text, where).not.toMatch(/9007199254740991|2147483647|-1(?! turns)\b/)
     }
     for (const [view, table, ...buttons] of pages) {
       await page.goto(consoleUrl(cluster, view))
