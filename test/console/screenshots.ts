@@ -15,7 +15,7 @@ const PORT = 17_101
 const CLUSTER = { bootstrap: `ws://127.0.0.1:${PORT}` }
 const TOPICS = { orders: 4, payments: 3, 'page-views': 6, shipments: 2, 'stock-levels': 3 }
 const GROUPS = { billing: 'orders', 'fraud-check': 'payments', analytics: 'page-views' }
-/** The width of a chart. */
+/** Long enough to fill a chart. */
 const CHART_MS = 30_000
 const reviewFolder = process.argv[2]
 
@@ -33,7 +33,13 @@ async function fill(client: Client): Promise<NodeJS.Timeout> {
   return setInterval(() => {
     for (const [topic, partitions] of Object.entries(TOPICS)) {
       for (let i = 0; i < partitions * (4 + Math.sin(Date.now() / 3_000)); i++, id++) {
-        const value = JSON.stringify({ id, item: ['apples', 'pears', 'plums'][id % 3], amount: 1 + (id % 7) })
+        const item = { name: ['apples', 'pears', 'plums'][id % 3], amount: 1 + (id % 7) }
+        const value = JSON.stringify({
+          id,
+          item,
+          address: { city: 'Prague', zip: '11000' },
+          paid: id % 4 > 0,
+        })
         producer.send({ topic, key: `customer-${id % 97}`, value }).catch(console.error)
       }
     }
@@ -65,12 +71,15 @@ async function tour(page: Page, killBroker: () => void): Promise<void> {
   await shoot(page, 'group', 900)
   await page.goto(consoleUrl(CLUSTER, '/topics'))
   await shoot(page, 'topics', 430)
-  for (const tab of ['records', ...more]) {
+  for (const tab of ['activity', 'records', ...more]) {
     await page.goto(consoleUrl(CLUSTER, `/topics/orders/${tab}`))
     await shoot(page, tab, 700)
   }
   await page.goto(consoleUrl(CLUSTER, '/brokers/2'))
   await shoot(page, 'broker', 900)
+  await page.goto(consoleUrl(CLUSTER, '/topics/orders/records?record=0-0'))
+  await page.getByRole('button', { name: '"address"' }).click()
+  await shoot(page, 'record', 640)
   await page.goto(consoleUrl(CLUSTER))
   await sleep(CHART_MS)
   killBroker()
