@@ -75,6 +75,10 @@ function withTopicArgument(command: Command, count: 'one' | 'several'): Command 
       count === 'one' ? 'the name of the topic' : 'the names of the topics',
     )
     .option('--topic <name>', 'an alternative to the argument, as in kafka-topics', collectRepeatedOption)
+    .hook('preAction', () => {
+      if (command.args.length === 0 && command.opts<TopicOption>().topic === undefined)
+        command.error("error: missing required argument 'topic'", { code: 'commander.missingArgument' })
+    })
 }
 
 /** `produce` and `consume` are loaded only if `args` names them, so that the other subcommands start without their modules. */

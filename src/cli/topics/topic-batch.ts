@@ -11,9 +11,7 @@ export interface TopicOption {
 
 /** The topics of the arguments and of --topic, each once. */
 export function topicNames(names: readonly string[], { topic = [] }: TopicOption): readonly string[] {
-  const all = [...new Set([...names, ...topic])]
-  if (all.length === 0) throw new UsageError("missing required argument 'topic'; give the name of a topic")
-  return all
+  return [...new Set([...names, ...topic])]
 }
 
 export function oneTopicName(name: string | undefined, options: TopicOption): string {
