@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { readConfig } from '../../../src/server/config.ts'
-import { readBootstrapAdmin } from '../../../src/server/security/bootstrap-admin.ts'
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
+import { readBootstrapAdmin } from '../../src/server/bootstrap-admin.ts'
+import { readConfig } from '../../src/server/config.ts'
+import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'vltava-admin-'))
 afterAll(() => rmSync(directory, { recursive: true }))
