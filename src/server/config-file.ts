@@ -3,7 +3,7 @@ import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../metadata/sett
 import { CONFIG_FILE_ENTRIES_MAX, CONFIG_FILE_MAX_BYTES } from '../model/limits.ts'
 import { type ConfigSources, invalidSettingError } from './config-sources.ts'
 import { readBoundedFile } from './security/bounded-file.ts'
-import { decodeYaml, firstSyntaxError, REPLACEMENT_CHARACTER } from './yaml/yaml-syntax.ts'
+import { countEntries, decodeYaml, firstSyntaxError, REPLACEMENT_CHARACTER } from './yaml/yaml-syntax.ts'
 
 type ConfigFile = NonNullable<ConfigSources['file']>
 type SettingValue = string | number
@@ -28,11 +28,6 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
   // Disable pretty errors: they quote the line, which may contain the secret.
   const document = yaml.parseDocument(text, { lineCounter, prettyErrors: false })
   return new SettingsReader({ path, text, yaml, document, lineCounter }).read()
-}
-
-/** Estimates the number of YAML keys and list items without parsing. */
-function countEntries(text: string): number {
-  return text.replaceAll(/^ *#.*/gm, '').match(/[-:?]\s|":|[[{,]/g)?.length ?? 0
 }
 
 interface ParsedYaml {

@@ -93,7 +93,7 @@ class TopicPlanner {
     if (lookAlike !== undefined && !this.#options.pruneTopics.includes(lookAlike))
       this.refuse(
         line,
-        `The cluster has no topic ${name}, but it has ${lookAlike}. Correct the name, or list both if you want two topics.`,
+        `The cluster has no topic ${name}, but it has ${lookAlike}. Correct the name, or list both to have two topics.`,
       )
     this.requirePermission('create', topic)
     // The next run needs it to compare the configs.

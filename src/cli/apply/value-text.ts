@@ -2,15 +2,15 @@
 import { configUnit } from '../../client/common/config-units.ts'
 import { isByteRate } from '../access/quota-value.ts'
 
-type Units = readonly (readonly [suffix: string, size: number])[]
+type Unit = readonly [suffix: string, size: number]
 
-const DURATION_UNITS: Units = [
+const DURATION_UNITS: readonly Unit[] = [
   ['d', 86_400_000],
   ['h', 3_600_000],
   ['m', 60_000],
   ['s', 1_000],
 ]
-const SIZE_UNITS: Units = [
+const SIZE_UNITS: readonly Unit[] = [
   ['TiB', 1024 ** 4],
   ['GiB', 1024 ** 3],
   ['GB', 1e9],
@@ -32,7 +32,7 @@ export function quotaText(name: string, value: number): string {
   return withUnit(value, isByteRate(name) ? SIZE_UNITS : [])
 }
 
-function withUnit(value: number, units: Units): string {
+function withUnit(value: number, units: readonly Unit[]): string {
   const unit = units.find(([, size]) => value > 0 && value % size === 0)
   return unit === undefined ? String(value) : `${value / unit[1]}${unit[0]}`
 }

@@ -10,7 +10,7 @@ import {
   type YAMLMap,
 } from 'yaml'
 import { APPLY_FILE_VALUES_MAX } from '../../model/limits.ts'
-import { firstSyntaxError } from '../../server/yaml/yaml-syntax.ts'
+import { countEntries, firstSyntaxError } from '../../server/yaml/yaml-syntax.ts'
 import { formatCount } from '../terminal/output.ts'
 import type { Problem } from './desired-state.ts'
 
@@ -29,12 +29,28 @@ export interface YamlEntry {
 }
 
 const MERGE_KEY = '<<'
+const TOO_MANY_VALUES = `more than ${formatCount(APPLY_FILE_VALUES_MAX)} keys and values`
 
 /** Returns null if the problems make it pointless to read on. */
 export function parseYamlTree(text: string, problems: Problem[]): YamlValue | null {
+  // The parser needs hundreds of bytes for each value, so count them before it runs.
+  if (countEntries(text) > APPLY_FILE_VALUES_MAX) {
+    problems.push({
+      line: null,
+      message: `The file has ${TOO_MANY_VALUES}. Check that it is the right file, or split it.`,
+    })
+    return null
+  }
   const lineCounter = new LineCounter()
-  // The parser's own check for duplicate keys takes quadratic time.
-  const document = parseDocument(text, { lineCounter, prettyErrors: false, uniqueKeys: false })
+  const document = parseDocument(text, {
+    lineCounter,
+    prettyErrors: false,
+    // The parser's own check for duplicate keys takes quadratic time.
+    uniqueKeys: false,
+    // Tags such as !!omap and !!binary become errors, even after %YAML 1.1.
+    schema: 'core',
+    resolveKnownTags: false,
+  })
   const error = firstSyntaxError({ text, document, lineCounter })
   if (error !== null) {
     problems.push({
@@ -120,7 +136,7 @@ class TreeBuilder {
     if (this.#valuesCount > APPLY_FILE_VALUES_MAX)
       this.#fail(
         line,
-        `With its aliases expanded, the file has more than ${formatCount(APPLY_FILE_VALUES_MAX)} keys and values. Nest fewer aliases, or split the file.`,
+        `With its aliases expanded, the file has ${TOO_MANY_VALUES}. Nest fewer aliases, or split the file.`,
       )
   }
 

@@ -18,12 +18,18 @@ const YAML_ERROR_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
   MISSING_CHAR: MALFORMED_KEY_MESSAGE,
   BLOCK_IN_FLOW: 'a comma or a bracket is missing',
   BAD_DQ_ESCAPE: 'a backslash in double quotes begins an escape; use single quotes',
+  RESOURCE_EXHAUSTION: 'lists or maps are nested too deeply; check that this is the right file',
   MULTIPLE_DOCS: 'a second document begins here; keep one',
 }
 
 export function decodeYaml(bytes: Uint8Array): string {
   // The YAML parser does not treat a lone carriage return as a line break.
   return decodeText(bytes).replaceAll(/\r\n?/g, '\n')
+}
+
+/** Estimates the number of YAML keys and list items without parsing. */
+export function countEntries(text: string): number {
+  return text.replaceAll(/^ *#.*/gm, '').match(/[-:?]\s|":|[[{,]/g)?.length ?? 0
 }
 
 /** The position and the remedy of the first syntax error, or null. Later errors are mostly consequences of the first. */

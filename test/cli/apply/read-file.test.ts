@@ -76,6 +76,9 @@ describe('reading an apply file', () => {
     ['topics: []\n---\nacls: []', /^2: .*a second document/],
     ['topics:\n\t- name: a', /^2: .*tab/],
     ['topics:\n  a: {}', /^2: topics must be a list, with entries such as "- name: orders"/],
+    ['%YAML 1.1\n---\ntopics: !!omap [a: 1]', /^3: This is not valid YAML/],
+    [`topics: ${'['.repeat(20_000)}`, /^1: .*nested too deeply/],
+    [`topics: [${'a,'.repeat(1_000_000)}]`, /^null: The file has more than 1,000,000 keys/],
     ['topics: [a]', /^1: A topic must have keys and values/],
     ['topics:\n  - name: null', /^2: name has no value.*write "null" in quotes/],
     ['topics:\n  - name: *', /^2: .*needs quotes/],
@@ -125,6 +128,11 @@ describe('reading an apply file', () => {
     ],
   ])('bad file %# -> one problem with its line and fix', (file, problem) => {
     expect(problemsOf(file)).toEqual([expect.stringMatching(problem)])
+  })
+
+  it('%YAML 1.1 -> merge keys work, and names stay as written', () => {
+    const { topics } = desiredOf('%YAML 1.1\n---\ntopics: [{ <<: { partitions: 2 }, name: 010 }]')
+    expect(topics).toMatchObject([{ name: '010', partitions: { value: 2 } }])
   })
 
   it('several mistakes -> all are reported', () => {
