@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import { withAddressHint } from '../../../src/client/cluster/address-hint.ts'
-import { createReader, text } from '../../../src/client/reader.ts'
+import { type ConsumerProblem, createReader, text } from '../../../src/client/reader.ts'
 import { metadataApi } from '../../../src/kafka-wire/apis/metadata.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { KafkaSocket } from '../../kafka/kafka-socket.ts'
@@ -27,11 +27,13 @@ describe('a broker that advertises the address of another', () => {
 
     vi.stubGlobal('WebSocket', WebSocket)
     fixture.defer(() => vi.unstubAllGlobals())
-    const reader = createReader({ bootstrap, requestTimeoutMs: 1_000 })
+    const reader = createReader({ bootstrap })
     fixture.defer(() => reader.close())
-    await expect(reader.topic('t', { value: text() }).records({ from: 'end' }).ready()).rejects.toThrow(
-      hint,
-    )
+    const problems: string[] = []
+    const onProblem = ({ error }: ConsumerProblem): void => void problems.push(error.message)
+    const records = reader.topic('t', { value: text() }).records({ problemAfterMs: 100, onProblem })
+    records.ready().catch(() => {})
+    await vi.waitFor(() => expect(problems.join()).toContain(hint), PATIENTLY)
   })
 })
 
