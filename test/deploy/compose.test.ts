@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { parse } from 'yaml'
+import { SUBPROTOCOL } from '../../src/net/transport.ts'
 import { type ClientOptions, httpGet, restartUnderLoad, roundTrip, startLoad } from './support/clients.ts'
 import { ComposeProject, copyComposeFiles, renderCompose } from './support/compose.ts'
 import { builtImage } from './support/image.ts'
@@ -118,6 +119,11 @@ describeWith(['namespaces', 'docker-compose', 'openssl', 'prometheus'], 'the Com
 
   it('a cold start without preparation -> a healthy cluster', async () => {
     expect(await project.execute(pageBlock('Compose: start'))).toContain('3 of 3 up')
+  })
+
+  it('the console of one broker, opened on the host -> may connect to another broker', async () => {
+    const script = `new (require('ws'))('ws://127.0.0.1:7102', '${SUBPROTOCOL}', { origin: 'http://localhost:7101' }).on('open', () => process.exit(0))`
+    expect(await network.outside.run([process.execPath, '-e', script])).toMatchObject({ code: 0, stderr: '' })
   })
 
   it('the monitoring profile -> Prometheus loads the alerts and scrapes every broker', () =>
