@@ -51,6 +51,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} damaged or missing logs."
           description: "Check its disk and read its log."
+      - alert: VltavaDiskFull
+        expr: vltava_disk_full{job=~"vltava.*"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has a full disk and refuses records."
+          description: "Free space, lower retention.ms of the largest topics, or move its replicas."
+      - alert: VltavaDiskSpaceLow
+        expr: vltava_disk_free_bytes{job=~"vltava.*"} unless vltava_disk_space_low == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left."
+          description: "Lower retention.ms of the largest topics, or add a broker and run `vltava cluster balance`."
       - alert: VltavaPartitionsUnderReplicated
         expr: sum by (job) (kafka_server_replicamanager_underreplicatedpartitions{job=~"vltava.*"}) > 0
         for: 10m

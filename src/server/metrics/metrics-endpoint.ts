@@ -8,6 +8,7 @@ import { AUDIT_METRICS } from './audit-metrics.ts'
 import { BROKER_METRICS } from './broker-metrics.ts'
 import { CLUSTER_METRICS } from './cluster-metrics.ts'
 import { CONTROLLER_METRICS } from './controller-metrics.ts'
+import { DISK_METRICS } from './disk-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
 import { type GroupLagReport, measureGroupLag } from './group-survey.ts'
 import { JOURNAL_METRICS } from './journal-metrics.ts'
@@ -23,6 +24,7 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...GROUP_METRICS,
   ...AUDIT_METRICS,
   ...QUOTA_METRICS,
+  ...DISK_METRICS,
   ...JOURNAL_METRICS,
   ...MEMORY_METRICS,
   ...CONTROLLER_METRICS,

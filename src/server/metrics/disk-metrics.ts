@@ -1,0 +1,42 @@
+import type { LogDirectory } from '../../storage/log-directory.ts'
+import { brokerGauge } from './broker-metrics.ts'
+import type { MetricDefinition } from './metric-row.ts'
+
+/** Has no sample while the space is unknown, because a 0 would look like a full disk. */
+function spaceGauge(
+  name: string,
+  help: string,
+  field: keyof NonNullable<LogDirectory['space']>,
+): MetricDefinition {
+  return {
+    name,
+    help,
+    type: 'gauge',
+    labels: [],
+    *samples({ broker }) {
+      const value = broker?.services.directory.space?.[field]
+      if (value !== undefined) yield { value }
+    },
+  }
+}
+
+export const DISK_METRICS: readonly MetricDefinition[] = [
+  spaceGauge(
+    'vltava_disk_size_bytes',
+    "The size of the file system with the broker's data directory.",
+    'totalBytes',
+  ),
+  spaceGauge(
+    'vltava_disk_free_bytes',
+    'The space on that file system that the broker can still use.',
+    'availableBytes',
+  ),
+  brokerGauge(
+    'vltava_disk_space_low',
+    '1 while free disk space is below the warning level, which log.disk.usage.warn.percent sets.',
+    ({ services }) => Number(services.directory.isDiskSpaceLow),
+  ),
+  brokerGauge('vltava_disk_full', '1 while the broker refuses records with DISK_FULL.', ({ services }) =>
+    Number(services.directory.readOnlyReason !== null),
+  ),
+]
