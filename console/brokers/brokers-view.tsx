@@ -12,6 +12,7 @@ import { Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Tabs } from '../ui/tabs.tsx'
+import { BalanceHint } from './balance-hint.tsx'
 import { BrokerPage } from './broker-page.tsx'
 import { BrokerSettings } from './broker-settings.tsx'
 import './brokers.css'
@@ -83,5 +84,11 @@ function BrokerList({ controllerId, brokers }: Cluster): VNode {
   const columns = brokerColumns(controllerId).flatMap((one) =>
     one.title === 'Leads' ? [replicas, one] : one,
   )
-  return <Table label="Brokers" columns={columns} rows={brokers} keyOf={({ brokerId }) => brokerId} />
+  const mayBalance = usePermissions().cluster.includes('alter')
+  return (
+    <>
+      {mayBalance && listed && <BalanceHint brokers={listed} />}
+      <Table label="Brokers" columns={columns} rows={brokers} keyOf={({ brokerId }) => brokerId} />
+    </>
+  )
 }
