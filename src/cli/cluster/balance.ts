@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { copiedReplicas } from '../../client/admin/balance/balance-plan.ts'
 import type { BalancePlan, BalanceProgress, BalanceResult } from '../../client/admin/balance/balance-types.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
+import { throttleNames } from '../../client/admin/moves/move-throttle.ts'
 import type { Client } from '../../client/client.ts'
 import {
   AT_ONCE_OPTION,
@@ -125,10 +126,17 @@ async function runBalance(
 }
 
 async function describeStop(admin: Client['admin']): Promise<string> {
-  const ongoing = await admin.listReassignments({ timeoutMs: 3_000 }).catch(() => null)
-  return ongoing?.length === 0
+  const quick = { timeoutMs: 3_000 }
+  const isClean = await Promise.all([
+    admin.listReassignments(quick),
+    admin.brokers.describeConfigs(null, quick),
+  ]).then(
+    ([ongoing, configs]) => ongoing.length === 0 && throttleNames(configs).length === 0,
+    () => false,
+  )
+  return isClean
     ? 'Stopped. Finished moves stay, the others were cancelled, and no throttle is left. Run it again to continue.'
-    : 'Stopped. Some moves may go on, and a throttle stays for them. Run it again to continue and to remove the throttle.'
+    : 'Stopped. Some moves may go on, and a throttle may stay. Run it again to continue and to remove the throttle.'
 }
 
 export function progressText({ plan, movesEnded, bytesEnded, underWay }: BalanceProgress): string {
@@ -167,7 +175,7 @@ function describeMoves(plan: BalancePlan): string {
   return `move ${plural(copies, 'replica')} (${formatByteSize(totalBytes(plan))}) and change ${plural(leaders, 'preferred leader')}`
 }
 
-export function brokerTable({ brokers }: BalancePlan): string {
+function brokerTable({ brokers }: BalancePlan): string {
   const hasRacks = brokers.some(({ rack }) => rack !== null)
   const rows = brokers.map(({ id, rack, restriction, before, after }) => [
     restriction === null ? String(id) : `${id} (${restriction})`,

@@ -1,6 +1,7 @@
 // vltava cluster health: checks any cluster over the network.
 import type { Command } from 'commander'
 import { printableLine } from '../../base/printable.ts'
+import { shellQuote } from '../../base/shell-quote.ts'
 import { HEALTH_TIMEOUT_RANGE_MS, HEALTH_WAIT_MAX_MS } from '../../client/admin/health/check-health.ts'
 import type {
   BrokerHealth,
@@ -89,11 +90,19 @@ async function health(options: HealthOptions, terminal: Terminal): Promise<numbe
     { warnsOfStaleMetadata: false },
   )
   if (options.json === true) printJson(terminal, found)
-  else terminal.stdout.write(formatHealth(found))
+  else terminal.stdout.write(formatHealth(found, clusterArguments(options)))
   return EXIT_CODES[found.status]
 }
 
-export function formatHealth(health: ClusterHealth): string {
+/** The options that make a suggested command reach the same cluster. */
+function clusterArguments({ bootstrap, bootstrapServer, brokers, profile }: CommonOptions): string {
+  const given = { '--bootstrap': bootstrap ?? bootstrapServer ?? brokers, '--profile': profile }
+  return Object.entries(given)
+    .map(([flag, value]) => (value ? ` ${flag} ${shellQuote(value)}` : ''))
+    .join('')
+}
+
+function formatHealth(health: ClusterHealth, commandSuffix: string): string {
   const { status, problems, clusterId, brokers } = health
   const details =
     clusterId === null
@@ -102,7 +111,11 @@ export function formatHealth(health: ClusterHealth): string {
           `${formatColumns(summaryRows(health))}\n`,
           table('BROKER STATE VERSION DISK-FREE ADDRESS', brokers.map(brokerRow)),
         ]
-  return [`${HEADLINES[status]}\n`, ...details, ...problems.map(formatProblem)].join('\n')
+  return [
+    `${HEADLINES[status]}\n`,
+    ...details,
+    ...problems.map((one) => formatProblem(one, commandSuffix)),
+  ].join('\n')
 }
 
 function summaryRows({
@@ -152,11 +165,14 @@ function brokerRow({
   return [String(id), state, software, disk, url]
 }
 
-function formatProblem({ severity, message, advice, command }: ClusterProblem): string {
+function formatProblem(
+  { severity, message, advice, command }: ClusterProblem,
+  commandSuffix: string,
+): string {
   const lines = [
     `${severity}: ${withFlagNames(message)}`,
     `  ${advice}`,
-    ...(command === null ? [] : [`  See: ${command}`]),
+    ...(command === null ? [] : [`  See: ${command}${commandSuffix}`]),
   ]
   return `${lines.map(printableLine).join('\n')}\n`
 }

@@ -30,7 +30,15 @@ export interface CommonOptions extends TlsOptions, AuthOptions {
 }
 
 /** These commands name their profile only if they fail. Any other may change the cluster, so it names the profile first. */
-const READING_COMMANDS: ReadonlySet<string> = new Set(['list', 'describe', 'consume', 'explain', 'export'])
+const READING_COMMANDS: ReadonlySet<string> = new Set([
+  'list',
+  'describe',
+  'consume',
+  'explain',
+  'export',
+  'health',
+  'status',
+])
 
 export function withConnectionOptions(command: Command): Command {
   command.setOptionValue('onlyReads', READING_COMMANDS.has(command.name()))

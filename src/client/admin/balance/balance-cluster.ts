@@ -30,7 +30,7 @@ export const BALANCE_OPTIONS = {
     allowed: `an integer from ${THROTTLE_RANGE.min}, or null`,
     check: (value) => value === null || integerOption({ ...THROTTLE_RANGE, fallback: 0 }).check(value),
   }),
-  /** Called at least twice a second, and with the plan before its first move starts. */
+  /** Called about twice a second or more often, and with the plan before its first move starts. */
   onProgress: customOption<((progress: BalanceProgress) => void) | null>({
     fallback: null,
     allowed: 'a function or null',

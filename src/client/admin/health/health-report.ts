@@ -112,6 +112,6 @@ export interface ClusterHealth {
   readonly brokers: readonly BrokerHealth[]
   /** The partitions; null without current metadata, because stale counts would look healthy. */
   readonly partitions: PartitionCounts | null
-  /** The consumer groups; null if no broker reported any lag survey. */
+  /** The consumer groups; null if no broker that supports groups responded. */
   readonly groups: GroupCounts | null
 }

@@ -5,7 +5,7 @@
 // 2. The active controller, confirmed by a majority, reports the committed metadata offset. That includes those registrations.
 // 3. Fencing and ISRs are read from a broker that has applied that offset.
 import { VltavaError } from '../../../model/errors.ts'
-import type { MetadataOffset } from '../../../model/ids.ts'
+import type { MetadataOffset, NodeId } from '../../../model/ids.ts'
 import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
 import { describeQuorum } from '../../../protocol/quorum-admin.ts'
 import { describePermissions } from '../../../protocol/security/permissions.ts'
@@ -33,6 +33,14 @@ interface Probe {
   readonly isRestricted: boolean
 }
 
+interface Check {
+  readonly startMs: number
+  readonly stepMs: number
+  readonly isRestricted: boolean
+  /** These are reported anyway, so the check does not wait for their votes. */
+  readonly silentBrokers: readonly NodeId[]
+}
+
 interface QuorumRead {
   readonly quorum: ObservedCluster['quorum']
   /** A broker that is in contact with the active controller; null if there is none. */
@@ -51,6 +59,9 @@ export async function observeCluster(context: ClientContext, timeoutMs: number):
   const probes = await Promise.all(first.brokers.map((broker) => probe(context, broker, probeDeadlineMs)))
   const serving = probes.filter(({ contact }) => contact.kind === 'serving')
   const isRestricted = serving.some((one) => one.isRestricted)
+  const silentBrokers = probes.flatMap(({ broker, contact }) =>
+    contact.kind === 'silent' ? broker.brokerId : [],
+  )
   const [groups, { quorum, current, topics }] = await Promise.all([
     observeGroups(context, {
       brokers: serving.map(({ broker }) => broker),
@@ -58,7 +69,7 @@ export async function observeCluster(context: ClientContext, timeoutMs: number):
       isRestricted,
       deadlineMs: calls.deadlineMs(stepMs),
     }),
-    observeMetadata(context, serving, { startMs, stepMs, isRestricted }),
+    observeMetadata(context, serving, { startMs, stepMs, isRestricted, silentBrokers }),
   ])
   const contacts = new Map(probes.map(({ broker, contact }) => [broker.brokerId, contact]))
   const brokers = (current ?? first).brokers
@@ -117,7 +128,7 @@ async function probe(context: ClientContext, broker: BrokerView, deadlineMs: num
 async function observeMetadata(
   context: ClientContext,
   serving: readonly Probe[],
-  check: { readonly startMs: number; readonly stepMs: number; readonly isRestricted: boolean },
+  check: Check,
 ): Promise<Pick<ObservedCluster, 'quorum' | 'topics'> & { readonly current: MetadataResponse | null }> {
   const { calls } = context
   const { quorum, source, committedOffset } = await readQuorum(context, serving, check)
@@ -146,7 +157,7 @@ async function observeMetadata(
 async function readQuorum(
   context: ClientContext,
   serving: readonly Probe[],
-  { startMs, stepMs }: { readonly startMs: number; readonly stepMs: number },
+  { startMs, stepMs, silentBrokers }: Check,
 ): Promise<QuorumRead> {
   const { calls, environment } = context
   const noLeader = { quorum: 'no leader', source: null, committedOffset: 0 } as const
@@ -171,7 +182,8 @@ async function readQuorum(
     if (read === null) return false
     latest = read
     voterDeadlineMs ??= calls.deadlineMs(stepMs * VOTER_WAIT_FRACTION)
-    return read.quorum.silentVoters.length === 0 || environment.clock.monotonicMs() >= voterDeadlineMs
+    const isSettled = read.quorum.silentVoters.every((id) => silentBrokers.includes(id))
+    return isSettled || environment.clock.monotonicMs() >= voterDeadlineMs
   })
   calls.abort.throwIfAborted()
   return latest

@@ -35,7 +35,7 @@ export async function observeTopics(
  * The survey's counts for a broker that lacks it. The metadata shows neither the effective min.insync.replicas nor reassignments,
  * so every partition with a replica outside the ISR counts as under-replicated.
  */
-export function countPartitions({
+function countPartitions({
   name,
   partitions,
 }: Pick<MetadataResponse['topics'][number], 'name' | 'partitions'>): TopicCounts {

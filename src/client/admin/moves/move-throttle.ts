@@ -22,15 +22,21 @@ export async function setThrottle({ brokers }: ThrottleAdmin, bytesPerSecond: nu
   await brokers.alterConfigs({ broker: null, set: throttleConfigs(bytesPerSecond) })
 }
 
+/** The throttle settings that are set among these configs. */
+export function throttleNames(configs: readonly ConfigDescription[]): readonly string[] {
+  return configs.flatMap(({ name, isDefault }) =>
+    THROTTLE_SETTINGS.includes(name) && !isDefault ? name : [],
+  )
+}
+
 /** Removes the cluster-wide throttle unless a reassignment is in progress. Per-broker throttles are kept. */
 export async function removeThrottleIfUnused(
   admin: ThrottleAdmin,
 ): Promise<{ readonly throttle: ThrottleState; readonly ongoing: readonly OngoingReassignment[] }> {
   const ongoing = await admin.listReassignments()
-  const configs = await admin.brokers.describeConfigs(null)
-  const names = configs.filter(({ name, isDefault }) => THROTTLE_SETTINGS.includes(name) && !isDefault)
+  const names = throttleNames(await admin.brokers.describeConfigs(null))
   if (names.length === 0) return { throttle: 'none', ongoing }
   if (ongoing.length > 0) return { throttle: 'kept', ongoing }
-  await admin.brokers.alterConfigs({ broker: null, delete: names.map(({ name }) => name) })
+  await admin.brokers.alterConfigs({ broker: null, delete: names })
   return { throttle: 'removed', ongoing }
 }
