@@ -57,6 +57,14 @@ describe('the list of brokers', () => {
     ])
   })
 
+  it('the active controller -> is marked only on request, because scripts parse the piped table', () => {
+    const brokers = [listing(1, { isActiveController: true })]
+    const states = [brokerTable(brokers), brokerTable(brokers, { marksActive: true })].map(
+      (rows) => rows[1]![1],
+    )
+    expect(states).toEqual(['alive, controller', 'alive, active controller'])
+  })
+
   it('a broker has one -> a column', () => {
     const brokers = [listing(1, { rack: 'eu-1a', isController: false }), listing(2)]
     expect(brokerTable(brokers)).toEqual([

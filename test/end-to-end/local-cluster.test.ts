@@ -145,7 +145,9 @@ describe('a cluster among other files', () => {
     const remove = (dataDir: string): Promise<CommandResult> =>
       runCommand(['cluster', 'down', '--data-dir', dataDir, '--delete-data', '--yes'], { cwd })
 
-    await remove('')
+    expect((await remove('')).stderr).toMatch(
+      /Deleted .*\.vltava with all data of 1 broker: node-1, node-1\.log, tls,/,
+    )
     expect([existsSync(join(cwd, '.vltava')), LocalCluster.exists(cwd)]).toEqual([false, true])
     expect(await remove('.')).toMatchObject({ code: 0, stderr: expect.stringContaining('stays, because') })
     expect(readdirSync(cwd)).toEqual(['notes.txt'])

@@ -74,6 +74,7 @@ describe.skipIf(!isThere)(`0.1.0 and this release in one cluster${isThere ? '' :
       const { partitions } = await client.admin.describeTopic(TOPIC)
       return partitions[0]!.isr.length === 3 ? true : null
     })
+    expect(await client.admin.cluster.health({ waitMs: 60_000 })).toMatchObject({ status: 'healthy' })
     // Leaderships go to the nodes of both releases.
     for (const topic of [TOPIC, NEW_TOPIC, name]) await oldClient.admin.electLeaders({ topic })
     await stream.progress(RECORDS_PER_STEP)

@@ -1,0 +1,106 @@
+import { describe, expect, it } from 'vitest'
+import type { BrokerStats } from '../../../src/client/admin/cluster-summary-admin.ts'
+import { assessHealth } from '../../../src/client/admin/health/assess-health.ts'
+import type { TopicCounts } from '../../../src/client/admin/health/conditions.ts'
+import type { BrokerContact, ObservedCluster } from '../../../src/client/admin/health/observation.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
+
+const STATS = {
+  software: 'vltava/1',
+  isDiskFull: false,
+  isRoomScarce: false,
+  offlineLogs: 0,
+  leaders: 1,
+} as BrokerStats
+const UP = { kind: 'serving', hasController: true, stats: STATS } as const
+const QUORUM = { leaderId: 1, voters: [1, 2, 9], silentVoters: [], olderNodes: [] }
+const GROUPS = { total: 1, stalled: [], fallingBehind: [], gap: null }
+const TOPIC: TopicCounts = {
+  ...{ name: 't', partitions: 3, condition: 'healthy', worstPartition: 0 },
+  ...{ offline: 0, belowMinimum: 0, underReplicated: 0, atMinimum: 0 },
+}
+
+type Change = Partial<ObservedCluster>
+const second = (contact: BrokerContact, fenced = false): Pick<ObservedCluster, 'brokers'> => ({
+  brokers: [
+    { brokerId: 1, url: 'ws://a:1', fenced: false, contact: UP },
+    { brokerId: 2, url: 'ws://b:1', fenced, contact },
+  ],
+})
+const stats = (change: Partial<BrokerStats>): Change => second({ ...UP, stats: { ...STATS, ...change } })
+const topic = (change: Partial<TopicCounts>, hidesTopics = false): Pick<ObservedCluster, 'topics'> => ({
+  topics: { topics: [{ ...TOPIC, ...change }], hidesTopics },
+})
+const HEALTHY: ObservedCluster = {
+  clusterId: 'c',
+  quorum: QUORUM,
+  groups: GROUPS,
+  ...second(UP),
+  ...topic({}),
+}
+const SILENT = { kind: 'silent', reason: 'refused' } as const
+
+describe('assessHealth', () => {
+  it.each<[string, Change, string]>([
+    ['nothing', {}, 'healthy'],
+    [
+      'a fenced voter',
+      { ...second(SILENT, true), quorum: { ...QUORUM, silentVoters: [2] } },
+      'degraded broker-down',
+    ],
+    ['a silent broker that is not fenced yet', second(SILENT), 'degraded broker-unreachable'],
+    ['a restarted broker that is not fenced yet', second({ kind: 'starting' }), 'degraded broker-not-ready'],
+    ['a fenced broker that responds', second(UP, true), 'degraded broker-not-ready'],
+    ['a stopping broker', stats({ isStopping: true }), 'degraded broker-not-ready'],
+    ['a broker without a controller', second({ ...UP, hasController: false }), 'degraded broker-cut-off'],
+    ['a silent controller', { quorum: { ...QUORUM, silentVoters: [9] } }, 'degraded voter-silent'],
+    ['no quorum', { quorum: 'no leader', topics: null }, 'unavailable no-controller'],
+    ['no current metadata', { topics: null }, 'unknown partitions-unchecked'],
+    ['an offline partition', topic({ offline: 1 }), 'unavailable partitions-offline'],
+    [
+      'too few replicas',
+      topic({ belowMinimum: 1, underReplicated: 1 }),
+      'unavailable partitions-below-minimum partitions-under-replicated',
+    ],
+    ['hidden topics', topic({}, true), 'unknown not-authorized'],
+    [
+      'hidden topics and a fault',
+      topic({ underReplicated: 1 }, true),
+      'degraded partitions-under-replicated not-authorized',
+    ],
+    ['a hidden quorum', { quorum: 'denied' }, 'unknown not-authorized'],
+    ['a full leader', stats({ isDiskFull: true, isRoomScarce: true }), 'unavailable disk-full'],
+    ['a full follower', stats({ isDiskFull: true, leaders: 0 }), 'degraded disk-full'],
+    ['a damaged log', stats({ offlineLogs: 1 }), 'degraded logs-offline'],
+    ['a filling disk', stats({ isRoomScarce: true }), 'healthy disk-low'],
+    ['two versions', stats({ software: 'vltava/2' }), 'healthy mixed-versions'],
+    ['an older controller', { quorum: { ...QUORUM, olderNodes: [9] } }, 'healthy mixed-versions'],
+    [
+      'a broker without surveys',
+      second({ ...UP, stats: 'unsupported' }),
+      'healthy disks-unchecked mixed-versions',
+    ],
+    ['a stalled group', { groups: { ...GROUPS, stalled: ['g'] } }, 'healthy groups-stalled'],
+    ['a slow group', { groups: { ...GROUPS, fallingBehind: ['g'] } }, 'healthy groups-falling-behind'],
+    ['hidden groups', { groups: { ...GROUPS, gap: 'hidden' } }, 'healthy groups-unchecked'],
+  ])('%s -> its status and problems, and with strict no warning passes', (_, change, expected) => {
+    const { status, problems } = assessHealth({ ...HEALTHY, ...change }, false)
+    expect([status, ...problems.map(({ code }) => code)].join(' ')).toBe(expected)
+    const strict = assessHealth({ ...HEALTHY, ...change }, true).status
+    expect(strict).toBe(expected.startsWith('healthy ') ? 'degraded' : status)
+  })
+
+  it.each([
+    ['BOOTSTRAP_UNREACHABLE', 'unknown', 'unreachable'],
+    ['SASL_AUTHENTICATION_FAILED', 'unknown', 'refused'],
+    ['BROKER_FENCED', 'unavailable', 'broker-not-ready'],
+  ] as const)('no metadata because of %s -> %s', (error, status, code) => {
+    const health = assessHealth({ error: new VltavaError(error) }, false)
+    expect(health).toMatchObject({ status, problems: [{ code }], partitions: null, quorum: null })
+  })
+
+  it("a group's name with shell syntax -> stays one word of the suggested command", () => {
+    const { problems } = assessHealth({ ...HEALTHY, groups: { ...GROUPS, stalled: ['a; b'] } }, false)
+    expect(problems[0]!.command).toBe("vltava group describe 'a; b'")
+  })
+})
