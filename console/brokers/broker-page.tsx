@@ -3,6 +3,7 @@ import { useCallback } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { Admin, NodeId } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
+import { useFreshness } from '../app/freshness.tsx'
 import { usePermissions } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { type Broker, BrokerState, rolesText, versionText } from '../overview/brokers.tsx'
@@ -102,6 +103,9 @@ function Storage(props: { readonly broker: Broker; readonly replicas: readonly R
   const tone = answer?.isDiskFull ? 'bad' : answer?.isRoomScarce ? 'warn' : ''
   const replicaCount = (isCounted: (row: ReplicaRow) => boolean): string =>
     count(replicas?.filter(isCounted).length ?? null)
+  const leading = replicaCount(({ role }) => role === 'leader')
+  const outOfSync = replicaCount(({ state }) => state === 'out of sync')
+  const { isStale } = useFreshness()
   return (
     <Card title="Disk">
       {diskBytes && diskFreeBytes !== null ? (
@@ -127,8 +131,8 @@ function Storage(props: { readonly broker: Broker; readonly replicas: readonly R
       )}
       <dl class="facts">
         <Fact label="Replicas">
-          {replicaCount(() => true)} ({replicaCount(({ role }) => role === 'leader')} leading,{' '}
-          {replicaCount(({ state }) => state === 'out of sync')} out of sync)
+          {replicaCount(() => true)}
+          {!isStale && ` (${leading} leading, ${outOfSync} out of sync)`}
         </Fact>
         <Fact label="Their size">{byteSize(replicas && totalBytes(replicas))}</Fact>
         <Fact label="Journal">{byteSize(journalBytes)}</Fact>

@@ -95,8 +95,9 @@ function useDrainState({ broker: { brokerId }, brokers, replicas, intervalMs }: 
     () => plan && replicas && { broker: brokerId, plan, replicas, brokers },
     [brokerId, plan, replicas, brokers],
   )
+  const blocker = useMemo(() => state && drainBlocker(state), [state])
   if (isStale) return { state, refresh, blocker: 'No controller is active.' }
-  return { state, refresh, blocker: error instanceof Error ? error.message : state && drainBlocker(state) }
+  return { state, refresh, blocker: error instanceof Error ? error.message : blocker }
 }
 
 function statusText(
