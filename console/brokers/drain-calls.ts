@@ -1,6 +1,7 @@
-// The requests of a drain. It has no state of its own: every step plans again from the metadata, so any page or
+// The requests of a drain. It has no state of its own: every round plans again from the metadata, so any page or
 // `vltava broker drain` can continue it.
 import { drainPlan } from '../../src/client/admin/drain-plan.ts'
+import { followMoves, type MoveRound } from '../../src/client/admin/moves/follow-moves.ts'
 import type { Admin, DrainPlan, NodeId } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
 import { provideDrainPlan } from '../app/left-out.ts'
@@ -9,8 +10,6 @@ import { type DrainState, drainBlocker, replicasLeft } from './drain-review.ts'
 import { replicaRows } from './replica-rows.ts'
 
 provideDrainPlan(drainPlan)
-
-const STEP_INTERVAL_MS = 1_000
 
 export function previewDrain(admin: Admin, broker: NodeId): Promise<DrainPlan> {
   return admin.brokers.drain({ broker, movesMax: 0, ...SHORT_TIMEOUT })
@@ -49,8 +48,10 @@ export async function runDrain(admin: Admin, run: DrainRun): Promise<void> {
   const restoreThrottle = run.bytesPerSecond === null ? null : await applyThrottle(admin, run.bytesPerSecond)
   try {
     // Not `usePoll`, which would pause the drain while the tab is hidden.
-    while (!run.signal.aborted && !(await step(admin, run)))
-      await new Promise((resolve) => setTimeout(resolve, STEP_INTERVAL_MS))
+    await followMoves(
+      () => round(admin, run),
+      (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
+    )
   } finally {
     // The throttle is cluster-wide, so it stays while anything moves.
     if (restoreThrottle !== null && (await admin.listReassignments(SHORT_TIMEOUT)).length === 0)
@@ -58,13 +59,18 @@ export async function runDrain(admin: Admin, run: DrainRun): Promise<void> {
   }
 }
 
-/** Starts as many moves as `movesMax` allows, and returns whether the broker is empty. */
-async function step(admin: Admin, { broker, movesMax, onProgress }: DrainRun): Promise<boolean> {
+/** Starts as many moves as `movesMax` allows. */
+async function round(
+  admin: Admin,
+  { broker, movesMax, signal, onProgress }: DrainRun,
+): Promise<MoveRound<'paused' | 'drained'>> {
+  if (signal.aborted) return { outcome: 'paused' }
   const drained = await admin.brokers.drain({ broker, movesMax })
   const { underWay, results, stuck } = drained
-  onProgress(replicasLeft(drained))
-  if (underWay > 0 || results.some(({ error }) => error === null)) return false
+  const left = replicasLeft(drained)
+  onProgress(left)
+  if (underWay > 0 || results.some(({ error }) => error === null)) return { left }
   if (results[0]?.error) throw results[0].error
   if (stuck[0]) throw new Error(`${stuck[0].topic}/${stuck[0].partition} stays: ${stuck[0].reason}.`)
-  return true
+  return { outcome: 'drained' }
 }

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useMemo } from 'preact/hooks'
-import { PARTITIONS_PER_REQUEST_MAX } from '../../src/model/limits.ts'
+import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../../src/client/admin/moves/follow-moves.ts'
 import { ThrottleField, typedThrottle } from '../topics/throttle-controls.tsx'
 import { Field, FormDialog } from '../ui/dialog.tsx'
 import { byteSize, count, plural } from '../ui/format.ts'
@@ -67,8 +67,8 @@ export function DrainDialog(props: {
           type="number"
           required
           min={1}
-          max={PARTITIONS_PER_REQUEST_MAX}
-          defaultValue="10"
+          max={CONCURRENT_MOVES_MAX}
+          defaultValue={String(CONCURRENT_MOVES_DEFAULT)}
         />
       </Field>
       <ThrottleField hint="It holds for all moves of the cluster until the drain ends. Empty changes nothing." />
