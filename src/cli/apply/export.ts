@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto'
 import { chmod, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Command } from 'commander'
@@ -9,7 +8,7 @@ import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { examples } from '../terminal/help-text.ts'
 import { formatByteSize } from '../terminal/output.ts'
 import { expandHome } from '../terminal/secret-file.ts'
-import { EXIT, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+import { EXIT, printToStderr, type RunAction, type Terminal, wallMs } from '../terminal/terminal.ts'
 import { fetchState } from './fetch-state.ts'
 import { ONLY_OPTION, parseOnly } from './only-option.ts'
 import { writeApplyFile } from './write-file.ts'
@@ -75,7 +74,7 @@ async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
   // A rename would put a file in the place of a pipe or a device such as /dev/stdout.
   if (existing !== null && !existing.isFile()) return await writeFile(path, bytes)
   const target = existing === null ? path : await realpath(path)
-  const temporary = join(dirname(target), `.vltava-export-${randomUUID()}`)
+  const temporary = join(dirname(target), `.vltava-export-${process.pid}-${wallMs()}`)
   try {
     await writeFile(temporary, bytes, { flag: 'wx', flush: true, mode: existing === null ? 0o666 : 0o600 })
     if (existing !== null) await chmod(temporary, existing.mode)
