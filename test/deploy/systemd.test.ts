@@ -20,6 +20,7 @@ function directives(name: string): string[] {
   )
 }
 
+const directive = (name: string): string => directives(name).at(-1)!
 const words = (name: string): string[] => directives(name).flatMap((value) => value.split(' '))
 
 /** Resolves the groups of system calls, such as @system-service, as the installed systemd defines them. */
@@ -60,7 +61,7 @@ async function installMachine(
     entrypoint: [
       'sh',
       '-ec',
-      `cd /mnt\n${pageBlock('systemd: install the files')}\nid -u ${words('User')}\nid -g ${words('Group')}`,
+      `cd /mnt\n${pageBlock('systemd: install the files')}\nid -u ${directive('User')}\nid -g ${directive('Group')}`,
     ],
     mounts: [
       { source: etc, target: '/etc' },
@@ -74,10 +75,10 @@ async function installMachine(
     user: `${uid}:${gid}`,
     entrypoint: words('ExecStart'),
     env: Object.fromEntries(words('Environment').map((pair) => pair.split('='))),
-    openFilesMax: Number(words('LimitNOFILE')),
+    openFilesMax: Number(directive('LimitNOFILE')),
     mounts: [
       { source: etc, target: '/etc', readOnly: true },
-      { source: state, target: `/var/lib/${words('StateDirectory')}` },
+      { source: state, target: `/var/lib/${directive('StateDirectory')}` },
     ],
   }
 }

@@ -4,7 +4,13 @@ import { join } from 'node:path'
 import type { Image } from './image.ts'
 import type { Host, Network } from './network.ts'
 import { type Outcome, type RunOptions, until, type Variables } from './processes.ts'
-import { isolatedCommand, type Mount, type ProcessSpec, userCommand } from './root-filesystem.ts'
+import {
+  isolatedCommand,
+  type Mount,
+  type ProcessSpec,
+  type RootFilesystem,
+  userCommand,
+} from './root-filesystem.ts'
 
 export interface ContainerOptions {
   readonly image: Image
@@ -46,8 +52,24 @@ export function createVolume(network: Network, image: Image, target: string): Mo
   return { source, target }
 }
 
+function rootFilesystemOf({ image, network, host, mounts = [] }: ContainerOptions): RootFilesystem {
+  const anonymousVolumes = image.volumes
+    .filter((path) => !mounts.some(({ target }) => target === path))
+    .map((path) => createVolume(network, image, path))
+  return {
+    layers: image.layers,
+    upper: join(network.makeDirectory(), 'upper'),
+    readOnly: true,
+    mounts: [
+      { source: host.hostsFile, target: '/etc/hosts', readOnly: true },
+      ...anonymousVolumes,
+      ...mounts,
+    ],
+  }
+}
+
 export function startContainer(options: ContainerOptions): Container {
-  const { image, network, host, entrypoint, mounts = [], openFilesMax } = options
+  const { image, host, entrypoint, openFilesMax } = options
   const spec: ProcessSpec = {
     command: [
       ...(entrypoint ?? image.entrypoint),
@@ -58,21 +80,8 @@ export function startContainer(options: ContainerOptions): Container {
     user: options.user ?? image.user,
     groups: options.groups ?? [],
   }
-  const anonymousVolumes = image.volumes
-    .filter((path) => !mounts.some(({ target }) => target === path))
-    .map((path) => createVolume(network, image, path))
-  const filesystem = {
-    layers: image.layers,
-    upper: join(network.makeDirectory(), 'upper'),
-    readOnly: true,
-    mounts: [
-      { source: host.hostsFile, target: '/etc/hosts', readOnly: true },
-      ...anonymousVolumes,
-      ...mounts,
-    ],
-  }
   const limits = openFilesMax === undefined ? [] : ['prlimit', `--nofile=${openFilesMax}`]
-  const running = host.start([...limits, ...isolatedCommand(filesystem, spec)])
+  const running = host.start([...limits, ...isolatedCommand(rootFilesystemOf(options), spec)])
   let hasExited = false
   const exited = running.exited.finally(() => (hasExited = true))
 
