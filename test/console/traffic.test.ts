@@ -19,7 +19,7 @@ function stage() {
   let nowMs = 0
   let timeline: Timeline | null = null
   return {
-    start(brokerId: number, skewMs = 0) {
+    start: (brokerId: number, skewMs = 0) => {
       const clock = new ManualClock({ monotonicMs: 777 * brokerId, wallMs: 1.8e12 + nowMs + skewMs })
       const counters = new BrokerCounters()
       const sampler = new TrafficSampler({ counters, image }, { clock, process: { memoryMaxBytes: 2 ** 28 } })
@@ -28,7 +28,7 @@ function stage() {
       return { clock, sampler }
     },
     /** The leader gets 100 records a second. */
-    run(durationMs: number, leader: number): void {
+    run: (durationMs: number, leader: number): void => {
       for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs += 1_000) {
         const counted = brokers.get(leader)!.counters.topic(TOPIC_ID)
         counted.messagesIn += 100
@@ -36,7 +36,7 @@ function stage() {
         for (const { clock } of brokers.values()) clock.advance(1_000)
       }
     },
-    poll({ withoutHistory = 0 } = {}) {
+    poll: ({ withoutHistory = 0 } = {}) => {
       const results = [...brokers].map(([brokerId, { sampler }]) => ({
         brokerId,
         answer: {

@@ -15,7 +15,7 @@ function start(limitBytes = MIB, startMs = 0) {
   let last = { nowMs: startMs, counts: {} as Readonly<Record<string, number>>, total: 0 }
   return {
     history,
-    sample(nowMs: number, counts: typeof last.counts, total = 0): void {
+    sample: (nowMs: number, counts: typeof last.counts, total = 0): void => {
       last = { nowMs, counts, total }
       const topics = Object.entries(counts).map(([id, count]) => [id as TopicId, traffic(count)] as const)
       history.sample(nowMs, traffic(total), new Map(topics))
