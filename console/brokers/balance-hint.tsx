@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { shellQuote } from '../../src/base/shell-quote.ts'
+import { shellQuote } from '../../src/base/printable.ts'
 import type { BrokerListing } from '../../src/client/browser.ts'
 import { Command } from '../ui/copy.tsx'
 import { underusedBroker } from './underused-broker.ts'

@@ -1,6 +1,6 @@
 // Derives the overview's alerts from the cluster state. An alert suggests only a command that works in that state, with the
 // viewer's permissions. No I/O.
-import { shellQuote } from '../../src/base/shell-quote.ts'
+import { shellQuote } from '../../src/base/printable.ts'
 import type { BrokerResult, BrokerStats, TopicHealth } from '../../src/client/admin/cluster-summary-admin.ts'
 import {
   DISK_SPACE_ADVICE,

@@ -240,7 +240,7 @@ function* versionProblems({ brokers, quorum }: ObservedCluster): Iterable<Cluste
     message:
       olderNodes.length > 0
         ? `These nodes run an earlier release: ${olderNodes.join(', ')}`
-        : `The brokers run different versions: ${[...versions].sort().join(', ')}`,
+        : `The brokers run different versions: ${[...versions].sort((a, b) => (a < b ? -1 : 1)).join(', ')}`,
     advice: 'Finish the upgrade. Features that need new metadata wait for the last node.',
     command: 'quorum describe',
   })

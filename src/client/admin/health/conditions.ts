@@ -1,6 +1,5 @@
 // The conditions and the advice that `admin.cluster.health` and the console's alerts have in common.
-import { printableLine } from '../../../base/printable.ts'
-import { shellQuote } from '../../../base/shell-quote.ts'
+import { printableLine, shellQuote } from '../../../base/printable.ts'
 import type { TopicHealth } from '../cluster-summary-admin.ts'
 
 export const NO_CONTROLLER_ADVICE =
