@@ -85,6 +85,7 @@ describe('cluster up', () => {
     ['meet at 127.0.0.1', ['--set', 'listener.host=::1'], {}],
     ['cannot share one address', [], { VLTAVA_ADVERTISED_URL: 'ws://127.0.0.1:1' }],
     ['cannot share one address', ['--set', 'kafka.advertised.port=1'], {}],
+    ['assigns the listeners', [], { VLTAVA_KAFKA_LISTENERS: 'A://:1' }],
   ])('settings that cannot work -> exit 2 with "%s", and nothing is laid out', async (problem, set, env) => {
     const [port] = await freePorts(1)
     const args = ['cluster', 'up', '-d', '--data-dir', place('refused'), '--base-port', String(port), ...set]

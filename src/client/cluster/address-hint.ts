@@ -16,7 +16,9 @@ export interface BrokerAddress {
  */
 export function withAddressHint(thrown: unknown, { brokerId, fenced, listener }: BrokerAddress): unknown {
   const { code, message, cause } = toVltavaError(thrown)
-  if (code !== 'CONNECTION_FAILED' || brokerId === null || fenced) return thrown
+  // An address such as localhost:7101 may also lead to a broker of another cluster.
+  const isWrongAddress = code === 'CONNECTION_FAILED' || code === 'INCONSISTENT_CLUSTER_ID'
+  if (!isWrongAddress || brokerId === null || fenced) return thrown
   const setting = listener ? `${listener.name} in its advertised.listeners` : 'its advertised.url'
   const hint = listener?.isMissing
     ? `has no listener ${listener.name}; add that to its listeners`

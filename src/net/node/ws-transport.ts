@@ -63,7 +63,7 @@ export class WsTransport implements Transport {
         if (typeof reason === 'string')
           failTls(reason.slice(0, TLS_ERROR_MAX_CHARACTERS).replace(/[^ -~]/g, '?'))
         else if (isRedirectToSlash(url, response)) {
-          // nginx responds so to /broker-1 if its location is /broker-1/.
+          // nginx responds so to /broker-1 if its location is /broker-1/. Once resolved, `fail` only cleans up.
           const remainingMs = Math.max(1, Math.ceil(deadlineMs - this.#clock.monotonicMs()))
           resolve(this.connect(`${url}/`, { ...options, timeoutMs: remainingMs }))
           fail('redirected.')

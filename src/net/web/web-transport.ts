@@ -83,6 +83,7 @@ export class WebTransport implements Transport {
           const remainingMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
           resolve(this.connect(`${url}/`, { ...options, timeoutMs: remainingMs }))
         }
+        // After `resolve`, this only cleans up.
         fail(
           'no WebSocket was opened, and the browser does not tell why. Check that a broker listens there, and that its setting ' +
             'allowed.origins has the origin of this page.',

@@ -15,6 +15,8 @@ export function missingListenerWarnings(
   { brokers }: Pick<ClusterImage, 'brokers'>,
   { nodeId, listeners }: OwnListeners,
 ): readonly string[] {
+  const own = brokers.get(nodeId)
+  if (own === undefined || own.fenced) return []
   return listeners.flatMap((listener) => {
     if (listener.name === null) return []
     const lacking = [...brokers.values()]
@@ -29,9 +31,8 @@ export function missingListenerWarnings(
         ? 'cannot use the partitions there'
         : 'are given the inter-broker address instead'
     // Even this broker's own listeners are missing from the metadata while a node cannot read the record.
-    const own = brokers.get(nodeId)
     const fix =
-      own?.fenced === false && own.listeners === null
+      own.listeners === null
         ? 'Named listeners are shared once all nodes are upgraded; vltava quorum describe lists the older ones.'
         : `Add ${listener.name} to ${SETTINGS_BY_PROTOCOL[listener.protocol].list} on every broker.`
     return [`${who} no ${describeListener(listener)}, so its clients ${effect}. ${fix}`]
