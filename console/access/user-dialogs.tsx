@@ -70,19 +70,7 @@ export function PasswordDialog({ entry, onChanged, onClose }: EntryDialogProps<U
         </p>
       )}
       <SelectField label="Password" choices={SOURCES} value={source} onChange={setSource} />
-      {source === 'typed' && (
-        <>
-          <Field
-            label="New password"
-            hint="Accounts are not locked after failed logins, so choose a long one."
-          >
-            <input name="password" type="password" required autocomplete="new-password" />
-          </Field>
-          <Field label="Repeat it">
-            <input name="repeated" type="password" required autocomplete="new-password" />
-          </Field>
-        </>
-      )}
+      {source === 'typed' && <TypedPassword />}
       {/* The login form replaces this view as soon as one's own password changes, so it must be saved first. */}
       {source === 'generated' && isOwn && (
         <div class="stack password">
@@ -93,6 +81,19 @@ export function PasswordDialog({ entry, onChanged, onClose }: EntryDialogProps<U
         </div>
       )}
     </FormDialog>
+  )
+}
+
+function TypedPassword(): VNode {
+  return (
+    <>
+      <Field label="New password" hint="Accounts are not locked after failed logins, so choose a long one.">
+        <input name="password" type="password" required autocomplete="new-password" />
+      </Field>
+      <Field label="Repeat it">
+        <input name="repeated" type="password" required autocomplete="new-password" />
+      </Field>
+    </>
   )
 }
 
