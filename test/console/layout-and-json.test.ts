@@ -79,9 +79,9 @@ describeInChromium('console: layout, JSON and the activity of a topic', (open) =
     const expectFit = async (where: string): Promise<void> => {
       expect.soft(await page.evaluate(OVERFLOWING), where).toEqual([])
       const fields = "[...document.querySelectorAll('input')].map((input) => input.value).join(' ')"
-      const text = `${await page.locator('main').textContent()} ${await page.evaluate<string>(fields)}`
-      if (where.includes('settings'))
-        expect.soft(text, where).not.toMatch(/9007199254740991|2147483647|-1(?! turns)\b/)
+      const shown = await page.locator('[data-label="Value"], dialog').allTextContents()
+      const text = `${shown.join(' ')} ${await page.evaluate<string>(fields)}`
+      if (where.includes('settings')) expect.soft(text, where).not.toMatch(/9007199254740991|2147483647|-1\b/)
     }
     for (const [view, table, ...buttons] of pages) {
       await page.goto(consoleUrl(cluster, view))
