@@ -52,8 +52,6 @@ export const surveyBroker = defineApi({
     diskFreeBytes: nullable(nonNegativeInteger),
     /** Resident memory of the process; null if unknown. */
     memoryBytes: nullable(nonNegativeInteger),
-    /** The part of the journal that no checkpoint has freed yet; null while the broker uses no journal. */
-    journalBytes: withOmittedFallback(nullable(nonNegativeInteger), null),
     /** Whether disk usage has passed the warning threshold. */
     isRoomScarce: boolean(),
     /** Whether the broker rejects records because its disk is full. */
@@ -72,6 +70,8 @@ export const surveyBroker = defineApi({
     bytesIn: nonNegativeInteger,
     /** Bytes sent to consumers. */
     bytesOut: nonNegativeInteger,
+    /** The part of the journal that no checkpoint has freed yet; null while the broker uses no journal. */
+    journalBytes: withOmittedFallback(nullable(nonNegativeInteger), null),
     /** Whether the broker has begun a graceful shutdown. */
     isStopping: withOmittedFallback(boolean(), false),
     /** The most replicas that fit into the broker's memory; null if not reported. */
