@@ -57,6 +57,12 @@ export async function observeCluster(context: ClientContext, timeoutMs: number):
   if (first instanceof VltavaError) return { error: first }
   const probeDeadlineMs = calls.deadlineMs(stepMs)
   const probes = await Promise.all(first.brokers.map((broker) => probe(context, broker, probeDeadlineMs)))
+  // If only the bootstrap address responds, nothing is known about the quorum.
+  const reasons = probes.flatMap(({ contact }) => (contact.kind === 'silent' ? contact.reason : []))
+  if (reasons.length > 0 && reasons.length === probes.length) {
+    const detail = `No broker responds at the address of its advertised.url or advertised.listeners. Broker ${first.brokers[0]!.brokerId}: ${reasons[0]}`
+    return { error: new VltavaError('CONNECTION_FAILED', detail) }
+  }
   const serving = probes.filter(({ contact }) => contact.kind === 'serving')
   const isRestricted = serving.some((one) => one.isRestricted)
   const silentBrokers = probes.flatMap(({ broker, contact }) =>
@@ -79,12 +85,6 @@ export async function observeCluster(context: ClientContext, timeoutMs: number):
       contact: contacts.get(brokerId) ?? { kind: 'starting' as const },
     }))
     .toSorted((a, b) => a.brokerId - b.brokerId)
-  // If only the bootstrap address responds, nothing is known about the quorum.
-  if (probes.length > 0 && probes.every(({ contact }) => contact.kind === 'silent')) {
-    const urls = brokers.map(({ url }) => url).join(', ')
-    const detail = `No broker responds at its advertised address (${urls}); see advertised.url and advertised.listeners.`
-    return { error: new VltavaError('CONNECTION_FAILED', detail) }
-  }
   return { clusterId: first.clusterId, brokers, quorum, topics, groups }
 }
 
