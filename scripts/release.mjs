@@ -21,11 +21,13 @@ function commitAndTag(version, tag) {
   const heading = `\n## ${version} (unreleased)\n`
   if (!changelog.includes(heading)) fail(`CHANGELOG.md has no heading "${heading.trim()}".`)
   const date = new Date().toISOString().slice(0, 10)
-  const files = ['CHANGELOG.md', 'package.json', 'package-lock.json', 'src/base/version.ts']
+  const chart = 'deploy/helm/vltava/Chart.yaml'
+  const files = ['CHANGELOG.md', 'package.json', 'package-lock.json', 'src/base/version.ts', chart]
   try {
     writeFileSync('CHANGELOG.md', changelog.replace(heading, `\n## ${version} (${date})\n`))
     run('npm', 'version', version, '--no-git-tag-version', '--allow-same-version')
     run(process.execPath, 'scripts/write-version.mjs')
+    writeFileSync(chart, readFileSync(chart, 'utf8').replace(/^(version|appVersion): .*/gm, `$1: ${version}`))
     run('.ci/run')
   } catch (error) {
     git('restore', '--', ...files)

@@ -1,0 +1,93 @@
+# The broker settings, for the checks of the value `config`. This file is generated:
+# UPDATE_DOCS=1 npx vitest run test/deploy/helm/settings.test.ts
+node.id: {"instead":"the node id is the ordinal of the pod"}
+node.id.from.hostname: {"instead":"the node id is the ordinal of the pod"}
+process.roles: {"instead":"use the value controllers"}
+log.dir: {"instead":"use the value persistence"}
+listener.host: {"instead":"use the value listenerHost"}
+listener.port: {"instead":"use the value external"}
+advertised.url: {"instead":"use the value external"}
+kafka.listener.port: {"instead":"use the value external"}
+kafka.advertised.host: {"instead":"use the value external"}
+kafka.advertised.port: {"instead":"use the value external"}
+listeners: {"instead":"use the value external"}
+advertised.listeners: {"instead":"use the value external"}
+kafka.listeners: {"instead":"use the value external"}
+kafka.advertised.listeners: {"instead":"use the value external"}
+listener.security.protocol.map: {"instead":"use the value external"}
+inter.broker.listener.name: {"instead":"use the value external"}
+login: {"instead":"use the value auth"}
+bootstrap.admin.password.file: {"instead":"use the value auth"}
+bootstrap.admin.user: {"instead":"use the value auth"}
+sasl.enabled.mechanisms: {"isList":true,"pattern":"","allowed":"a list"}
+sasl.oauthbearer.jwks.endpoint.url: {"pattern":"^(https:\\/\\/[^\\s/@]+(\\/\\S*)?|file:\\/.+|http:\\/\\/(localhost|127\\.0\\.0\\.1|\\[::1\\])(:\\d+)?\\/\\S*)$","allowed":"an https:// or file:// URL, or http:// on loopback"}
+sasl.oauthbearer.expected.issuer: {"pattern":"","allowed":"one value"}
+sasl.oauthbearer.expected.audience: {"isList":true,"pattern":"","allowed":"a list"}
+sasl.oauthbearer.sub.claim.name: {"pattern":"","allowed":"one value"}
+metrics.access: {"pattern":"(?i)^(anyone|login)$","allowed":"anyone or login"}
+auto.create.topics.enable: {"pattern":"(?i)^(true|false)$|^on$|^off$","allowed":"true or false"}
+num.partitions: {"min":1,"max":10000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 10000"}
+broker.rack: {"pattern":"^[!-~]([ -~]{0,247}[!-~])?$","allowed":"1 to 249 printable ASCII characters without blanks at the ends, such as eu-central-1a"}
+controller.quorum.voters: {"instead":"use the value controllers"}
+cluster.secret.file: {"instead":"use the value clusterSecret"}
+cluster.secret: {"instead":"use the value clusterSecret"}
+ssl.certificate.location: {"instead":"use the value tls"}
+ssl.key.location: {"instead":"use the value tls"}
+ssl.ca.location: {"instead":"use the value tls"}
+ssl.client.auth: {"instead":"use the value tls"}
+security.inter.broker.protocol: {"instead":"use the value tls"}
+allow.plaintext.listeners: {"instead":"use the value tls"}
+allowed.origins: {"isList":true,"pattern":"","allowed":"a list"}
+console.enable: {"pattern":"(?i)^(true|false)$|^on$|^off$","allowed":"true or false"}
+authorizer: {"instead":"use the value auth"}
+super.users: {"instead":"use the value auth"}
+log.level: {"pattern":"(?i)^(debug|info|warn|error|silent)$","allowed":"debug, info, warn, error or silent"}
+broker.heartbeat.interval.ms: {"min":10,"max":60000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 1 minute, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+broker.session.timeout.ms: {"min":50,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"50 ms to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+broker.disconnect.grace.ms: {"min":0,"max":60000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 minute, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+controller.quorum.election.timeout.ms: {"min":50,"max":60000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"50 ms to 1 minute, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+controller.quorum.heartbeat.interval.ms: {"min":5,"max":10000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"5 ms to 10 s, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+metadata.log.max.record.bytes.between.snapshots: {"min":1024,"max":1073741824,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB to 1 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+metadata.log.max.snapshot.interval.ms: {"min":0,"max":31536000000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 365 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+leader.imbalance.check.interval.seconds: {"min":0,"max":86400,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+replica.lag.time.max.ms: {"min":100,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+replica.fetch.wait.max.ms: {"min":1,"max":30000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms to 30 s, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+replica.fetch.max.bytes: {"min":1024,"max":16777216,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB to 16 MiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+replica.fetch.response.max.bytes: {"min":1024,"max":16777216,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB to 16 MiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+leader.replication.throttled.rate: {"min":1024,"max":9007199254740991,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB or more, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+follower.replication.throttled.rate: {"min":1024,"max":9007199254740991,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB or more, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+replica.high.watermark.checkpoint.interval.ms: {"min":100,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.retention.check.interval.ms: {"min":100,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+producer.id.expiration.ms: {"min":1000,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 s to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+offsets.topic.num.partitions: {"min":1,"max":1000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 1000"}
+offsets.topic.replication.factor: {"min":0,"max":64,"pattern":"^[0-9]+$","allowed":"an integer, 0 to 64"}
+offsets.commit.timeout.ms: {"min":10,"max":300000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 5 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+offsets.retention.minutes: {"min":1,"max":5256000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 minute to 3650 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+offsets.retention.check.interval.ms: {"min":100,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.consumer.heartbeat.interval.ms: {"min":10,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.consumer.session.timeout.ms: {"min":100,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.consumer.disconnect.grace.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.consumer.failover.grace.ms: {"min":100,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.initial.rebalance.delay.ms: {"min":0,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.min.session.timeout.ms: {"min":1,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.max.session.timeout.ms: {"min":1,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.tail.cache.bytes: {"min":0,"max":68719476736,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 64 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.journal.bytes: {"min":0,"max":4294967296,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 4 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.journal.buffer.bytes: {"min":8192,"max":4294967296,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"8 KiB to 4 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.journal.append.max.bytes: {"min":0,"max":1048576,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 1 MiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.journal.checkpoint.interval.ms: {"min":1,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.producer.state.bytes: {"min":0,"max":68719476736,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 64 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+queued.max.response.bytes: {"min":1048576,"max":68719476736,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 MiB to 64 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.disk.usage.warn.percent: {"min":1,"max":100,"pattern":"^[0-9]+$","allowed":"an integer, 1 % to 100 %"}
+log.disk.usage.max.percent: {"min":1,"max":100,"pattern":"^[0-9]+$","allowed":"an integer, 1 % to 100 %"}
+log.disk.reserve.bytes: {"min":0,"max":1099511627776,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 1 TiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.disk.check.interval.ms: {"min":10,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.scrub.interval.ms: {"min":0,"max":2073600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 24 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.scrub.bytes.per.second: {"min":1024,"max":1073741824,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB to 1 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.cleaner.backoff.ms: {"min":1,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.cleaner.dedupe.buffer.size: {"min":1048576,"max":2147483647,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 MiB to 2^31-1 bytes, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.cleaner.io.max.bytes.per.second: {"min":1048576,"max":9007199254740991,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 MiB or more, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+max.connections.per.ip: {"min":1,"max":2147483647,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 2^31-1"}
+max.connections.per.user: {"min":1,"max":2147483647,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 2^31-1"}
+max.connection.creation.rate: {"min":1,"max":2147483647,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 2^31-1"}
+controlled.shutdown.timeout.ms: {"min":0,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}

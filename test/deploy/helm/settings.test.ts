@@ -1,0 +1,73 @@
+// Holds the chart's table of broker settings, against which it checks the value `config`, to the broker's own table.
+import { readFileSync } from 'node:fs'
+import { describe, expect, it } from 'vitest'
+import { parse } from 'yaml'
+import { DURATION_FORMS, SIZE_FORMS } from '../../../src/base/units.ts'
+import {
+  type IntegerSetting,
+  NODE_SETTINGS,
+  type NodeSetting,
+  type TextSetting,
+} from '../../../src/metadata/settings/node-settings.ts'
+import { expectGeneratedPage } from '../../docs/documents.ts'
+import { readableRange } from '../../docs/readable-values.ts'
+
+const HEADER = `# The broker settings, for the checks of the value \`config\`. This file is generated:
+# UPDATE_DOCS=1 npx vitest run test/deploy/helm/settings.test.ts
+`
+
+/** The settings that the chart decides, and what to do instead. */
+const DECIDED_BY_CHART: readonly (readonly [RegExp, string])[] = [
+  [/^node\.id/, 'the node id is the ordinal of the pod'],
+  [/^(process\.roles|controller\.quorum\.voters)$/, 'use the value controllers'],
+  [/^log\.dir$/, 'use the value persistence'],
+  [/^listener\.host$/, 'use the value listenerHost'],
+  [/^(kafka\.)?(listener|advertised)|^inter\.broker\.listener/, 'use the value external'],
+  [/^cluster\.secret/, 'use the value clusterSecret'],
+  [/^(ssl\.|security\.inter\.broker|allow\.plaintext)/, 'use the value tls'],
+  [/^(login$|authorizer$|super\.users$|bootstrap\.admin\.)/, 'use the value auth'],
+]
+
+const DURATION = { pattern: '^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$', forms: DURATION_FORMS }
+const SIZE = { pattern: '^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$', forms: SIZE_FORMS }
+const QUANTITIES = { ms: DURATION, s: DURATION, minutes: DURATION, bytes: SIZE, percent: null, count: null }
+
+function integerRule({ min, max, unit }: IntegerSetting): object {
+  const quantity = QUANTITIES[unit]
+  const range = readableRange({ min, max, unit })
+  return {
+    min,
+    max,
+    pattern: quantity?.pattern ?? '^[0-9]+$',
+    allowed: quantity === null ? `an integer, ${range}` : `${range}, as an integer or ${quantity.forms}`,
+  }
+}
+
+/** The broker matches a list only after it has normalized it, so the chart accepts any. */
+function textRule({ pattern, form, synonyms = {}, isList }: TextSetting): object {
+  if (isList === true) return { isList, pattern: '', allowed: 'a list' }
+  if (pattern === undefined) return { pattern: '', allowed: 'one value' }
+  const forms = [pattern.regex.source, ...Object.keys(synonyms).map((synonym) => `^${synonym}$`)]
+  return { pattern: `${form === 'name' ? '(?i)' : ''}${forms.join('|')}`, allowed: pattern.meaning }
+}
+
+function rule(name: string, setting: NodeSetting): object {
+  const instead = DECIDED_BY_CHART.find(([names]) => names.test(name))?.[1]
+  if (instead !== undefined) return { instead }
+  return setting.type === 'integer' ? integerRule(setting) : textRule(setting)
+}
+
+describe('the Helm chart', () => {
+  it('settings.yaml: lists the settings of the broker', () => {
+    const rows = Object.entries<NodeSetting>(NODE_SETTINGS).map(
+      ([name, setting]) => `${name}: ${JSON.stringify(rule(name, setting))}\n`,
+    )
+    expectGeneratedPage('deploy/helm/vltava/settings.yaml', HEADER + rows.join(''))
+  })
+
+  it('Chart.yaml: has the version of the package', () => {
+    const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
+    const chart: unknown = parse(readFileSync('deploy/helm/vltava/Chart.yaml', 'utf8'))
+    expect(chart).toMatchObject({ version, appVersion: version })
+  })
+})
