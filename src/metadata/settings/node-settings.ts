@@ -92,7 +92,7 @@ export const NODE_SETTINGS = {
   'node.id': readOnlySetting(
     null,
     { unit: 'count', fallback: 1, min: 0, max: 2 ** 31 - 1 },
-    'The id of this node. Never reuse an id within a cluster.',
+    'The id of this node, unique in the cluster. A new broker may take the id of an unregistered one.',
   ),
   'node.id.from.hostname': {
     type: 'text',
