@@ -145,8 +145,6 @@ async function forwardPorts(
     socket: { path: join(directory, `${published}.sock`) },
     destination: { host: host.address, port: target },
   }))
-  const forward = (host: Host, pairs: readonly object[][]): Promise<void> =>
-    host.start([process.execPath, FORWARDER, JSON.stringify(pairs)]).waitForOutput('forwarding')
   await Promise.all([
     forward(
       outside,
@@ -160,4 +158,9 @@ async function forwardPorts(
       ]),
     ),
   ])
+}
+
+/** Relays connections on the host. Each pair has the options of `net.listen` and of `net.connect`. */
+export function forward(host: Host, pairs: readonly object[][]): Promise<void> {
+  return host.start([process.execPath, FORWARDER, JSON.stringify(pairs)]).waitForOutput('forwarding')
 }

@@ -10,9 +10,9 @@ import { CHECKOUT } from './tools.ts'
 const PAGE = 'docs/operations/deployment.md'
 
 /** The code block that follows the comment `<!-- mark -->`. */
-export function pageBlock(mark: string): string {
-  const block = codeBlocks(readDocument(PAGE)).find((found) => found.mark === mark)
-  if (block === undefined) throw new Error(`${PAGE} has no block marked "${mark}".`)
+export function pageBlock(mark: string, page: string = PAGE): string {
+  const block = codeBlocks(readDocument(page)).find((found) => found.mark === mark)
+  if (block === undefined) throw new Error(`${page} has no block marked "${mark}".`)
   return block.text
 }
 
