@@ -63,7 +63,9 @@ describe('connections', () => {
       const asked = watch(connections.dial(wrong))
       await clock.rest()
       expect(asked.error).toMatchObject({ code: 'CONNECTION_FAILED', definite: true })
-      expect(asked.error.message).toBe('ws://broker-1:9092 should be broker 7, but node 1 answered.')
+      expect(asked.error.message).toMatch(
+        /^ws:..broker-1:9092 should be broker 7, but node 1 answered\. .*advertised\.url/,
+      )
     }
     expect(connections.connectedTo(wrong)).toBeNull()
   })

@@ -428,7 +428,8 @@ describe('producer: the deadline', () => {
     expect(sent.error).toMatchObject({ code: 'DELIVERY_TIMEOUT', definite: true })
     expect(sent.error.message).toBe(
       'Topic "orders" partition 1: not acknowledged within 2000 ms (deliveryTimeoutMs), after 0 attempts; ' +
-        'the last error was CONNECTION_FAILED: ws://broker-1:9092: connection refused; nothing listens there; ' +
+        'the last error was CONNECTION_FAILED: ws://broker-1:9092: connection refused; nothing listens there. ' +
+        'Broker 1 advertises this address; if it is running, set its advertised.url to one that this client can reach; ' +
         'not reachable: broker 1 (ws://broker-1:9092); the outcome is definite: never sent.',
     )
     expect(sent.error.cause).toMatchObject({ code: 'CONNECTION_FAILED' })
