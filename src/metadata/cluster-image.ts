@@ -16,7 +16,7 @@ import type {
   TopicName,
   TopicPartition,
 } from '../model/ids.ts'
-import type { AdvertisedListeners } from '../model/listeners.ts'
+import type { AdvertisedListeners } from '../model/listeners/advertised-listeners.ts'
 import type { Quota } from '../model/quotas.ts'
 import type { User } from '../model/users.ts'
 import type { TruncatedLogEnd } from './truncated-log-ends.ts'

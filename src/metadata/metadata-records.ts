@@ -16,7 +16,7 @@ import {
 } from '../model/id-schemas.ts'
 import { kafkaAddressSchema } from '../model/kafka-address.ts'
 import { REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS, VOTERS_MAX } from '../model/limits.ts'
-import { advertisedListenersSchema } from '../model/listeners.ts'
+import { advertisedListenersSchema } from '../model/listeners/advertised-listeners.ts'
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { quotaEntitySchema, quotaValuesSchema } from '../model/quotas.ts'
 import { rackSchema } from '../model/rack.ts'

@@ -17,7 +17,7 @@ import {
   REPLICAS_PER_BROKER_MAX,
   REPORTED_TRUNCATED_LOGS_MAX,
 } from '../model/limits.ts'
-import { advertisedListenersSchema } from '../model/listeners.ts'
+import { advertisedListenersSchema } from '../model/listeners/advertised-listeners.ts'
 import { METADATA_VERSION, metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { rackSchema } from '../model/rack.ts'
 import {

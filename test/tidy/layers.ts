@@ -58,6 +58,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
  * own files. A directory that is not listed has no subdirectories.
  */
 export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
+  ['model', ['.', 'listeners']],
   ['net', ['link', '.', 'relay', 'node', 'web']],
   ['platform', ['node', 'web']],
   ['protocol', ['.', 'groups', 'security', 'surveys', 'wire']],

@@ -2,7 +2,7 @@
 // inter-broker URL.
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { addressOnListener } from '../../model/listeners.ts'
+import { addressOnListener } from '../../model/listeners/advertised-listeners.ts'
 import type { Connection } from '../../net/connection.ts'
 import { toSecureUrl } from '../../net/tls-transport.ts'
 import type { ResponseOf } from '../../protocol/api.ts'

@@ -11,7 +11,7 @@ import {
   MESSAGE_UNAUTHENTICATED_MAX_BYTES,
   REQUESTS_IN_FLIGHT_MAX,
 } from '../../model/limits.ts'
-import type { ClientListener } from '../../model/listeners.ts'
+import type { ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import { ANONYMOUS, type Login } from '../../model/login.ts'
 import type { FrameStream } from '../../net/frame-stream.ts'
 import { PendingResponse, type ResponseOutput } from '../../net/pending-response.ts'

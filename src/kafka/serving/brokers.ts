@@ -1,7 +1,7 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type KafkaAddress, parseKafkaAddress } from '../../model/kafka-address.ts'
-import { addressOnListener } from '../../model/listeners.ts'
+import { addressOnListener } from '../../model/listeners/advertised-listeners.ts'
 import type { KafkaClientConnection } from './call.ts'
 
 export interface KafkaBroker extends KafkaAddress {

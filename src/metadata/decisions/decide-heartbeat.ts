@@ -8,7 +8,7 @@ import {
   partitionKey,
   type TopicPartition,
 } from '../../model/ids.ts'
-import { type AdvertisedListeners, isSameListeners } from '../../model/listeners.ts'
+import { type AdvertisedListeners, isSameListeners } from '../../model/listeners/advertised-listeners.ts'
 import { type BrokerImage, isInIsrOrElr } from '../cluster-image.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import {

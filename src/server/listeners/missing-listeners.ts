@@ -2,7 +2,7 @@
 import type { Log } from '../../base/log.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { addressOnListener, type ClientListener } from '../../model/listeners.ts'
+import { addressOnListener, type ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import { describeListener, SETTINGS_BY_PROTOCOL } from './listener-plan.ts'
 
 export interface OwnListeners {

@@ -1,6 +1,6 @@
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { addressOnListener, type BrokerAddresses } from '../../model/listeners.ts'
+import { addressOnListener, type BrokerAddresses } from '../../model/listeners/advertised-listeners.ts'
 import type { Listener, ListenerFactory, ListenOptions } from '../../net/transport.ts'
 import { consoleOriginsOf } from '../../net/web-origin.ts'
 import { type AdvertisedUrl, pathPrefixes, resolveAdvertisedUrl } from './advertised-url.ts'

@@ -1,6 +1,6 @@
 // Named listeners in the cluster metadata, and the rule that selects a broker's address for a client.
-import { type Infer, list, nullable, struct, text, withOmittedFallback } from '../schema/schema.ts'
-import { ADDRESS_MAX_CHARACTERS, LISTENER_NAME_MAX_CHARACTERS, LISTENERS_MAX } from './limits.ts'
+import { type Infer, list, nullable, struct, text, withOmittedFallback } from '../../schema/schema.ts'
+import { ADDRESS_MAX_CHARACTERS, LISTENER_NAME_MAX_CHARACTERS, LISTENERS_MAX } from '../limits.ts'
 
 const addressesSchema = list(
   struct({ name: text(LISTENER_NAME_MAX_CHARACTERS), address: text(ADDRESS_MAX_CHARACTERS) }),
