@@ -156,7 +156,7 @@ describeWith(['namespaces', 'openssl', 'strace', 'systemd-analyze'], 'three mach
       '--ca',
       '/etc/vltava/ca.pem',
     ])
-    expect(anonymous).toMatchObject({ code: 1, stderr: expect.stringMatching(/authenticat/i) })
+    expect(anonymous).toMatchObject({ code: 1, stderr: expect.stringContaining('needs a login') })
   })
 
   it('a rolling restart under load -> no failed send and no lost record', async () => {
