@@ -457,7 +457,15 @@ export class Admin {
       [],
       deadlineMs,
     )
-    const cluster = { clusterId, controllerId, brokers: brokers.map(({ listener: _, ...broker }) => broker) }
+    const views = brokers.map(({ brokerId, url, fenced, isController, rack, cordoned }) => ({
+      brokerId,
+      url,
+      fenced,
+      isController,
+      rack,
+      cordoned,
+    }))
+    const cluster = { clusterId, controllerId, brokers: views }
     return controllerId === null ? { isStale: true, reachableBrokers, ...cluster } : cluster
   }
 

@@ -53,10 +53,10 @@ export class KafkaListeners {
       const { host, port, isGuess } = this.#advertisedAddress({ ...planned, port: bound.port }, native)
       const listener = { ...planned, port: bound.port, address: formatKafkaAddress({ host, port }) }
       this.listeners.push(listener)
-      accept = (stream) => {
-        if (this.#service === null) stream.close()
-        else void this.#service.accept(stream, { host: isGuess ? stream.localHost : host, port }, listener)
-      }
+      accept = (stream) =>
+        this.#service === null
+          ? stream.close()
+          : void this.#service.accept(stream, { host: isGuess ? stream.localHost : host, port }, listener)
     }
   }
 

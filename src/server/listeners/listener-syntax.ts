@@ -23,7 +23,7 @@ interface EntrySyntax<T> {
   readonly example: string
   /** Returns null if the value does not have the allowed form. */
   parse(value: string, separator: string): { readonly value: T } | Problem | null
-  format(name: string, value: T): string
+  readonly format: (name: string, value: T) => string
 }
 
 const NAME_PATTERN = new RegExp(`^[A-Za-z][\\w-]{0,${LISTENER_NAME_MAX_CHARACTERS - 1}}$`)

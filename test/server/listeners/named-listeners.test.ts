@@ -135,7 +135,7 @@ describe('a broker with the settings of a single listener beside one with two', 
     const outside = await (await kafkaSocket(one, 'EXTERNAL')).call(metadataApi, 12, { topics: null })
     expect(outside.brokers.map(({ nodeId }) => nodeId)).toEqual([1])
     const errors = outside.topics[0]!.partitions.map(({ errorCode }) => errorCode)
-    expect(errors.toSorted()).toEqual([0, KAFKA_ERRORS.LISTENER_NOT_FOUND])
+    expect(errors.toSorted((a, b) => a - b)).toEqual([0, KAFKA_ERRORS.LISTENER_NOT_FOUND])
     const warnings = [
       expect.stringMatching(/^Broker 2 has no listener EXTERNAL, .* Add EXTERNAL to listeners on/),
       expect.stringMatching(/^Broker 2 has no Kafka listener EXTERNAL, .* to kafka\.listeners on/),

@@ -73,9 +73,9 @@ describe('two brokers behind one proxy', () => {
       }
       const reader = createReader({ bootstrap: urls[0]! })
       fixture.defer(() => reader.close())
-      const values: unknown[] = []
+      const values: string[] = []
       for await (const { value } of reader.topic('t', { value: text() }).records({ from: 'beginning' }))
-        if (values.push(value) === 4) break
+        if (values.push(String(value)) === 4) break
       expect(values.toSorted()).toEqual(['browser', 'browser', 'node', 'node'])
     },
   )

@@ -31,7 +31,9 @@ describe('a broker that advertises the address of another', () => {
     fixture.defer(() => reader.close())
     const problems: string[] = []
     const onProblem = ({ error }: ConsumerProblem): void => void problems.push(error.message)
-    const records = reader.topic('t', { value: text() }).records({ problemAfterMs: 100, onProblem })
+    const records = reader
+      .topic('t', { value: text() })
+      .records({ consumer: { problemAfterMs: 100, onProblem } })
     records.ready().catch(() => {})
     await vi.waitFor(() => expect(problems.join()).toContain(hint), PATIENTLY)
   })
