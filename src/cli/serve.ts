@@ -4,7 +4,7 @@ import { NODE_SETTINGS, type NodeSettingName } from '../metadata/settings/node-s
 import { readClusterSecret } from '../server/cluster-secret.ts'
 import { expandTilde, type NodeConfig, readConfig } from '../server/config.ts'
 import { readConfigFile } from '../server/config-file.ts'
-import type { ConfigSource } from '../server/config-sources.ts'
+import { type ConfigSource, type ConfigSources, withFileLocation } from '../server/config-sources.ts'
 import { planListeners } from '../server/listeners/listener-plan.ts'
 import { createLogger } from '../server/logger.ts'
 import { createNodeEnvironment } from '../server/node-environment.ts'
@@ -123,7 +123,16 @@ function settingsFromFlags(options: ServeOptions): ConfigSource {
 async function serve(options: ServeOptions, terminal: Terminal): Promise<number> {
   const { config: path = '' } = options
   const file = path.trim() === '' ? null : await readConfigFile(expandTilde(path, '--config'))
-  const config = readConfig({ flags: settingsFromFlags(options), environment: terminal.env, file })
+  const sources = { flags: settingsFromFlags(options), environment: terminal.env, file }
+  try {
+    return await runNode(sources, terminal)
+  } catch (error) {
+    throw withFileLocation(error, sources)
+  }
+}
+
+async function runNode(sources: ConfigSources, terminal: Terminal): Promise<number> {
+  const config = readConfig(sources)
   const log = createLogger(config.texts['log.level'] ?? 'info').child({ nodeId: config.integers['node.id'] })
   terminal.requireGracefulStop((signal) =>
     log.info('signal-ignored', { signal, stopping: terminal.interrupted.aborted }),

@@ -1,6 +1,8 @@
-import type { NodeSettingName } from '../metadata/settings/node-settings.ts'
+import { isNodeSetting, type NodeSettingName } from '../metadata/settings/node-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { environmentVariable } from './setting-names.ts'
+
+const FILE_RANK = 2
 
 export type ConfigSource = Readonly<Record<string, string | number | boolean | null | undefined>>
 
@@ -44,6 +46,21 @@ export function checkSources(sources: ConfigSources): void {
 export function fileLocation(file: NonNullable<ConfigSources['file']>, name: string): string {
   const line = file.lines?.[name]
   return line === undefined ? file.path : `${file.path}, line ${line}`
+}
+
+/**
+ * Adds the file and the line to an error that begins with the name of a setting from the config file. Checks that span several
+ * settings, or that read other files, know only that name.
+ */
+export function withFileLocation(thrown: unknown, sources: ConfigSources): unknown {
+  if (!(thrown instanceof VltavaError) || thrown.code !== 'INVALID_CONFIG' || sources.file === null)
+    return thrown
+  const name = thrown.message.split(': ', 1)[0]!
+  if (!isNodeSetting(name)) return thrown
+  const effective = suppliedValues(name, sources).find((given) => !isEmpty(given))
+  if (effective?.rank !== FILE_RANK) return thrown
+  const message = `${fileLocation(sources.file, name)}, ${thrown.message}`
+  return new VltavaError(thrown.code, message, { cause: thrown.cause })
 }
 
 /**
@@ -102,7 +119,7 @@ function suppliedValues(
     {
       value: file?.values[name],
       source: file === null ? '' : `${fileLocation(file, name)}, ${name}`,
-      rank: 2,
+      rank: FILE_RANK,
     },
   ].flatMap(({ value, ...from }) => (value === undefined || value === null ? [] : [{ value, ...from }]))
 }

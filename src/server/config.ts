@@ -155,7 +155,7 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
   if (config.roles.controller && !isVoter) {
     throw invalidSettingError(
       'controller.quorum.voters',
-      `does not name this node (${nodeId}), which has the role controller`,
+      `does not name this node (${nodeId}), which has the role controller; add it there, or set process.roles to broker or auto`,
     )
   }
   if (!config.roles.controller && config.peers === null) {
@@ -167,7 +167,7 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
   if (!config.roles.controller && isVoter) {
     throw invalidSettingError(
       'controller.quorum.voters',
-      `names this node (${nodeId}), which has not the role controller`,
+      `names this node (${nodeId}), which has not the role controller; add that role to process.roles, or choose another node.id`,
     )
   }
   checkHeartbeatTimeout(integers, 'broker.heartbeat.interval.ms', 'broker.session.timeout.ms')
