@@ -26,7 +26,7 @@ export const LISTENER_SETTINGS = {
   'listener.security.protocol.map': {
     ...LIST_SETTING_BASE,
     form: 'security-protocols',
-    doc: 'Whether the listeners of a name use TLS, such as INTERNAL:PLAINTEXT,EXTERNAL:SSL. SASL_PLAINTEXT and SASL_SSL mean the same, and need login=required. A listener that is not listed uses TLS if the node has a certificate.',
+    doc: 'Whether the listeners of a name use TLS, such as INTERNAL:PLAINTEXT,EXTERNAL:SSL. SASL_PLAINTEXT and SASL_SSL mean the same, and need login=required. A listener that is not listed uses TLS if the node has a certificate, and accepts plaintext too with allow.plaintext.listeners=true.',
   },
   'inter.broker.listener.name': {
     type: 'text',

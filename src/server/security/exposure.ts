@@ -80,8 +80,14 @@ export class NetworkExposureCheck {
   #plaintextWarning(listener: PlannedListener): string | null {
     if (listener.tls === 'required') return null
     const plain = `The node serves on ${describeHost(listener)} without TLS`
-    if (listener.tls === 'optional')
-      return `${plain} too. Remove allow.plaintext.listeners once all callers use TLS.`
+    if (listener.tls === 'optional') {
+      // Another listener may depend on allow.plaintext.listeners.
+      const fix =
+        listener.name === null
+          ? 'Remove allow.plaintext.listeners'
+          : `Set ${listener.name}:SSL in listener.security.protocol.map`
+      return `${plain} too. ${fix} once all callers use TLS.`
+    }
     if (this.#hasUsersOrAcls)
       return `${plain}, and will not start so again, because the cluster has users or rules. ${this.#optInHint(listener)}`
     return `${plain}, so the network can read and change all traffic. ${this.#tlsHint(listener)}.`

@@ -142,6 +142,7 @@ describe('a listener without TLS outside loopback', () => {
   it.each<[ConfigSource, readonly string[]]>([
     [{ [MAP]: 'IN:PLAINTEXT' }, []],
     [{ [MAP]: 'OUT:SSL', ...ALLOW }, []],
+    [{ [MAP]: 'IN:PLAINTEXT', ...ALLOW }, ['(listener OUT) without TLS too. Set OUT:SSL in']],
     [{ [MAP]: 'OUT:PLAINTEXT', ...ALLOW }, ['(listener OUT) without TLS, so the network can read']],
   ])('with a certificate, login and %j -> warnings %j', (flags, warnings) => {
     expect(check({ ...OPEN, ...CERTIFICATE, login: 'required', ...flags }).warnings).toEqual(
