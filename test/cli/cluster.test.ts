@@ -1,6 +1,7 @@
 // The commands that work on any cluster, against four brokers and a node that is a controller only.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { progressText } from '../../src/cli/cluster/balance.ts'
+import { clusterArguments } from '../../src/cli/cluster/health.ts'
 import { runCommand } from '../../src/cli/main.ts'
 import type { BalancePlan } from '../../src/client/admin/balance/balance-types.ts'
 import { MetricsEndpoint } from '../../src/server/metrics/metrics-endpoint.ts'
@@ -33,6 +34,19 @@ describe('commands for a remote cluster', () => {
     expect(JSON.parse((await vltava('cluster health -b BROKERS --json')).text)).toMatchObject({
       status: 'healthy',
     })
+  })
+
+  it('a command that cluster health suggests -> has the TLS options and the user, but no password', () => {
+    const options = {
+      brokers: 'wss://a:1',
+      ca: 'my ca.pem',
+      user: 'ana',
+      passwordFile: 'ana.txt',
+      password: 'hunter2',
+    }
+    expect(clusterArguments(options)).toBe(
+      " --bootstrap wss://a:1 --ca 'my ca.pem' --user ana --password-file ana.txt",
+    )
   })
 
   it('cluster status -> remote with -b, but local with VLTAVA_BOOTSTRAP', async () => {

@@ -8,7 +8,12 @@ import type {
   ClusterHealthStatus,
   ClusterProblem,
 } from '../../client/admin/health/health-report.ts'
-import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import {
+  bootstrapOption,
+  type CommonOptions,
+  withClient,
+  withConnectionOptions,
+} from '../terminal/client-options.ts'
 import { withFlagNames } from '../terminal/flag-names.ts'
 import { examples } from '../terminal/help-text.ts'
 import { formatByteSize, formatColumns, formatCount, table } from '../terminal/output.ts'
@@ -93,9 +98,21 @@ async function health(options: HealthOptions, terminal: Terminal): Promise<numbe
   return EXIT_CODES[found.status]
 }
 
-/** The options that make a suggested command reach the same cluster. */
-function clusterArguments({ bootstrap, bootstrapServer, brokers, profile }: CommonOptions): string {
-  const given = { '--bootstrap': bootstrap ?? bootstrapServer ?? brokers, '--profile': profile }
+/** The options that make a suggested command reach the same cluster as the same user. None of them holds a secret. */
+export function clusterArguments(options: CommonOptions): string {
+  const given = {
+    '--bootstrap': bootstrapOption(options),
+    '--profile': options.profile,
+    '--ca': options.ca,
+    '--tls-cert': options.tlsCert,
+    '--tls-key': options.tlsKey,
+    '--tls-servername': options.tlsServername,
+    '--user': options.user,
+    '--password-file': options.passwordFile,
+    '--sasl-mechanism': options.saslMechanism,
+    '--token-file': options.tokenFile,
+    '--cluster-secret-file': options.clusterSecretFile,
+  }
   return Object.entries(given)
     .map(([flag, value]) => (value ? ` ${flag} ${shellQuote(value)}` : ''))
     .join('')
