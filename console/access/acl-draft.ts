@@ -51,7 +51,7 @@ export function draftOf(acl: Acl): AclDraft {
   }
 }
 
-export function starredName({ name, pattern }: Acl): string {
+function starredName({ name, pattern }: Acl): string {
   return pattern === 'prefixed' ? `${name}*` : name
 }
 

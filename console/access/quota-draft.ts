@@ -1,7 +1,13 @@
 // Quotas as people read and type them. No I/O.
 import { parseSizeBytes } from '../../src/base/units.ts'
 import type { QuotaChanges } from '../../src/client/browser.ts'
-import { QUOTA_DEFAULT, type QuotaEntity, type QuotaName, type QuotaValues } from '../../src/model/quotas.ts'
+import {
+  isByteRate,
+  QUOTA_DEFAULT,
+  type QuotaEntity,
+  type QuotaName,
+  type QuotaValues,
+} from '../../src/model/quotas.ts'
 import { configText, configToInput, NO_LIMIT } from '../ui/config-text.ts'
 
 export const QUOTA_LABELS: Readonly<Record<QuotaName, string>> = {
@@ -13,10 +19,6 @@ export const QUOTA_LABELS: Readonly<Record<QuotaName, string>> = {
 
 /** Byte rates are written like the settings that have this suffix. */
 const BYTE_RATE = '.bytes.per.second'
-
-export function isByteRate(name: QuotaName): boolean {
-  return name.endsWith('_byte_rate')
-}
 
 export function quotaNamesOf(isAddress: boolean): readonly QuotaName[] {
   return isAddress

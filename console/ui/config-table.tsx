@@ -60,7 +60,7 @@ export function ConfigTable(props: {
   )
 }
 
-export function ConfigDialog(props: {
+function ConfigDialog(props: {
   readonly config: ConfigDescription
   readonly onSave: Save
   readonly whenEmpty?: string

@@ -14,6 +14,10 @@ export const QUOTA_NAMES = [
 ] as const
 export type QuotaName = (typeof QUOTA_NAMES)[number]
 
+export function isByteRate(name: string): boolean {
+  return name.endsWith('_byte_rate')
+}
+
 /** The default entity: applies to each user, client id or address without a quota of its own. */
 export const QUOTA_DEFAULT = '<default>'
 

@@ -1,9 +1,5 @@
 import { parseSizeBytes } from '../../base/units.ts'
-import type { QuotaName } from '../../model/quotas.ts'
-
-export function isByteRate(name: string): boolean {
-  return name.endsWith('_byte_rate')
-}
+import { isByteRate, type QuotaName } from '../../model/quotas.ts'
 
 /** Reads a quota as people write it. The `problem` begins with "must be", so that the caller can put the name in front. */
 export function readQuotaValue(

@@ -3,6 +3,7 @@ import type { Permissions } from '../../client/admin/permissions.ts'
 import type { TopicSettingName } from '../../metadata/settings/topic-configs.ts'
 import type { Acl } from '../../model/acls.ts'
 import type { Quota } from '../../model/quotas.ts'
+import { plural } from '../terminal/output.ts'
 
 export const MIN_ISR: TopicSettingName = 'min.insync.replicas'
 
@@ -56,5 +57,5 @@ export function mayOnTopic(
 }
 
 export function describeReplicaCounts({ replicationFactor, observers }: ReplicaCounts): string {
-  return `replication factor ${replicationFactor}${observers === 0 ? '' : ` and ${observers} observer${observers === 1 ? '' : 's'}`}`
+  return `replication factor ${replicationFactor}${observers === 0 ? '' : ` and ${plural(observers, 'observer')}`}`
 }

@@ -1,6 +1,6 @@
 // Writes values as people do. Units are used only where they are exact, so that reading the text gives the same value.
 import { configUnit } from '../../client/common/config-units.ts'
-import { isByteRate } from '../access/quota-value.ts'
+import { isByteRate } from '../../model/quotas.ts'
 
 type Unit = readonly [suffix: string, size: number]
 

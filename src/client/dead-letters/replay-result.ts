@@ -1,3 +1,4 @@
+import { plural } from '../common/plural.ts'
 import type { DeadLetterPosition } from './dead-letter-options.ts'
 
 /** What `deadLetters.replay()` or `deadLetters.skip()` did, or would do in a dry run. */
@@ -27,16 +28,12 @@ export interface ReplayResult {
 
 const NAMED_ITEMS_MAX = 5
 
-function counted(count: number, noun: string): string {
-  return `${count.toLocaleString('en-US')} ${noun}${count === 1 ? '' : 's'}`
-}
-
 function firstItems(items: readonly string[]): string {
   return items.slice(0, NAMED_ITEMS_MAX).join(', ') + (items.length > NAMED_ITEMS_MAX ? ' and more' : '')
 }
 
 export function describeExpired(expired: number): string {
-  return `Retention or a deletion removed up to ${counted(expired, 'letter')} that had not been replayed.`
+  return `Retention or a deletion removed up to ${plural(expired, 'letter')} that had not been replayed.`
 }
 
 /** The result in sentences, for the CLI, the console and errors. The first gives the count; any others need attention. */
@@ -46,9 +43,7 @@ export function describeReplay(result: ReplayResult, action: 'replay' | 'skip'):
   const topics = destinations.map((one) =>
     destinations.length > 1 ? `${one.topic} (${one.count})` : one.topic,
   )
-  const lines = [
-    `${verb} ${counted(count, 'letter')}${topics.length > 0 ? ` to ${firstItems(topics)}` : ''}.`,
-  ]
+  const lines = [`${verb} ${plural(count, 'letter')}${topics.length > 0 ? ` to ${firstItems(topics)}` : ''}.`]
   if (hasMore) lines.push('More letters are pending.')
   if (staysPending && action === 'replay')
     lines.push('It stays pending, because earlier letters of its group are. A later replay sends it again.')
@@ -56,7 +51,7 @@ export function describeReplay(result: ReplayResult, action: 'replay' | 'skip'):
   if (unrecognized > 0) {
     const places = firstItems(unrecognizedAt.map(({ partition, offset }) => `${partition}/${offset}`))
     lines.push(
-      `${dryRun ? 'Would pass' : 'Passed'} over ${counted(unrecognized, 'record')} without dead-letter headers, at partition/offset ${places}.`,
+      `${dryRun ? 'Would pass' : 'Passed'} over ${plural(unrecognized, 'record')} without dead-letter headers, at partition/offset ${places}.`,
     )
   }
   return lines

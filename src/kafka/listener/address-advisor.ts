@@ -10,11 +10,11 @@ import { type HostPort, isLoopbackHost } from '../../net/server-address.ts'
 import type { GivenAddresses } from '../serving/call.ts'
 
 /** How long a client behind a port mapping has to arrive at a loopback address. */
-export const ARRIVAL_WAIT_MS = 10_000
+const ARRIVAL_WAIT_MS = 10_000
 export const BOOTSTRAP_LOOP_REQUESTS = 5
 export const BOOTSTRAP_LOOP_WINDOW_MS = 30_000
 /** Working clients also send bursts of Metadata requests when they start, but then arrive within this time. */
-export const BOOTSTRAP_LOOP_WAIT_MS = 2_000
+const BOOTSTRAP_LOOP_WAIT_MS = 2_000
 export const REPEAT_WARNING_MS = 600_000
 
 /**

@@ -1,5 +1,6 @@
 // Turns what a health check saw into problems and a verdict. No I/O.
 import type { VltavaError } from '../../../model/errors.ts'
+import { plural } from '../../common/plural.ts'
 import type { BrokerStats } from '../cluster-summary-admin.ts'
 import {
   DISK_SPACE_ADVICE,
@@ -74,10 +75,6 @@ function problem(
   { message, advice, command }: { message: string; advice: string; command?: string },
 ): ClusterProblem {
   return { code, severity, message, advice, command: command === undefined ? null : `vltava ${command}` }
-}
-
-function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
 function contactProblem(error: VltavaError): ClusterProblem {
@@ -201,7 +198,7 @@ function* diskProblems(broker: ObservedBroker): Iterable<ClusterProblem> {
     yield problem('disk-low', 'warning', { message, advice: DISK_SPACE_ADVICE })
   }
   if (stats.offlineLogs > 0) {
-    const message = `${name} has ${counted(stats.offlineLogs, 'log')} damaged or missing`
+    const message = `${name} has ${plural(stats.offlineLogs, 'log')} damaged or missing`
     yield problem('logs-offline', 'degraded', { message, advice: OFFLINE_LOGS_ADVICE })
   }
 }
@@ -223,7 +220,7 @@ function* partitionProblems({ topics, quorum }: ObservedCluster): Iterable<Clust
   }
   for (const { field, words, count, ...remedy } of partitionFindings(topics.topics)) {
     const [code, severity] = PARTITION_PROBLEMS[field]
-    yield problem(code, severity, { message: `${counted(count, 'partition')} ${words}`, ...remedy })
+    yield problem(code, severity, { message: `${plural(count, 'partition')} ${words}`, ...remedy })
   }
 }
 
@@ -255,7 +252,7 @@ function* groupProblems({ groups }: ObservedCluster): Iterable<ClusterProblem> {
   ] as const
   for (const [code, verdict, names] of kinds) {
     if (names[0] === undefined) continue
-    const message = `${counted(names.length, 'group')} ${verdict}`
+    const message = `${plural(names.length, 'group')} ${verdict}`
     yield problem(code, 'warning', { message, ...groupRemedy(verdict, names[0]) })
   }
   if (groups.gap === null) return
