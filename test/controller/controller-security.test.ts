@@ -27,6 +27,7 @@ const HEARTBEAT = {
   droppedTails: [],
   unreachable: [],
   diskFull: false,
+  listeners: null,
 }
 
 async function cluster3(): Promise<ControllerCluster> {

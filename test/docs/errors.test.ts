@@ -1,5 +1,6 @@
 // Holds docs/reference/errors.md to the table of errors, and the operations pages to the codes in it.
 import { describe, expect, it } from 'vitest'
+import { KAFKA_ERRORS } from '../../src/kafka/serving/kafka-errors.ts'
 import { ERRORS, type ErrorRow } from '../../src/model/error-codes.ts'
 import { expectGenerated, readDocument } from './documents.ts'
 import { code, table } from './markdown.ts'
@@ -26,7 +27,7 @@ describe('docs/reference/errors.md', () => {
     'the codes that %s names: exist',
     (page) => {
       const named = readDocument(page).match(/(?<![\w$])[A-Z]+(?:_[A-Z]+)+\b/g)!
-      expect(named.filter((name) => !Object.hasOwn(ERRORS, name))).toEqual([])
+      expect(named.filter((name) => !Object.hasOwn({ ...ERRORS, ...KAFKA_ERRORS }, name))).toEqual([])
     },
   )
 })

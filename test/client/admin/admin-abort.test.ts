@@ -28,6 +28,8 @@ const READS: Readonly<Record<string, Call>> = {
   'acls.list': ({ acls }, options) => acls.list({}, options),
   'brokers.describeConfigs': ({ brokers }, options) => brokers.describeConfigs(2, options),
   'brokers.list': ({ brokers }, options) => brokers.list(options),
+  'cluster.health': ({ cluster }, options) => cluster.health(options),
+  'cluster.planBalance': ({ cluster }, options) => cluster.planBalance(options),
   'groups.describe': ({ groups }, options) => groups.describe('g', options),
   'groups.list': ({ groups }, options) => groups.list(options),
   'quorum.describe': ({ quorum }, options) => quorum.describe(options),
@@ -65,6 +67,7 @@ const CHANGES: Readonly<Record<string, Call>> = {
   'brokers.drain': ({ brokers }, options) => brokers.drain({ broker: 3, ...options }),
   'brokers.uncordon': ({ brokers }, options) => brokers.uncordon({ broker: 3, ...options }),
   'brokers.unregister': ({ brokers }, options) => brokers.unregister({ broker: 3, ...options }),
+  'cluster.balance': ({ cluster }, options) => cluster.balance(options),
   'groups.delete': ({ groups }, options) => groups.delete('g', options),
   'groups.reset': ({ groups }, options) => groups.reset({ group: 'g', to: 'end', topics: ['t'], ...options }),
   'quorum.addVoter': ({ quorum }, options) => quorum.addVoter({ nodeId: 3, ...options }),
@@ -176,7 +179,8 @@ describe('admin calls with a signal', () => {
   })
 
   it('aborted after any request -> ends at once, sends no more, and is definite unless it sent a change', async () => {
-    for (const [name, call] of CALLS) {
+    // A balance first cancels its moves and removes its throttle, which its own tests check.
+    for (const [name, call] of CALLS.filter(([one]) => one !== 'cluster.balance')) {
       let wasIndefinite = false
       for (let requests = 1; ; requests++) {
         const where = `${name} after request ${requests}`
