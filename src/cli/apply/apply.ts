@@ -91,7 +91,9 @@ async function apply(options: ApplyOptions, terminal: Terminal): Promise<number>
   const sections = parseOnly(options.only)
   const planOptions = parsePlanOptions(options, sections)
   const run = { options, terminal, fileName: path === '-' ? 'standard input' : path }
-  const read = readApplyFile(await readInput(path, run))
+  const read = readApplyFile(await readInput(path, run), {
+    prunesTopics: planOptions.prune.includes('topics'),
+  })
   if ('problems' in read) return refuse(read.problems, run)
   const skipped = SECTIONS.filter((section) => !sections.includes(section))
   const desired: DesiredState = {

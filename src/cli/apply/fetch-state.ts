@@ -1,7 +1,8 @@
 // Reads a cluster's state with a number of requests that hardly depends on its size.
 import type { Admin } from '../../client/admin/admin.ts'
 import type { Permissions } from '../../client/admin/permissions.ts'
-import type { PartitionView } from '../../client/cluster/cluster-view.ts'
+import { type OngoingReassignment, partitionName } from '../../client/admin/reassign-calls.ts'
+import type { MetadataResponse, PartitionView } from '../../client/cluster/cluster-view.ts'
 import { toConfigMap } from '../../metadata/settings/topic-configs.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -14,6 +15,8 @@ import {
   type ReplicaCounts,
   type Unreadable,
 } from './actual-state.ts'
+
+type Placement = Pick<PartitionView, 'replicas' | 'observers'>
 
 /** @param listedTopics topics that may not exist, but whose permissions are needed */
 export async function fetchState(admin: Admin, listedTopics: readonly string[]): Promise<ActualState> {
@@ -54,23 +57,15 @@ export async function fetchState(admin: Admin, listedTopics: readonly string[]):
     readIfAllowed('describe', () => admin.users.list()),
     readIfAllowed('describe', () => admin.listReassignments()),
   ])
-  const targets = new Map(
-    isUnreadable(reassignments)
-      ? []
-      : reassignments.map(({ topic, partition, target }) => [`${topic}/${partition}`, target]),
-  )
+  const settle = isUnreadable(reassignments)
+    ? (_topic: string, partition: PartitionView): Placement => partition
+    : settledPlacements(reassignments, await admin.surveys.metadata())
   return {
     brokersCount: metadata.brokers.filter(({ cordoned }) => !cordoned).length,
     topics: visible.map(({ name, partitions, configs }) => ({
       name,
       partitions: partitions.length,
-      // While a partition moves, it has its old and its new replicas.
-      replicaCounts: distinctReplicaCounts(
-        partitions.map((one) => ({
-          ...one,
-          replicas: targets.get(`${name}/${one.partition}`) ?? one.replicas,
-        })),
-      ),
+      replicaCounts: distinctReplicaCounts(partitions.map((one) => settle(name, one))),
       configs: toConfigMap(configs),
     })),
     mayHideTopics: metadata.hidesTopics || !permissions.cluster.includes('describe'),
@@ -79,6 +74,28 @@ export async function fetchState(admin: Admin, listedTopics: readonly string[]):
     quotas,
     users: new Set(isUnreadable(users) ? [] : users.map(({ name }) => name)),
     permissions,
+  }
+}
+
+/**
+ * While a partition moves, it has its old and its new replicas. Moves start and end between any two requests, so the metadata is read
+ * before and after the list of moves. A move that the list lacks shows in only one of the two, as the longer list of replicas.
+ */
+function settledPlacements(
+  moves: readonly OngoingReassignment[],
+  later: MetadataResponse,
+): (topic: string, earlier: PartitionView) => Placement {
+  const targets = new Map(moves.map((move) => [partitionName(move), move.target]))
+  const laterViews = new Map(
+    later.topics.flatMap(({ name: topic, partitions }) =>
+      partitions.map((view) => [partitionName({ topic, partition: view.partition }), view] as const),
+    ),
+  )
+  return (topic, earlier) => {
+    const name = partitionName({ topic, partition: earlier.partition })
+    const view = laterViews.get(name) ?? earlier
+    const { replicas, observers } = view.replicas.length < earlier.replicas.length ? view : earlier
+    return { replicas: targets.get(name) ?? replicas, observers }
   }
 }
 
@@ -94,9 +111,7 @@ async function fetchPermissions(admin: Admin, names: readonly string[]): Promise
   }
 }
 
-function distinctReplicaCounts(
-  partitions: readonly Pick<PartitionView, 'replicas' | 'observers'>[],
-): ActualTopic['replicaCounts'] {
+function distinctReplicaCounts(partitions: readonly Placement[]): ActualTopic['replicaCounts'] {
   const distinct = new Map<string, ReplicaCounts>()
   for (const partition of partitions) {
     const observers = partition.replicas.filter((id) => partition.observers.includes(id)).length

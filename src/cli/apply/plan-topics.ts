@@ -201,9 +201,12 @@ class TopicPlanner {
         )
       return true
     }
+    const doubt = this.#actual.permissions.cluster.includes('describe')
+      ? ''
+      : ' If it is being reassigned, try again later: without "describe" on the cluster, its old and new replicas both count.'
     this.refuse(
       (matching.length === 0 ? replicationFactor : observers)!.line,
-      `Topic ${name} has ${describeReplicaCounts(replicaCounts[0])}, and apply does not move replicas. Write what it has, or change it first with vltava partition ${matching.length === 0 ? 'reassign' : 'reassign, promote or demote'}.`,
+      `Topic ${name} has ${describeReplicaCounts(replicaCounts[0])}, and apply does not move replicas. Write what it has, or change it first with vltava partition ${matching.length === 0 ? 'reassign' : 'reassign, promote or demote'}.${doubt}`,
     )
     return false
   }

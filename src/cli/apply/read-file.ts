@@ -17,6 +17,7 @@ import {
   type DesiredTopic,
   EXPORT_FOOTER,
   EXPORT_HEADER,
+  EXPORT_PARTIAL,
   type Located,
   type Problem,
   SECTIONS,
@@ -56,21 +57,28 @@ const BROKER_SETTING_RULES: ConfigRules = {
 
 export function readApplyFile(
   bytes: Uint8Array,
+  { prunesTopics = false } = {},
 ): { readonly desired: DesiredState } | { readonly problems: readonly Problem[] } {
   const reader = new ValueReader()
   const text = decodeYaml(bytes)
-  const root = isIntact(text, reader) ? parseYamlTree(text, reader.problems) : null
+  const root = isIntact(text, reader, prunesTopics) ? parseYamlTree(text, reader.problems) : null
   const desired = root === null ? null : readSections(root, reader)
   return desired === null || reader.problems.length > 0 ? { problems: reader.problems } : { desired }
 }
 
-function isIntact(text: string, reader: ValueReader): boolean {
+function isIntact(text: string, reader: ValueReader, prunesTopics: boolean): boolean {
   const lines = text.trimEnd().split('\n')
   // Bytes of another encoding do no harm in a comment line.
   const damaged = lines.findIndex((line) => line.includes(REPLACEMENT_CHARACTER) && !/^\s*#/.test(line))
   if (damaged >= 0) reader.report(damaged + 1, 'This line is not UTF-8. Save the file as UTF-8.')
-  const has = (comment: string): boolean => lines.some((line) => line.trimStart().startsWith(comment))
-  if (has(EXPORT_HEADER) && !has(EXPORT_FOOTER))
+  const lineOf = (comment: string): number =>
+    lines.findIndex((line) => line.trimStart().startsWith(comment)) + 1
+  if (prunesTopics && lineOf(EXPORT_PARTIAL) > 0)
+    reader.report(
+      lineOf(EXPORT_PARTIAL),
+      'This export is partial, so --prune topics would delete the topics that its user could not see. Use a complete export, or remove this line if no topic is missing.',
+    )
+  if (lineOf(EXPORT_HEADER) > 0 && lineOf(EXPORT_FOOTER) === 0)
     reader.report(
       lines.length,
       `The file seems cut off, because its last line "${EXPORT_FOOTER}" is missing. Restore the file, or add that line if nothing else is missing.`,

@@ -15,7 +15,7 @@ import {
   mayOnTopic,
   type Unreadable,
 } from './actual-state.ts'
-import { EXPORT_FOOTER, EXPORT_HEADER, SECTIONS, type Section } from './desired-state.ts'
+import { EXPORT_FOOTER, EXPORT_HEADER, EXPORT_PARTIAL, SECTIONS, type Section } from './desired-state.ts'
 import { aclDoubt, KEY_BY_RESOURCE, ROLES, roleOperations } from './read-acls.ts'
 import { configText, quotaText } from './value-text.ts'
 
@@ -79,7 +79,7 @@ function toYaml(content: object, isPartial: boolean): string {
     },
   })
   const body = document.toString({ lineWidth: 0, flowCollectionPadding: false })
-  const partial = isPartial ? '# This export is partial: it has only what its user was allowed to see.\n' : ''
+  const partial = isPartial ? `${EXPORT_PARTIAL}: it has only what its user was allowed to see.\n` : ''
   return `${EXPORT_HEADER} Keep the last line: vltava apply uses it to detect a file that was cut off.\n${partial}${body}${EXPORT_FOOTER}\n`
 }
 

@@ -12,9 +12,11 @@ import { PassThrough, Readable, Writable } from 'node:stream'
 import fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import { SECTIONS } from '../../../src/cli/apply/desired-state.ts'
+import { fetchState } from '../../../src/cli/apply/fetch-state.ts'
 import { writeApplyFile } from '../../../src/cli/apply/write-file.ts'
 import { runCommand } from '../../../src/cli/main.ts'
 import type { Terminal } from '../../../src/cli/terminal/terminal.ts'
+import type { OngoingReassignment } from '../../../src/client/admin/reassign-calls.ts'
 import { APPLY_FILE_MAX_BYTES } from '../../../src/model/limits.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
@@ -164,6 +166,15 @@ describe('vltava apply', () => {
     )
   })
 
+  it('a partial export -> applies, but never prunes the topics that its user could not see', async () => {
+    await apply(FILE)
+    const { text } = await vltava('export --allow-partial', as('team'))
+    const file = text.replace(/^Warning: .*\n/gm, '')
+    expect(await apply(file, '--prune topics --yes')).toEqual(ends(2, /:2: This export is partial/))
+    expect(await apply(file, '--prune configs')).toEqual(ends(0, /Nothing to change/))
+    expect(await topicNames()).toBe('1.10 orders')
+  })
+
   it('an administrator hands over its own permission -> every change is made', async () => {
     await apply(
       'acls: [{ allow: team, operation: all, cluster: true }, { deny: eve, operation: read, topic: a }]',
@@ -188,6 +199,30 @@ describe('vltava export', () => {
       })
       await emptyCluster()
     }
+  })
+
+  it.each([
+    ['ends before the moves are listed', [true, false, false]],
+    ['goes on', [true, true, true]],
+    ['starts before they are listed', [false, true, true]],
+    ['starts after they are listed', [false, false, true]],
+  ])('a move that %s -> its extra replica does not count', async (_when, [before, isListed, after]) => {
+    await apply('topics: [{ name: orders, replicationFactor: 2 }]')
+    const { admin } = cluster.client()
+    const still = await admin.surveys.metadata()
+    const topics = still.topics.map((topic) => ({
+      ...topic,
+      partitions: topic.partitions.map((partition) => ({ ...partition, replicas: [1, 2, 3] })),
+    }))
+    const moving = { ...still, topics }
+    const move = { topic: 'orders', partition: 0, target: [1, 3] } as unknown as OngoingReassignment
+    vi.spyOn(admin.surveys, 'metadata')
+      .mockResolvedValueOnce(before ? moving : still)
+      .mockResolvedValueOnce(after ? moving : still)
+    vi.spyOn(admin, 'listReassignments').mockResolvedValueOnce(isListed ? [move] : [])
+    expect((await fetchState(admin, [])).topics).toMatchObject([
+      { name: 'orders', replicaCounts: [{ replicationFactor: 2 }] },
+    ])
   })
 
   it('--output -> keeps the link and the mode, and a failure keeps the old content', async () => {
