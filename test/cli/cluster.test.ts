@@ -58,6 +58,7 @@ describe('commands for a remote cluster', () => {
       VLTAVA_BOOTSTRAP: cluster.bootstrap,
     })
     expect([local.code > 0, local.text]).toEqual([true, expect.stringContaining('no-such-cluster')])
+    expect(local.text).toContain('give --bootstrap or --profile')
   })
 
   it('broker list -> names an active controller that is no broker', async () => {

@@ -22,6 +22,8 @@ import { EXIT, printJson, type RunAction, type Terminal, UsageError } from '../t
 import { DATA_DIR_OPTION } from './data-dir-option.ts'
 
 const STATUS_TIMEOUT_MS = 2_000
+const REMOTE_HINT =
+  'For another cluster, give --bootstrap or --profile; variables and the current profile do not count here.'
 
 interface BrokerStatus {
   readonly id: number
@@ -161,7 +163,7 @@ async function tryDescribeCluster(
 async function status(options: StatusOptions, terminal: Terminal): Promise<number> {
   const found = namesCluster(options)
     ? await remoteStatus(options, terminal)
-    : await clusterStatus(LocalCluster.load(options.dataDir))
+    : await clusterStatus(LocalCluster.load(options.dataDir, REMOTE_HINT))
   if (found.isStale)
     warnOfStaleMetadata(
       terminal,

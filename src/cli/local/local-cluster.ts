@@ -63,12 +63,13 @@ export class LocalCluster {
     return existsSync(clusterFilePath(resolve(dataDir)))
   }
 
-  static load(dataDir: string): LocalCluster {
+  /** @param otherRemedy ends the error for a directory without a cluster */
+  static load(dataDir: string, otherRemedy = ''): LocalCluster {
     const directory = resolve(dataDir)
     if (!LocalCluster.exists(directory)) {
       throw new VltavaError(
         'INVALID_ARGUMENT',
-        `There is no cluster in ${directory} (no cluster.json). Start one with "vltava cluster up" or name its directory with --data-dir.`,
+        `There is no cluster in ${directory} (no cluster.json). Start one with "vltava cluster up" or name its directory with --data-dir. ${otherRemedy}`.trimEnd(),
       )
     }
     try {
