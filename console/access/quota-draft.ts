@@ -1,6 +1,7 @@
 // Quotas as people read and type them. No I/O.
 import { parseSizeBytes } from '../../src/base/units.ts'
 import type { QuotaChanges } from '../../src/client/browser.ts'
+import { configText, configToInput, NO_LIMIT } from '../../src/client/common/config-text.ts'
 import {
   isByteRate,
   QUOTA_DEFAULT,
@@ -8,7 +9,6 @@ import {
   type QuotaName,
   type QuotaValues,
 } from '../../src/model/quotas.ts'
-import { configText, configToInput, NO_LIMIT } from '../ui/config-text.ts'
 
 export const QUOTA_LABELS: Readonly<Record<QuotaName, string>> = {
   producer_byte_rate: 'Produce rate',

@@ -1,11 +1,11 @@
 // The cluster-wide throttle of reassignments, for moves of single partitions and for drains.
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
+import { isNoLimit } from '../../src/client/common/config-text.ts'
 import { THROTTLE_SETTINGS } from '../../src/model/reassignment-throttle.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
-import { isNoLimit } from '../ui/config-text.ts'
 import { Field } from '../ui/dialog.tsx'
 import { byteSize } from '../ui/format.ts'
 import { ErrorNotice } from '../ui/states.tsx'

@@ -1,9 +1,9 @@
 import type { VNode } from 'preact'
 import type { Admin } from '../../src/client/browser.ts'
+import { newTopicConfigFromInput, throwWithReadableRange } from '../../src/client/common/config-text.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../src/model/limits.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { navigate } from '../app/route.ts'
-import { newTopicConfigFromInput, throwWithReadableRange } from '../ui/config-text.ts'
 import { ConfirmDialog, Field, FormDialog } from '../ui/dialog.tsx'
 
 const DELETE_CONCURRENCY = 16

@@ -2,14 +2,14 @@ import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { ConfigDescription } from '../../src/client/browser.ts'
-import { configUnit } from '../../src/client/common/config-units.ts'
 import {
   configFromInput,
   configText,
   configToInput,
   throwWithReadableRange,
   withReadableRange,
-} from './config-text.ts'
+} from '../../src/client/common/config-text.ts'
+import { configUnit } from '../../src/client/common/config-units.ts'
 import { Field, FormDialog } from './dialog.tsx'
 import { Badge } from './page.tsx'
 import { type Column, Table } from './table.tsx'

@@ -1,11 +1,7 @@
 // Display formatting of numbers and times. null means an unknown value.
+import { count } from '../../src/client/common/number-text.ts'
 
-const UNKNOWN = '–'
-const COUNT = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 })
-
-export function count(value: number | null): string {
-  return value === null ? UNKNOWN : COUNT.format(value)
-}
+export { byteSize, count, duration } from '../../src/client/common/number-text.ts'
 
 /** Like `count`, but keeps a small rate from reading 0. */
 export function rate(value: number): string {
@@ -14,29 +10,6 @@ export function rate(value: number): string {
 
 export function plural(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
-}
-
-export function byteSize(bytes: number | null): string {
-  return scaled(
-    bytes,
-    ['B', 'KiB', 'MiB', 'GiB', 'TiB'].map((unit, i) => [unit, 1024 ** i]),
-  )
-}
-
-export function duration(ms: number | null): string {
-  return scaled(ms, [
-    ['ms', 1],
-    ['s', 1_000],
-    ['min', 60_000],
-    ['h', 3_600_000],
-    ['d', 86_400_000],
-  ])
-}
-
-function scaled(value: number | null, units: readonly (readonly [string, number])[]): string {
-  if (value === null) return UNKNOWN
-  const [unit, size] = units.findLast(([, each]) => value >= each) ?? units[0]!
-  return `${Number((value / size).toFixed(size === 1 || value / size >= 100 ? 0 : 1))} ${unit}`
 }
 
 /** Returns a formatter for `2026-12-10 09:30:00.123`. Reuse it: creating one is slow. */

@@ -1,17 +1,21 @@
 import type { Command } from 'commander'
+import type { Admin } from '../client/admin/admin.ts'
 import type { AlterConfigsOptions, ConfigDescription } from '../client/admin/config-calls.ts'
+import { configFromInput, configText, isTypedNoLimit } from '../client/common/config-text.ts'
+import { withPlainNumbers } from '../client/common/config-units.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
 import { formatColumns } from './terminal/output.ts'
 import {
   EXIT,
+  isOutputTty,
   printJson,
   printToStderr,
   type RunAction,
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
-import { collectRepeatedOption, parseConfigs, parseId, parsePair } from './terminal/text-options.ts'
+import { collectRepeatedOption, parseId, parsePair } from './terminal/text-options.ts'
 
 /** Selects the topic or brokers whose configs are meant. Exactly one of these three options must be given. */
 interface ResourceOptions extends CommonOptions {
@@ -70,6 +74,8 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
     .action((options: AlterOptions) => run(() => alter(options, terminal)))
 }
 
+type ConfigChange = Required<Pick<AlterConfigsOptions, 'set' | 'delete'>>
+
 export type ConfigResource =
   | { readonly kind: 'topic'; readonly topic: string }
   /** A null broker means the cluster-wide default. */
@@ -83,50 +89,86 @@ export function parseConfigResource({ topic, broker, allBrokers = false }: Resou
   return { kind: 'broker', broker: parseId(broker, '--broker') }
 }
 
+function describeConfigs(admin: Admin, resource: ConfigResource): Promise<readonly ConfigDescription[]> {
+  return resource.kind === 'topic'
+    ? admin.describeConfigs(resource.topic)
+    : admin.brokers.describeConfigs(resource.broker)
+}
+
+/** Replaces each typed "no limit". The broker's range for a config tells which number means it. */
+export async function withStoredNoLimits<Change extends Pick<ConfigChange, 'set'>>(
+  admin: Admin,
+  resource: ConfigResource,
+  change: Change,
+): Promise<Change> {
+  const set = { ...change.set }
+  if (!Object.values(set).some(isTypedNoLimit)) return change
+  for (const config of await describeConfigs(admin, resource)) {
+    const typed = set[config.name]
+    try {
+      if (typed !== undefined) set[config.name] = configFromInput(config, typed)
+    } catch (error) {
+      throw new UsageError((error as Error).message)
+    }
+  }
+  return { ...change, set }
+}
+
 async function describe(options: ResourceOptions, terminal: Terminal): Promise<number> {
   const resource = parseConfigResource(options)
-  const configs = await withClient(options, terminal, ({ admin }) =>
-    resource.kind === 'topic'
-      ? admin.describeConfigs(resource.topic)
-      : admin.brokers.describeConfigs(resource.broker),
-  )
+  const configs = await withClient(options, terminal, ({ admin }) => describeConfigs(admin, resource))
   if (options.json === true) printJson(terminal, configs)
-  else terminal.stdout.write(`${formatColumns(configRows(resource, configs))}\n`)
+  else
+    terminal.stdout.write(
+      `${formatColumns(configRows(resource, configs, { isForPeople: isOutputTty(terminal) }))}\n`,
+    )
   return EXIT.done
 }
 
-export function configRows(resource: ConfigResource, configs: readonly ConfigDescription[]): string[][] {
+/** Scripts get the values as brokers store them; people get units and "no limit". */
+export function configRows(
+  resource: ConfigResource,
+  configs: readonly ConfigDescription[],
+  { isForPeople = false } = {},
+): string[][] {
   const isBroker = resource.kind === 'broker'
   const rows = configs.map(({ name, value, source, dynamic }) => [
     name,
-    value === '' ? '-' : value,
+    (isForPeople ? configText(name, value) : value) || '-',
     source,
     ...(isBroker ? [dynamic ? 'yes' : 'no'] : []),
   ])
   return [['NAME', 'VALUE', 'SET-BY', ...(isBroker ? ['DYNAMIC'] : [])], ...rows]
 }
 
+/** Converts units, and leaves "no limit" to `withStoredNoLimits`. */
 export function parseConfigChange(
   options: Pick<AlterOptions, 'set' | 'delete'>,
   setFlag = '--set',
-): Required<Pick<AlterConfigsOptions, 'set' | 'delete'>> {
-  const names = [...options.set.map((pair) => parsePair(pair, setFlag).name), ...options.delete]
+): ConfigChange {
+  const pairs = options.set.map((pair) => parsePair(pair, setFlag))
+  const names = [...pairs.map(({ name }) => name), ...options.delete]
   if (names.length === 0)
     throw new UsageError('give --set <name=value> or --delete <name>, or several of them')
   const duplicate = names.find((name, i) => names.indexOf(name) !== i)
   if (duplicate !== undefined) throw new UsageError(`${duplicate} is given twice; give it once`)
-  return { set: parseConfigs(options.set, setFlag), delete: options.delete }
+  const set = pairs.map(
+    ({ name, value }) =>
+      [name, isTypedNoLimit(value) ? value : withPlainNumbers({ [name]: value })[name]!] as const,
+  )
+  return { set: Object.fromEntries(set), delete: options.delete }
 }
 
 async function alter(options: AlterOptions, terminal: Terminal): Promise<number> {
   const { validateOnly = false } = options
   const resource = parseConfigResource(options)
-  const change = { ...parseConfigChange(options), validateOnly }
-  await withClient(options, terminal, ({ admin }) =>
-    resource.kind === 'topic'
-      ? admin.alterConfigs({ topic: resource.topic, ...change })
-      : admin.brokers.alterConfigs({ broker: resource.broker, ...change }),
-  )
+  const typed = { ...parseConfigChange(options), validateOnly }
+  const change = await withClient(options, terminal, async ({ admin }) => {
+    const stored = await withStoredNoLimits(admin, resource, typed)
+    if (resource.kind === 'topic') await admin.alterConfigs({ topic: resource.topic, ...stored })
+    else await admin.brokers.alterConfigs({ broker: resource.broker, ...stored })
+    return stored
+  })
   if (options.json === true) printJson(terminal, { ...resource, ...change })
   else
     printToStderr(

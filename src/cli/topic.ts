@@ -194,9 +194,10 @@ async function alter(name: string, options: AlterOptions, terminal: Terminal): P
   const hasConfigs = given.set.length + given.delete.length > 0
   if (partitions === null && !hasConfigs)
     throw new UsageError('give --partitions <count>, --config <name=value> or --delete-config <name>')
-  const { parseConfigChange } = await import('./config.ts')
-  const change = hasConfigs ? { topic: name, ...parseConfigChange(given, '--config') } : null
+  const { parseConfigChange, withStoredNoLimits } = await import('./config.ts')
+  const typed = hasConfigs ? { topic: name, ...parseConfigChange(given, '--config') } : null
   await withClient(options, terminal, async ({ admin }) => {
+    const change = typed && (await withStoredNoLimits(admin, { kind: 'topic', topic: name }, typed))
     if (partitions !== null) {
       // Partitions cannot be removed again, so a wrong config must be found first.
       if (change !== null) await admin.alterConfigs({ ...change, validateOnly: true })

@@ -42,6 +42,25 @@ describe('whose settings vltava config means', () => {
     expect(() => parseConfigResource(options)).toThrow(message)
   })
 
+  it.each([
+    ['retention.bytes', '-1', 'no limit'],
+    ['max.compaction.lag.ms', '9007199254740991', 'no limit'],
+    ['retention.ms', '604800000', '7 d'],
+    ['cleanup.policy', 'delete', 'delete'],
+  ])('%s=%s -> "%s" on a terminal, and as stored in a pipe', (name, value, shown) => {
+    const rest = {
+      defaultValue: '',
+      allowed: '',
+      doc: '',
+      isDefault: true,
+      source: 'default',
+      dynamic: true,
+    } as const
+    const cell = (isForPeople: boolean): string | undefined =>
+      configRows({ kind: 'topic', topic: 't' }, [{ ...rest, name, value }], { isForPeople })[1]![1]
+    expect([cell(true), cell(false)]).toEqual([shown, value])
+  })
+
   it('the table of a broker -> tells what needs a restart, that of a topic does not', () => {
     const setting = { defaultValue: '', allowed: '', doc: '', isDefault: false }
     const configs = [

@@ -1,3 +1,4 @@
+import { PassThrough } from 'node:stream'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { runCommand } from '../../src/cli/main.ts'
 import { parseThrottle } from '../../src/cli/moves/move-options.ts'
@@ -47,6 +48,28 @@ describe('units in commands', () => {
       'leader.imbalance.check.interval.seconds': '600',
       'leader.replication.throttled.rate': '20000000',
     })
+  })
+
+  it('"no limit" -> is accepted where a config has it, and shown only on a terminal', async () => {
+    await done('topic create endless -c retention.ms=1d')
+    const run = (args: readonly string[], given = {}): ReturnType<typeof capture> =>
+      capture((terminal) => runCommand([...args, '-b', cluster.bootstrap], terminal), given)
+    expect(await run(['topic', 'alter', 'endless', '-c', 'retention.ms=no limit'])).toEqual({
+      code: 0,
+      text: 'Changed the configs of endless.\n',
+    })
+    expect(await done('config describe --topic endless')).toMatch(/^retention.ms +-1 /m)
+    const stdout = Object.assign(new PassThrough(), { isTTY: true })
+    await run(['config', 'describe', '--topic', 'endless'], { stdout })
+    expect(String(stdout.read())).toMatch(/^retention.ms +no limit /m)
+    expect(
+      await done('config alter --broker 1 --set follower.replication.throttled.rate=unlimited --json'),
+    ).toContain('"9007199254740991"')
+    const refused = await vltava('config alter --topic endless --set segment.bytes=unlimited')
+    expect([refused.code, refused.text]).toEqual([
+      EXIT.usage,
+      expect.stringContaining('segment.bytes needs a limit'),
+    ])
   })
 
   it('flags of milliseconds and bytes -> take a unit', async () => {

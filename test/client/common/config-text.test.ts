@@ -5,10 +5,10 @@ import {
   configText,
   configToInput,
   withReadableRange,
-} from '../../console/ui/config-text.ts'
-import { withPlainNumbers } from '../../src/client/common/config-units.ts'
-import { describeAllowedRange, NODE_SETTINGS } from '../../src/metadata/settings/node-settings.ts'
-import { TOPIC_SETTINGS } from '../../src/metadata/settings/topic-configs.ts'
+} from '../../../src/client/common/config-text.ts'
+import { withPlainNumbers } from '../../../src/client/common/config-units.ts'
+import { describeAllowedRange, NODE_SETTINGS } from '../../../src/metadata/settings/node-settings.ts'
+import { TOPIC_SETTINGS } from '../../../src/metadata/settings/topic-configs.ts'
 
 const INTEGERS = [...Object.entries(TOPIC_SETTINGS), ...Object.entries(NODE_SETTINGS)].flatMap(
   ([name, row]) =>
@@ -16,7 +16,7 @@ const INTEGERS = [...Object.entries(TOPIC_SETTINGS), ...Object.entries(NODE_SETT
 )
 const config = (wanted: string) => INTEGERS.find(({ name }) => name === wanted)!
 
-describe('config values in the console', () => {
+describe('config values for people', () => {
   it.each([
     ['retention.ms', '604800000', '7 d', '7d'],
     ['retention.ms', '5400000', '90 min', '90m'],

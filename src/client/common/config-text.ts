@@ -1,9 +1,8 @@
 // Topic configs and broker settings as people read and type them. Brokers store plain integers, and write "no limit" as
 // -1 or as the largest integer, depending on the config.
-import type { QuantityUnit } from '../../src/base/units.ts'
-import type { ConfigDescription } from '../../src/client/browser.ts'
-import { configUnit } from '../../src/client/common/config-units.ts'
-import { byteSize, count, duration } from './format.ts'
+import type { QuantityUnit } from '../../base/units.ts'
+import { configUnit } from './config-units.ts'
+import { byteSize, count, duration } from './number-text.ts'
 
 export const NO_LIMIT = 'no limit'
 
@@ -12,21 +11,29 @@ const LARGEST_INT32 = String(2 ** 31 - 1)
 const TYPED_NO_LIMIT = /^\s*(no\s+limit|unlimited)\s*$/i
 const RANGE = /a whole number (?:of \w+ )?from (-?\d+) to (\d+)/
 
-type Units = readonly (readonly [typed: string, shown: string, size: number])[]
+type Unit = readonly [typed: string, shown: string, size: number]
 
-const TIME_UNITS: Units = [
+const TIME_UNITS: readonly Unit[] = [
   ['ms', 'ms', 1],
   ['s', 's', 1_000],
   ['m', 'min', 60_000],
   ['h', 'h', 3_600_000],
   ['d', 'd', 86_400_000],
 ]
-const SIZE_UNITS: Units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'].map((unit, i) => [unit, unit, 1024 ** i])
+const SIZE_UNITS: readonly Unit[] = ['B', 'KiB', 'MiB', 'GiB', 'TiB'].map((unit, i) => [
+  unit,
+  unit,
+  1024 ** i,
+])
 const BASE_UNITS: Readonly<Record<QuantityUnit, number>> = { bytes: 1, ms: 1, s: 1_000, minutes: 60_000 }
 
 export function isNoLimit(name: string, value: string): boolean {
   if (value === LARGEST_INT32) return name.startsWith('max.connection')
   return value === LARGEST || (value === '-1' && configUnit(name) !== null)
+}
+
+export function isTypedNoLimit(typed: string): boolean {
+  return TYPED_NO_LIMIT.test(typed)
 }
 
 /** A value for display, such as `7 d`, `64 MiB/s` or `no limit`. A rounded value is followed by the exact one. */
@@ -52,10 +59,10 @@ export function configToInput(name: string, value: string): string {
 
 /** Replaces a typed "no limit" with the number that means it for this config. The client converts units. */
 export function configFromInput(
-  { name, allowed }: Pick<ConfigDescription, 'name' | 'allowed'>,
+  { name, allowed }: { readonly name: string; readonly allowed: string },
   typed: string,
 ): string {
-  if (!TYPED_NO_LIMIT.test(typed)) return typed.trim()
+  if (!isTypedNoLimit(typed)) return typed.trim()
   const [, min = '', max = ''] = RANGE.exec(allowed) ?? []
   const value = [min, max].find((bound) => isNoLimit(name, bound))
   if (value === undefined) throw new Error(`${name} needs a limit: ${withReadableRange(name, allowed)}.`)
@@ -64,7 +71,7 @@ export function configFromInput(
 
 /** Like `configFromInput`, for a topic that does not exist yet and so cannot describe its configs. */
 export function newTopicConfigFromInput(name: string, typed: string): string {
-  if (!TYPED_NO_LIMIT.test(typed)) return typed.trim()
+  if (!isTypedNoLimit(typed)) return typed.trim()
   return name.startsWith('retention.') ? '-1' : LARGEST
 }
 
