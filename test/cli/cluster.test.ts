@@ -114,7 +114,7 @@ describe('commands for a remote cluster', () => {
       text: expect.stringContaining('degraded: Broker 4'),
     })
     await cluster.kill(5)
-    expect(await vltava('cluster health -b BROKERS --timeout 5s')).toEqual({
+    expect(await vltava('cluster health -b BROKERS')).toEqual({
       code: 4,
       text: expect.stringContaining('No controller is active'),
     })

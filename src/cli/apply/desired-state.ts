@@ -41,8 +41,8 @@ export interface Problem {
 /** `vltava export` writes these comments first and last, because YAML that is cut off between two lines is still valid. */
 export const EXPORT_HEADER = '# Written by vltava export.'
 export const EXPORT_FOOTER = '# End of vltava export.'
-/** Begins the comment of an export that ACLs cut short. */
-export const EXPORT_PARTIAL = '# This export is partial'
+/** Marks an export that ACLs cut short. It is a key, because JSON has no comments. */
+export const PARTIAL_EXPORT_KEY = 'x-partial'
 
 export function plainConfigs(configs: DesiredConfigs): Map<string, string> {
   return new Map([...configs].map(([name, { value }]) => [name, value]))

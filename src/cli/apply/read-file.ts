@@ -17,8 +17,8 @@ import {
   type DesiredTopic,
   EXPORT_FOOTER,
   EXPORT_HEADER,
-  EXPORT_PARTIAL,
   type Located,
+  PARTIAL_EXPORT_KEY,
   type Problem,
   SECTIONS,
 } from './desired-state.ts'
@@ -61,23 +61,24 @@ export function readApplyFile(
 ): { readonly desired: DesiredState } | { readonly problems: readonly Problem[] } {
   const reader = new ValueReader()
   const text = decodeYaml(bytes)
-  const root = isIntact(text, reader, prunesTopics) ? parseYamlTree(text, reader.problems) : null
+  const root = isIntact(text, reader) ? parseYamlTree(text, reader.problems) : null
   const desired = root === null ? null : readSections(root, reader)
+  const partialMark = root?.kind === 'map' ? root.entries.get(PARTIAL_EXPORT_KEY) : undefined
+  if (prunesTopics && partialMark !== undefined)
+    reader.report(
+      partialMark.line,
+      'This export is partial, so --prune topics would delete the topics that its user could not see. Use a complete export, or remove this line if no topic is missing.',
+    )
   return desired === null || reader.problems.length > 0 ? { problems: reader.problems } : { desired }
 }
 
-function isIntact(text: string, reader: ValueReader, prunesTopics: boolean): boolean {
+function isIntact(text: string, reader: ValueReader): boolean {
   const lines = text.trimEnd().split('\n')
   // Bytes of another encoding do no harm in a comment line.
   const damaged = lines.findIndex((line) => line.includes(REPLACEMENT_CHARACTER) && !/^\s*#/.test(line))
   if (damaged >= 0) reader.report(damaged + 1, 'This line is not UTF-8. Save the file as UTF-8.')
   const lineOf = (comment: string): number =>
     lines.findIndex((line) => line.trimStart().startsWith(comment)) + 1
-  if (prunesTopics && lineOf(EXPORT_PARTIAL) > 0)
-    reader.report(
-      lineOf(EXPORT_PARTIAL),
-      'This export is partial, so --prune topics would delete the topics that its user could not see. Use a complete export, or remove this line if no topic is missing.',
-    )
   if (lineOf(EXPORT_HEADER) > 0 && lineOf(EXPORT_FOOTER) === 0)
     reader.report(
       lines.length,

@@ -15,12 +15,13 @@ import {
   mayOnTopic,
   type Unreadable,
 } from './actual-state.ts'
-import { EXPORT_FOOTER, EXPORT_HEADER, EXPORT_PARTIAL, SECTIONS, type Section } from './desired-state.ts'
+import { EXPORT_FOOTER, EXPORT_HEADER, PARTIAL_EXPORT_KEY, SECTIONS, type Section } from './desired-state.ts'
 import { aclDoubt, KEY_BY_RESOURCE, ROLES, roleOperations } from './read-acls.ts'
 import { configText, quotaText } from './value-text.ts'
 
 /** Characters that are invisible, or that the reader takes for damage. */
 const CHARACTERS_TO_ESCAPE = /[\u00a0\ufeff\ufffd-\uffff]/g
+const PARTIAL_NOTE = 'This export is partial. It has only what its user was allowed to see.'
 
 export interface Export {
   readonly text: string
@@ -55,11 +56,11 @@ export function writeApplyFile(
     acls: () => readable('acls', actual.acls, aclEntries),
     quotas: () => readable('quotas', actual.quotas, quotaEntries),
   }
-  const content = Object.fromEntries(
+  const written = Object.fromEntries(
     SECTIONS.filter((section) => sections.includes(section)).map((section) => [section, writers[section]()]),
   )
-  const text =
-    format === 'json' ? `${JSON.stringify(content, null, 2)}\n` : toYaml(content, omissions.length > 0)
+  const content = { ...(omissions.length > 0 && { [PARTIAL_EXPORT_KEY]: PARTIAL_NOTE }), ...written }
+  const text = format === 'json' ? `${JSON.stringify(content, null, 2)}\n` : toYaml(content)
   const escaped = text.replace(
     CHARACTERS_TO_ESCAPE,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
@@ -67,7 +68,7 @@ export function writeApplyFile(
   return { text: escaped, omissions, warnings }
 }
 
-function toYaml(content: object, isPartial: boolean): string {
+function toYaml(content: object): string {
   // With `compat`, names such as no and 1_000 are quoted for the tools that read YAML 1.1.
   const document = new Document(content, { compat: 'yaml-1.1', aliasDuplicateObjects: false })
   visit(document, {
@@ -79,8 +80,7 @@ function toYaml(content: object, isPartial: boolean): string {
     },
   })
   const body = document.toString({ lineWidth: 0, flowCollectionPadding: false })
-  const partial = isPartial ? `${EXPORT_PARTIAL}: it has only what its user was allowed to see.\n` : ''
-  return `${EXPORT_HEADER} Keep the last line: vltava apply uses it to detect a file that was cut off.\n${partial}${body}${EXPORT_FOOTER}\n`
+  return `${EXPORT_HEADER} Keep the last line: vltava apply uses it to detect a file that was cut off.\n${body}${EXPORT_FOOTER}\n`
 }
 
 function topicEntries(

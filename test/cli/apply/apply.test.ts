@@ -166,14 +166,17 @@ describe('vltava apply', () => {
     )
   })
 
-  it('a partial export -> applies, but never prunes the topics that its user could not see', async () => {
-    await apply(FILE)
-    const { text } = await vltava('export --allow-partial', as('team'))
-    const file = text.replace(/^Warning: .*\n/gm, '')
-    expect(await apply(file, '--prune topics --yes')).toEqual(ends(2, /:2: This export is partial/))
-    expect(await apply(file, '--prune configs')).toEqual(ends(0, /Nothing to change/))
-    expect(await topicNames()).toBe('1.10 orders')
-  })
+  it.each(['', ' --json'])(
+    'a partial export%s -> applies, but never prunes the topics that its user could not see',
+    async (format) => {
+      await apply(FILE)
+      const { text } = await vltava(`export --allow-partial${format}`, as('team'))
+      const file = text.replace(/^Warning: .*\n/gm, '')
+      expect(await apply(file, '--prune topics --yes')).toEqual(ends(2, /:2: This export is partial/))
+      expect(await apply(file, '--prune configs')).toEqual(ends(0, /Nothing to change/))
+      expect(await topicNames()).toBe('1.10 orders')
+    },
+  )
 
   it('an administrator hands over its own permission -> every change is made', async () => {
     await apply(
