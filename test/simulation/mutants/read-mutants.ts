@@ -18,7 +18,12 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: 'a token has no leader epoch',
     item: 'OWN-WRITES',
     edit: { file: 'src/client/common/token.ts', text: 'leaderEpoch + 1, offset]', replacement: '0, offset]' },
-    killer: { kind: 'simulation', expected: /OWN-WRITES/ },
+    killer: {
+      kind: 'tests',
+      files: ['test/scenarios/reads/point-reads.test.ts'],
+      expected: /a lost record -> TOKEN_TRUNCATED on every replica/,
+      reason: 'whole clusters find it (OWN-WRITES), but rarely',
+    },
   },
   {
     id: 'T3',
