@@ -17,19 +17,14 @@ export const AccessView = lazy(loadAccess)
 /** Long enough for the first view to render. */
 const PRELOAD_AFTER_MS = 1_500
 
+const LOADERS = [loadTopic, loadRecords, loadGroups, loadGroup, loadDeadLetters, loadBrokers, loadAccess]
+
 /** Loads the lazy views early, so that they still work if the broker that served the page goes down. */
 export function preloadViews(): void {
-  setTimeout(() => {
+  setTimeout(async () => {
     // Ignore errors here: a view reports its load failure when it is rendered.
-    for (const load of [
-      loadTopic,
-      loadRecords,
-      loadGroups,
-      loadGroup,
-      loadDeadLetters,
-      loadBrokers,
-      loadAccess,
-    ])
-      load().catch(() => {})
+    await Promise.allSettled(LOADERS.map((load) => load()))
+    // The browser tests wait for this mark before they stop that broker.
+    performance.mark('views-preloaded')
   }, PRELOAD_AFTER_MS)
 }

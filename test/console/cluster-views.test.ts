@@ -12,7 +12,7 @@ import { createNodeEnvironment, NodeServer, readConfig } from '../../src/server/
 import { writeCertificates } from '../support/certificates.ts'
 import { consoleUrl } from './chromium.ts'
 import { describeInChromium, eventually } from './harness.ts'
-import { button, column, follow, rows, shows, start, submit } from './steps.ts'
+import { button, column, follow, rows, shows, start, submit, viewsPreloaded } from './steps.ts'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
 
@@ -29,6 +29,7 @@ describeInChromium('console: overview, topics and login', (open) => {
       return page.getByRole('region', { name: 'Bytes per second' }).textContent()
     }).toMatch(/In [1-9]/)
 
+    await viewsPreloaded(page)
     await cluster.kill(1)
     await eventually(() => column(page, 'Brokers', 1)).toEqual(['down', 'up', 'up'])
     await shows(page, '3 partitions under-replicated')
