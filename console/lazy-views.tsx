@@ -19,12 +19,14 @@ const PRELOAD_AFTER_MS = 1_500
 
 const LOADERS = [loadTopic, loadRecords, loadGroups, loadGroup, loadDeadLetters, loadBrokers, loadAccess]
 
+async function loadAllViews(): Promise<void> {
+  // Ignore errors here: a view reports its load failure when it is rendered.
+  await Promise.allSettled(LOADERS.map((load) => load()))
+  // The browser tests wait for this mark before they stop the broker that served the page.
+  performance.mark('views-preloaded')
+}
+
 /** Loads the lazy views early, so that they still work if the broker that served the page goes down. */
 export function preloadViews(): void {
-  setTimeout(async () => {
-    // Ignore errors here: a view reports its load failure when it is rendered.
-    await Promise.allSettled(LOADERS.map((load) => load()))
-    // The browser tests wait for this mark before they stop that broker.
-    performance.mark('views-preloaded')
-  }, PRELOAD_AFTER_MS)
+  setTimeout(() => void loadAllViews(), PRELOAD_AFTER_MS)
 }
