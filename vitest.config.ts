@@ -103,8 +103,21 @@ const DEPLOY_PROJECT: TestProjectInlineConfiguration = {
   },
 }
 
+const ENGINE_FILES = 'engines/*'
+
+/** Runs Kafka Streams, MirrorMaker and other engines against real brokers: `npm run test:engines`. */
+const ENGINE_PROJECT: TestProjectInlineConfiguration = {
+  extends: true,
+  test: {
+    name: 'slow-engines',
+    include: toPaths([ENGINE_FILES]),
+    hookTimeout: 900_000,
+    testTimeout: 900_000,
+  },
+}
+
 function projectsOf({ name, files, slow, isolate }: Group, index: number): TestProjectInlineConfiguration[] {
-  const earlier = [DEPLOY_FILES, ...GROUPS.slice(0, index).flatMap((group) => group.files)]
+  const earlier = [DEPLOY_FILES, ENGINE_FILES, ...GROUPS.slice(0, index).flatMap((group) => group.files)]
   const project = (title: string, include: readonly string[], exclude: readonly string[]) => ({
     extends: true as const,
     test: { name: title, include: toPaths(include), exclude: toPaths(exclude), isolate: isolate === true },
@@ -115,7 +128,7 @@ function projectsOf({ name, files, slow, isolate }: Group, index: number): TestP
 
 export default defineConfig({
   test: {
-    projects: [...GROUPS.flatMap(projectsOf), DEPLOY_PROJECT],
+    projects: [...GROUPS.flatMap(projectsOf), DEPLOY_PROJECT, ENGINE_PROJECT],
     pool: 'forks',
     // Vitest's default leaves one core to its main process, which is idle most of the time.
     maxWorkers: availableParallelism(),

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { homedir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { type CommandLine, outputOf, versionOf } from '../../benchmarks/peers/processes.ts'
 import { packageFile } from '../../src/server/package-files.ts'
 
@@ -24,7 +24,7 @@ function installed(
   command: (directory: string) => CommandLine,
 ): Promise<string> {
   const hash = createHash('sha256').update(toolchain)
-  for (const name of files) hash.update(readFileSync(driverFile(name)))
+  for (const path of files) hash.update(readFileSync(path))
   const cache = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'vltava-clients')
   const directory = join(cache, hash.digest('hex').slice(0, 12))
   const install = async (): Promise<string> => {
@@ -32,7 +32,7 @@ function installed(
     mkdirSync(cache, { recursive: true })
     const draft = mkdtempSync(`${directory}-`)
     try {
-      for (const name of files) copyFileSync(driverFile(name), join(draft, name))
+      for (const path of files) copyFileSync(path, join(draft, basename(path)))
       await outputOf(command(draft), `install ${toolchain}`)
       if (!existsSync(directory)) renameSync(draft, directory)
       return directory
@@ -46,7 +46,7 @@ function installed(
 
 /** The directory that holds `node_modules`. */
 export function nodePackages(): Promise<string> {
-  return installed('npm', ['package.json', 'package-lock.json'], (directory) => [
+  return installed('npm', ['package.json', 'package-lock.json'].map(driverFile), (directory) => [
     'npm',
     'ci',
     '--prefix',
@@ -59,20 +59,18 @@ export function nodePackages(): Promise<string> {
 /** The directory for PYTHONPATH. */
 export async function pythonPackages(): Promise<string> {
   const pip = ['python3', '-m', 'pip', 'install', '--quiet', '--only-binary=:all:'] as const
-  return installed(`Python ${await versionOf('python3', '3.10')}`, ['requirements.txt'], (directory) => [
-    ...pip,
-    '--target',
-    directory,
-    '-r',
-    driverFile('requirements.txt'),
-  ])
+  return installed(
+    `Python ${await versionOf('python3', '3.10')}`,
+    [driverFile('requirements.txt')],
+    (directory) => [...pip, '--target', directory, '-r', driverFile('requirements.txt')],
+  )
 }
 
-/** A JVM with Kafka's client and tools, set for short runs. */
-export async function javaCommand(): Promise<CommandLine> {
+/** The directory with the jars that a pom.xml names. */
+export async function mavenJars(pomPath: string): Promise<string> {
   await versionOf('javac', '17')
   const goal = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies'
-  const jars = await installed('Maven', ['pom.xml'], (directory) => [
+  return installed('Maven', [pomPath], (directory) => [
     'mvn',
     '-q',
     '-B',
@@ -81,6 +79,10 @@ export async function javaCommand(): Promise<CommandLine> {
     goal,
     `-DoutputDirectory=${directory}`,
   ])
+}
+
+/** A JVM that is set for short runs, with the jars of a directory on its class path. */
+export function jvmCommand(jars: string): CommandLine {
   const logging = [
     '-Dslf4j.provider=org.slf4j.simple.SimpleServiceProvider',
     '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
@@ -97,9 +99,14 @@ export async function javaCommand(): Promise<CommandLine> {
   ]
 }
 
+/** A JVM with Kafka's client and tools. */
+export async function javaCommand(): Promise<CommandLine> {
+  return jvmCommand(await mavenJars(driverFile('pom.xml')))
+}
+
 export async function goDriver(): Promise<string> {
   // Optimising takes longer than it saves in one run.
-  const built = await installed('Go', ['go.mod', 'go.sum', 'franz-go.go'], (directory) => [
+  const built = await installed('Go', ['go.mod', 'go.sum', 'franz-go.go'].map(driverFile), (directory) => [
     'go',
     'build',
     '-C',

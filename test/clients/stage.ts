@@ -1,7 +1,6 @@
 // The broker processes for one client, and the native client as its judge.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -14,6 +13,7 @@ import type { Client } from '../../src/client/client.ts'
 import { type Auth, createClient, VltavaError } from '../../src/client/node.ts'
 import type { CompressionType } from '../../src/record/batch-format.ts'
 import { QUICK_CHECKPOINTS } from '../end-to-end/command.ts'
+import { stablePorts } from './ports.ts'
 import { Programs } from './programs.ts'
 import { bufferOf, bytesOf, type TestRecord } from './records.ts'
 
@@ -31,22 +31,6 @@ const SETTINGS: Readonly<Record<string, string>> = {
   // Only the kill moves a coordinator, even on a busy machine.
   'broker.session.timeout.ms': '9000',
   'leader.imbalance.check.interval.seconds': '0',
-}
-
-/** Below the ports that the system hands out, so that no socket takes the port of a killed broker. */
-let nextPort = 10_000 + (process.pid % 90) * 100
-
-async function freePorts(count: number): Promise<readonly number[]> {
-  const ports: number[] = []
-  while (ports.length < count) {
-    const port = nextPort++
-    const isFree = await new Promise<boolean>((resolve) => {
-      const server = createServer().once('error', () => resolve(false))
-      server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
-    })
-    if (isFree) ports.push(port)
-  }
-  return ports
 }
 
 export interface StageOptions {
@@ -86,7 +70,7 @@ export class Stage {
 
   static async create(options: StageOptions): Promise<Stage> {
     const brokers = options.isLocked ? 1 : BROKERS
-    const [ports, kafkaPorts] = [await freePorts(brokers), await freePorts(brokers)]
+    const [ports, kafkaPorts] = [await stablePorts(brokers), await stablePorts(brokers)]
     const dataDir = mkdtempSync(join(tmpdir(), 'vltava-clients-'))
     const cluster = LocalCluster.create({ dataDir, brokers, ports })
     if (!options.isLocked) return new Stage(cluster, kafkaPorts, { ...options, auth: null })
