@@ -16,7 +16,7 @@ import {
 export const fetchApi = defineKafkaApi({
   key: 1,
   name: 'Fetch',
-  versions: [4, 17],
+  versions: [4, 18],
   flexibleFrom: 12,
   request: {
     clusterId: nullable(string({ since: 12, tag: 0 })),
@@ -42,6 +42,7 @@ export const fetchApi = defineKafkaApi({
         logStartOffset: int64({ since: 5, default: -1 }),
         partitionMaxBytes: int32(),
         replicaDirectoryId: uuid({ since: 17, tag: 0 }),
+        highWatermark: int64({ since: 18, tag: 1, default: 2 ** 63 }),
       }),
     }),
     forgottenTopicsData: list(

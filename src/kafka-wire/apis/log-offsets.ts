@@ -4,7 +4,7 @@ import { int8, int16, int32, int64, list, string } from '../codec/types.ts'
 export const listOffsetsApi = defineKafkaApi({
   key: 2,
   name: 'ListOffsets',
-  versions: [1, 9],
+  versions: [1, 11],
   flexibleFrom: 6,
   request: {
     replicaId: int32(),
@@ -17,6 +17,8 @@ export const listOffsetsApi = defineKafkaApi({
         timestamp: int64(),
       }),
     }),
+    // It limits only reads from tiered storage.
+    timeoutMs: int32({ since: 10 }),
   },
   response: {
     throttleTimeMs: int32({ since: 2 }),

@@ -11,7 +11,10 @@ import { checkPartitionsCount } from './request-bounds.ts'
 
 const OFFSET_NOT_AVAILABLE_FROM_VERSION = 5
 
-/** Without tiered storage, timestamp -4 (earliest local) equals earliest, and -5 (latest tiered) has no result. */
+/**
+ * Without tiered storage, timestamp -4 (earliest local) equals earliest, and -5 (latest tiered) and -6 (earliest pending upload)
+ * have no result.
+ */
 const SPECIAL_TIMESTAMPS: ReadonlyMap<
   number,
   { readonly fromVersion: number; readonly spec: OffsetSpec | null }
@@ -21,6 +24,7 @@ const SPECIAL_TIMESTAMPS: ReadonlyMap<
   [-3, { fromVersion: 7, spec: { type: 'max-timestamp' } }],
   [-4, { fromVersion: 8, spec: { type: 'earliest' } }],
   [-5, { fromVersion: 9, spec: null }],
+  [-6, { fromVersion: 11, spec: null }],
 ])
 
 export async function handleListOffsets(

@@ -239,7 +239,7 @@ describe('Fetch', () => {
 })
 
 describe('ListOffsets', () => {
-  async function list(timestamp: number, version = 9): Promise<readonly number[]> {
+  async function list(timestamp: number, version = 11): Promise<readonly number[]> {
     const { topics } = await kafka.call(listOffsetsApi, version, {
       replicaId: -1,
       topics: [{ name: topic, partitions: [{ timestamp }] }],
@@ -268,6 +268,8 @@ describe('ListOffsets', () => {
   })
 
   it('a place that the version lacks -> 35; a partition twice -> 42; an unknown one -> 3', async () => {
+    expect(await list(-6)).toEqual([0, -1, -1, -1])
+    expect(await list(-6, 10)).toEqual([35, -1, -1, -1])
     expect(await list(-3, 6)).toEqual([35, -1, -1, -1])
     const partitions = [0, 0, 1].map((partitionIndex) => ({ partitionIndex }))
     const { topics } = await kafka.call(listOffsetsApi, 1, { topics: [{ name: topic, partitions }] })
