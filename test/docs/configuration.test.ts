@@ -8,11 +8,8 @@ import {
   type NodeSetting,
   type NodeSettingName,
 } from '../../src/metadata/settings/node-settings.ts'
-import {
-  allowedValues,
-  TOPIC_SETTINGS,
-  type TopicSetting,
-} from '../../src/metadata/settings/topic-configs.ts'
+import { allowedValues, type TopicSetting } from '../../src/metadata/settings/topic-config-values.ts'
+import { TOPIC_SETTINGS } from '../../src/metadata/settings/topic-configs.ts'
 import { environmentVariable } from '../../src/server/setting-names.ts'
 import { expectGenerated, readDocument } from './documents.ts'
 import { code, table } from './markdown.ts'

@@ -156,6 +156,13 @@ export function toLogSettings(config: TopicConfig): LogSettings {
     minInsyncReplicas: _isr,
     maxMessageBytes: _bytes,
     uncleanLeaderElection: _election,
+    compressionType: _compression,
+    gzipLevel: _gzip,
+    lz4Level: _lz4,
+    zstdLevel: _zstd,
+    timestampType: _timestamps,
+    timestampBeforeMaxMs: _before,
+    timestampAfterMaxMs: _after,
     ...logSettings
   } = config
   return { ...LOG_SETTINGS_DEFAULT, ...logSettings }

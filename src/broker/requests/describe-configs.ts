@@ -9,11 +9,8 @@ import {
   type NodeSettingName,
   parseBoundedInteger,
 } from '../../metadata/settings/node-settings.ts'
-import {
-  allowedValues,
-  TOPIC_SETTINGS,
-  type TopicSettingName,
-} from '../../metadata/settings/topic-configs.ts'
+import { allowedValues, type TopicSetting } from '../../metadata/settings/topic-config-values.ts'
+import { TOPIC_SETTINGS, type TopicSettingName } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
@@ -49,18 +46,19 @@ function describeTopicConfigs(image: ClusterImage, name: string): Response {
 
 export function topicConfigEntries(configs: ReadonlyMap<string, string>): Response['configs'] {
   const names = Object.keys(TOPIC_SETTINGS) as TopicSettingName[]
-  return names.toSorted().map((setting) => {
-    const row = TOPIC_SETTINGS[setting]
+  return names.toSorted().flatMap((setting) => {
+    const row: TopicSetting = TOPIC_SETTINGS[setting]
     const value = configs.get(setting)
     const defaultValue = String(row.default)
     const isDefault = value === undefined
+    if (isDefault && row.isHidden) return []
     return {
       name: setting,
       value: value ?? defaultValue,
       isDefault,
       defaultValue,
       allowed: allowedValues(row),
-      doc: row.doc,
+      doc: row.inert === undefined ? row.doc : `Has no effect. ${row.doc}`,
       source: isDefault ? 'default' : 'topic',
       dynamic: true,
     }

@@ -1,6 +1,7 @@
 import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs.ts'
 import { NODE_SETTINGS, type NodeSetting } from '../../metadata/settings/node-settings.ts'
-import { TOPIC_SETTINGS, type TopicSetting } from '../../metadata/settings/topic-configs.ts'
+import type { TopicSetting } from '../../metadata/settings/topic-config-values.ts'
+import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeConfigs } from '../../protocol/configs.ts'
@@ -31,44 +32,11 @@ const NATIVE_NO_LIMIT = String(Number.MAX_SAFE_INTEGER)
 interface FixedValueConfig {
   readonly type: keyof typeof CONFIG_TYPE_CODES
   readonly value: string
-  readonly alsoAccepts?: RegExp
   readonly doc: string
 }
 
-const NO_TIMESTAMP_LIMIT_CONFIG: FixedValueConfig = {
-  type: 'long',
-  value: KAFKA_NO_LIMIT,
-  doc: 'Brokers do not compare timestamps with their clock.',
-}
-/** kafka-reassign-partitions sets and later removes the *.throttled.replicas configs. */
-const THROTTLED_REPLICAS_CONFIG: FixedValueConfig = {
-  type: 'list',
-  value: '',
-  alsoAccepts: /^(\*|[\d:, ]*)$/,
-  doc: 'The throttle always applies to the replicas that a reassignment adds.',
-}
-
 const FIXED_VALUE_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, FixedValueConfig>>>> = {
-  topic: {
-    'compression.type': {
-      type: 'string',
-      value: 'producer',
-      doc: 'Brokers store batches as they arrive; choose the compression in the producer.',
-    },
-    'message.timestamp.type': {
-      type: 'string',
-      value: 'CreateTime',
-      doc: 'Records keep the timestamps of their producer.',
-    },
-    'message.timestamp.before.max.ms': NO_TIMESTAMP_LIMIT_CONFIG,
-    // Also accept one hour, which is Kafka's default since 4.0.
-    'message.timestamp.after.max.ms': { ...NO_TIMESTAMP_LIMIT_CONFIG, alsoAccepts: /^3600000$/ },
-    'segment.index.bytes': { type: 'int', value: '10485760', doc: 'An index grows with its segment.' },
-    'segment.jitter.ms': { type: 'long', value: '0', doc: 'Segments roll without a random delay.' },
-    preallocate: { type: 'boolean', value: 'false', doc: 'A segment file grows with its records.' },
-    'leader.replication.throttled.replicas': THROTTLED_REPLICAS_CONFIG,
-    'follower.replication.throttled.replicas': THROTTLED_REPLICAS_CONFIG,
-  },
+  topic: {},
   broker: {
     // kafka-reassign-partitions --verify deletes this config.
     'replica.alter.log.dirs.io.max.bytes.per.second': {
@@ -123,8 +91,12 @@ function configTypeName(resource: Resource, name: string): keyof typeof CONFIG_T
     case 'ratio':
       return 'double'
     case 'choice':
-      if (spec.values.includes('true')) return 'boolean'
+      if (spec.values.includes('false')) return 'boolean'
       return spec.values.some((value) => value.includes(',')) ? 'list' : 'string'
+    case 'replicas':
+      return 'list'
+    case 'release':
+      return 'string'
     case 'text':
       if (name === 'cluster.secret') return 'password'
       return spec.isList ? 'list' : 'string'
@@ -142,12 +114,7 @@ export function toNativeConfigChanges<Change extends ConfigChange>(
     if (!Object.hasOwn(FIXED_VALUE_CONFIGS[resource], name))
       return [exceedsSafeInteger(value) ? { ...change, value: NATIVE_NO_LIMIT } : change]
     const fixed = FIXED_VALUE_CONFIGS[resource][name]!
-    if (
-      value === undefined ||
-      value.toLowerCase() === fixed.value.toLowerCase() ||
-      fixed.alsoAccepts?.test(value)
-    )
-      return []
+    if (value === undefined || value.toLowerCase() === fixed.value.toLowerCase()) return []
     throw new VltavaError(
       'INVALID_CONFIG',
       `${name} must be ${JSON.stringify(fixed.value)}, got ${JSON.stringify(value.slice(0, 60))}. ${fixed.doc}`,

@@ -1,70 +1,53 @@
-// The supported topic configs, with Kafka's names, and Kafka's defaults where those are safe. Validation and documentation are
-// generated from this table.
-import { unreachable } from '../../base/assert.ts'
-import { splitList } from '../../base/text-list.ts'
+// Every topic config, with Kafka's names, and Kafka's defaults where those are safe. Validation and documentation are generated
+// from this table.
 import { VltavaError } from '../../model/errors.ts'
-import { BATCH_ABSOLUTE_MAX_BYTES, MAX_MESSAGE_BYTES_DEFAULT, REPLICAS_MAX } from '../../model/limits.ts'
-import { describeAllowedRange, parseBoundedInteger } from './node-settings.ts'
-
-interface SettingBase {
-  readonly doc: string
-}
-
-interface IntegerSetting extends SettingBase {
-  readonly type: 'integer'
-  readonly unit: 'replicas' | 'bytes' | 'ms' | 'records'
-  /** `min` and `max` are inclusive. */
-  readonly min: number
-  readonly max: number
-  readonly default: number
-}
-
-interface RatioSetting extends SettingBase {
-  readonly type: 'ratio'
-  readonly default: number
-}
-
-interface ChoiceSetting extends SettingBase {
-  readonly type: 'choice'
-  readonly values: readonly string[]
-  readonly default: string
-}
-
-export type TopicSetting = IntegerSetting | RatioSetting | ChoiceSetting
+import { BATCH_ABSOLUTE_MAX_BYTES, MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
+import { INERT_TOPIC_SETTINGS } from './inert-topic-configs.ts'
+import {
+  allowedValues,
+  canonicalValue,
+  INT32_MAX,
+  NO_LIMIT,
+  type TopicSetting,
+} from './topic-config-values.ts'
 
 const DAY_MS = 86_400_000
-const NO_LIMIT = Number.MAX_SAFE_INTEGER
+/** Smaller segments would exhaust the file descriptors, because each needs three files. */
+export const SEGMENT_MIN_BYTES = 16 * 1024
+const COMPRESSION_TYPES = ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'] as const
+const TIMESTAMP_TYPES = ['CreateTime', 'LogAppendTime'] as const
+const TIMESTAMP_BOUND = { type: 'integer', unit: 'ms', min: 0, max: NO_LIMIT, default: NO_LIMIT } as const
 
 export const TOPIC_SETTINGS = {
   'min.insync.replicas': {
     type: 'integer',
     unit: 'replicas',
     min: 1,
-    max: REPLICAS_MAX,
+    max: INT32_MAX,
     default: 2,
     doc: 'The number of in-sync replicas, including the leader, that must have an acks=all record before it is acknowledged. A topic with fewer replicas than this needs all of them.',
   },
   'max.message.bytes': {
     type: 'integer',
     unit: 'bytes',
-    min: 1024,
-    max: BATCH_ABSOLUTE_MAX_BYTES,
+    min: 0,
+    max: INT32_MAX,
     default: MAX_MESSAGE_BYTES_DEFAULT,
-    doc: 'The largest record batch that is accepted, measured after compression.',
+    doc: 'The largest record batch that is accepted, measured after compression. A value above 8 MiB acts as 8 MiB.',
   },
   'cleanup.policy': {
     type: 'choice',
-    values: ['delete', 'compact', 'compact,delete'],
+    values: ['delete', 'compact', 'compact,delete', ''],
     default: 'delete',
     doc:
       '`delete` removes old segments by `retention.ms` and `retention.bytes`; `compact` keeps the latest record of ' +
-      'each key; `compact,delete` does both.',
+      'each key; `compact,delete` does both. An empty value keeps every record.',
   },
   'retention.ms': {
     type: 'integer',
     unit: 'ms',
     min: -1,
-    max: Number.MAX_SAFE_INTEGER,
+    max: NO_LIMIT,
     default: 7 * DAY_MS,
     doc: 'With `delete`: a segment is deleted when its latest record is older than this. -1 means no limit.',
   },
@@ -72,23 +55,25 @@ export const TOPIC_SETTINGS = {
     type: 'integer',
     unit: 'bytes',
     min: -1,
-    max: Number.MAX_SAFE_INTEGER,
+    acceptsLower: true,
+    max: NO_LIMIT,
     default: -1,
     doc: 'With `delete`: the oldest segments of a partition are deleted as long as the remaining ones hold at least this many bytes. -1 means no limit.',
   },
   'segment.bytes': {
     type: 'integer',
     unit: 'bytes',
-    min: 16 * 1024,
-    max: 2 ** 31 - 1,
+    // The minimum of Kafka before 4.0.
+    min: 14,
+    max: INT32_MAX,
     default: 1024 ** 3,
-    doc: "A new segment starts before the active one would exceed this size. Kafka's minimum is 1 MiB. Smaller values are meant for experiments, because each segment needs three files.",
+    doc: "A new segment starts before the active one would exceed this size. Kafka's minimum is 1 MiB. Smaller values are meant for experiments, because each segment needs three files. A value below 16 KiB acts as 16 KiB.",
   },
   'segment.ms': {
     type: 'integer',
     unit: 'ms',
     min: 1,
-    max: Number.MAX_SAFE_INTEGER,
+    max: NO_LIMIT,
     default: 7 * DAY_MS,
     doc: 'A new segment starts when the first record of the active one reaches this age, so that retention and compaction can process it.',
   },
@@ -96,7 +81,7 @@ export const TOPIC_SETTINGS = {
     type: 'integer',
     unit: 'bytes',
     min: 0,
-    max: 2 ** 31 - 1,
+    max: INT32_MAX,
     default: 4096,
     doc: 'The bytes of batches between two entries of the offset index. 0 indexes every batch. A change applies when a broker next starts.',
   },
@@ -104,7 +89,7 @@ export const TOPIC_SETTINGS = {
     type: 'integer',
     unit: 'ms',
     min: 0,
-    max: Number.MAX_SAFE_INTEGER,
+    max: NO_LIMIT,
     default: 60_000,
     doc: 'How long the files of a removed segment or partition stay on disk under another name.',
   },
@@ -112,7 +97,7 @@ export const TOPIC_SETTINGS = {
     type: 'integer',
     unit: 'records',
     min: 1,
-    max: Number.MAX_SAFE_INTEGER,
+    max: NO_LIMIT,
     default: 1,
     doc: 'With 1, a replica counts a record as replicated only after it has fsynced it. With a larger value, it fsyncs after this many records and counts records once they are written, as Kafka does. Replication alone then protects them.',
   },
@@ -127,7 +112,7 @@ export const TOPIC_SETTINGS = {
   'flush.ms': {
     type: 'integer',
     unit: 'ms',
-    min: 1,
+    min: 0,
     max: NO_LIMIT,
     default: NO_LIMIT,
     doc: 'With `flush.messages` above 1: the longest time a record waits for an fsync.',
@@ -141,7 +126,7 @@ export const TOPIC_SETTINGS = {
     type: 'integer',
     unit: 'ms',
     min: 0,
-    max: Number.MAX_SAFE_INTEGER,
+    max: NO_LIMIT,
     default: 0,
     doc: 'With `compact`: the shortest time that a record stays uncompacted.',
   },
@@ -157,10 +142,61 @@ export const TOPIC_SETTINGS = {
     type: 'integer',
     unit: 'ms',
     min: 0,
-    max: Number.MAX_SAFE_INTEGER,
+    max: NO_LIMIT,
     default: DAY_MS,
     doc: 'With `compact`: how long a tombstone (a key with a null value) stays after it was compacted.',
   },
+  'compression.type': {
+    type: 'choice',
+    values: COMPRESSION_TYPES,
+    default: 'producer',
+    doc: 'The codec that batches are stored with. `producer` stores each batch as it arrives.',
+  },
+  'compression.gzip.level': {
+    type: 'integer',
+    unit: 'count',
+    min: -1,
+    max: 9,
+    except: 0,
+    default: -1,
+    doc: 'With `compression.type=gzip`: the level at which the broker compresses. -1 is the default of zlib.',
+  },
+  'compression.lz4.level': {
+    type: 'integer',
+    unit: 'count',
+    min: 1,
+    max: 17,
+    default: 9,
+    doc: 'With `compression.type=lz4`: the level at which the broker compresses.',
+  },
+  'compression.zstd.level': {
+    type: 'integer',
+    unit: 'count',
+    min: -131_072,
+    max: 22,
+    default: 3,
+    doc: 'With `compression.type=zstd`: the level at which the broker compresses.',
+  },
+  'message.timestamp.type': {
+    type: 'choice',
+    values: TIMESTAMP_TYPES,
+    default: 'CreateTime',
+    doc: "`CreateTime` keeps the producer's timestamps. `LogAppendTime` replaces them with the time of the leader.",
+  },
+  'message.timestamp.before.max.ms': {
+    ...TIMESTAMP_BOUND,
+    doc: "With `CreateTime`: a record is refused if its timestamp is more than this before the leader's time.",
+  },
+  'message.timestamp.after.max.ms': {
+    ...TIMESTAMP_BOUND,
+    doc: "With `CreateTime`: a record is refused if its timestamp is more than this after the leader's time.",
+  },
+  'message.timestamp.difference.max.ms': {
+    ...TIMESTAMP_BOUND,
+    isHidden: true,
+    doc: 'A config of Kafka before 4.0. It stands in for `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms` where those set no limit.',
+  },
+  ...INERT_TOPIC_SETTINGS,
 } as const satisfies Readonly<Record<string, TopicSetting>>
 
 export type TopicSettingName = keyof typeof TOPIC_SETTINGS
@@ -168,6 +204,7 @@ export type TopicSettingName = keyof typeof TOPIC_SETTINGS
 export interface TopicConfig {
   /** min.insync.replicas as configured, not yet capped at the replication factor. */
   readonly minInsyncReplicas: number
+  /** The limit in effect: max.message.bytes, capped at the largest batch that clients read. */
   readonly maxMessageBytes: number
   readonly cleanupDeletes: boolean
   readonly cleanupCompacts: boolean
@@ -188,6 +225,16 @@ export interface TopicConfig {
   /** max.compaction.lag.ms; null means no limit. */
   readonly maxCompactionLagMs: number | null
   readonly deleteRetentionMs: number
+  readonly compressionType: (typeof COMPRESSION_TYPES)[number]
+  /** -1 means the default level of zlib. */
+  readonly gzipLevel: number
+  readonly lz4Level: number
+  readonly zstdLevel: number
+  readonly timestampType: (typeof TIMESTAMP_TYPES)[number]
+  /** message.timestamp.before.max.ms; null means no limit. */
+  readonly timestampBeforeMaxMs: number | null
+  /** message.timestamp.after.max.ms; null means no limit. */
+  readonly timestampAfterMaxMs: number | null
 }
 
 export type ConfigMap = ReadonlyMap<string, string>
@@ -213,15 +260,16 @@ export function topicConfigOf(configs: ConfigMap): TopicConfig {
     const number = value(name)
     return number < 0 || number === NO_LIMIT ? null : number
   }
+  const timestampDifferenceMaxMs = limit('message.timestamp.difference.max.ms')
   const policies = text('cleanup.policy').split(',')
   return {
     minInsyncReplicas: value('min.insync.replicas'),
-    maxMessageBytes: value('max.message.bytes'),
+    maxMessageBytes: Math.min(value('max.message.bytes'), BATCH_ABSOLUTE_MAX_BYTES),
     cleanupDeletes: policies.includes('delete'),
     cleanupCompacts: policies.includes('compact'),
     retentionMs: limit('retention.ms'),
     retentionBytes: limit('retention.bytes'),
-    segmentBytes: value('segment.bytes'),
+    segmentBytes: Math.max(value('segment.bytes'), SEGMENT_MIN_BYTES),
     segmentMs: value('segment.ms'),
     indexIntervalBytes: value('index.interval.bytes'),
     fileDeleteDelayMs: value('file.delete.delay.ms'),
@@ -232,6 +280,13 @@ export function topicConfigOf(configs: ConfigMap): TopicConfig {
     minCompactionLagMs: value('min.compaction.lag.ms'),
     maxCompactionLagMs: limit('max.compaction.lag.ms'),
     deleteRetentionMs: value('delete.retention.ms'),
+    compressionType: text('compression.type') as TopicConfig['compressionType'],
+    gzipLevel: value('compression.gzip.level'),
+    lz4Level: value('compression.lz4.level'),
+    zstdLevel: value('compression.zstd.level'),
+    timestampType: text('message.timestamp.type') as TopicConfig['timestampType'],
+    timestampBeforeMaxMs: limit('message.timestamp.before.max.ms') ?? timestampDifferenceMaxMs,
+    timestampAfterMaxMs: limit('message.timestamp.after.max.ms') ?? timestampDifferenceMaxMs,
   }
 }
 
@@ -251,60 +306,43 @@ export function checkTopicConfigs(configs: readonly ConfigEntry[]): ReadonlyMap<
   for (const { name, value } of configs) {
     const known = knownTopicSetting(name)
     if (checked.has(known)) throw new VltavaError('INVALID_CONFIG', `${name} is set twice; set it once.`)
-    checked.set(known, checkedValue(known, value))
+    checked.set(known, checkTopicConfigValue(known, value))
   }
   return checked
 }
 
+export function isTopicSetting(name: string): name is TopicSettingName {
+  return Object.hasOwn(TOPIC_SETTINGS, name)
+}
+
+/** The row of a config; null if there is no config of that name. */
+export function topicSettingOf(name: string): TopicSetting | null {
+  return isTopicSetting(name) ? TOPIC_SETTINGS[name] : null
+}
+
 export function knownTopicSetting(name: string): TopicSettingName {
-  if (Object.hasOwn(TOPIC_SETTINGS, name)) return name as TopicSettingName
+  if (isTopicSetting(name)) return name
+  const implemented = Object.keys(TOPIC_SETTINGS).filter((known) => {
+    const { inert, isHidden } = topicSettingOf(known)!
+    return inert === undefined && !isHidden
+  })
   throw new VltavaError(
     'INVALID_CONFIG',
-    `Unknown topic setting ${JSON.stringify(name)}. Known are ${Object.keys(TOPIC_SETTINGS).join(', ')}.`,
+    `Unknown topic setting ${JSON.stringify(name.slice(0, 200))}. Known are ${implemented.join(', ')}.`,
   )
 }
 
-function checkedValue(name: TopicSettingName, value: string): string {
-  const setting: TopicSetting = TOPIC_SETTINGS[name]
-  const checked = parsedValue(setting, value)
+/**
+ * Validates one value and returns its canonical form.
+ * @throws VltavaError INVALID_CONFIG for an unknown name, or a value that is not allowed
+ */
+export function checkTopicConfigValue(name: string, value: string): string {
+  const setting: TopicSetting = TOPIC_SETTINGS[knownTopicSetting(name)]
+  const checked = canonicalValue(setting, value)
   if (checked !== null) return checked
+  const reason = setting.inert === 'missing-feature' ? ` ${setting.doc}` : ''
   throw new VltavaError(
     'INVALID_CONFIG',
-    `${name} must be ${allowedValues(setting)}, got ${JSON.stringify(value.slice(0, 60))}.`,
+    `${name} must be ${allowedValues(setting)}, got ${JSON.stringify(value.slice(0, 60))}.${reason}`,
   )
-}
-
-/** Returns the canonical form of the value, or null if it is invalid. */
-function parsedValue(setting: TopicSetting, given: string): string | null {
-  const value = given.trim()
-  switch (setting.type) {
-    case 'integer': {
-      const number = parseBoundedInteger(setting, value)
-      return number === null ? null : String(number)
-    }
-    case 'ratio': {
-      const number = /^(\d(\.\d{0,15})?|\.\d{1,15})$/.test(value) ? Number(value) : Number.NaN
-      return number >= 0 && number <= 1 ? String(number) : null
-    }
-    case 'choice': {
-      // Lists are order-insensitive and case-insensitive.
-      const normal = splitList(value.toLowerCase()).toSorted().join(',')
-      return setting.values.includes(normal) ? normal : null
-    }
-    default:
-      return unreachable(setting)
-  }
-}
-
-export function allowedValues(setting: TopicSetting): string {
-  switch (setting.type) {
-    case 'integer':
-      return describeAllowedRange(setting)
-    case 'ratio':
-      return 'a number from 0 to 1'
-    case 'choice':
-      return `one of ${setting.values.map((value) => JSON.stringify(value)).join(', ')}`
-    default:
-      return unreachable(setting)
-  }
 }

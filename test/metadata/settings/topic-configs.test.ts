@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
+import type { TopicSetting } from '../../../src/metadata/settings/topic-config-values.ts'
 import {
   checkTopicConfigs,
   effectiveMinInsyncReplicas,
   TOPIC_SETTINGS,
-  type TopicSetting,
   topicConfigOf,
 } from '../../../src/metadata/settings/topic-configs.ts'
 
