@@ -4,7 +4,7 @@ import { array, bool, bytes, int8, int16, int32, list, nullable, string } from '
 export const findCoordinatorApi = defineKafkaApi({
   key: 10,
   name: 'FindCoordinator',
-  versions: [0, 5],
+  versions: [0, 6],
   flexibleFrom: 3,
   request: {
     key: string({ until: 3 }),

@@ -9,12 +9,21 @@ import {
   nullable,
   string,
   UNREACHABLE_VERSION,
+  uuid,
 } from '../codec/types.ts'
+
+/** OffsetCommit and OffsetFetch identify topics by id from this version, and by name before it. */
+export const OFFSET_TOPIC_IDS_VERSION = 10
+
+const TOPIC_NAME_OR_ID = {
+  name: string({ until: OFFSET_TOPIC_IDS_VERSION - 1 }),
+  topicId: uuid({ since: OFFSET_TOPIC_IDS_VERSION }),
+} as const
 
 export const offsetCommitApi = defineKafkaApi({
   key: 8,
   name: 'OffsetCommit',
-  versions: [2, 9],
+  versions: [2, 10],
   flexibleFrom: 8,
   request: {
     groupId: string(),
@@ -23,7 +32,7 @@ export const offsetCommitApi = defineKafkaApi({
     groupInstanceId: nullable(string({ since: 7 })),
     retentionTimeMs: int64({ until: 4, default: -1 }),
     topics: list({
-      name: string(),
+      ...TOPIC_NAME_OR_ID,
       partitions: list({
         partitionIndex: int32(),
         committedOffset: int64(),
@@ -34,14 +43,14 @@ export const offsetCommitApi = defineKafkaApi({
   },
   response: {
     throttleTimeMs: int32({ since: 3 }),
-    topics: list({ name: string(), partitions: list({ partitionIndex: int32(), errorCode: int16() }) }),
+    topics: list({ ...TOPIC_NAME_OR_ID, partitions: list({ partitionIndex: int32(), errorCode: int16() }) }),
   },
 })
 
 export const offsetFetchApi = defineKafkaApi({
   key: 9,
   name: 'OffsetFetch',
-  versions: [1, 9],
+  versions: [1, 10],
   flexibleFrom: 6,
   request: {
     groupId: string({ until: 7 }),
@@ -51,7 +60,7 @@ export const offsetFetchApi = defineKafkaApi({
         groupId: string(),
         memberId: nullable(string({ since: 9 })),
         memberEpoch: int32({ since: 9, default: -1 }),
-        topics: nullable(list({ name: string(), partitionIndexes: array(int32()) })),
+        topics: nullable(list({ ...TOPIC_NAME_OR_ID, partitionIndexes: array(int32()) })),
       },
       { since: 8 },
     ),
@@ -77,7 +86,7 @@ export const offsetFetchApi = defineKafkaApi({
       {
         groupId: string(),
         topics: list({
-          name: string(),
+          ...TOPIC_NAME_OR_ID,
           partitions: list({
             partitionIndex: int32(),
             committedOffset: int64(),

@@ -10,6 +10,7 @@ import type { consumerGroupDescribeApi } from '../../kafka-wire/apis/consumer-gr
 import { encodeAssignment, encodeSubscription } from '../../kafka-wire/apis/consumer-protocol.ts'
 import type { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { ALL_OPERATIONS } from '../serving/topics.ts'
@@ -26,6 +27,7 @@ const KAFKA_GROUP_STATE_NAMES = {
   stable: 'Stable',
 } as const
 const CONSUMER_MEMBER_TYPE = 1
+const NO_SUCH_GROUP_ERRORS: readonly ErrorName[] = ['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID']
 
 export async function listGroups(
   { groups }: BrokerServices,
@@ -50,7 +52,6 @@ export async function describeGroups(
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
   const isVisible = (topic: string): boolean => permissions?.mayDescribe(topic) ?? true
   const describe = (group: Group, catalog: TopicCatalog): ClassicGroupDescription => {
-    if (!group.exists && version < 6) return { groupState: 'Dead', authorizedOperations }
     const { classic } = group.requireExists()
     return {
       ...toGroupListing(group),
@@ -60,7 +61,20 @@ export async function describeGroups(
       authorizedOperations,
     }
   }
-  return { groups: await mapDistinctGroups(request.groups, (groupId) => groups.readGroup(groupId, describe)) }
+  const describeOrDead = async (groupId: string): Promise<ClassicGroupDescription> => {
+    try {
+      return await groups.readGroup(groupId, describe)
+    } catch (error) {
+      if (!(error instanceof VltavaError) || !NO_SUCH_GROUP_ERRORS.includes(error.code)) throw error
+      // Only version 6 adds an error code to the state (KIP-1043).
+      const rest =
+        version < 6
+          ? { authorizedOperations }
+          : toGroupError(error, { INVALID_GROUP_ID: 'GROUP_ID_NOT_FOUND' })
+      return { groupState: 'Dead', ...rest }
+    }
+  }
+  return { groups: await mapDistinctGroups(request.groups, describeOrDead) }
 }
 
 export async function describeConsumerGroups(

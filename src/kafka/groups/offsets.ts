@@ -1,7 +1,13 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { CommittedOffsets } from '../../groups/committed-offsets.ts'
+import type { TopicCatalog } from '../../groups/context.ts'
 import type { OffsetToCommit } from '../../groups/group.ts'
-import type { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
+import {
+  OFFSET_TOPIC_IDS_VERSION,
+  type offsetCommitApi,
+  type offsetDeleteApi,
+  type offsetFetchApi,
+} from '../../kafka-wire/apis/group-offsets.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSET_METADATA_MAX_CHARACTERS, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
@@ -10,7 +16,22 @@ import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { findTopic } from '../serving/topics.ts'
 import { toGroupError } from './group-errors.ts'
 
-type RequestedTopics = RequestOf<typeof offsetFetchApi>['topics']
+type RequestedOffsets = readonly {
+  readonly name: string
+  readonly topicId?: string
+  readonly partitionIndexes: readonly number[]
+}[]
+
+/** Has both the name and the id, if they are known; the codec writes the one that the version has. */
+interface TopicOffsets {
+  readonly name: string
+  readonly topicId: string | undefined
+  readonly partitions: readonly PartitionOffset[]
+}
+
+type PartitionOffset = NonNullable<
+  NonNullable<ResponseOf<typeof offsetFetchApi>['topics']>[number]['partitions']
+>[number]
 
 export async function commitOffsets(
   broker: BrokerServices,
@@ -18,16 +39,19 @@ export async function commitOffsets(
 ): Promise<ResponseOf<typeof offsetCommitApi>> {
   const positions: OffsetToCommit[] = []
   const accepted: { errorCode: number }[] = []
-  const topics = call.request.topics.map(({ name, partitions }) => ({
+  const isById = call.version >= OFFSET_TOPIC_IDS_VERSION
+  const topics = call.request.topics.map(({ name, topicId, partitions }) => ({
     name,
+    topicId,
     partitions: partitions.map(({ partitionIndex: partition, committedOffset: offset, ...rest }) => {
-      const topic = findTopic(broker.image, name)
+      const topic = isById ? broker.image.topics.get(topicId) : findTopic(broker.image, name)
       const metadata = rest.committedMetadata ?? ''
       const result: { partitionIndex: number; errorCode: number } = {
         partitionIndex: partition,
         errorCode: KAFKA_ERRORS.NONE,
       }
-      if (topic?.partitions[partition] === undefined)
+      if (isById && topic === undefined) result.errorCode = KAFKA_ERRORS.UNKNOWN_TOPIC_ID
+      else if (topic?.partitions[partition] === undefined)
         result.errorCode = KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
       else if (metadata.length > OFFSET_METADATA_MAX_CHARACTERS)
         result.errorCode = KAFKA_ERRORS.OFFSET_METADATA_TOO_LARGE
@@ -57,7 +81,8 @@ async function storeOffsets(
   const errorCodeFor = (error: unknown): number =>
     toGroupError(error, {
       NON_EMPTY_GROUP: 'UNKNOWN_MEMBER_ID',
-      UNKNOWN_TOPIC_ID: 'UNKNOWN_TOPIC_OR_PARTITION',
+      UNKNOWN_TOPIC_ID:
+        version >= OFFSET_TOPIC_IDS_VERSION ? 'UNKNOWN_TOPIC_ID' : 'UNKNOWN_TOPIC_OR_PARTITION',
       FENCED_MEMBER_EPOCH: stale,
       STALE_MEMBER_EPOCH: stale,
     }).errorCode
@@ -83,17 +108,28 @@ export async function fetchOffsets(
     memberId,
     memberEpoch,
     topics,
-  }: RequestOf<typeof offsetFetchApi>['groups'][number]): Promise<ResponseOf<typeof offsetFetchApi>> => {
+  }: Omit<RequestOf<typeof offsetFetchApi>['groups'][number], 'topics'> & {
+    readonly topics: RequestedOffsets | null
+  }): Promise<ResponseOf<typeof offsetFetchApi>> => {
     try {
-      return await groups.readGroup(groupId, ({ members, offsets }) => {
+      return await groups.readGroup(groupId, ({ members, offsets }, catalog) => {
         if (memberId !== null && memberEpoch >= 0 && members.epoch > 0)
           members.validateMember(memberId, memberEpoch)
-        return { topics: toOffsetFetchTopics(offsets.byTopic, topics, KAFKA_ERRORS.NONE) }
+        if (topics === null) return { topics: allOffsets(offsets.byTopic, catalog) }
+        const select = version >= OFFSET_TOPIC_IDS_VERSION ? offsetsByTopicId : offsetsByTopicName
+        return { topics: select(offsets.byTopic, topics, catalog) }
       })
     } catch (error) {
       const { errorCode } = toGroupError(error, { FENCED_MEMBER_EPOCH: 'STALE_MEMBER_EPOCH' })
       // Version 1 has only per-partition error codes.
-      return { errorCode, topics: version < 2 ? toOffsetFetchTopics(new Map(), topics, errorCode) : [] }
+      const failed = version < 2 ? distinctPartitions(topics ?? [], ({ name }) => name) : []
+      return {
+        errorCode,
+        topics: Array.from(failed, ([name, indexes]) => ({
+          name,
+          partitions: offsetErrors(indexes, errorCode),
+        })),
+      }
     }
   }
   if (version < 8) return fetchGroup({ ...request, memberId: null, memberEpoch: -1 })
@@ -105,30 +141,69 @@ export async function fetchOffsets(
   }
 }
 
-/** Deduplicates partitions, or a small request could cause a huge response. */
-function toOffsetFetchTopics(
-  stored: CommittedOffsets['byTopic'],
-  wanted: RequestedTopics,
-  errorCode: number,
-): ResponseOf<typeof offsetFetchApi>['topics'] {
-  const named = new Map<string, Set<number>>()
-  for (const { name, partitionIndexes } of wanted ?? []) {
-    const indexes = named.get(name) ?? new Set()
-    for (const index of partitionIndexes) indexes.add(index)
-    named.set(name, indexes)
-  }
-  return [...(wanted === null ? stored : named)].map(([name, indexes]) => ({
+/** Takes the topic id from the metadata, because the placeholders of a recreated topic hold its former id. */
+function allOffsets(stored: CommittedOffsets['byTopic'], catalog: TopicCatalog): TopicOffsets[] {
+  return Array.from(stored, ([name, offsets]) => ({
     name,
-    partitions: Array.from(indexes.keys(), (partitionIndex) => {
-      const { offset = -1, leaderEpoch = -1, metadata = '' } = stored.get(name)?.get(partitionIndex) ?? {}
-      return {
-        partitionIndex,
-        committedOffset: offset,
-        committedLeaderEpoch: leaderEpoch,
-        metadata,
-        errorCode,
-      }
-    }),
+    topicId: catalog.byName(name)?.topicId,
+    partitions: partitionOffsets(stored, name, offsets.keys()),
+  }))
+}
+
+function offsetsByTopicName(stored: CommittedOffsets['byTopic'], wanted: RequestedOffsets): TopicOffsets[] {
+  return Array.from(
+    distinctPartitions(wanted, ({ name }) => name),
+    ([name, indexes]) => ({ name, topicId: undefined, partitions: partitionOffsets(stored, name, indexes) }),
+  )
+}
+
+function offsetsByTopicId(
+  stored: CommittedOffsets['byTopic'],
+  wanted: RequestedOffsets,
+  catalog: TopicCatalog,
+): TopicOffsets[] {
+  return Array.from(
+    distinctPartitions(wanted, ({ topicId = '' }) => topicId),
+    ([topicId, indexes]) => {
+      const name = catalog.byId(topicId)?.name
+      return name === undefined
+        ? { name: '', topicId, partitions: offsetErrors(indexes, KAFKA_ERRORS.UNKNOWN_TOPIC_ID) }
+        : { name, topicId, partitions: partitionOffsets(stored, name, indexes) }
+    },
+  )
+}
+
+/** Deduplicates partitions, or a small request could cause a huge response. */
+function distinctPartitions(
+  wanted: RequestedOffsets,
+  topicKey: (topic: RequestedOffsets[number]) => string,
+): ReadonlyMap<string, ReadonlySet<number>> {
+  const byTopic = new Map<string, Set<number>>()
+  for (const topic of wanted) {
+    const indexes = byTopic.get(topicKey(topic)) ?? new Set()
+    for (const index of topic.partitionIndexes) indexes.add(index)
+    byTopic.set(topicKey(topic), indexes)
+  }
+  return byTopic
+}
+
+function partitionOffsets(
+  stored: CommittedOffsets['byTopic'],
+  topic: string,
+  indexes: Iterable<number>,
+): PartitionOffset[] {
+  return Array.from(indexes, (partitionIndex) => {
+    const { offset = -1, leaderEpoch = -1, metadata = '' } = stored.get(topic)?.get(partitionIndex) ?? {}
+    return { partitionIndex, committedOffset: offset, committedLeaderEpoch: leaderEpoch, metadata }
+  })
+}
+
+export function offsetErrors(indexes: Iterable<number>, errorCode: number): PartitionOffset[] {
+  return Array.from(indexes, (partitionIndex) => ({
+    partitionIndex,
+    committedOffset: -1,
+    metadata: '',
+    errorCode,
   }))
 }
 

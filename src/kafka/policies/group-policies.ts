@@ -9,10 +9,16 @@ import {
 } from '../../kafka-wire/apis/classic-groups.ts'
 import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../../kafka-wire/apis/consumer-groups.ts'
 import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
-import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
-import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import {
+  OFFSET_TOPIC_IDS_VERSION,
+  offsetCommitApi,
+  offsetDeleteApi,
+  offsetFetchApi,
+} from '../../kafka-wire/apis/group-offsets.ts'
+import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 import { GROUP_KEY_TYPE } from '../groups/find-coordinator.ts'
+import { offsetErrors } from '../groups/offsets.ts'
 import {
   type Policy,
   type PolicyCall,
@@ -22,7 +28,8 @@ import {
   toErrorFields,
 } from './policy.ts'
 
-type OffsetFetchTopics = NonNullable<ResponseOf<typeof offsetFetchApi>['topics']>
+type OffsetFetchGroup = NonNullable<ResponseOf<typeof offsetFetchApi>['groups']>[number]
+type OffsetFetchTopics = NonNullable<OffsetFetchGroup['topics']>
 
 const NO_NODE = { nodeId: -1, port: -1 } as const
 
@@ -57,14 +64,18 @@ const MEMBER_POLICIES: readonly Policy[] = [
 
 const OFFSET_POLICIES: readonly Policy[] = [
   policy(offsetFetchApi, ACTIONS.fetchOffsets, authorizeOffsetFetch),
-  policy(offsetCommitApi, ACTIONS.consumeInGroup, async ({ request, check, permissions, serve }) => {
+  policy(offsetCommitApi, ACTIONS.consumeInGroup, async ({ request, version, check, permissions, serve }) => {
+    const deny = (topic: (typeof request.topics)[number], error: { readonly errorCode: number }) => ({
+      ...partitionErrors(topic, error),
+      topicId: topic.topicId,
+    })
     const denial = check(request.groupId)
-    if (denial !== null)
-      return { topics: request.topics.map((topic) => partitionErrors(topic, toErrorFields(denial))) }
+    if (denial !== null) return { topics: request.topics.map((topic) => deny(topic, toErrorFields(denial))) }
     const [allowed, denied] = splitAuthorized(
       request.topics,
-      ({ name }) => permissions.check('read', 'topic', name),
-      partitionErrors,
+      ({ name, topicId }) =>
+        ACTIONS.readTopic.check(permissions, version >= OFFSET_TOPIC_IDS_VERSION ? { topicId } : name),
+      deny,
     )
     const { topics = [] } = await serve({ topics: allowed })
     return { topics: [...topics, ...denied] }
@@ -161,12 +172,16 @@ async function authorizeOffsetFetch({
     const denial = check(request.groupId)
     if (denial === null) {
       const served = await serve()
-      return { ...served, topics: visibleOffsets(permissions, request.topics, served.topics) }
+      return {
+        ...served,
+        topics: visibleOffsets(permissions, served.topics, { version, isAll: request.topics === null }),
+      }
     }
     // Version 1 has only per-partition error codes.
-    const topics = request.topics?.map(({ name, partitionIndexes }) =>
-      deniedTopicOffsets(name, partitionIndexes, denial.code),
-    )
+    const topics = request.topics?.map(({ name, partitionIndexes }) => ({
+      name,
+      partitions: offsetErrors(partitionIndexes, denial.code),
+    }))
     return { errorCode: denial.code, topics: version < 2 ? topics : [] }
   }
   const requested = new Map(request.groups.map((group) => [group.groupId, group]))
@@ -174,7 +189,10 @@ async function authorizeOffsetFetch({
   const { groups = [] } = await serve({ groups: allowed.map((groupId) => requested.get(groupId)!) })
   const visible = groups.map((group) => ({
     ...group,
-    topics: visibleOffsets(permissions, requested.get(group.groupId!)!.topics, group.topics),
+    topics: visibleOffsets(permissions, group.topics, {
+      version,
+      isAll: requested.get(group.groupId!)!.topics === null,
+    }),
   }))
   return { groups: [...visible, ...denied] }
 }
@@ -182,33 +200,18 @@ async function authorizeOffsetFetch({
 /** An unauthorized topic is omitted if all topics were requested, and gets an error if it was named. */
 function visibleOffsets(
   permissions: Permissions,
-  named: RequestOf<typeof offsetFetchApi>['topics'],
-  served: OffsetFetchTopics = [],
-): OffsetFetchTopics {
-  if (named === null) return served.filter(({ name = '' }) => permissions.mayDescribe(name))
-  return served.map(({ name = '', partitions = [] }) => {
-    const denial = permissions.check('describe', 'topic', name)
-    if (denial === null) return { name, partitions }
-    return deniedTopicOffsets(
-      name,
-      partitions.map(({ partitionIndex = 0 }) => partitionIndex),
-      denial.code,
+  served: OffsetFetchTopics | undefined,
+  { version, isAll }: { readonly version: number; readonly isAll: boolean },
+): OffsetFetchTopics | undefined {
+  if (isAll) return served?.filter(({ name = '' }) => permissions.mayDescribe(name))
+  return served?.map((topic) => {
+    const { name = '', topicId = '', partitions = [] } = topic
+    const denial = ACTIONS.describeTopic.check(
+      permissions,
+      version >= OFFSET_TOPIC_IDS_VERSION ? { topicId } : name,
     )
+    if (denial === null) return topic
+    const indexes = partitions.map(({ partitionIndex = 0 }) => partitionIndex)
+    return { ...topic, partitions: offsetErrors(indexes, denial.code) }
   })
-}
-
-function deniedTopicOffsets(
-  name: string,
-  indexes: readonly number[],
-  errorCode: number,
-): OffsetFetchTopics[number] {
-  return {
-    name,
-    partitions: indexes.map((partitionIndex) => ({
-      partitionIndex,
-      committedOffset: -1,
-      metadata: '',
-      errorCode,
-    })),
-  }
 }

@@ -138,7 +138,13 @@ const NATIVE_BY_NAME: readonly Case[] = [
 
 /** Each request fits all versions of its API. */
 export function kafkaCases(topicId: string): readonly Case[] {
-  return [['Fetch', ['read topic'], { topics: [{ topic, topicId, partitions: [{}] }] }], ...KAFKA_BY_NAME]
+  const offsets = { groupId, topics: [{ ...topics[0], topicId }] }
+  return [
+    ['Fetch', ['read topic'], { topics: [{ topic, topicId, partitions: [{}] }] }],
+    ['OffsetCommit', ['read group', 'read topic'], offsets],
+    ['OffsetFetch', ['describe group', 'describe topic'], { ...offsets, groups: [offsets] }],
+    ...KAFKA_BY_NAME,
+  ]
 }
 
 const topics = [{ name, topic, partitions: [{}], partitionIndexes: [0] }]
@@ -171,8 +177,6 @@ const KAFKA_BY_NAME: readonly Case[] = [
   ['Heartbeat', ['read group'], { groupId }],
   ['LeaveGroup', ['read group'], { groupId }],
   ['ConsumerGroupHeartbeat', ['read group', 'describe topic'], { groupId, subscribedTopicNames: [name] }],
-  ['OffsetCommit', ['read group', 'read topic'], { groupId, topics }],
-  ['OffsetFetch', ['describe group', 'describe topic'], { groupId, topics, groups: [{ groupId, topics }] }],
   ['OffsetDelete', ['delete group', 'read topic'], { groupId: missing, topics }],
   ['ListGroups', [], {}],
   ['DescribeGroups', ['describe group'], { groups: [groupId] }],

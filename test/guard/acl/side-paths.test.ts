@@ -75,6 +75,8 @@ describe('SEC-37: a hidden topic or group', () => {
     expectOnlyShop(await ann.kafka.call(listGroupsApi, 5, {}))
     expectOnlyShop(await ann.kafka.call(offsetFetchApi, 7, { groupId, topics: null }))
     expectOnlyShop(await ann.kafka.call(offsetFetchApi, 9, { groups: [{ groupId, topics: null }] }))
+    const { groups } = await ann.kafka.call(offsetFetchApi, 10, { groups: [{ groupId, topics: null }] })
+    expect(groups[0]!.topics).toMatchObject([{ topicId: cluster.ordersId }])
   })
 
   it('by id -> refused without its name', async () => {

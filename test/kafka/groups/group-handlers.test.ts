@@ -16,7 +16,11 @@ import {
   describeGroupsApi,
   listGroupsApi,
 } from '../../../src/kafka-wire/apis/group-admin.ts'
-import { offsetDeleteApi, offsetFetchApi } from '../../../src/kafka-wire/apis/group-offsets.ts'
+import {
+  offsetCommitApi,
+  offsetDeleteApi,
+  offsetFetchApi,
+} from '../../../src/kafka-wire/apis/group-offsets.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { expectRefusal, groupId, WiredGroup } from '../../broker/coordinator/wired-group.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
@@ -262,6 +266,42 @@ it('the topic is deleted -> no committed offset; it is recreated -> offset 0, so
   expect([await committed(FETCH.topics), await committed(null)]).toEqual([[-1, -1], []])
   await VirtualTopic.create(group.virtual, { name: 'orders', partitions: 2 })
   expect(await committed(FETCH.topics)).toEqual([0, 0])
+})
+
+it('offsets by topic id -> the same offsets as by name; the id of a deleted topic -> UNKNOWN_TOPIC_ID', async () => {
+  const [group, kafka] = await start()
+  const currentId = (): string => group.coordinator.server!.broker!.image.topicIds.get('orders')!
+  const topicId = currentId()
+  const commit = async (): Promise<readonly number[]> => {
+    const partitions = [{ partitionIndex: 1, committedOffset: 7 }, { partitionIndex: 9 }]
+    const { topics } = await kafka.ask(offsetCommitApi, { groupId, topics: [{ topicId, partitions }] }, 10)
+    expect(topics).toMatchObject([{ topicId }])
+    return codes(topics[0]!.partitions)
+  }
+  const fetch = async (topics: { topicId: string; partitionIndexes: number[] }[] | null): Promise<unknown> =>
+    (await kafka.ask(offsetFetchApi, { groups: [{ groupId, topics }] }, 10)).groups[0]!.topics
+  const byId = [{ topicId, partitionIndexes: [1, 1] }]
+  expect(await commit()).toEqual([0, 3])
+  const stored = [{ topicId, partitions: [{ partitionIndex: 1, committedOffset: 7, errorCode: 0 }] }]
+  expect([await fetch([...byId, ...byId]), await fetch(null)]).toMatchObject([stored, stored])
+  expect(await group.offsets()).toEqual([7])
+  await group.virtual.done(group.admin.deleteTopic('orders'))
+  await VirtualTopic.create(group.virtual, { name: 'orders', partitions: 2 })
+  await group.virtual.pass(200)
+  expect(await commit()).toEqual([100, 100])
+  expect(await fetch(byId)).toMatchObject([
+    { topicId, partitions: [{ committedOffset: -1, errorCode: 100 }] },
+  ])
+  expect(await fetch(null)).toMatchObject([{ topicId: currentId() }])
+})
+
+it('an unknown group, or a name that no group can have -> Dead, from version 6 with GROUP_ID_NOT_FOUND', async () => {
+  const [, kafka] = await start()
+  for (let version = 0; version <= describeGroupsApi.maxVersion; version++) {
+    const dead = { groupState: 'Dead', errorCode: version < 6 ? 0 : 69, members: [] }
+    const { groups } = await kafka.ask(describeGroupsApi, { groups: [groupId, ''] }, version)
+    expect(groups).toMatchObject([dead, dead])
+  }
 })
 
 it('bad requests -> their codes, and no group', async () => {

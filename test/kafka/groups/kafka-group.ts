@@ -102,12 +102,16 @@ export class KafkaGroup implements KafkaClientConnection, KafkaRouter {
   /** By default offset 4 of partition 0. */
   async commit(memberId: string, epoch: number, position: object = {}): Promise<number> {
     const topics = [{ name: 'orders', partitions: [{ committedOffset: 4, ...position }] }]
-    const answer = await this.ask(offsetCommitApi, {
-      groupId,
-      memberId,
-      generationIdOrMemberEpoch: epoch,
-      topics,
-    })
+    const answer = await this.ask(
+      offsetCommitApi,
+      {
+        groupId,
+        memberId,
+        generationIdOrMemberEpoch: epoch,
+        topics,
+      },
+      9,
+    )
     return answer.topics[0]!.partitions[0]!.errorCode
   }
 }
