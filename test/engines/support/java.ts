@@ -1,4 +1,5 @@
 // The engines' jars, which Maven installs on first use, and the JVMs that run them.
+import { delimiter, join } from 'node:path'
 import type { CommandLine } from '../../../benchmarks/peers/processes.ts'
 import { packageFile } from '../../../src/server/package-files.ts'
 import { jvmCommand, mavenJars } from '../../clients/installs.ts'
@@ -35,4 +36,27 @@ export async function runJava(
   args: readonly string[],
 ): Promise<string> {
   return bed.run(name, await java(bed, jars, args))
+}
+
+/** Compiles a class of test/engines/programs and starts it. */
+export async function startProgram(
+  bed: Testbed,
+  jars: JarSet,
+  name: string,
+  args: readonly string[],
+): Promise<Daemon> {
+  const classPath = [join(await jarDirectory(jars), '*'), bed.directory].join(delimiter)
+  const source = packageFile(`test/engines/programs/${name}.java`)
+  await bed.run('javac', [
+    'javac',
+    '-J-XX:TieredStopAtLevel=1',
+    '-proc:none',
+    '-cp',
+    classPath,
+    '-d',
+    bed.directory,
+    source,
+  ])
+  // The last -cp counts.
+  return startJava(bed, name, jars, ['-cp', classPath, name, ...args])
 }

@@ -24,6 +24,7 @@ export interface Daemon {
 interface Started {
   readonly name: string
   readonly child: ChildProcess
+  readonly killSignal: NodeJS.Signals
   readonly logFile: string
   readonly exited: Promise<number | string | null>
 }
@@ -57,9 +58,9 @@ export class Testbed {
     return this.file(`${name}.properties`, lines.join(''))
   }
 
-  /** Starts a process that runs until it is stopped. If it exits earlier, `until` fails. */
-  start(name: string, command: CommandLine): Daemon {
-    const started = this.#spawn(name, command)
+  /** Starts a process that runs until it is stopped. If it exits earlier, `until` fails. The end of the test sends `killSignal`. */
+  start(name: string, command: CommandLine, killSignal: NodeJS.Signals = 'SIGKILL'): Daemon {
+    const started = this.#spawn(name, command, killSignal)
     this.#daemons.add(started)
     return {
       log: () => readFileSync(started.logFile, 'utf8'),
@@ -73,7 +74,7 @@ export class Testbed {
 
   /** Runs a process to its end and returns its stdout and stderr. Fails unless it exits with 0. */
   async run(name: string, command: CommandLine): Promise<string> {
-    const started = this.#spawn(name, command)
+    const started = this.#spawn(name, command, 'SIGKILL')
     const end = await started.exited
     if (end !== 0) throw new Error(`${name} exited with ${end}.\n${logTail(started)}`)
     return readFileSync(started.logFile, 'utf8')
@@ -101,7 +102,7 @@ export class Testbed {
     this.#cleanups.unshift(cleanup)
   }
 
-  #spawn(name: string, [program, ...args]: CommandLine): Started {
+  #spawn(name: string, [program, ...args]: CommandLine, killSignal: NodeJS.Signals): Started {
     const logFile = join(this.directory, `${this.#started.length}-${name}.log`)
     const log = openSync(logFile, 'a')
     const child = spawn(program, args, { cwd: this.directory, stdio: ['ignore', log, log] })
@@ -110,13 +111,13 @@ export class Testbed {
       child.on('error', (error) => resolve(error.message))
       child.on('exit', (code, signal) => resolve(code ?? signal))
     })
-    const started = { name, child, logFile, exited }
+    const started = { name, child, killSignal, logFile, exited }
     this.#started.push(started)
     return started
   }
 
   async #end(): Promise<void> {
-    for (const { child } of this.#started) child.kill('SIGKILL')
+    for (const { child, killSignal } of this.#started) child.kill(killSignal)
     await Promise.all(this.#started.map(({ exited }) => exited))
     for (const cleanup of this.#cleanups) await cleanup()
     if (process.env['ENGINES_KEEP_FILES']) console.log(`The logs and data are in ${this.directory}.`)
