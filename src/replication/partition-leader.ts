@@ -343,6 +343,11 @@ export class PartitionLeader {
     return this.#isrManager.state.isr.length < this.#minIsr
   }
 
+  /** Whether the leader's own fsync is all that a written record needs to be committed. */
+  get commitsOnOwnFlush(): boolean {
+    return !this.#acksBeforeFsync && this.isr.maximalIsr.length === 1 && !this.isBelowMinIsr
+  }
+
   /** Whether the ISR could still commit without this leader, so that a successor would soon reach this high watermark by itself. */
   get canCommitAfterFailover(): boolean {
     return this.#isrManager.state.isr.length > this.#minIsr

@@ -3,6 +3,7 @@ import { silentLog } from '../../src/base/log.ts'
 import { FollowerLivenessTracker } from '../../src/broker/cluster/follower-liveness-tracker.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../src/broker/common/broker-environment.ts'
 import { ResponseMemoryBudget } from '../../src/broker/fetch/response-memory-budget.ts'
+import type { TopicLimits } from '../../src/broker/partition/leader-role.ts'
 import { Partition } from '../../src/broker/partition/partition.ts'
 import type { PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
 import type { PartitionImage } from '../../src/metadata/cluster-image.ts'
@@ -35,7 +36,7 @@ export interface HostedPartition {
   /** Knows this partition alone. */
   readonly registry: PartitionRegistry
   /** Metadata says something else of the partition from now on. */
-  readonly update: (change: Partial<PartitionImage>) => Promise<void>
+  readonly update: (change: Partial<PartitionImage>, limits?: Partial<TopicLimits>) => Promise<void>
   /** The other replica says that it has fsynced everything below the offset. */
   followerReaches(offset: Offset): void
   /** Whether something happened since this was asked last that makes it be looked at. */
@@ -48,9 +49,13 @@ export interface HostedPartition {
  */
 export async function hostedPartition(
   leader: NodeId,
-  { isr = REPLICAS, ...options }: TestLogOptions & { readonly isr?: readonly NodeId[] } = {},
+  {
+    isr = REPLICAS,
+    disk = new MemoryFileSystem(),
+    ...options
+  }: TestLogOptions & { readonly isr?: readonly NodeId[]; readonly disk?: MemoryFileSystem } = {},
 ): Promise<HostedPartition> {
-  const { log } = await openTestLog(new MemoryFileSystem(), options)
+  const { log } = await openTestLog(disk, options)
   for (let offset = 0; offset < 5; offset++) {
     await log.appendAsLeader(batchOf({ text: `${offset}`, timestampMs: 1_000 + 10 * offset }), 2).written
   }
@@ -78,13 +83,19 @@ export async function hostedPartition(
     (id) => [id, { brokerEpoch: 10 + id, fenced: false, shuttingDown: false }] as const,
   )
   let image: PartitionImage = { ...FIRST_IMAGE, isr, leader }
-  const update = (change: Partial<PartitionImage>): Promise<void> => {
+  const update = (change: Partial<PartitionImage>, limits: Partial<TopicLimits> = {}): Promise<void> => {
     image = { ...image, ...change }
     return partition.update({
       image,
       brokerEpoch: 11,
       brokers: new Map(states),
-      limits: { minInsyncReplicas: 2, maxMessageBytes: 1_000_000, flushMessages: 1, cleanupCompacts: false },
+      limits: {
+        minInsyncReplicas: 2,
+        maxMessageBytes: 1_000_000,
+        flushMessages: 1,
+        cleanupCompacts: false,
+        ...limits,
+      },
     })
   }
   await update({})

@@ -5,7 +5,7 @@ import type { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
 import type { PartitionLeader } from '../../replication/partition-leader.ts'
 
-/** A produce request that waits for the high watermark to reach `endOffset`. */
+/** A produce request that waits for the high watermark, or with acks=1 the leader's fsync, to reach `endOffset`. */
 export interface PendingAck {
   readonly endOffset: Offset
   /** Called exactly once; null means success. */

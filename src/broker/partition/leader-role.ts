@@ -16,7 +16,7 @@ import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import { type ParkedFetches, PendingAcks, PendingDeletions } from './delayed-requests.ts'
+import { type ParkedFetches, type PendingAck, PendingAcks, PendingDeletions } from './delayed-requests.ts'
 import type { IsrProposer } from './isr-proposer.ts'
 import type { LagCheck, Tickable } from './lag-check.ts'
 import { type ReadableReplica, requireLeaderEpoch } from './readable-replica.ts'
@@ -59,6 +59,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly truncations = 0
   readonly pendingAcks = new PendingAcks()
   readonly pendingDeletions: PendingDeletions
+  /** The acks=1 requests that wait for the leader's fsync. Created lazily, because most partitions never have one. */
+  #pendingFlushes: PendingAcks | null = null
   readonly #options: LeaderRoleOptions
   #limits: TopicLimits
   /** The last seen committed ISR. Each change creates a new array, so `===` detects it. */
@@ -139,10 +141,24 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     })
     // A lone replica keeps its batches unreadable until they are written: raising flush.messages would commit them at once.
     const modeForAll = this.#isr.length > 1 ? 'replicate-first' : 'ack-on-flush'
+    const awaitsFlush = acks === -1 || (acks === 1 && this.stateMachine.commitsOnOwnFlush)
     return this.log.appendAsLeader(batches, this.leaderEpoch, {
       isPipelined,
-      mode: acks === -1 ? modeForAll : 'ack-on-write',
+      mode: awaitsFlush ? modeForAll : 'ack-on-write',
     })
+  }
+
+  /**
+   * Holds the acks=1 response for written records if only the leader's fsync keeps them from readers, so that a read after the
+   * response finds them. It ends with that fsync even if the ISR changes meanwhile: acks=1 never waits for another replica.
+   * @returns whether the response is held
+   */
+  holdUntilReadable(ack: PendingAck): boolean {
+    if (this.#hasEnded || !this.stateMachine.commitsOnOwnFlush || ack.endOffset <= this.highWatermark)
+      return false
+    this.#pendingFlushes ??= new PendingAcks()
+    this.#pendingFlushes.add(ack)
+    return true
   }
 
   written(endOffset: Offset): void {
@@ -151,6 +167,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   flushed(endOffset: Offset): void {
     this.apply(this.stateMachine.flushed(endOffset))
+    this.#pendingFlushes?.release(endOffset)
   }
 
   followerFetched(fetch: FollowerFetch): FollowerFetchResult {
@@ -185,6 +202,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     if (!this.pendingDeletions.isEmpty) this.#releaseDeletions()
     if (update.highWatermarkAdvanced) {
       this.pendingAcks.release(update.highWatermark)
+      this.#pendingFlushes?.release(update.highWatermark)
       highWatermarkWaiters.wakeAll(true)
     }
     this.#wakeIfIsrChanged()
@@ -200,10 +218,12 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.apply(this.stateMachine.tick(this.#nowMs()))
   }
 
-  /** Ends the leadership. Pending produce requests fail with the error, because their outcome is unknown. */
+  /** Ends the leadership. Pending acks=all requests fail with the error, because their outcome is unknown. */
   end(error: VltavaError): void {
     this.#hasEnded = true
     this.pendingAcks.failAll(error)
+    // These records are written, which is all that acks=1 promises. An error would make their producers send duplicates.
+    this.#pendingFlushes?.release(Number.POSITIVE_INFINITY)
     const ended = 'The leadership ended before all replicas had deleted the records; try again.'
     this.pendingDeletions.failAll(new VltavaError('NOT_LEADER_OR_FOLLOWER', ended))
   }

@@ -266,6 +266,7 @@ class AppendedPartition implements PendingAck, WriteListener {
   }
 
   onWriteSucceeded(): void {
+    if (this.#operation.acks === 1 && this.#role.holdUntilReadable(this)) return
     if (this.#operation.acks !== -1) this.settle(null)
   }
 
