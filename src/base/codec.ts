@@ -2,7 +2,13 @@
 
 export type CodecName = 'gzip' | 'snappy' | 'lz4' | 'zstd'
 
-export type Compress = (bytes: Uint8Array) => Uint8Array
+/** `level` defaults to that of the codec. Snappy and LZ4 have only one. */
+export type Compress = (bytes: Uint8Array, level?: number) => Uint8Array
+
+export type BackgroundCompress = (bytes: Uint8Array, level: number) => Promise<Uint8Array>
+
+/** Compressors that run on another thread, for the codecs that can take seconds. The caller keeps its batches in order. */
+export type BackgroundCompressors = Readonly<Partial<Record<CodecName, BackgroundCompress>>>
 
 export interface Codec {
   /** null if this process can only decompress the format. */

@@ -7,7 +7,9 @@ import {
   baseOffsetOf,
   baseTimestampOf,
   batchSizeOf,
+  isLogAppendTime,
   leaderEpochOf,
+  logAppendTimeOf,
   maxTimestampOf,
 } from '../record/batch-format.ts'
 import { type BatchSequence, sequenceAfter, sequenceOf } from '../record/batch-sequence.ts'
@@ -82,7 +84,7 @@ export class ProducerState implements EvictableProducerState {
   check(bytes: Uint8Array, isPipelined: boolean): BatchMetadata | null {
     const sequence = sequenceOfOnlyBatch(bytes)
     if (sequence === null) return null
-    const { producerId, producerEpoch, baseSequence, count } = sequence
+    const { producerId, producerEpoch, baseSequence } = sequence
     const entry = this.#latestEntry(producerId)
     if (entry === undefined) {
       this.#rejectIfEvicted(bytes, producerId)
@@ -94,15 +96,21 @@ export class ProducerState implements EvictableProducerState {
       if (baseSequence !== 0) throw outOfOrderError(sequence, 'a new epoch begins at 0')
       return null
     }
-    const original = entry.batches.find(
-      (batch) => batch.baseSequence === baseSequence && batch.count === count,
-    )
+    const original = findOriginal(entry, sequence)
     if (original !== undefined) return original
     // If the producer was evicted and has since returned, this may be a retry of a forgotten batch.
     if (baseSequence < entry.nextSequence) this.#rejectIfEvicted(bytes, producerId)
     if (baseSequence !== entry.nextSequence)
       throw outOfOrderError(sequence, `the log expects ${entry.nextSequence}`)
     return null
+  }
+
+  /** Whether the bytes are one batch, with a valid header, that `check` would report as a duplicate. */
+  isDuplicate(bytes: Uint8Array): boolean {
+    const sequence = batchSizeOf(bytes, 0) === bytes.length ? sequenceOf(bytes, 0) : null
+    if (sequence === null) return false
+    const entry = this.#latestEntry(sequence.producerId)
+    return entry?.epoch === sequence.producerEpoch && findOriginal(entry, sequence) !== undefined
   }
 
   /** Records the sequence numbers of an accepted append that is still waiting to be written. */
@@ -213,13 +221,28 @@ export class ProducerState implements EvictableProducerState {
 
   #rejectIfEvicted(batch: Uint8Array, producerId: number): void {
     // Compaction may have lowered the stored batch's max timestamp, so also compare the retry's first timestamp.
-    const timestampMs = Math.min(baseTimestampOf(batch, 0), maxTimestampOf(batch, 0))
+    const timestampMs = Math.min(baseTimestampOf(batch, 0), producerTimestampOf(batch, 0))
     if (this.#evictedProducers.mayBeRetry(producerId, timestampMs)) throw evictedProducerError(producerId)
   }
 
   #latestEntry(producerId: number): ProducerEntry | undefined {
     return this.#producersWithQueuedAppends.get(producerId) ?? this.#producersAsOfLastWrite.get(producerId)
   }
+}
+
+function findOriginal(
+  entry: ProducerEntry,
+  { baseSequence, count }: BatchSequence,
+): BatchMetadata | undefined {
+  return entry.batches.find((batch) => batch.baseSequence === baseSequence && batch.count === count)
+}
+
+/**
+ * The largest timestamp in the header that is by the producer's clock. A retry is recognised by it after an eviction, so it must
+ * not be the append time, which is new for each attempt.
+ */
+function producerTimestampOf(bytes: Uint8Array, position: number): number {
+  return isLogAppendTime(bytes, position) ? baseTimestampOf(bytes, position) : maxTimestampOf(bytes, position)
 }
 
 /** Returns the producer's entry with the batch added. Batches arrive in offset order, except those restored by a log repair. */
@@ -271,8 +294,9 @@ function forEachIdempotentBatch(
       count,
       baseOffset: baseOffsetOf(bytes, at),
       leaderEpoch: leaderEpochOf(bytes, at),
+      logAppendTimeMs: logAppendTimeOf(bytes, at),
     }
-    visit(sequence, batch, maxTimestampOf(bytes, at))
+    visit(sequence, batch, producerTimestampOf(bytes, at))
   }
 }
 

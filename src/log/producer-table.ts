@@ -12,6 +12,8 @@ export interface BatchMetadata {
   readonly count: number
   readonly baseOffset: Offset
   readonly leaderEpoch: LeaderEpoch
+  /** Only for a batch with LogAppendTime, whose retry must get the same time. */
+  readonly logAppendTimeMs?: number | undefined
 }
 
 export interface ProducerEntry {
@@ -217,11 +219,14 @@ export class ProducerTable implements ProducerEntries {
     const maxTimestampMs = this.#readNextVarlong()
     const batches: BatchMetadata[] = []
     while (this.#cursor.position < at + this.#rows[at]!) {
+      const baseSequence = this.#readNextVarlong()
+      const signedCount = this.#readNextVarlong()
       batches.push({
-        baseSequence: this.#readNextVarlong(),
-        count: this.#readNextVarlong(),
+        baseSequence,
+        count: Math.abs(signedCount),
         baseOffset: this.#readNextVarlong(),
         leaderEpoch: this.#readNextVarlong(),
+        logAppendTimeMs: signedCount < 0 ? this.#readNextVarlong() : undefined,
       })
     }
     return { epoch, nextSequence, batches, seenAtMs, maxTimestampMs }
@@ -233,11 +238,16 @@ export class ProducerTable implements ProducerEntries {
   }
 }
 
-/** With five batches, the maximum, a row has 25 varints of at most 8 bytes, so its length fits its one-byte length field. */
+/**
+ * With five batches, the maximum, a row has 30 varints of at most 8 bytes, so its length fits its one-byte length field. A negated
+ * count marks a batch with an append time, so other batches pay nothing for that field.
+ */
 function valuesToEncodeInRow(producerId: number, entry: ProducerEntry): readonly number[] {
   const values = [producerId, entry.epoch, entry.nextSequence, entry.seenAtMs, entry.maxTimestampMs]
-  for (const batch of entry.batches)
-    values.push(batch.baseSequence, batch.count, batch.baseOffset, batch.leaderEpoch)
+  for (const { baseSequence, count, baseOffset, leaderEpoch, logAppendTimeMs } of entry.batches) {
+    if (logAppendTimeMs === undefined) values.push(baseSequence, count, baseOffset, leaderEpoch)
+    else values.push(baseSequence, -count, baseOffset, leaderEpoch, logAppendTimeMs)
+  }
   return values
 }
 

@@ -65,6 +65,7 @@ export const ERRORS = {
     true,
     'The client may not do this with the cluster, or only nodes may.',
   ),
+  INVALID_TIMESTAMP: row(32, false, true, 'The topic does not allow the timestamp of a record.'),
   UNSUPPORTED_VERSION: row(35, false, true, 'This version of the API is not supported.'),
   TOPIC_ALREADY_EXISTS: row(36, false, true, 'A topic of this name exists already.'),
   INVALID_PARTITIONS: row(37, false, true, 'The number of partitions is not allowed.'),

@@ -254,6 +254,12 @@ export const COMPRESSED_BATCHES_MAX = 256
 export const DECOMPRESSION_QUEUE_MAX = 10_000
 /** The total size of the appends queued for decompression on a broker. */
 export const DECOMPRESSION_QUEUE_MAX_BYTES = 64 * 1024 * 1024
+/** Appends that a broker compresses on other threads at once. Each holds its records, and a thread that disk I/O could use. */
+export const COMPRESSION_THREADS_MAX = 2
+/** The bytes by which compression.type may have enlarged a broker's unwritten batches. A kilobyte can decompress to 8 MiB. */
+export const RECOMPRESSION_GROWTH_MAX_BYTES = 32 * 1024 * 1024
+/** The refused records that one produce response lists. At about 200 bytes each, they stay far below the size of a batch. */
+export const RECORD_ERRORS_MAX = 1_000
 /** Default of max.message.bytes: 1 MiB and the 12 bytes before Kafka's batch length (Kafka's value). */
 export const MAX_MESSAGE_BYTES_DEFAULT = 1_048_588
 /** Records with a longer key are never compacted, because the compaction buffer must fit at least one key. */

@@ -70,6 +70,15 @@ export const produce = defineApi({
          * makes every client get a new producer id, and resend the batch only if no earlier attempt can have stored it.
          */
         producerEvicted: withOmittedFallback(boolean(), false),
+        /** On a topic with LogAppendTime, the timestamp of all records (of the original, for a duplicate); else -1. */
+        logAppendTimeMs: withOmittedFallback(integer(-1, Number.MAX_SAFE_INTEGER), -1),
+        /**
+         * With INVALID_RECORD: the error is INVALID_TIMESTAMP. Clients that do not know that code would fail the whole batch with
+         * an unknown outcome, whereas INVALID_RECORD makes them split it.
+         */
+        invalidTimestamp: withOmittedFallback(boolean(), false),
+        /** With INVALID_RECORD: every record of the batch breaks the same rule, so splitting the batch would not help. */
+        allRecordsInvalid: withOmittedFallback(boolean(), false),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

@@ -164,6 +164,11 @@ export function isLogAppendTime(bytes: Uint8Array, position: number): boolean {
   return (bytes[position + ATTRIBUTES_POSITION + 1]! & LOG_APPEND_TIME_BIT) !== 0
 }
 
+/** The time that the leader gave all records of the batch; undefined if they have the producer's timestamps. */
+export function logAppendTimeOf(bytes: Uint8Array, position: number): number | undefined {
+  return isLogAppendTime(bytes, position) ? maxTimestampOf(bytes, position) : undefined
+}
+
 export function isTransactional(bytes: Uint8Array, position: number): boolean {
   return (bytes[position + ATTRIBUTES_POSITION + 1]! & TRANSACTIONAL_BIT) !== 0
 }
@@ -259,6 +264,18 @@ export function writeRecordsCount(bytes: Uint8Array, position: number, recordsCo
 /** The caller must recompute the CRC. */
 export function writeMaxTimestamp(bytes: Uint8Array, position: number, maxTimestampMs: number): void {
   writeInt64(bytes, position + MAX_TIMESTAMP_POSITION, maxTimestampMs)
+}
+
+/**
+ * Gives all records of consecutive valid batches this timestamp, in place. As in Kafka, the base timestamp and the records' deltas
+ * remain those of the producer, and readers ignore them.
+ */
+export function stampLogAppendTime(bytes: Uint8Array, timestampMs: number, cpu: ChecksumsAndCodecs): void {
+  for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at)) {
+    writeAttributes(bytes, at, attributesOf(bytes, at) | LOG_APPEND_TIME_BIT)
+    writeMaxTimestamp(bytes, at, timestampMs)
+    updateCrc(bytes.subarray(at, at + batchSizeOf(bytes, at)), cpu)
+  }
 }
 
 export function writeHeaderFields(bytes: Uint8Array, position: number, fields: BatchFields): void {

@@ -33,6 +33,7 @@ import {
 import { checkFraming } from './batch-reader.ts'
 import { isEmptyBatch } from './empty-batch.ts'
 import { RecordCursor } from './record-cursor.ts'
+import { checkRecordRules, type RecordRules, withMalformedRecord } from './record-rules.ts'
 
 type BatchOrigin = 'producer' | 'log'
 
@@ -111,17 +112,24 @@ export function decompressStoredBatch(
   }
 }
 
+/** Receives a valid batch, and its records if it is compressed, so that they need not be decompressed again. */
+export type ValidBatchListener = (batch: Uint8Array, decompressed: Uint8Array | undefined) => void
+
+interface RecordValidationOptions extends RecordRules {
+  /** false skips decompression and record validation. Default true. */
+  readonly checkRecords?: boolean
+  readonly onValidBatch?: ValidBatchListener | undefined
+}
+
 /**
  * Validates consecutive batches and their records. A wrong max timestamp from a producer is corrected in place, as in Kafka.
- * @param options `checkRecords`: false skips decompression and record validation; default true. `needsKeys`: the topic is
- * compacted.
- * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD, MESSAGE_TOO_LARGE
+ * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE
  */
 export function validateBatches(
   bytes: Uint8Array,
-  options: BatchValidationOptions & { readonly checkRecords?: boolean; readonly needsKeys?: boolean },
+  options: BatchValidationOptions & RecordValidationOptions,
 ): void {
-  const { cpu, checkRecords = true, needsKeys = false } = options
+  const { cpu, checkRecords = true, needsKeys = false, timestampBounds = null } = options
   let decompressedBytes = 0
   let decompressedCount = 0
   for (let position = 0, sizeBytes = 0; position < bytes.length; position += sizeBytes) {
@@ -134,9 +142,16 @@ export function validateBatches(
       if (decompressedBytes > DECOMPRESSED_MAX_BYTES || ++decompressedCount > COMPRESSED_BATCHES_MAX)
         throw decompressionLimitError(position)
     }
-    const maxTimestampMs = deepValidateRecords(batch, decompressed)
-    if (needsKeys) requireKeys(new RecordCursor(batch, decompressed), position)
+    let maxTimestampMs: number
+    try {
+      maxTimestampMs = deepValidateRecords(batch, decompressed)
+    } catch (thrown) {
+      throw options.origin === 'producer' ? withMalformedRecord(thrown, batch, decompressed) : thrown
+    }
+    if (needsKeys || timestampBounds !== null)
+      checkRecordRules(new RecordCursor(batch, decompressed), options)
     if (options.origin === 'producer') correctMaxTimestamp(batch, maxTimestampMs, cpu)
+    options.onValidBatch?.(batch, decompressed)
   }
 }
 
@@ -154,17 +169,6 @@ function correctMaxTimestamp(batch: Uint8Array, maxTimestampMs: number, cpu: Che
   if (maxTimestampOf(batch, 0) === maxTimestampMs) return
   writeMaxTimestamp(batch, 0, maxTimestampMs)
   updateCrc(batch, cpu)
-}
-
-function requireKeys(cursor: RecordCursor, position: number): void {
-  for (let index = 0; cursor.next(); index++) {
-    if (cursor.keyBytes >= 0) continue
-    throw batchError(
-      'INVALID_RECORD',
-      position,
-      `has no key in its record ${index}; the topic is compacted (cleanup.policy), which keeps the last record of each key: give every record a key`,
-    )
-  }
 }
 
 function checkAttributes(bytes: Uint8Array, position: number): void {

@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../base/clock.ts'
+import type { BackgroundCompressors } from '../base/codec.ts'
 import type { ChecksumsAndCodecs, Mac } from '../base/cpu.ts'
 import type { Hashing } from '../base/hashing.ts'
 import type { Log } from '../base/log.ts'
@@ -14,6 +15,7 @@ import { WsListenerFactory } from '../net/node/ws-listener.ts'
 import { WsTransport } from '../net/node/ws-transport.ts'
 import type { ListenerFactory, Transport } from '../net/transport.ts'
 import { createNodeClock } from '../platform/node/node-clock.ts'
+import { createBackgroundCompressors } from '../platform/node/node-compressors.ts'
 import { createNodeCpu } from '../platform/node/node-cpu.ts'
 import { createNodeMac, createNodeRandom } from '../platform/node/node-crypto.ts'
 import { createNodeHashing } from '../platform/node/node-hashing.ts'
@@ -42,6 +44,8 @@ export interface Environment {
   readonly process: Process
   /** Checksums and compression codecs. */
   readonly cpu: ChecksumsAndCodecs
+  /** Compress batches on other threads for topics with a `compression.type`. Without them, `cpu` does it. */
+  readonly backgroundCompressors?: BackgroundCompressors
   /** Cryptographic hashes for authentication. */
   readonly hashing: Hashing
   /** Message authentication codes that prove the cluster secret. */
@@ -83,6 +87,7 @@ export function createNodeEnvironment(logger: Logger): Environment {
     listenerCapacity: capacity,
     process,
     cpu: createNodeCpu(),
+    backgroundCompressors: createBackgroundCompressors(),
     hashing: createNodeHashing(),
     mac: createNodeMac(),
     log,

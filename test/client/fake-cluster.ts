@@ -345,6 +345,9 @@ export class FakeCluster {
           logStartOffset: partition.logStartOffset,
           replicas: [],
           producerEvicted: false,
+          logAppendTimeMs: -1,
+          invalidTimestamp: false,
+          allRecordsInvalid: false,
         }
       } catch (thrown) {
         const { code, message } = toVltavaError(thrown)
@@ -543,5 +546,8 @@ export function producedError(error: ErrorName, detail?: string) {
     logStartOffset: 0,
     replicas: [],
     producerEvicted: false,
+    logAppendTimeMs: -1,
+    invalidTimestamp: false,
+    allRecordsInvalid: false,
   }
 }

@@ -9,6 +9,10 @@ export class TopicCounters {
   bytesOut = 0
   /** Produced bytes that were rejected as invalid or too large. */
   bytesRejected = 0
+  /** Produced batches that were converted to the topic's compression.type. */
+  recompressedBatches = 0
+  /** Produced batches that kept their codec, because this broker cannot write the topic's. */
+  batchesLackingCodec = 0
   replicationBytesIn = 0
   replicationBytesOut = 0
   /** Records that local followers truncated because the leader does not have them. */

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/clock.ts'
+import type { BackgroundCompressors } from '../../base/codec.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Hashing } from '../../base/hashing.ts'
 import type { Log } from '../../base/log.ts'
@@ -15,6 +16,8 @@ export interface BrokerEnvironment {
   readonly clock: Clock
   readonly random: Random
   readonly cpu: ChecksumsAndCodecs
+  /** Absent on virtual time. */
+  readonly backgroundCompressors?: BackgroundCompressors
   readonly hashing: Hashing
   readonly log: Log
   readonly process: Process

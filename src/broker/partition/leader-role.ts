@@ -2,7 +2,8 @@
 // completes produce requests, wakes fetches and proposes ISR changes.
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
-import { validateBatches } from '../../record/batch-validation.ts'
+import { stampLogAppendTime } from '../../record/batch-format.ts'
+import { type ValidBatchListener, validateBatches } from '../../record/batch-validation.ts'
 import type { DivergingEpoch, FetchPosition, ReadError } from '../../replication/fetch-check.ts'
 import type { IsrProposal, IsrResponse } from '../../replication/isr.ts'
 import type {
@@ -27,16 +28,7 @@ import {
   readReplica,
   replicaBounds,
 } from './replica-read.ts'
-
-export interface TopicLimits {
-  readonly minInsyncReplicas: number
-  readonly maxMessageBytes: number
-  readonly flushMessages: number
-  /** Whether the topic is compacted, so that every record needs a key. */
-  readonly cleanupCompacts: boolean
-  /** Whether only brokers may write to the topic. */
-  readonly isInternal?: boolean
-}
+import { type TopicLimits, timestampBoundsOf, usesLogAppendTime } from './topic-limits.ts'
 
 export interface LeaderRoleOptions {
   readonly environment: BrokerEnvironment
@@ -113,6 +105,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return this.#limits.isInternal === true
   }
 
+  get limits(): TopicLimits {
+    return this.#limits
+  }
+
   configure(limits: TopicLimits): void {
     this.#limits = limits
     this.apply(this.stateMachine.minInsyncReplicasChanged(limits.minInsyncReplicas))
@@ -125,20 +121,43 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   /**
    * Validates and appends record batches: all of them, or none if it throws.
-   * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD, MESSAGE_TOO_LARGE, NOT_ENOUGH_REPLICAS, SERVER_BUSY,
-   * OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, STORAGE_ERROR, all definite.
+   * @throws VltavaError as `validate` and `appendValidated`, all definite.
    */
   append(batches: Uint8Array, acks: -1 | 0 | 1, isPipelined = false): LeaderAppendResult {
-    const errorCode = this.stateMachine.checkProduce(acks)
-    if (errorCode !== null) throw new VltavaError(errorCode, this.describeIsr())
+    this.validate(batches, acks)
+    return this.appendValidated(batches, acks, isPipelined)
+  }
+
+  /** @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE, NOT_ENOUGH_REPLICAS */
+  validate(batches: Uint8Array, acks: -1 | 0 | 1, onValidBatch?: ValidBatchListener): void {
+    this.#requireEnoughReplicas(acks)
     if (batches.length === 0)
       throw new VltavaError('INVALID_RECORD', 'There is no record batch for the partition.')
-    validateBatches(batches, {
-      cpu: this.#options.environment.cpu,
-      maxBytes: this.#limits.maxMessageBytes,
-      origin: 'producer',
-      needsKeys: this.#limits.cleanupCompacts,
-    })
+    const { cpu, clock } = this.#options.environment
+    try {
+      validateBatches(batches, {
+        cpu,
+        maxBytes: this.#limits.maxMessageBytes,
+        origin: 'producer',
+        needsKeys: this.#limits.cleanupCompacts,
+        timestampBounds: timestampBoundsOf(this.#limits, clock),
+        onValidBatch,
+      })
+    } catch (thrown) {
+      // A stored batch can age beyond the bound before its retry arrives. An error would report its records as not stored.
+      const isOutOfBounds = thrown instanceof VltavaError && thrown.code === 'INVALID_TIMESTAMP'
+      if (!(isOutOfBounds && this.log.producers.state.isDuplicate(batches))) throw thrown
+    }
+  }
+
+  /**
+   * Appends batches that `validate` has accepted, perhaps in an earlier event loop iteration.
+   * @throws VltavaError NOT_ENOUGH_REPLICAS, SERVER_BUSY, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, STORAGE_ERROR
+   */
+  appendValidated(batches: Uint8Array, acks: -1 | 0 | 1, isPipelined: boolean): LeaderAppendResult {
+    this.#requireEnoughReplicas(acks)
+    const { cpu, clock } = this.#options.environment
+    if (usesLogAppendTime(this.#limits)) stampLogAppendTime(batches, Math.floor(clock.wallMs()), cpu)
     // A lone replica keeps its batches unreadable until they are written: raising flush.messages would commit them at once.
     const modeForAll = this.#isr.length > 1 ? 'replicate-first' : 'ack-on-flush'
     const awaitsFlush = acks === -1 || (acks === 1 && this.stateMachine.commitsOnOwnFlush)
@@ -247,6 +266,11 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   describeIsr(): string {
     return `the in-sync replicas are ${this.stateMachine.isr.isr.join(', ')}; min.insync.replicas is ${this.#limits.minInsyncReplicas}`
+  }
+
+  #requireEnoughReplicas(acks: -1 | 0 | 1): void {
+    const errorCode = this.stateMachine.checkProduce(acks)
+    if (errorCode !== null) throw new VltavaError(errorCode, this.describeIsr())
   }
 
   #releaseDeletions(): void {

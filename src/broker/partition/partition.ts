@@ -23,9 +23,10 @@ import type { BrokerSettings } from '../common/broker-environment.ts'
 import { ParkedFetches } from './delayed-requests.ts'
 import { FollowerRole } from './follower-role.ts'
 import type { Tickable } from './lag-check.ts'
-import { LeaderRole, type LeaderRoleOptions, type TopicLimits } from './leader-role.ts'
+import { LeaderRole, type LeaderRoleOptions } from './leader-role.ts'
 import type { ReadableReplica } from './readable-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
+import type { TopicLimits } from './topic-limits.ts'
 
 export interface PartitionTargetState {
   readonly image: PartitionImage

@@ -1,38 +1,56 @@
-// Spreads appends of compressed batches over event loop iterations (SEC-14). A few hundred bytes can decompress to 8 MiB, so one
-// socket read could otherwise block heartbeats and all other clients for seconds.
+// Spreads appends that decompress or compress batches over event loop iterations (SEC-14). A few hundred bytes can decompress to
+// 8 MiB, so one socket read could otherwise block heartbeats and all other clients for seconds.
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { DECOMPRESSION_QUEUE_MAX, DECOMPRESSION_QUEUE_MAX_BYTES } from '../../model/limits.ts'
-import { hasCompressedBatch } from '../../record/batch-compression.ts'
+import {
+  COMPRESSION_THREADS_MAX,
+  DECOMPRESSION_QUEUE_MAX,
+  DECOMPRESSION_QUEUE_MAX_BYTES,
+} from '../../model/limits.ts'
+import { hasBatchNotIn } from '../../record/batch-compression.ts'
 
 /** The time budget for appending compressed batches in one event loop iteration. */
 const TIME_SLICE_MS = 10
 
 type SchedulerClock = Pick<Clock, 'monotonicMs' | 'afterPendingIo'>
 
+export interface ScheduledAppend {
+  readonly batches: Uint8Array
+  /** Whether `run` may return a promise if it is called now. The topic's configs can change while the append is queued. */
+  mayUseThread(): boolean
+  /** Must not throw or reject. It returns a promise if it goes on in a thread; the partition's next append waits for that. */
+  run(): Promise<void> | undefined
+}
+
 /** Keeps the order of appends within a partition, and serves partitions round-robin. */
 export class DecompressionScheduler {
   readonly #clock: SchedulerClock
-  /** Appends deferred to a later event loop iteration, by partition. While any are queued, that iteration is scheduled. */
-  readonly #queuedAppends = new Map<string, (() => void)[]>()
+  /** The deferred appends by partition. Each partition here is in one of the two sets below, or has an append in a thread. */
+  readonly #queuedAppends = new Map<string, ScheduledAppend[]>()
+  /** The partitions that wait for a time slice, in the order of their turns. */
+  readonly #awaitingTime = new Set<string>()
+  /** The partitions whose turn came while all threads were busy. They get the next free ones. */
+  readonly #awaitingThread = new Set<string>()
+  #busyThreadCount = 0
   #queuedAppendCount = 0
   #queuedAppendBytes = 0
+  /** While this is above 0, the next time slice is scheduled. */
   #timeSliceSpentMs = 0
 
   constructor(clock: SchedulerClock) {
     this.#clock = clock
   }
 
-  /** Whether the batches may be appended without `run`. Uncompressed ones wait only for earlier batches of their partition. */
+  /** Whether the batches may be appended as they are without `run`. Uncompressed ones wait only for their partition's queue. */
   isExempt(partition: string, batches: Uint8Array): boolean {
-    return !this.#queuedAppends.has(partition) && !hasCompressedBatch(batches)
+    return !this.#queuedAppends.has(partition) && !hasBatchNotIn(batches, 'none')
   }
 
-  /** Calls `append`, which must not throw, now or in a later event loop iteration. Throws SERVER_BUSY if too many wait. */
-  run(partition: string, batches: Uint8Array, append: () => void): void {
+  /** Runs the append now or in a later event loop iteration. Throws SERVER_BUSY if too many wait. */
+  run(partition: string, append: ScheduledAppend): void {
     const queue = this.#queuedAppends.get(partition)
-    if (queue === undefined && this.#timeSliceSpentMs < TIME_SLICE_MS) {
-      this.#runAndChargeTime(append)
+    if (queue === undefined && this.#timeSliceSpentMs < TIME_SLICE_MS && !this.#lacksThread(append)) {
+      this.#start(partition, append)
       return
     }
     if (
@@ -41,37 +59,70 @@ export class DecompressionScheduler {
     ) {
       throw new VltavaError(
         'SERVER_BUSY',
-        'Compressed batches arrive faster than this broker expands them. Send them again later.',
+        'Batches arrive faster than this broker decompresses or compresses them. Send them again later.',
       )
     }
     this.#queuedAppendCount++
-    this.#queuedAppendBytes += batches.length
-    const begin = (): void => {
-      this.#queuedAppendCount--
-      this.#queuedAppendBytes -= batches.length
-      this.#runAndChargeTime(append)
+    this.#queuedAppendBytes += append.batches.length
+    if (queue !== undefined) {
+      queue.push(append)
+      return
     }
-    if (queue === undefined) this.#queuedAppends.set(partition, [begin])
-    else queue.push(begin)
+    this.#queuedAppends.set(partition, [append])
+    if (this.#lacksThread(append)) this.#awaitingThread.add(partition)
+    else this.#awaitingTime.add(partition)
   }
 
-  #runAndChargeTime(append: () => void): void {
+  #lacksThread(append: ScheduledAppend): boolean {
+    return this.#busyThreadCount >= COMPRESSION_THREADS_MAX && append.mayUseThread()
+  }
+
+  #start(partition: string, append: ScheduledAppend): void {
     const startMs = this.#clock.monotonicMs()
-    append()
+    const inThread = append.run()
     const tookMs = this.#clock.monotonicMs() - startMs
     if (this.#timeSliceSpentMs === 0 && tookMs > 0) this.#clock.afterPendingIo(() => this.#runNextTimeSlice())
     this.#timeSliceSpentMs += tookMs
+    if (inThread === undefined) {
+      this.#endTurn(partition)
+      return
+    }
+    this.#busyThreadCount++
+    if (!this.#queuedAppends.has(partition)) this.#queuedAppends.set(partition, [])
+    void inThread.then(() => {
+      this.#busyThreadCount--
+      this.#endTurn(partition)
+      this.#runQueued()
+    })
+  }
+
+  #endTurn(partition: string): void {
+    if (this.#queuedAppends.get(partition)?.length) this.#awaitingTime.add(partition)
+    else this.#queuedAppends.delete(partition)
   }
 
   #runNextTimeSlice(): void {
     this.#timeSliceSpentMs = 0
-    // A partition with more queued appends moves to the end of the map, where this loop reaches it again (round-robin).
-    for (const [partition, queue] of this.#queuedAppends) {
-      if (this.#timeSliceSpentMs >= TIME_SLICE_MS) return
-      const begin = queue.shift()!
-      this.#queuedAppends.delete(partition)
-      if (queue.length > 0) this.#queuedAppends.set(partition, queue)
-      begin()
+    this.#runQueued()
+  }
+
+  #runQueued(): void {
+    while (this.#timeSliceSpentMs < TIME_SLICE_MS) {
+      const hasFreeThread = this.#busyThreadCount < COMPRESSION_THREADS_MAX
+      const waiting =
+        hasFreeThread && this.#awaitingThread.size > 0 ? this.#awaitingThread : this.#awaitingTime
+      const [partition] = waiting
+      if (partition === undefined) return
+      waiting.delete(partition)
+      const queue = this.#queuedAppends.get(partition)!
+      if (this.#lacksThread(queue[0]!)) {
+        this.#awaitingThread.add(partition)
+        continue
+      }
+      const append = queue.shift()!
+      this.#queuedAppendCount--
+      this.#queuedAppendBytes -= append.batches.length
+      this.#start(partition, append)
     }
   }
 }

@@ -3,10 +3,12 @@ import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
+import { RECORD_ERRORS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { wireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
+import { type RecordError, refusedRecordsOf } from '../../record/record-rules.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
@@ -16,11 +18,15 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { type WriteListener, WriteWatcher } from '../partition/write-watcher.ts'
+import { BatchRecompressor, type Recompression, recompressionFor } from './batch-recompressor.ts'
 import { DecompressionScheduler } from './decompression-scheduler.ts'
 
 type Request = RequestOf<typeof produce>
-type Response = ResponseOf<typeof produce>
-type PartitionResponse = Response['partitions'][number]
+/** Only Kafka's protocol has a field for `recordErrors`. */
+type PartitionResponse = ResponseOf<typeof produce>['partitions'][number] & {
+  readonly recordErrors?: readonly RecordError[]
+}
+type Response = { readonly partitions: readonly PartitionResponse[] }
 type AckOptions = Pick<Request, 'acks' | 'timeoutMs'>
 
 /**
@@ -32,8 +38,18 @@ const LEADER_EPOCH_WAIT_MAX_MS = 500
 const REJECTED_RECORD_ERRORS: ReadonlySet<ErrorName> = new Set([
   'CORRUPT_MESSAGE',
   'INVALID_RECORD',
+  'INVALID_TIMESTAMP',
   'MESSAGE_TOO_LARGE',
 ])
+
+/**
+ * The codes that are sent for errors which 0.2.0 clients mishandle; a flag in the response names the real one. After
+ * UNKNOWN_PRODUCER_ID they keep their id and are rejected forever, and they do not know INVALID_TIMESTAMP.
+ */
+const SUBSTITUTE_ERRORS: Readonly<Partial<Record<ErrorName, ErrorName>>> = {
+  UNKNOWN_PRODUCER_ID: 'INVALID_PRODUCER_EPOCH',
+  INVALID_TIMESTAMP: 'INVALID_RECORD',
+}
 
 export interface PartitionAppend extends Omit<Request['partitions'][number], 'batchesBytes'> {
   /** The log writes offsets into this buffer and keeps it, without a copy. */
@@ -48,14 +64,20 @@ export interface ProduceHandlerOptions {
   readonly counters: BrokerCounters
 }
 
+/** What all produce requests of a broker share. */
+interface ProduceContext extends ProduceHandlerOptions {
+  readonly scheduler: DecompressionScheduler
+  readonly recompressor: BatchRecompressor
+}
+
 /** Appends record batches, and responds once they are as durable as `acks` requires. */
 export class ProduceHandler {
-  readonly #options: ProduceHandlerOptions
-  readonly #decompressionScheduler: DecompressionScheduler
+  readonly #context: ProduceContext
 
   constructor(options: ProduceHandlerOptions) {
-    this.#options = options
-    this.#decompressionScheduler = new DecompressionScheduler(options.environment.clock)
+    const { environment } = options
+    const scheduler = new DecompressionScheduler(environment.clock)
+    this.#context = { ...options, scheduler, recompressor: new BatchRecompressor(environment) }
   }
 
   handle(request: Request, payload: Uint8Array): Promise<Response> {
@@ -80,15 +102,14 @@ export class ProduceHandler {
 
   /** The results are in the order of `appends`. */
   append(appends: readonly PartitionAppend[], ackOptions: AckOptions): Promise<Response> {
-    return new ProduceOperation(this.#options, this.#decompressionScheduler, ackOptions).run(appends)
+    return new ProduceOperation(this.#context, ackOptions).run(appends)
   }
 }
 
 /** One produce request. Its partitions share one promise, one timer and a count of those that have no result yet. */
 class ProduceOperation {
   readonly acks: Request['acks']
-  readonly #options: ProduceHandlerOptions
-  readonly #decompressionScheduler: DecompressionScheduler
+  readonly #options: ProduceContext
   readonly #timeoutMs: number
   /** The timeout runs from the arrival of the request, so it includes the wait for the leader epoch. */
   readonly #deadlineMs: number
@@ -97,17 +118,13 @@ class ProduceOperation {
   readonly #appended: AppendedPartition[] = []
   #responses: PartitionResponse[] = []
   #pendingCount = 0
+  #recordErrorsLeft = RECORD_ERRORS_MAX
   #lastWriteNotified: Promise<void> | null = null
   #timer: Timer | null = null
 
-  constructor(
-    options: ProduceHandlerOptions,
-    scheduler: DecompressionScheduler,
-    { acks, timeoutMs }: AckOptions,
-  ) {
+  constructor(options: ProduceContext, { acks, timeoutMs }: AckOptions) {
     this.acks = acks
     this.#options = options
-    this.#decompressionScheduler = scheduler
     this.#timeoutMs = timeoutMs
     this.#deadlineMs = options.environment.clock.monotonicMs() + timeoutMs
   }
@@ -133,7 +150,9 @@ class ProduceOperation {
 
   fail(index: number, thrown: unknown): void {
     try {
-      this.complete(index, failedResponse(thrown))
+      const recordErrors = refusedRecordsOf(thrown)?.errors.slice(0, this.#recordErrorsLeft) ?? []
+      this.#recordErrorsLeft -= recordErrors.length
+      this.complete(index, { ...failedResponse(thrown), recordErrors })
     } catch (assertionError) {
       this.#result.reject(assertionError)
     }
@@ -170,33 +189,76 @@ class ProduceOperation {
   }
 
   #appendInTurn(append: HostedAppend): void {
-    const scheduler = this.#decompressionScheduler
+    const { scheduler, recompressor } = this.#options
     const { key } = append.partition
     const { batches } = append.target
     try {
-      if (scheduler.isExempt(key, batches)) this.#appendNow(append)
-      else scheduler.run(key, batches, this.#appendNow.bind(this, append))
+      if (scheduler.isExempt(key, batches) && recompressionOf(append) === null) this.#appendAsSent(append)
+      else {
+        scheduler.run(key, {
+          batches,
+          mayUseThread: () => recompressor.mayUseThread(recompressionOf(append)),
+          run: () => this.#appendScheduled(append),
+        })
+      }
     } catch (thrown) {
       this.#reject(append, thrown)
     }
   }
 
-  #appendNow(append: HostedAppend): void {
-    const { target, index, partition, counters } = append
-    const { batches } = target
+  #appendScheduled(append: HostedAppend): Promise<void> | undefined {
+    const { target, counters } = append
     try {
-      const role = partition.requireLeader()
-      if (role.isInternal)
-        throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
-      role.checkEpoch(target.currentLeaderEpoch)
-      if (target.expectsMore === true) role.log.coalesceAppends()
-      const appended = role.append(batches, this.acks, target.pipelined)
-      if (!appended.isDuplicate) counters.messagesIn += appended.endOffset - appended.baseOffset
-      counters.bytesIn += batches.length
-      this.#awaitAcks(new AppendedPartition(this, index, role, appended, counters), appended.written)
+      const recompression = recompressionOf(append)
+      if (recompression === null) {
+        this.#appendAsSent(append)
+        return undefined
+      }
+      const request = { batches: target.batches, acks: this.acks, counters }
+      const converted = this.#options.recompressor.recompress(
+        requireWritableLeader(append),
+        request,
+        recompression,
+      )
+      if (converted instanceof Promise) {
+        return converted
+          .then((batches) => this.#appendConverted(append, batches))
+          .catch((thrown: unknown) => this.#reject(append, thrown))
+      }
+      this.#appendConverted(append, converted)
     } catch (thrown) {
       this.#reject(append, thrown)
     }
+    return undefined
+  }
+
+  #appendAsSent(append: HostedAppend): void {
+    const { target } = append
+    const { batches } = target
+    const role = requireWritableLeader(append)
+    if (target.expectsMore === true) role.log.coalesceAppends()
+    const appended = role.append(batches, this.acks, target.pipelined)
+    this.#onAppended(append, role, appended)
+  }
+
+  /** Looks up the leader again, because the leadership may have ended while a thread compressed the batches. */
+  #appendConverted(append: HostedAppend, converted: Uint8Array): void {
+    const { target } = append
+    const role = requireWritableLeader(append)
+    if (target.expectsMore === true) role.log.coalesceAppends()
+    const appended = role.appendValidated(converted, this.acks, target.pipelined)
+    this.#options.recompressor.holdGrowth(converted.length - target.batches.length, appended.written)
+    this.#onAppended(append, role, appended)
+  }
+
+  #onAppended(
+    { target, index, counters }: HostedAppend,
+    role: LeaderRole,
+    appended: LeaderAppendResult,
+  ): void {
+    if (!appended.isDuplicate) counters.messagesIn += appended.endOffset - appended.baseOffset
+    counters.bytesIn += target.batches.length
+    this.#awaitAcks(new AppendedPartition(this, index, role, appended, counters), appended.written)
   }
 
   #awaitAcks(partition: AppendedPartition, written: Promise<void>): void {
@@ -232,6 +294,18 @@ interface HostedAppend {
   readonly index: number
   readonly partition: Partition
   readonly counters: TopicCounters
+}
+
+function requireWritableLeader({ partition, target }: HostedAppend): LeaderRole {
+  const role = partition.requireLeader()
+  if (role.isInternal)
+    throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
+  role.checkEpoch(target.currentLeaderEpoch)
+  return role
+}
+
+function recompressionOf({ partition: { leader }, target }: HostedAppend): Recompression | null {
+  return leader ? recompressionFor(leader.limits, target.batches) : null
 }
 
 /** A partition of a request whose batches are appended, and wait for their write or, with acks=all, for their commit. */
@@ -295,6 +369,9 @@ class AppendedPartition implements PendingAck, WriteListener {
       logStartOffset: this.#role.log.logStartOffset,
       replicas: this.#role.stateMachine.replicasCaughtUpTo(appended.endOffset),
       producerEvicted: false,
+      logAppendTimeMs: appended.logAppendTimeMs ?? -1,
+      invalidTimestamp: false,
+      allRecordsInvalid: false,
     })
   }
 
@@ -307,10 +384,18 @@ class AppendedPartition implements PendingAck, WriteListener {
 }
 
 function failedResponse(thrown: unknown): PartitionResponse {
-  const producerEvicted = thrown instanceof VltavaError && thrown.code === 'UNKNOWN_PRODUCER_ID'
-  // Send INVALID_PRODUCER_EPOCH instead: after UNKNOWN_PRODUCER_ID, 0.2.0 clients keep their id and are rejected forever.
-  const error = producerEvicted
-    ? wireError('INVALID_PRODUCER_EPOCH', thrown.message)
-    : toPartitionError(thrown)
-  return { error, baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [], producerEvicted }
+  const code = thrown instanceof VltavaError ? thrown.code : null
+  const error = toPartitionError(thrown)
+  const substitute = code === null ? undefined : SUBSTITUTE_ERRORS[code]
+  return {
+    error: substitute === undefined ? error : wireError(substitute, error.detail),
+    baseOffset: 0,
+    leaderEpoch: 0,
+    logStartOffset: 0,
+    replicas: [],
+    producerEvicted: code === 'UNKNOWN_PRODUCER_ID',
+    logAppendTimeMs: -1,
+    invalidTimestamp: code === 'INVALID_TIMESTAMP',
+    allRecordsInvalid: refusedRecordsOf(thrown)?.isWholeBatch ?? false,
+  }
 }

@@ -160,7 +160,7 @@ function batchAsText({ position, header, isCrcRight, isFromJournal }: BatchItem)
   const { baseOffset, lastOffsetDelta, leaderEpoch, sizeBytes, compression, recordsCount } = header
   const { baseTimestampMs, maxTimestampMs, producerId, producerEpoch, baseSequence } = header
   const times =
-    baseTimestampMs === maxTimestampMs
+    header.isLogAppendTime || baseTimestampMs === maxTimestampMs
       ? formatTime(maxTimestampMs)
       : `${formatTime(baseTimestampMs)} to ${formatTime(maxTimestampMs)}`
   return [

@@ -47,7 +47,10 @@ export interface Receipt {
   readonly offset: Offset
   /** The leader epoch in which the record was appended. -1 with `acks: 0`. */
   readonly leaderEpoch: LeaderEpoch
-  /** The record's timestamp, in milliseconds since 1970. */
+  /**
+   * The record's timestamp, in milliseconds since 1970. On a topic with `message.timestamp.type=LogAppendTime` it is the leader's
+   * time, except with `acks: 0`.
+   */
   readonly timestampMs: number
   /**
    * The replicas known to have the record when it was acknowledged, the leader first. Empty with `acks: 0`.

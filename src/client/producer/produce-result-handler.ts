@@ -2,7 +2,7 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
+import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
 import { retryAction } from '../cluster/retry.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
@@ -21,7 +21,11 @@ export interface ProduceResultHandlerOptions
 }
 
 /** Errors caused by the batch size or by a single record, so that splitting the batch may help. */
-const SPLITTABLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>(['MESSAGE_TOO_LARGE', 'INVALID_RECORD'])
+const SPLITTABLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'MESSAGE_TOO_LARGE',
+  'INVALID_RECORD',
+  'INVALID_TIMESTAMP',
+])
 
 /** Errors which mean that a batch's producer id, epoch or sequence number is not what the leader expects. */
 const SEQUENCE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
@@ -30,31 +34,45 @@ const SEQUENCE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'UNKNOWN_PRODUCER_ID',
 ])
 
+type PartitionResult = ResponseOf<typeof produce>['partitions'][number]
+
+function refusalOf(error: WireError, { producerEvicted, invalidTimestamp }: PartitionResult): VltavaError {
+  // The leader evicted this producer's state, so this send was definitely not appended. The batch's history tracks whether an
+  // earlier send may have been.
+  if (producerEvicted) return new VltavaError('UNKNOWN_PRODUCER_ID', error.detail, { definite: true })
+  return invalidTimestamp ? new VltavaError('INVALID_TIMESTAMP', error.detail) : fromWireError(error)
+}
+
 export class ProduceResultHandler {
   readonly #options: ProduceResultHandlerOptions
   readonly #producerIds: ProducerIds
+  /** The errors that apply to every record of their batch. Splitting such a batch would cost two round trips per record. */
+  readonly #refusalsOfAllRecords = new WeakSet<VltavaError>()
 
   constructor(options: ProduceResultHandlerOptions, producerIds: ProducerIds) {
     this.#options = options
     this.#producerIds = producerIds
   }
 
-  handleResponse(batches: readonly SentBatch[], results: ResponseOf<typeof produce>['partitions']): void {
+  handleResponse(batches: readonly SentBatch[], results: readonly PartitionResult[]): void {
     if (results.length !== batches.length) {
       const detail = `The answer is about ${results.length} partitions, the request was about ${batches.length}.`
       this.requestFailed(batches, new VltavaError('PROTOCOL_VIOLATION', detail, { definite: false }))
       return
     }
     for (let i = 0; i < batches.length; i++) {
-      const { error, baseOffset, leaderEpoch, replicas, producerEvicted } = results[i]!
+      const result = results[i]!
+      const { error, baseOffset, leaderEpoch, replicas } = result
       const { attempt, topicId } = batches[i]!
       const details = { clusterId: this.#options.metadata.view.clusterId!, topicId, replicas }
-      if (error === null) this.attemptEnded(attempt, { offset: baseOffset, leaderEpoch, details })
-      // The leader evicted this producer's state, so this send was definitely not appended. The batch's history tracks whether an
-      // earlier send may have been.
-      else if (producerEvicted)
-        this.attemptEnded(attempt, new VltavaError('UNKNOWN_PRODUCER_ID', error.detail, { definite: true }))
-      else this.attemptEnded(attempt, fromWireError(error))
+      const logAppendTimeMs = result.logAppendTimeMs < 0 ? undefined : result.logAppendTimeMs
+      if (error === null)
+        this.attemptEnded(attempt, { offset: baseOffset, leaderEpoch, logAppendTimeMs, details })
+      else {
+        const refusal = refusalOf(error, result)
+        if (result.allRecordsInvalid) this.#refusalsOfAllRecords.add(refusal)
+        this.attemptEnded(attempt, refusal)
+      }
     }
   }
 
@@ -86,7 +104,11 @@ export class ProduceResultHandler {
 
   #handleFailure({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
     const { accumulator, metadata } = this.#options
-    if (SPLITTABLE_ERRORS.has(error.code) && batch.recordsCount > 1) {
+    if (
+      SPLITTABLE_ERRORS.has(error.code) &&
+      batch.recordsCount > 1 &&
+      !this.#refusalsOfAllRecords.has(error)
+    ) {
       // The topic's configs may have changed since the metadata was fetched.
       metadata.requestRefresh()
       accumulator.splitFirstBatch(queue)

@@ -7,6 +7,8 @@ import type { TopicPartition } from '../common/topic-partition.ts'
 
 /** The acknowledgement of a batch, with the offset of its first record. */
 export interface BatchAck extends EpochPosition {
+  /** The timestamp that the leader gave all records, on a topic with LogAppendTime. */
+  readonly logAppendTimeMs?: number | undefined
   /** What a receipt needs for its replica list and consistency token; absent with acks 0. */
   readonly details?:
     | {
@@ -32,7 +34,7 @@ export class BatchReceipt implements Receipt {
     this.partition = batch.partition
     this.offset = ack.offset < 0 ? -1 : ack.offset + index
     this.leaderEpoch = ack.leaderEpoch
-    this.timestampMs = timestampMs
+    this.timestampMs = ack.logAppendTimeMs ?? timestampMs
     this.#details = ack.details
   }
 

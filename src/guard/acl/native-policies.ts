@@ -70,7 +70,16 @@ const RECORD_POLICIES: readonly Policy[] = [
       return denials[i] === null ? [payload.subarray(end - batchesBytes, end)] : []
     })
     const served = await serve({ ...body, partitions: allowed }, concatBytes(batches))
-    const blank = { baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [], producerEvicted: false }
+    const blank = {
+      baseOffset: 0,
+      leaderEpoch: 0,
+      logStartOffset: 0,
+      replicas: [],
+      producerEvicted: false,
+      logAppendTimeMs: -1,
+      invalidTimestamp: false,
+      allRecordsInvalid: false,
+    }
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   }),
   ...policiesWithoutTarget(ACTIONS.initProducerId, [initProducerId]),

@@ -15,6 +15,7 @@ import {
   magicOf,
 } from '../../record/batch-format.ts'
 import { sequenceOf } from '../../record/batch-sequence.ts'
+import type { RecordError } from '../../record/record-rules.ts'
 import type { KafkaCall, KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
 import { findTopic } from '../serving/topics.ts'
@@ -31,6 +32,11 @@ interface ProduceContext {
   readonly broker: BrokerServices
   readonly call: Call
   readonly sequences: PendingSequences
+}
+
+interface KafkaRecordError {
+  readonly batchIndex: number
+  readonly batchIndexErrorMessage: string
 }
 
 interface Append extends PartitionAppend {
@@ -81,19 +87,41 @@ async function produce(context: ProduceContext): Promise<Response | null> {
     partitionResponses: partitionData.map(({ index }, p) => {
       const plan = plans[t]![p]!
       if ('errorCode' in plan) return { index, ...failedAppendResult(plan, acks) }
-      const { error, baseOffset, logStartOffset, producerEvicted } = results.partitions[next++]!
+      const result = results.partitions[next++]!
+      const {
+        error,
+        baseOffset,
+        logAppendTimeMs,
+        logStartOffset,
+        producerEvicted,
+        recordErrors = [],
+      } = result
       if (error === null) {
         sequences.onAppendSucceeded(plan.sequenceKey)
-        return { index, baseOffset, logStartOffset }
+        return { index, baseOffset, logAppendTimeMs, logStartOffset }
       }
       // The leader evicted this producer's state. A sequence or producer id error would make clients resend or fail for good.
       if (producerEvicted)
         return { index, ...failedAppendResult(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
-      const failure = failedAppendResult(toKafkaError(error, 'produce'), acks)
-      return { index, ...failure, ...hints.forError(failure.errorCode, plan) }
+      const failure = failedAppendResult(
+        result.invalidTimestamp
+          ? kafkaError('INVALID_TIMESTAMP', error.detail)
+          : toKafkaError(error, 'produce'),
+        acks,
+      )
+      return {
+        index,
+        ...failure,
+        recordErrors: recordErrors.map(toKafkaRecordError),
+        ...hints.forError(failure.errorCode, plan),
+      }
     }),
   }))
   return acks === 0 ? null : { responses, nodeEndpoints: hints.nodeEndpoints }
+}
+
+function toKafkaRecordError({ index, message }: RecordError): KafkaRecordError {
+  return { batchIndex: index, batchIndexErrorMessage: message }
 }
 
 /** Throws with acks=0, where closing the connection is the only way to report an error. */
@@ -140,7 +168,10 @@ function prepareAppend(
 }
 
 /** Checks that are specific to Kafka's protocol or need Kafka's error codes. The leader does the rest. */
-function checkBatch(records: Uint8Array, version: number): KafkaError | null {
+function checkBatch(
+  records: Uint8Array,
+  version: number,
+): (KafkaError & { readonly recordErrors?: KafkaRecordError[] }) | null {
   if (records.length > MAGIC_POSITION && magicOf(records, 0) !== MAGIC) {
     const detail = `The records have message format ${magicOf(records, 0)}; only ${MAGIC} is stored. Set the client to Kafka 0.11 or newer.`
     return kafkaError('INVALID_RECORD', detail)
@@ -158,8 +189,18 @@ function checkBatch(records: Uint8Array, version: number): KafkaError | null {
       'UNSUPPORTED_COMPRESSION_TYPE',
       `zstd needs Produce version ${ZSTD_MIN_PRODUCE_VERSION} or newer.`,
     )
-  if (isLogAppendTime(records, 0) || baseTimestampOf(records, 0) < 0)
-    return kafkaError('INVALID_TIMESTAMP', 'Every record needs a time of creation, 0 or more.')
+  if (isLogAppendTime(records, 0)) {
+    const detail =
+      "A producer may not mark a batch as LogAppendTime. Set the topic's message.timestamp.type instead."
+    return kafkaError('INVALID_TIMESTAMP', detail)
+  }
+  if (baseTimestampOf(records, 0) < 0) {
+    const message = 'Every record needs a time of creation, 0 or more.'
+    return {
+      ...kafkaError('INVALID_TIMESTAMP', message),
+      recordErrors: [toKafkaRecordError({ index: 0, message })],
+    }
+  }
   return null
 }
 

@@ -1,15 +1,13 @@
 import zlib from 'node:zlib'
-import { type Codec, CodecError, type CodecName, type Compress } from '../../base/codec.ts'
+import { type Codec, CodecError, type CodecName } from '../../base/codec.ts'
 import { createPortableCodec } from '../../compression/portable-codecs.ts'
+import { compressGzip, loadZstdCompressor } from './node-compressors.ts'
 import { tryNativeZstd } from './node-zstd.ts'
-import { requireOptional } from './optional-package.ts'
 
 export function createNodeCodec(name: CodecName): Codec {
   if (name === 'snappy' || name === 'lz4') return createPortableCodec(name)
-  if (name === 'gzip') return { compress: zlib.gzipSync, expand: decompressGzip }
-  // Node has zstd from 22.15 on.
-  const { zstdCompressSync } = zlib as { readonly zstdCompressSync?: Compress }
-  return { ...createPortableCodec(name), compress: zstdCompressSync ?? loadZstdPackage() }
+  if (name === 'gzip') return { compress: compressGzip, expand: decompressGzip }
+  return { ...createPortableCodec(name), compress: loadZstdCompressor() }
 }
 
 export function createNodeClientCodec(name: CodecName): Codec {
@@ -18,15 +16,6 @@ export function createNodeClientCodec(name: CodecName): Codec {
   return {
     ...codec,
     expand: (bytes, maxBytes) => tryNativeZstd(bytes, maxBytes) ?? codec.expand(bytes, maxBytes),
-  }
-}
-
-/** Users may install zstd-napi themselves. It is not a dependency, because it has an install script. */
-function loadZstdPackage(): Compress | null {
-  try {
-    return (requireOptional('zstd-napi') as { readonly compress: Compress }).compress
-  } catch {
-    return null
   }
 }
 

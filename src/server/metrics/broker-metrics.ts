@@ -186,4 +186,14 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
     'Records that followers here cut off because their leader does not have them: of acks 0 or 1, or not acknowledged.',
     'truncatedRecords',
   ),
+  topicCounter(
+    'vltava_recompressed_batches_total',
+    "Produced batches that were converted to the topic's compression.type.",
+    'recompressedBatches',
+  ),
+  topicCounter(
+    'vltava_recompression_skipped_batches_total',
+    "Produced batches that were stored as sent, because this broker cannot write the topic's compression.type.",
+    'batchesLackingCodec',
+  ),
 ]

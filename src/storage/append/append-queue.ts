@@ -30,9 +30,11 @@ export interface AppendResult {
   readonly written: Promise<void>
 }
 
-/** For a duplicate batch, the offsets and epoch are those of the original. */
+/** For a duplicate batch, the offsets, epoch and time are those of the original. */
 export interface LeaderAppendResult extends AppendResult {
   readonly leaderEpoch: LeaderEpoch
+  /** Only for batches with LogAppendTime. */
+  readonly logAppendTimeMs?: number | undefined
   readonly isDuplicate: boolean
 }
 

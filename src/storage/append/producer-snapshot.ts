@@ -18,12 +18,15 @@ export function encodeProducers(
 ): unknown {
   const producers: NumberQuad[][] = []
   const maxTimestamps: number[] = []
+  const appendTimes: OffsetAndTime[] = []
   for (const [producerId, { epoch, nextSequence, seenAtMs, batches, maxTimestampMs }] of entries) {
     producers.push([
       [producerId, epoch, nextSequence, Math.floor(nowMs - seenAtMs)],
       ...batches.map(encodeBatchRow),
     ])
     maxTimestamps.push(maxTimestampMs)
+    for (const { baseOffset, logAppendTimeMs } of batches)
+      if (logAppendTimeMs !== undefined) appendTimes.push([baseOffset, logAppendTimeMs])
   }
   return {
     endOffset,
@@ -31,6 +34,7 @@ export function encodeProducers(
     producers,
     // These are separate fields, because release 0.2.0 rejects a producer entry with extra array elements.
     ...(producers.length > 0 && { maxTimestamps }),
+    ...(appendTimes.length > 0 && { appendTimes }),
     ...(evicted.length > 0 && { evicted: evicted.map((range) => encodeEvictedIdRange(range, nowMs)) }),
   }
 }
@@ -39,23 +43,26 @@ export function encodeProducers(
 export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): ProducerSnapshot | null {
   const id = decodeSnapshotId(data)
   if (id === null || !isObject(data)) return null
-  const { producers, maxTimestamps = [], evicted = [] } = data
+  const { producers, maxTimestamps = [], appendTimes = [], evicted = [] } = data
   if (!Array.isArray(producers)) return null
   if (
     !Array.isArray(maxTimestamps) ||
     !maxTimestamps.every(isNonNegativeInteger) ||
-    !isNumberQuadList(evicted)
+    !isTupleList<OffsetAndTime>(appendTimes, 2) ||
+    !isTupleList<NumberQuad>(evicted, 4)
   )
     return null
+  const appendTimeByOffset = new Map(appendTimes)
   const wholeNowMs = Math.floor(nowMs)
   const entries = new ProducerTable()
   for (const [i, rows] of (producers as unknown[]).entries()) {
-    if (!isNumberQuadList(rows) || rows.length === 0 || rows.length > 1 + BATCHES_IN_FLIGHT_MAX) return null
+    if (!isTupleList<NumberQuad>(rows, 4) || rows.length === 0 || rows.length > 1 + BATCHES_IN_FLIGHT_MAX)
+      return null
     const [producerId, epoch, nextSequence, idleMs] = rows[0]!
     entries.set(producerId, {
       epoch,
       nextSequence,
-      batches: rows.slice(1).map(decodeBatchRow),
+      batches: rows.slice(1).map((row) => decodeBatchRow(row, appendTimeByOffset)),
       seenAtMs: wholeNowMs - idleMs,
       maxTimestampMs: maxTimestamps[i] ?? wallMs,
     })
@@ -64,11 +71,12 @@ export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): Produ
 }
 
 type NumberQuad = readonly [number, number, number, number]
+type OffsetAndTime = readonly [baseOffset: number, logAppendTimeMs: number]
 
-function isNumberQuadList(rows: unknown): rows is readonly NumberQuad[] {
+function isTupleList<T extends readonly number[]>(rows: unknown, length: T['length']): rows is readonly T[] {
   return (
     Array.isArray(rows) &&
-    rows.every((row) => Array.isArray(row) && row.length === 4 && row.every(isNonNegativeInteger))
+    rows.every((row) => Array.isArray(row) && row.length === length && row.every(isNonNegativeInteger))
   )
 }
 
@@ -76,8 +84,11 @@ function encodeBatchRow({ baseSequence, count, baseOffset, leaderEpoch }: BatchM
   return [baseSequence, count, baseOffset, leaderEpoch]
 }
 
-function decodeBatchRow([baseSequence, count, baseOffset, leaderEpoch]: NumberQuad): BatchMetadata {
-  return { baseSequence, count, baseOffset, leaderEpoch }
+function decodeBatchRow(
+  [baseSequence, count, baseOffset, leaderEpoch]: NumberQuad,
+  appendTimeByOffset: ReadonlyMap<number, number>,
+): BatchMetadata {
+  return { baseSequence, count, baseOffset, leaderEpoch, logAppendTimeMs: appendTimeByOffset.get(baseOffset) }
 }
 
 function encodeEvictedIdRange(range: EvictedIdRange, nowMs: number): NumberQuad {

@@ -20,6 +20,7 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
+import { logAppendTimeOf } from '../../record/batch-format.ts'
 import type { Append, AppendMode, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
 import { assignOffsetsAndEpoch, checkContiguous } from '../append/batch-checks.ts'
 import { Flusher } from '../append/flusher.ts'
@@ -262,7 +263,8 @@ export class PartitionLog {
     this.producers.onAppendQueued(batches)
     const baseOffset = endOffsetWithQueued
     const written = this.#append({ bytes: batches, baseOffset, endOffset, newEpochs }, mode)
-    return { baseOffset, endOffset, leaderEpoch, isDuplicate: false, written }
+    const logAppendTimeMs = logAppendTimeOf(batches, 0)
+    return { baseOffset, endOffset, leaderEpoch, logAppendTimeMs, isDuplicate: false, written }
   }
 
   /**
@@ -429,12 +431,13 @@ export class PartitionLog {
     }
   }
 
-  #duplicateResult({ baseOffset, count, leaderEpoch }: BatchMetadata): LeaderAppendResult {
+  #duplicateResult({ baseOffset, count, leaderEpoch, logAppendTimeMs }: BatchMetadata): LeaderAppendResult {
     const endOffset = baseOffset + count
     return {
       baseOffset,
       endOffset,
       leaderEpoch,
+      logAppendTimeMs,
       isDuplicate: true,
       written: this.#writer.whenWritten(endOffset),
     }

@@ -23,9 +23,14 @@ function slowAppends() {
   const send = (name: string, batches = COMPRESSED): void => {
     if (turns.isExempt(name[0]!, batches)) done.push(name)
     else {
-      turns.run(name[0]!, batches, () => {
-        nowMs += 6
-        done.push(name)
+      turns.run(name[0]!, {
+        batches,
+        mayUseThread: () => false,
+        run() {
+          nowMs += 6
+          done.push(name)
+          return undefined
+        },
       })
     }
   }

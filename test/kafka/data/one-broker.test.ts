@@ -111,7 +111,7 @@ describe('Produce', () => {
     ['three bytes', ONE.subarray(0, 3), 2, 'no whole'],
     ['too large a batch', batchOf([record('x'.repeat(1_100_000))]), 10, 'max.message.bytes'],
     ['a transaction', rawBatch(RECORDS, { attributes: 0x10 }), 87, 'transactions are not supported'],
-    ['the time of the log', rawBatch(RECORDS, { attributes: 0x08 }), 32, 'time of creation'],
+    ['the time of the log', rawBatch(RECORDS, { attributes: 0x08 }), 32, 'may not mark'],
     ['no time', rawBatch(RECORDS, { baseTimestampMs: -1 }), 32, 'time of creation'],
   ])(
     '%s -> its error, nothing is stored, and the connection goes on',

@@ -59,6 +59,9 @@ describe('codec', () => {
           logStartOffset: 0,
           replicas: [{ id: 1, flushed: true }],
           producerEvicted: false,
+          logAppendTimeMs: -1,
+          invalidTimestamp: false,
+          allRecordsInvalid: false,
         },
         {
           error: { code: 6, detail: 'moved' },
@@ -67,6 +70,9 @@ describe('codec', () => {
           logStartOffset: 0,
           replicas: [],
           producerEvicted: true,
+          logAppendTimeMs: -1,
+          invalidTimestamp: false,
+          allRecordsInvalid: false,
         },
       ],
     }

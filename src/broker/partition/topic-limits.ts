@@ -1,0 +1,36 @@
+import type { TopicConfig } from '../../metadata/settings/topic-configs.ts'
+import type { TimestampBounds } from '../../record/record-rules.ts'
+
+/** The configs by which a leader changes or refuses batches. Without them, it stores what producers send. */
+type BatchConfigs = Pick<
+  TopicConfig,
+  | 'compressionType'
+  | 'gzipLevel'
+  | 'zstdLevel'
+  | 'timestampType'
+  | 'timestampBeforeMaxMs'
+  | 'timestampAfterMaxMs'
+>
+
+/** The configs of a topic that the leader of a partition applies. */
+export interface TopicLimits extends Partial<BatchConfigs> {
+  readonly minInsyncReplicas: number
+  readonly maxMessageBytes: number
+  readonly flushMessages: number
+  /** Whether the topic is compacted, so that every record needs a key. */
+  readonly cleanupCompacts: boolean
+  /** Whether only brokers may write to the topic. Its batches are stored as they are, whatever the cluster's defaults say. */
+  readonly isInternal?: boolean
+}
+
+export function usesLogAppendTime({ timestampType, isInternal }: TopicLimits): boolean {
+  return timestampType === 'LogAppendTime' && isInternal !== true
+}
+
+/** @returns null if any timestamp is allowed, as it is when the leader replaces them all. */
+export function timestampBoundsOf(limits: TopicLimits, clock: { wallMs(): number }): TimestampBounds | null {
+  const { timestampBeforeMaxMs: beforeMaxMs = null, timestampAfterMaxMs: afterMaxMs = null } = limits
+  if (beforeMaxMs === null && afterMaxMs === null) return null
+  if (limits.isInternal === true || usesLogAppendTime(limits)) return null
+  return { nowMs: Math.floor(clock.wallMs()), beforeMaxMs, afterMaxMs }
+}
