@@ -1,6 +1,6 @@
 // Derives the overview's alerts from the cluster state. An alert suggests only a command that works in that state, with the
 // viewer's permissions. No I/O.
-import { shellQuote } from '../../src/base/printable.ts'
+import { operand, shellQuote, withOptions } from '../../src/base/printable.ts'
 import type { BrokerResult, BrokerStats, TopicHealth } from '../../src/client/admin/cluster-summary-admin.ts'
 import {
   DISK_SPACE_ADVICE,
@@ -74,7 +74,10 @@ export function clusterAlerts(cluster: ClusterState): readonly Alert[] {
   alerts.push(...groupAlerts('falling behind', cluster.fallingGroups ?? []))
   const bootstrap = bootstrapOption(cluster)
   return alerts
-    .map((alert) => ({ ...alert, command: alert.command && `vltava ${alert.command}${bootstrap}` }))
+    .map((alert) => ({
+      ...alert,
+      command: alert.command && withOptions(`vltava ${alert.command}`, bootstrap),
+    }))
     .sort((a, b) => Number(b.tone === 'bad') - Number(a.tone === 'bad'))
 }
 
@@ -94,7 +97,7 @@ function partitionAlerts({ topics, mayExplain = true }: ClusterState): readonly 
     advice,
     command: mayExplain
       ? command
-      : `topic describe ${shellQuote(topics.findLast((topic) => topic[field] > 0)!.name)}`,
+      : `topic describe ${operand(shellQuote(topics.findLast((topic) => topic[field] > 0)!.name))}`,
   }))
 }
 

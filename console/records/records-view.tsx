@@ -1,8 +1,10 @@
 // The view to search, tail and produce a topic's records. The DOM-free parts are in logic/.
+
 import type { VNode } from 'preact'
 import { useCallback, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import type { ConsumerRecord, Receipt } from '../../src/client/browser.ts'
 import { Consumer } from '../../src/client/consumer/consumer.ts'
+import { isInternalTopicName } from '../../src/model/topic-name.ts'
 import { useClient } from '../app/client.ts'
 import { provideConsumer } from '../app/left-out.ts'
 import { useOperations } from '../app/permissions.ts'
@@ -47,7 +49,7 @@ export function RecordsView({ topic }: { readonly topic: string }): VNode {
     setSent(null)
     setRound(round + 1)
   }
-  const mayWrite = allowed.includes('write') && !topic.startsWith('__')
+  const mayWrite = allowed.includes('write') && !isInternalTopicName(topic)
   const produce = mayWrite && (
     <button type="button" onClick={() => setDraft(EMPTY_DRAFT)}>
       Produce…

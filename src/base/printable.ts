@@ -18,3 +18,14 @@ export function shellQuote(text: string): string {
     ? text
     : `'${text.replaceAll(/['\\]/g, "'\\$&'").replaceAll(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu, '?')}'`
 }
+
+/** The last argument of a suggested command. One that begins with "-" would be taken for an option without the "--". */
+export function operand(word: string): string {
+  return word.startsWith('-') ? `-- ${word}` : word
+}
+
+/** Adds options, each with a leading space, to a suggested command. They must come before its "--". */
+export function withOptions(command: string, options: string): string {
+  const at = command.indexOf(' -- ')
+  return at < 0 ? command + options : command.slice(0, at) + options + command.slice(at)
+}

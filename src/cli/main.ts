@@ -28,6 +28,7 @@ async function buildProgram(
     .configureOutput({
       writeOut: (text) => terminal.stdout.write(text),
       writeErr: (text) => terminal.stderr.write(text),
+      outputError: (text, write) => write(text + dashHint(text)),
     })
     .exitOverride()
   const run: RunAction = async (action) => setExitCode(await action())
@@ -43,6 +44,12 @@ async function buildProgram(
   )
   inheritSettings(program)
   return program
+}
+
+/** A topic name may begin with "-", and then looks like an option. */
+function dashHint(error: string): string {
+  const word = /^error: unknown option '(-[\w.][\w./-]*)'/.exec(error)?.[1]
+  return word === undefined ? '' : `(If ${word} is a name, put it after the options and "--": -- ${word})\n`
 }
 
 /** Commander does not apply exitOverride to subcommands created earlier, so copy the settings recursively. */

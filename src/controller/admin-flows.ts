@@ -1,12 +1,18 @@
+import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import type { Random } from '../base/random.ts'
+import { RateLimitedLog } from '../base/rate-limited-log.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { decideAlterBrokerConfigs } from '../metadata/decisions/decide-alter-broker-configs.ts'
 import { decideAlterTopicConfigs } from '../metadata/decisions/decide-alter-configs.ts'
 import { decideCordonBroker, decideUnregisterBroker } from '../metadata/decisions/decide-broker-removal.ts'
 import { decideChangeTopic } from '../metadata/decisions/decide-change-topic.ts'
 import { decideCreatePartitions } from '../metadata/decisions/decide-create-partitions.ts'
-import { decideCreateTopic, type PlacementContext } from '../metadata/decisions/decide-create-topic.ts'
+import {
+  type CreateTopic,
+  decideCreateTopic,
+  type PlacementContext,
+} from '../metadata/decisions/decide-create-topic.ts'
 import { decideDeleteTopic } from '../metadata/decisions/decide-delete-topic.ts'
 import { decideElectLeaders } from '../metadata/decisions/decide-elect-leader.ts'
 import { decideOffsetsTopic } from '../metadata/decisions/decide-offsets-topic.ts'
@@ -15,7 +21,8 @@ import { decideReplicaRole } from '../metadata/decisions/decide-replica-role.ts'
 import type { DecisionContext } from '../metadata/decisions/decision.ts'
 import type { BrokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
 import { reassignmentsOf } from '../metadata/reassignment.ts'
-import { PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
+import { VltavaError } from '../model/errors.ts'
+import { CONFIG_REFUSAL_LINES_MAX, PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
 import type { Call } from '../net/router.ts'
 import type { ResponseOf } from '../protocol/api.ts'
 import type { cordonBroker, unregisterBroker } from '../protocol/broker-removal.ts'
@@ -30,9 +37,11 @@ import type { changeTopic, createPartitions, createTopic, deleteTopic } from '..
 import type { Controller, DecideCommand } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
 import { withoutCredentials } from './credential-secrecy.ts'
+import { RefusedTopics } from './refused-topics.ts'
 
 export interface AdminHandlersOptions {
   readonly controller: Controller
+  readonly clock: Clock
   readonly random: Random
   readonly brokersExpectedToRegister: (image: ClusterImage) => BrokersExpectedToRegister
   readonly log: Log
@@ -40,13 +49,22 @@ export interface AdminHandlersOptions {
 
 export class AdminHandlers {
   readonly #options: AdminHandlersOptions
+  readonly #refusedTopics: RefusedTopics
+  readonly #refusalLog: RateLimitedLog
 
   constructor(options: AdminHandlersOptions) {
     this.#options = options
+    this.#refusedTopics = new RefusedTopics(options.clock)
+    this.#refusalLog = new RateLimitedLog(options, CONFIG_REFUSAL_LINES_MAX)
   }
 
   createTopic({ body }: Call<typeof createTopic>): Reply<typeof createTopic> {
-    return this.#runNonIdempotent(body, (context) => decideCreateTopic(this.#placementContext(context), body))
+    return this.#runNonIdempotent(body, (context) => {
+      const decide = () => decideCreateTopic(this.#placementContext(context), body)
+      if (!body.isAutomatic) return this.#decideExplicitCreation(body, decide)
+      if (!context.image.topicIds.has(body.name)) this.#refusedTopics.checkAutoCreation(body.name)
+      return decide()
+    })
   }
 
   async createOffsetsTopic({
@@ -66,7 +84,13 @@ export class AdminHandlers {
   }
 
   changeTopic({ body }: Call<typeof changeTopic>): Reply<typeof changeTopic> {
-    return this.#runNonIdempotent(body, (context) => decideChangeTopic(this.#placementContext(context), body))
+    const { change, validateOnly } = body
+    return this.#runNonIdempotent(body, (context) => {
+      const decide = () => decideChangeTopic(this.#placementContext(context), body)
+      return change.type === 'create'
+        ? this.#decideExplicitCreation({ ...change, validateOnly }, decide)
+        : decide()
+    })
   }
 
   deleteTopic({ body }: Call<typeof deleteTopic>): Reply<typeof deleteTopic> {
@@ -88,11 +112,17 @@ export class AdminHandlers {
 
   alterConfigs({ body }: Call<typeof alterConfigs>): Reply<typeof alterConfigs> {
     const { resource, name, changes, validateOnly } = body
-    return this.#runNonIdempotent(body, (context) =>
-      resource === 'broker'
-        ? decideAlterBrokerConfigs(context, { name, changes, validateOnly })
-        : decideAlterTopicConfigs(context, { topic: name, changes, validateOnly }),
-    )
+    return this.#runNonIdempotent(body, (context) => {
+      try {
+        return resource === 'broker'
+          ? decideAlterBrokerConfigs(context, { name, changes, validateOnly })
+          : decideAlterTopicConfigs(context, { topic: name, changes, validateOnly })
+      } catch (thrown) {
+        if (thrown instanceof VltavaError)
+          this.#refusalLog.warn('configs-refused', { resource, name, validateOnly, reason: thrown.message })
+        throw thrown
+      }
+    })
   }
 
   changeReplicaRole({ body }: Call<typeof changeReplicaRole>): Reply<typeof changeReplicaRole> {
@@ -161,6 +191,25 @@ export class AdminHandlers {
     const fromOffset = Math.max(startOffset, Math.min(body.fromOffset, lastOffset + 1))
     const entries = committedLog.read({ fromOffset, maxBytes: body.maxBytes }).map(withoutCredentials)
     return { body: { startOffset, endOffset: lastOffset, fromOffset, entries } }
+  }
+
+  /** Logs a refusal, and keeps the topic from being auto-created without the configs that were asked for. */
+  #decideExplicitCreation<Result>(
+    { name, configs, validateOnly = false }: CreateTopic & { readonly validateOnly?: boolean },
+    decide: () => Result,
+  ): Result {
+    try {
+      const decision = decide()
+      if (!validateOnly) this.#refusedTopics.delete(name)
+      return decision
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError) || thrown.code === 'TOPIC_ALREADY_EXISTS') throw thrown
+      const { code, retriable, message: reason } = thrown
+      if (!retriable) this.#refusalLog.warn('topic-refused', { topic: name, validateOnly, reason })
+      if (configs.length > 0 && !validateOnly && code !== 'INVALID_TOPIC')
+        this.#refusedTopics.add(name, reason)
+      throw thrown
+    }
   }
 
   async #runNonIdempotent<Response>(

@@ -76,6 +76,7 @@ export class Voter {
     const isNewCluster = storedLog.loadedSnapshot === null && storedLog.entries.length === 0
     this.adminHandlers = new AdminHandlers({
       ...parts,
+      clock,
       random,
       brokersExpectedToRegister: (image) =>
         brokersExpectedToRegister(image, { uptimeMs: clock.monotonicMs() - startedAtMs, isNewCluster }),

@@ -60,6 +60,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'producer-ids-allocated':
     case 'groups-enabled':
     case 'journal-enabled':
+    case 'kafka-topics-enabled':
       return
     case 'topic-created':
       assert(draft.topic(record.topicId) === undefined, `topic id ${record.topicId} is used twice`)

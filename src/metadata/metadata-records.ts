@@ -258,6 +258,8 @@ export const metadataRecordSchema = union({
     /** null if the broker has no named listener. */
     listeners: advertisedListenersSchema,
   }),
+  /** Written before the first topic whose name or configs older nodes would mishandle. Locks those nodes out. */
+  'kafka-topics-enabled': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -84,6 +84,12 @@ export const KAFKA_IDLE_MAX_MS = 600_000
 export const KAFKA_WAIT_MAX_MS = 300_000
 /** Concurrent topic auto-creations per broker. Clients retry for the rest. */
 export const KAFKA_AUTO_CREATES_MAX = 100
+/** Topics that the controller keeps from being auto-created after a refused creation: about 10 MB at most. */
+export const REFUSED_TOPICS_MAX = 10_000
+/** How long such a topic is remembered after the last attempt. MirrorMaker tries again every 10 minutes. */
+export const REFUSED_TOPIC_MEMORY_MS = 3_600_000
+/** Log lines about refused configs per 10 seconds. A migration creates its topics in one burst. */
+export const CONFIG_REFUSAL_LINES_MAX = 100
 /** Length of a topic name, as in Kafka. */
 export const TOPIC_NAME_MAX_CHARACTERS = 249
 /** Length of a rack name; the same as for topic names. */

@@ -24,13 +24,20 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'quota-changed' },
   { record: 'journal-enabled' },
   { record: 'listeners-changed' },
+  { record: 'kafka-topics-enabled' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
 export const METADATA_VERSION = METADATA_FORMAT_CHANGES.length
 
 /** Brokers use their journals once the cluster's metadata has reached this version. */
-export const JOURNAL_METADATA_VERSION =
-  METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === 'journal-enabled') + 1
+export const JOURNAL_METADATA_VERSION = versionOfRecord('journal-enabled')
+
+/** From this version on, topics may have every name and config that Kafka allows. */
+export const KAFKA_TOPICS_METADATA_VERSION = versionOfRecord('kafka-topics-enabled')
+
+function versionOfRecord(type: string): number {
+  return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1
+}
 
 export const metadataVersionSchema = integer(0, 1_000)

@@ -3,7 +3,19 @@ import { OFFSETS_TOPIC } from './group-names.ts'
 import type { TopicName } from './ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 
-/** Applies Kafka's rules, and also rejects a leading "__" (internal topics) or "-" (it would read as a CLI option). */
+const KAFKA_INTERNAL_TOPICS = [
+  OFFSETS_TOPIC,
+  '__transaction_state',
+  '__share_group_state',
+  '__cluster_metadata',
+]
+
+/** Whether the name is reserved for a topic that only brokers create and write. */
+export function isInternalTopicName(name: string): boolean {
+  return KAFKA_INTERNAL_TOPICS.includes(name) || name.startsWith('__vltava')
+}
+
+/** Applies Kafka's rules, and also rejects the names of internal topics. */
 export function checkTopicName(name: string): TopicName {
   const problem = topicNameValidationError(name)
   if (problem !== null) throw new VltavaError('INVALID_TOPIC', problem)
@@ -17,8 +29,7 @@ export function topicNameValidationError(name: string): string | null {
     return `Topic name ${shown} has ${name.length} characters; at most ${TOPIC_NAME_MAX_CHARACTERS} are allowed.`
   if (!/^[a-zA-Z0-9._-]+$/.test(name)) return `Topic name ${shown} may hold only a-z A-Z 0-9 . _ and -.`
   if (name === '.' || name === '..') return `Topic name ${shown} is not allowed.`
-  if (name.startsWith('-')) return `Topic name ${shown} must not start with "-".`
-  return name.startsWith('__') ? `Topic name ${shown} is reserved: names with "__" are internal.` : null
+  return isInternalTopicName(name) ? `Topic name ${shown} is reserved for an internal topic.` : null
 }
 
 /** Like `checkTopicName`, but also accepts `__consumer_offsets`. */

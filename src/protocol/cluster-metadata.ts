@@ -45,7 +45,15 @@ const topicMetadataSchema = struct({
   name: text(TOPIC_NAME_MAX_CHARACTERS),
   /** null if `error` is set. */
   topicId: nullable(topicIdSchema),
-  configs: list(struct({ name: text(200), value: text(1_000) }), 100),
+  configs: list(
+    struct({
+      name: text(200),
+      value: text(1_000),
+      /** The value as it was set, if `value` is a lower one that is in effect: `max.message.bytes` above 8 MiB. */
+      configured: withOmittedFallback(nullable(text(1_000)), null),
+    }),
+    100,
+  ),
   partitions: list(partitionMetadataSchema, PARTITIONS_PER_TOPIC_MAX),
 })
 

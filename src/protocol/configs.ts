@@ -1,5 +1,14 @@
 import { metadataOffsetSchema } from '../model/id-schemas.ts'
-import { boolean, integer, list, nullable, oneOf, struct, text } from '../schema/schema.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  struct,
+  text,
+  withOmittedFallback,
+} from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
 const resource = oneOf(['topic', 'broker'])
@@ -34,6 +43,7 @@ export const alterConfigs = defineApi({
     'UNKNOWN_TOPIC_OR_PARTITION',
     'INVALID_TOPIC',
     'INVALID_CONFIG',
+    'UNSUPPORTED_VERSION',
     'INVALID_REQUEST',
     'NOT_CONTROLLER',
     'REQUEST_TIMED_OUT',
@@ -74,6 +84,8 @@ export const describeConfigs = defineApi({
         source: oneOf(['default', 'topic', 'node', 'all-brokers', 'broker']),
         /** Whether a change takes effect without a restart. */
         dynamic: boolean(),
+        /** false for a config of Kafka that is only stored. */
+        hasEffect: withOmittedFallback(boolean(), true),
       }),
       200,
     ),

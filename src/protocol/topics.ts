@@ -1,6 +1,16 @@
 import { metadataOffsetSchema, topicIdSchema } from '../model/id-schemas.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../model/limits.ts'
-import { boolean, integer, list, nullable, struct, text, union, withFallback } from '../schema/schema.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  struct,
+  text,
+  union,
+  withFallback,
+  withOmittedFallback,
+} from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
 /** Allows overlong names, so that they get a specific error instead of a schema error. */
@@ -26,6 +36,8 @@ export const createTopic = defineApi({
     timeoutMs: integer(0, 300_000),
     /** Asynchronous replicas of each partition, in addition to the replication factor. */
     observers: withFallback(int32, 0),
+    /** Set for auto-creation, which fails with INVALID_CONFIG after a request to create the topic with configs has failed. */
+    isAutomatic: withOmittedFallback(boolean(), false),
   }),
   response: struct({
     topicId: topicIdSchema,
@@ -40,6 +52,7 @@ export const createTopic = defineApi({
     'INVALID_PARTITIONS',
     'INVALID_REPLICATION_FACTOR',
     'INVALID_CONFIG',
+    'UNSUPPORTED_VERSION',
     'BROKER_FENCED',
     'NOT_CONTROLLER',
     'REQUEST_TIMED_OUT',

@@ -3,7 +3,7 @@
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
-import { COMPRESSED_BATCHES_MAX } from '../model/limits.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, COMPRESSED_BATCHES_MAX } from '../model/limits.ts'
 import { DECOMPRESSED_MAX_BYTES, decompressRecords } from './batch-compression.ts'
 import {
   ATTRIBUTES_POSITION,
@@ -60,7 +60,9 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
     throw batchError(
       'MESSAGE_TOO_LARGE',
       position,
-      `has ${sizeBytes} bytes; max.message.bytes allows ${maxBytes}. Send smaller batches or raise the setting`,
+      maxBytes < BATCH_ABSOLUTE_MAX_BYTES
+        ? `has ${sizeBytes} bytes; max.message.bytes allows ${maxBytes}. Send smaller batches or raise the setting`
+        : `has ${sizeBytes} bytes; Vltava stores at most ${maxBytes}, however high max.message.bytes is. Send smaller batches`,
     )
   }
   const magic = magicOf(bytes, position)

@@ -464,7 +464,8 @@ export class FakeCluster {
         observers,
       }
     })
-    return { error: null, name, topicId: topic.id, configs: topic.configs, partitions }
+    const configs = topic.configs.map((config) => ({ ...config, configured: null }))
+    return { error: null, name, topicId: topic.id, configs, partitions }
   }
 
   #led(

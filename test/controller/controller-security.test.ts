@@ -67,6 +67,7 @@ describe('SEC-31: the controller serves its peers only', () => {
       replicationFactor: null,
       configs: [],
       observers: 0,
+      isAutomatic: false,
       timeoutMs: 1_000,
     }
     const code = codeOf(client.request(createTopic, request, { timeoutMs: 1_000 }))

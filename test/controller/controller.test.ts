@@ -20,6 +20,7 @@ const ORDERS: RequestOf<typeof createTopic> = {
   replicationFactor: 3,
   configs: [],
   observers: 0,
+  isAutomatic: false,
   timeoutMs: 5_000,
 }
 

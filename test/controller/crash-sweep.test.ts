@@ -59,6 +59,7 @@ describe('RAFT-01: power loss of a voter at any operation of its disk', () => {
         replicationFactor: 3,
         configs: [],
         observers: 0,
+        isAutomatic: false,
         timeoutMs: 5_000,
       })
       await cluster.until('all apply it', () =>
@@ -78,7 +79,14 @@ describe('RAFT-01: power loss of a voter at any operation of its disk', () => {
 })
 
 describe('RAFT-28, RAFT-38, RAFT-40: power loss of a voter while snapshots are installed and made', () => {
-  const request = { partitions: 1, replicationFactor: 1, configs: [], observers: 0, timeoutMs: 5_000 }
+  const request = {
+    partitions: 1,
+    replicationFactor: 1,
+    configs: [],
+    observers: 0,
+    isAutomatic: false,
+    timeoutMs: 5_000,
+  }
 
   it.each([12, 24, 30, 36, 42, 48, 60, 75, 90, 120])(
     'at operation %i of each run -> the same state on all nodes',
@@ -166,6 +174,7 @@ describe('RAFT-34: records that belong together', () => {
       replicationFactor: 1,
       configs: [],
       observers: 0,
+      isAutomatic: false,
       timeoutMs: 5_000,
     }
     await first!.request(createTopic, topic)

@@ -293,4 +293,12 @@ describe('connection', () => {
   })
 })
 
-const topic = { name: 't', partitions: 1, replicationFactor: null, configs: [], observers: 0, timeoutMs: 0 }
+const topic = {
+  name: 't',
+  partitions: 1,
+  replicationFactor: null,
+  configs: [],
+  observers: 0,
+  isAutomatic: false,
+  timeoutMs: 0,
+}

@@ -1,6 +1,7 @@
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import { wireError } from '../../protocol/error-schema.ts'
@@ -14,7 +15,7 @@ function topicMetadata(topic: TopicImage): TopicMetadata {
     error: null,
     name: topic.name,
     topicId: topic.topicId,
-    configs: [...topic.configs].map(([name, value]) => ({ name, value })),
+    configs: [...topic.configs].map(([name, value]) => configMetadata(name, value)),
     partitions: topic.partitions.map((partition) => ({
       partition: partition.partition,
       leader: partition.leader,
@@ -28,6 +29,13 @@ function topicMetadata(topic: TopicImage): TopicMetadata {
       observers: partition.observers,
     })),
   }
+}
+
+/** Producers size their batches by max.message.bytes, so they get the limit that is in effect. */
+function configMetadata(name: string, value: string): TopicMetadata['configs'][number] {
+  return name === 'max.message.bytes' && Number(value) > BATCH_ABSOLUTE_MAX_BYTES
+    ? { name, value: String(BATCH_ABSOLUTE_MAX_BYTES), configured: value }
+    : { name, value, configured: null }
 }
 
 function unknownTopic(name: string): TopicMetadata {

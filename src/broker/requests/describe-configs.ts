@@ -61,6 +61,7 @@ export function topicConfigEntries(configs: ReadonlyMap<string, string>): Respon
       doc: row.inert === undefined ? row.doc : `Has no effect. ${row.doc}`,
       source: isDefault ? 'default' : 'topic',
       dynamic: true,
+      hasEffect: row.inert === undefined,
     }
   })
 }
@@ -78,6 +79,7 @@ function nodeConfigEntry(name: NodeSettingName, { value, source }: ConfigValueWi
     doc: row.doc,
     source,
     dynamic: isDynamicSetting(name),
+    hasEffect: true,
   }
 }
 

@@ -66,7 +66,7 @@ export async function fetchState(admin: Admin, listedTopics: readonly string[]):
       name,
       partitions: partitions.length,
       replicaCounts: distinctReplicaCounts(partitions.map((one) => settle(name, one))),
-      configs: toConfigMap(configs),
+      configs: new Map(configs.map((config) => [config.name, config.configured ?? config.value])),
     })),
     mayHideTopics: metadata.hidesTopics || !permissions.cluster.includes('describe'),
     brokerSettings,

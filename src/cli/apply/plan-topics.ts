@@ -1,3 +1,4 @@
+import { operand } from '../../base/printable.ts'
 import { hasDeadLetterPrefix } from '../../client/dead-letters/dead-letter-names.ts'
 import { REPLICATION_FACTOR_DEFAULT } from '../../metadata/decisions/decide-create-topic.ts'
 import type { AclOperation } from '../../model/acls.ts'
@@ -197,7 +198,7 @@ class TopicPlanner {
     if (matching.some((counts) => (observers?.value ?? counts.observers) === counts.observers)) {
       if (replicaCounts.length > 1 && (replicationFactor ?? observers) !== null)
         this.#plan.warnings.push(
-          `Only some partitions of ${name} have the replicas that the file says; see vltava topic describe ${name}.`,
+          `Only some partitions of ${name} have the replicas that the file says; see vltava topic describe ${operand(name)}.`,
         )
       return true
     }

@@ -1,5 +1,7 @@
 // The produce, latency and consume benchmarks. They update a BenchStats, so partial results survive an error or Ctrl-C.
+
 import { setTimeout as delay } from 'node:timers/promises'
+import { operand } from '../../base/printable.ts'
 import type { OnSettled } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { Producer } from '../../client/producer/producer.ts'
@@ -68,7 +70,7 @@ export async function runLatency(
     while (stats.records < acknowledged && !consumer.isClosed) {
       if (performance.now() - activeMs >= idleTimeoutMs) {
         stats.failed = acknowledged - stats.records
-        const detail = `${plural(stats.failed, 'record')} did not reach the consumer within ${idleTimeoutMs / 1_000} s. See "vltava topic describe ${run.topic}".`
+        const detail = `${plural(stats.failed, 'record')} did not reach the consumer within ${idleTimeoutMs / 1_000} s. See "vltava topic describe ${operand(run.topic)}".`
         throw new VltavaError('REQUEST_TIMED_OUT', detail)
       }
       await delay(1)

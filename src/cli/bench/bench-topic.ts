@@ -1,4 +1,5 @@
 // Creates or validates the benchmark's topic, so that a mistyped name cannot flood a topic that is in use.
+import { operand } from '../../base/printable.ts'
 import type { Admin } from '../../client/admin/admin.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
@@ -31,7 +32,7 @@ export async function prepareTopic(admin: Admin, spec: TopicSpec): Promise<Topic
   const topic = await admin.describeTopic(name)
   for (const { partition, logStartOffset, logEndOffset } of spec.allowNonEmpty ? [] : topic.partitions) {
     if (logStartOffset === null || logEndOffset === null) {
-      const detail = `${name}/${partition} may hold records: its leader does not respond. See "vltava topic describe ${name}".`
+      const detail = `${name}/${partition} may hold records: its leader does not respond. See "vltava topic describe ${operand(name)}".`
       throw new VltavaError('LEADER_NOT_AVAILABLE', detail)
     }
     if (logEndOffset > logStartOffset) {

@@ -1,6 +1,8 @@
 // vltava bench produce | consume | latency: benchmarks any cluster through the public client.
+
 import { setMaxListeners } from 'node:events'
 import type { Command } from 'commander'
+import { operand } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { Producer } from '../../client/producer/producer.ts'
@@ -154,7 +156,9 @@ function benchConsume(call: BenchCommand<BenchOptions>): Promise<number> {
         ({ highWatermark, logStartOffset }) => highWatermark !== null && highWatermark === logStartOffset,
       )
     )
-      throw new UsageError(`topic ${topic} holds no records; fill it with "vltava bench produce ${topic}"`)
+      throw new UsageError(
+        `topic ${topic} holds no records; fill it with "vltava bench produce ${operand(topic)}"`,
+      )
     return runBenchmark(call, {
       settings: { benchmark: 'consume', topic, partitions: partitions.length },
       completionLabel: 'read',

@@ -231,7 +231,7 @@ export class Admin {
     try {
       const { metadataOffset, topicId, partitions, replicationFactor } = await sendMutation(calls, {
         api: createTopic,
-        request: { ...topic, configs: configEntries },
+        request: { ...topic, configs: configEntries, isAutomatic: false },
         deadlineMs,
         alreadyDoneError: 'TOPIC_ALREADY_EXISTS',
       })

@@ -46,6 +46,8 @@ export interface ConfigDescription {
   readonly source: 'default' | 'topic' | 'node' | 'all-brokers' | 'broker'
   /** Whether a change applies without a restart. */
   readonly dynamic: boolean
+  /** `false` for a config of Kafka that is stored and reported, but changes nothing. */
+  readonly hasEffect?: boolean
 }
 
 type AlterConfigsRequest = Omit<RequestOf<typeof alterConfigs>, 'timeoutMs'> & TimeoutOptions

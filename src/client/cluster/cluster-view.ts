@@ -3,6 +3,7 @@
 // Brokers can lag, so a response may be older than the cache. Each topic and the broker list remember their metadata offset and
 // ignore older responses. Pushed notifications cover only some partitions, so they are compared by leader epoch. A partition's
 // leader epoch never decreases.
+import { operand } from '../../base/printable.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type {
   ClusterId,
@@ -125,7 +126,7 @@ export function unknownTopicError(
   if (nowMs - sinceMs < waitMs) return null
   return new VltavaError(
     'UNKNOWN_TOPIC_OR_PARTITION',
-    `Topic "${name}" does not exist. Check the name, or create it with: vltava topic create ${name}`,
+    `Topic "${name}" does not exist. Check the name, or create it with: vltava topic create ${operand(name)}`,
   )
 }
 
@@ -315,14 +316,16 @@ function toTopicView(
         ? { ...partition, leader: before.leader, leaderEpoch: before.leaderEpoch }
         : partition
     })
-  const configs = new Map(response.configs.map(({ name, value }) => [name, value]))
+  const configs = new Map(response.configs.map(({ name, value, configured }) => [name, configured ?? value]))
   return {
     name: response.name,
     topicId: response.topicId!,
     partitions,
     available: availablePartitions(partitions),
     configs,
-    maxMessageBytes: parseMaxMessageBytes(configs),
+    maxMessageBytes: parseMaxMessageBytes(
+      response.configs.find(({ name }) => name === 'max.message.bytes')?.value,
+    ),
     isCompacted: configs.get('cleanup.policy')?.includes('compact') ?? false,
     metadataOffset,
     refreshedAtMs: nowMs,
@@ -334,7 +337,7 @@ function availablePartitions(partitions: readonly PartitionView[]): readonly Par
 }
 
 /** Brokers send only overridden configs. An invalid value can be ignored, because the broker checks each batch anyway. */
-function parseMaxMessageBytes(configs: ReadonlyMap<string, string>): number {
-  const value = Number(configs.get('max.message.bytes') ?? Number.NaN)
+function parseMaxMessageBytes(text: string | undefined): number {
+  const value = Number(text)
   return Number.isSafeInteger(value) && value > 0 ? value : MAX_MESSAGE_BYTES_DEFAULT
 }

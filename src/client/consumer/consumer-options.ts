@@ -1,7 +1,7 @@
 import { isRegExp } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
-import { checkTopicName } from '../../model/topic-name.ts'
+import { checkTopicName, isInternalTopicName } from '../../model/topic-name.ts'
 import {
   booleanOption,
   integerOption,
@@ -102,6 +102,6 @@ export function resolveConsumerOptions(given: ConsumerOptions): ResolvedConsumer
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   // Unlike producers, consumers may use internal topics.
-  if (!requireTopicName(topic, 'consumer').startsWith('__')) checkTopicName(topic)
+  if (!isInternalTopicName(requireTopicName(topic, 'consumer'))) checkTopicName(topic)
   return { topic, ...resolveOptions(CONSUMER_OPTIONS, rest, CONSUMER_SIGNATURE) }
 }

@@ -2,8 +2,10 @@
 // rounds, and commits after each page, never past a letter whose copy is unacknowledged.
 // A round holds each key at most once, and the next round starts only if all its sends succeeded. So no letter overtakes an
 // earlier one with its key, even if that one fails or is sent again compressed.
+
 import { deferred } from '../../base/async/deferred.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
+import { operand, withOptions } from '../../base/printable.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { REPLAY_REPORTED_RECORDS_MAX } from '../../model/limits.ts'
@@ -233,7 +235,8 @@ export class ReplayRun {
 
   #failAt({ topic, partition, offset }: DeadLetter, thrown: unknown): void {
     const cause = toVltavaError(thrown)
-    const detail = `The dead letter at offset ${offset} of partition ${partition} in "${topic}" was not replayed, and stays pending. ${cause.message} To give it up: "vltava dlq skip ${topic} --letter ${partition}/${offset}".`
+    const skip = withOptions(`dlq skip ${operand(topic)}`, ` --letter ${partition}/${offset}`)
+    const detail = `The dead letter at offset ${offset} of partition ${partition} in "${topic}" was not replayed, and stays pending. ${cause.message} To give it up: "vltava ${skip}".`
     const { code, definite } = cause
     this.#failure ??=
       code === 'ABORTED' || code === 'CLOSED' ? cause : new VltavaError(code, detail, { cause, definite })

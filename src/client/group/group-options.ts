@@ -3,7 +3,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { ASSIGNORS, checkGroupId, GROUP_NAME_PATTERN } from '../../model/group-names.ts'
 import type { Offset } from '../../model/ids.ts'
 import { GROUP_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
-import { checkTopicName } from '../../model/topic-name.ts'
+import { checkTopicName, isInternalTopicName } from '../../model/topic-name.ts'
 import { isStartPosition, type StartPosition } from '../cluster/start-position.ts'
 import {
   booleanOption,
@@ -140,7 +140,7 @@ export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupO
   const topics = selectors.filter((one) => typeof one === 'string')
   // Matching writes to `lastIndex`, so use copies of the caller's objects.
   const topicPatterns = selectors.filter(isRegExp).map((pattern) => new RegExp(pattern))
-  for (const topic of topics) if (!topic.startsWith('__')) checkTopicName(topic)
+  for (const topic of topics) if (!isInternalTopicName(topic)) checkTopicName(topic)
   const options = resolveOptions(GROUP_OPTIONS, rest, CONSUMER_SIGNATURE)
   const [memberOption] =
     Object.entries(rest).find(([name, value]) => name in MEMBER_OPTIONS && value !== undefined) ?? []

@@ -1,7 +1,9 @@
 // Tracks a consumer's topics in the metadata: which match its patterns, which are missing, and which partitions were created
 // after the consumer started. A named topic that does not exist is an error; a matched one just leaves the subscription.
+
 import { VltavaError } from '../../model/errors.ts'
 import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { StartPosition } from '../cluster/start-position.ts'
@@ -81,7 +83,7 @@ export class TopicWatcher {
 
   /** Whether the patterns select a topic of this name, which need not exist. A named topic does not count as a match. */
   isMatch(topic: string): boolean {
-    if (topic.startsWith('__') || this.isNamed(topic) || this.#excludedTopics.has(topic)) return false
+    if (isInternalTopicName(topic) || this.isNamed(topic) || this.#excludedTopics.has(topic)) return false
     // Unlike `test`, `search` keeps no state between calls if the pattern has the flag g or y.
     return this.#context.options.topicPatterns.some((pattern) => topic.search(pattern) >= 0)
   }

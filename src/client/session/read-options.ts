@@ -3,7 +3,7 @@ import { isDate, isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, READ_RECORDS_MAX } from '../../model/limits.ts'
-import { checkTopicName } from '../../model/topic-name.ts'
+import { checkTopicName, isInternalTopicName } from '../../model/topic-name.ts'
 import { isStartPosition, type StartPosition, toEpochPosition } from '../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
@@ -80,7 +80,7 @@ export type ResolvedReadOptions = ResolvedOptions<typeof READ_OPTIONS> & {
 
 export function resolveReadOptions(given: ReadOptions): ResolvedReadOptions {
   const { topic, ...rest } = requireObject(given, READ_SIGNATURE)
-  if (!requireTopicName(topic, 'read').startsWith('__')) checkTopicName(topic)
+  if (!isInternalTopicName(requireTopicName(topic, 'read'))) checkTopicName(topic)
   const options = resolveOptions(READ_OPTIONS, rest, READ_SIGNATURE)
   const { partition, key, readFrom, maxWaitMs } = options
   if (partition !== null && key !== null)

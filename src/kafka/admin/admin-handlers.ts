@@ -1,3 +1,4 @@
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {
@@ -28,6 +29,7 @@ import {
   describeUserScramCredentialsApi,
 } from '../../kafka-wire/apis/users.ts'
 import type { KafkaApi, RequestOf } from '../../kafka-wire/codec/api.ts'
+import { CONFIG_REFUSAL_LINES_MAX } from '../../model/limits.ts'
 import type { KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { handleCreateAcls, handleDeleteAcls, handleDescribeAcls } from './acls.ts'
 import { handleDescribeCluster, handleDescribeQuorum, handleDescribeTopicPartitions } from './cluster.ts'
@@ -54,7 +56,8 @@ export function addAdminHandlers(router: KafkaRouter, broker: BrokerServices): v
   add(deleteRecordsApi, handleDeleteRecords)
   add(describeConfigsApi, handleDescribeConfigs)
   add(alterConfigsApi, handleAlterConfigs)
-  add(incrementalAlterConfigsApi, handleIncrementalAlterConfigs)
+  const refusalLog = new RateLimitedLog(broker.environment, CONFIG_REFUSAL_LINES_MAX)
+  add(incrementalAlterConfigsApi, (_, request) => handleIncrementalAlterConfigs(broker, request, refusalLog))
   add(electLeadersApi, handleElectLeaders)
   add(alterPartitionReassignmentsApi, handleAlterReassignments)
   add(listPartitionReassignmentsApi, handleListReassignments)

@@ -5,6 +5,7 @@ import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeConfigs } from '../../protocol/configs.ts'
+import { toTopicConfigChanges } from './topic-config-changes.ts'
 
 export type Resource = 'topic' | 'broker'
 type NativeConfig = ResponseOf<typeof describeConfigs>['configs'][number]
@@ -28,22 +29,19 @@ const CONFIG_TYPE_CODES = { boolean: 1, string: 2, int: 3, long: 5, double: 6, l
 const KAFKA_NO_LIMIT = '9223372036854775807'
 const NATIVE_NO_LIMIT = String(Number.MAX_SAFE_INTEGER)
 
-/** A Kafka config that clients send but Vltava lacks. It is reported with a fixed value and never stored. */
+/** A broker config of Kafka that clients send but Vltava lacks. It is reported with a fixed value and never stored. */
 interface FixedValueConfig {
   readonly type: keyof typeof CONFIG_TYPE_CODES
   readonly value: string
   readonly doc: string
 }
 
-const FIXED_VALUE_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, FixedValueConfig>>>> = {
-  topic: {},
-  broker: {
-    // kafka-reassign-partitions --verify deletes this config.
-    'replica.alter.log.dirs.io.max.bytes.per.second': {
-      type: 'long',
-      value: KAFKA_NO_LIMIT,
-      doc: 'A broker has one data directory.',
-    },
+const FIXED_BROKER_CONFIGS: Readonly<Record<string, FixedValueConfig>> = {
+  // kafka-reassign-partitions --verify deletes this config.
+  'replica.alter.log.dirs.io.max.bytes.per.second': {
+    type: 'long',
+    value: KAFKA_NO_LIMIT,
+    doc: 'A broker has one data directory.',
   },
 }
 
@@ -53,7 +51,7 @@ const NATIVE_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, TopicSet
 }
 
 export function toKafkaConfigs(resource: Resource, native: readonly NativeConfig[]): KafkaConfig[] {
-  const fixed = Object.entries(FIXED_VALUE_CONFIGS[resource]).map(
+  const fixed = Object.entries(resource === 'broker' ? FIXED_BROKER_CONFIGS : {}).map(
     ([name, { value, doc }]) =>
       ({ name, value, defaultValue: value, doc, source: 'default', dynamic: false }) as const,
   )
@@ -84,7 +82,7 @@ export function isList({ configType }: KafkaConfig): boolean {
 
 function configTypeName(resource: Resource, name: string): keyof typeof CONFIG_TYPE_CODES {
   const spec = NATIVE_CONFIGS[resource][name]
-  if (spec === undefined) return FIXED_VALUE_CONFIGS[resource][name]!.type
+  if (spec === undefined) return FIXED_BROKER_CONFIGS[name]!.type
   switch (spec.type) {
     case 'integer':
       return spec.max < 2 ** 31 ? 'int' : 'long'
@@ -108,12 +106,13 @@ export function toNativeConfigChanges<Change extends ConfigChange>(
   resource: Resource,
   changes: readonly Change[],
 ): Change[] {
+  if (resource === 'topic') return toTopicConfigChanges(changes)
   return changes.flatMap((change) => {
     const { name } = change
     const value = change.value?.trim()
-    if (!Object.hasOwn(FIXED_VALUE_CONFIGS[resource], name))
+    if (!Object.hasOwn(FIXED_BROKER_CONFIGS, name))
       return [exceedsSafeInteger(value) ? { ...change, value: NATIVE_NO_LIMIT } : change]
-    const fixed = FIXED_VALUE_CONFIGS[resource][name]!
+    const fixed = FIXED_BROKER_CONFIGS[name]!
     if (value === undefined || value.toLowerCase() === fixed.value.toLowerCase()) return []
     throw new VltavaError(
       'INVALID_CONFIG',

@@ -1,3 +1,5 @@
+import { messageWithCauses } from '../../base/error-causes.ts'
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { splitList } from '../../base/text-list.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
@@ -24,6 +26,7 @@ import {
 } from './config-mapping.ts'
 import { groupBy, processEntries } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
+import { withOlderControllerFallback } from './topic-config-changes.ts'
 
 export const RESOURCE_TYPES = { topic: 2, broker: 4 } as const
 const OPERATION_CODES = { set: 0, delete: 1, append: 2, subtract: 3 } as const
@@ -70,7 +73,9 @@ export async function handleAlterConfigs(
     for (const name of resource === 'topic' ? Object.keys(TOPIC_SETTINGS) : DYNAMIC_SETTING_NAMES) {
       if (!changes.some((change) => change.name === name)) changes.push({ name, value: null })
     }
-    return forward(alterConfigs, { resource, name: entry.resourceName, changes, validateOnly })
+    return withOlderControllerFallback(changes, (known) =>
+      forward(alterConfigs, { resource, name: entry.resourceName, changes: known, validateOnly }),
+    )
   })
   return { responses }
 }
@@ -78,20 +83,30 @@ export async function handleAlterConfigs(
 export async function handleIncrementalAlterConfigs(
   broker: BrokerServices,
   { resources, validateOnly }: RequestOf<typeof incrementalAlterConfigsApi>,
+  refusalLog: RateLimitedLog,
 ): Promise<ResponseOf<typeof incrementalAlterConfigsApi>> {
   const forward = controllerForwarder(broker)
   const responses = await processEntries(resources, resourceIdentity, async (entry) => {
     const resource = resourceKind(entry)
     const { resourceName: name, configs } = entry
-    if (new Set(configs.map((config) => config.name)).size < configs.length) {
-      throw new VltavaError('INVALID_REQUEST', 'A setting is changed twice; change it once.')
+    let changes: ConfigChange[]
+    try {
+      if (new Set(configs.map((config) => config.name)).size < configs.length)
+        throw new VltavaError('INVALID_REQUEST', 'A setting is changed twice; change it once.')
+      changes = toNativeConfigChanges(
+        resource,
+        configs.map((config) => toConfigChange(broker, entry, config)),
+      )
+    } catch (thrown) {
+      // The controller logs the refusals of the requests that reach it.
+      const reason = messageWithCauses(thrown).slice(0, 500)
+      refusalLog.warn('configs-refused', { resource, name: name.slice(0, 250), validateOnly, reason })
+      throw thrown
     }
-    const changes = toNativeConfigChanges(
-      resource,
-      configs.map((config) => toConfigChange(broker, entry, config)),
-    )
-    if (changes.length > 0) await forward(alterConfigs, { resource, name, changes, validateOnly })
-    else if (resource === 'topic') topicNamed(broker.newestImage, name)
+    await withOlderControllerFallback(changes, async (known) => {
+      if (known.length > 0) await forward(alterConfigs, { resource, name, changes: known, validateOnly })
+      else if (resource === 'topic') topicNamed(broker.newestImage, name)
+    })
     return {}
   })
   return { responses }

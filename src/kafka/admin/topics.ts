@@ -13,9 +13,10 @@ import { checkTopicConfigs } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
-import { requireValue, toKafkaConfigs, toNativeConfigChanges } from './config-mapping.ts'
+import { toKafkaConfigs } from './config-mapping.ts'
 import { groupRowsByTopic, processEntries, processPartitions, requirePartition } from './entries.ts'
 import { controllerForwarder, effectiveTimeout } from './forward.ts'
+import { toTopicConfigChanges, withOlderControllerFallback } from './topic-config-changes.ts'
 
 /** Kafka's -1: the default partition count or replication factor, or in DeleteRecords the high watermark. */
 const KAFKA_UNSET_VALUE = -1
@@ -37,11 +38,16 @@ export async function handleCreateTopics(
         assignments?.length ??
         (numPartitions === KAFKA_UNSET_VALUE ? broker.settings.defaultPartitions : numPartitions)
       const replicationFactor = topic.replicationFactor === KAFKA_UNSET_VALUE ? null : topic.replicationFactor
-      const configs = toNativeConfigChanges('topic', topic.configs.map(requireValue))
-      const { created } = await forward(changeTopic, {
-        change: { type: 'create', name, partitions, replicationFactor, configs, assignments },
-        validateOnly,
-      })
+      // No config allows the value "null", so the controller refuses it like any other.
+      const configs = toTopicConfigChanges(
+        topic.configs.map((one) => ({ name: one.name, value: one.value ?? 'null' })),
+      )
+      const { created } = await withOlderControllerFallback(configs, (known) =>
+        forward(changeTopic, {
+          change: { type: 'create', name, partitions, replicationFactor, configs: known, assignments },
+          validateOnly,
+        }),
+      )
       return {
         topicId: validateOnly ? NO_UUID : created?.topicId,
         numPartitions: partitions,

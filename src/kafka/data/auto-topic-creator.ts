@@ -32,7 +32,7 @@ export class AutoTopicCreator {
 
   async #create(name: string): Promise<number> {
     const partitions = this.#broker.settings.defaultPartitions
-    const defaults = { replicationFactor: null, configs: [], observers: 0 }
+    const defaults = { replicationFactor: null, configs: [], observers: 0, isAutomatic: true }
     try {
       await this.#broker.forward(createTopic, { name, partitions, ...defaults, timeoutMs: CREATE_TIMEOUT_MS })
     } catch (thrown) {
@@ -40,6 +40,8 @@ export class AutoTopicCreator {
       if (!thrown.retriable && thrown.code !== 'TOPIC_ALREADY_EXISTS') {
         // Log the reason, because Metadata has no error message field.
         this.#warnings.warn('topic-not-made', { topic: name, reason: messageWithCauses(thrown) })
+        // As without auto-creation, the client waits until the topic exists.
+        if (thrown.code === 'INVALID_CONFIG') return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
         return toKafkaError(thrown, 'admin').errorCode
       }
     }

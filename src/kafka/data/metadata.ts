@@ -4,7 +4,7 @@ import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { NO_UUID } from '../../kafka-wire/codec/types.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
-import { topicNameValidationError } from '../../model/topic-name.ts'
+import { isInternalTopicName, topicNameValidationError } from '../../model/topic-name.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
@@ -65,7 +65,7 @@ function listsNodeAsLeader({ topics = [] }: Response, nodeId: number): boolean {
 export function errorIfMissing(broker: BrokerServices, name: string, mayCreate: boolean): number | null {
   if (broker.newestImage.topicIds.has(name)) return KAFKA_ERRORS.LEADER_NOT_AVAILABLE
   // Tools probe for Kafka's internal topics; report those as unknown, not invalid.
-  if (name === OFFSETS_TOPIC || (!mayCreate && name.startsWith('__')))
+  if (name === OFFSETS_TOPIC || (!mayCreate && isInternalTopicName(name)))
     return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
   if (topicNameValidationError(name) !== null) return KAFKA_ERRORS.INVALID_TOPIC
   return mayCreate ? null : KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION

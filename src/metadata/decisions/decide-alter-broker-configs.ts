@@ -53,9 +53,7 @@ function parseNodeId(image: ClusterImage, name: string): NodeId | null {
 
 function changedConfigs(before: ConfigMap, changes: readonly ConfigChange[]): ConfigMap {
   const after = new Map(before)
-  // A stored config can always be deleted, even if this release does not know its name.
-  const known = (name: string): string => (before.has(name) ? name : checkedDynamicName(name))
-  checkDistinctNames(changes.map(({ name }) => known(name)))
+  checkDistinctNames(changes.map(({ name }) => name))
   for (const { name, value } of changes) {
     if (value === null) after.delete(name)
     else after.set(name, checkedDynamicValue(checkedDynamicName(name), value))

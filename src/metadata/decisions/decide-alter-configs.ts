@@ -3,6 +3,7 @@
 // A change of the effective min.insync.replicas always bumps the partition epoch, because an AlterPartition response may overtake
 // the metadata. A leader that combined that response with the old minimum could commit with too few replicas, while the
 // controller already keeps the removed ones in the ELR. The same applies to flush.messages and the `synced` (fsynced) flag.
+import { printableLine } from '../../base/printable.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
@@ -17,12 +18,12 @@ import {
 } from '../partition-change.ts'
 import {
   type ConfigMap,
-  checkTopicConfigs,
+  checkTopicConfigValue,
   flushMessagesOf,
-  knownTopicSetting,
   toConfigList,
   topicConfigOf,
 } from '../settings/topic-configs.ts'
+import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
 import {
   causeOf,
   type Decision,
@@ -51,9 +52,11 @@ export function decideAlterTopicConfigs(
   const configs = changedConfigs(topic.configs, request.changes)
   if (topic.name === OFFSETS_TOPIC) checkOffsetsTopicConfigs(topic.configs, configs)
   const detail = describeChanges(topic.configs, configs, 'the default')
+  const enabling = enableKafkaTopicsRecords(context, { configs })
   if (detail === '' || request.validateOnly) return decisionOf(context, [])
   const cause = causeOf(context, 'configs-changed', `an operator changed ${detail}`)
   const records: MetadataRecord[] = [
+    ...enabling,
     { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(configs), cause },
   ]
   const after = { ...topic, configs }
@@ -79,16 +82,11 @@ function checkOffsetsTopicConfigs(before: ConfigMap, after: ConfigMap): void {
 }
 
 function changedConfigs(before: ConfigMap, changes: readonly ConfigChange[]): ConfigMap {
-  const names = changes.map(({ name }) => knownTopicSetting(name))
-  checkDistinctNames(names)
-  const checked = checkTopicConfigs(
-    changes.flatMap(({ name, value }) => (value === null ? [] : [{ name, value }])),
-  )
+  checkDistinctNames(changes.map(({ name }) => name))
   const after = new Map(before)
-  for (const name of names) {
-    const value = checked.get(name)
-    if (value === undefined) after.delete(name)
-    else after.set(name, value)
+  for (const { name, value } of changes) {
+    if (value === null) after.delete(name)
+    else after.set(name, checkTopicConfigValue(name, value))
   }
   return after
 }
@@ -97,7 +95,7 @@ export function checkDistinctNames(names: readonly string[]): void {
   if (names.length === 0) throw new VltavaError('INVALID_CONFIG', 'Name at least one setting to change.')
   const duplicate = names.find((name, i) => names.indexOf(name) !== i)
   if (duplicate !== undefined)
-    throw new VltavaError('INVALID_CONFIG', `${duplicate} is changed twice; change it once.`)
+    throw new VltavaError('INVALID_CONFIG', `${printableLine(duplicate)} is changed twice; change it once.`)
 }
 
 /** Describes the changed configs for the metadata log; empty if there are none. `unset` is shown for a missing value. */

@@ -17,6 +17,7 @@ import {
   toConfigList,
   topicConfigOf,
 } from '../settings/topic-configs.ts'
+import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 const TOPIC_ID_BYTES = 16
@@ -50,7 +51,9 @@ export interface PlacementContext extends DecisionContext {
 
 export function decideCreateTopic(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
   checkTopicName(request.name)
-  return createWithoutNameCheck(context, request)
+  const { records, response } = createWithoutNameCheck(context, request)
+  const topic = { name: request.name, configs: checkTopicConfigs(request.configs) }
+  return { records: [...enableKafkaTopicsRecords(context, topic), ...records], response }
 }
 
 /** For internal topics, whose names `decideCreateTopic` rejects. */

@@ -1,5 +1,6 @@
 // The topic configs of Kafka that are stored and reported, but change nothing here. They are rows of TOPIC_SETTINGS.
-import { INT32_MAX, NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
+import { INT32_MAX } from '../../model/id-schemas.ts'
+import { NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
 
 const BOOLEAN = { type: 'choice', values: ['true', 'false'] } as const
 /** kafka-reassign-partitions sets these configs, and later removes them. */

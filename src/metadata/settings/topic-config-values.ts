@@ -48,7 +48,6 @@ export type TopicSetting = IntegerSetting | RatioSetting | ChoiceSetting | TextS
 
 /** Stands for Kafka's Long.MAX_VALUE, and for every other int64 that a number cannot hold. */
 export const NO_LIMIT = Number.MAX_SAFE_INTEGER
-export const INT32_MAX = 2 ** 31 - 1
 /** The longest value that the metadata log and the native protocol carry. */
 export const CONFIG_VALUE_MAX_CHARACTERS = 1_000
 

@@ -1,15 +1,11 @@
 // Every topic config, with Kafka's names, and Kafka's defaults where those are safe. Validation and documentation are generated
 // from this table.
+
 import { VltavaError } from '../../model/errors.ts'
+import { INT32_MAX } from '../../model/id-schemas.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
 import { INERT_TOPIC_SETTINGS } from './inert-topic-configs.ts'
-import {
-  allowedValues,
-  canonicalValue,
-  INT32_MAX,
-  NO_LIMIT,
-  type TopicSetting,
-} from './topic-config-values.ts'
+import { allowedValues, canonicalValue, NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
 
 const DAY_MS = 86_400_000
 /** Smaller segments would exhaust the file descriptors, because each needs three files. */

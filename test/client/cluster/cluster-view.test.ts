@@ -83,7 +83,7 @@ describe('cluster view', () => {
             [1, 0],
             [null, 3],
           ]),
-          configs: [{ name: 'max.message.bytes', value: '500' }],
+          configs: [{ name: 'max.message.bytes', value: '500', configured: null }],
         },
       ]),
       7,

@@ -1,5 +1,5 @@
 // The conditions and the advice that `admin.cluster.health` and the console's alerts have in common.
-import { printableLine, shellQuote } from '../../../base/printable.ts'
+import { operand, printableLine, shellQuote } from '../../../base/printable.ts'
 import type { TopicHealth } from '../cluster-summary-admin.ts'
 
 export const NO_CONTROLLER_ADVICE =
@@ -53,7 +53,7 @@ export function partitionFindings(topics: readonly TopicCounts[]): readonly Part
   return kinds.flatMap(([field, words, advice]) => {
     const example = topics.findLast((topic) => topic[field] > 0)
     if (example === undefined) return []
-    const command = `explain ${example.name}/${example.worstPartition}`
+    const command = `explain ${operand(example.name)}/${example.worstPartition}`
     return [{ field, words, advice, command, count: sumField(topics, field) }]
   })
 }
