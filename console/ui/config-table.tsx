@@ -18,7 +18,20 @@ import { type Column, Table } from './table.tsx'
 type Save = (name: string, value: string | null) => Promise<unknown>
 
 const COLUMNS: readonly Column<ConfigDescription>[] = [
-  { title: 'Setting', cell: ({ name }) => <code class="name">{name}</code> },
+  {
+    title: 'Setting',
+    cell: ({ name, hasEffect }) => (
+      <>
+        <code class="name">{name}</code>
+        {hasEffect === false && (
+          <>
+            {' '}
+            <Badge tone="plain">no effect</Badge>
+          </>
+        )}
+      </>
+    ),
+  },
   {
     title: 'Value',
     cell: ({ name, value }) => <span class="name">{printableLine(configText(name, value)) || '–'}</span>,

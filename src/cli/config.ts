@@ -16,6 +16,7 @@ import {
   UsageError,
 } from './terminal/terminal.ts'
 import { collectRepeatedOption, parseId, parsePair } from './terminal/text-options.ts'
+import { noteIneffectiveConfigs } from './topics/config-notes.ts'
 
 /** Selects the topic or brokers whose configs are meant. Exactly one of these three options must be given. */
 interface ResourceOptions extends CommonOptions {
@@ -132,9 +133,10 @@ export function configRows(
   { isForPeople = false } = {},
 ): string[][] {
   const isBroker = resource.kind === 'broker'
-  const rows = configs.map(({ name, value, source, dynamic }) => [
+  const rows = configs.map(({ name, value, source, dynamic, hasEffect }) => [
     name,
-    (isForPeople ? configText(name, value) : value) || '-',
+    ((isForPeople ? configText(name, value) : value) || '-') +
+      (isForPeople && hasEffect === false ? ' (no effect)' : ''),
     source,
     ...(isBroker ? [dynamic ? 'yes' : 'no'] : []),
   ])
@@ -175,6 +177,7 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
       terminal,
       validateOnly ? 'The change would be taken.' : `Changed the settings of ${resourceName(resource)}.`,
     )
+  if (resource.kind === 'topic') noteIneffectiveConfigs(terminal, change)
   return EXIT.done
 }
 

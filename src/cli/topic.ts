@@ -28,6 +28,7 @@ import {
   parseInteger,
   parseOptionalInteger,
 } from './terminal/text-options.ts'
+import { noteIneffectiveConfigs } from './topics/config-notes.ts'
 import { changeEachTopic, oneTopicName, type TopicOption, topicNames } from './topics/topic-batch.ts'
 import { type ListOptions, listTopics } from './topics/topic-list.ts'
 
@@ -207,6 +208,7 @@ async function alter(name: string, options: AlterOptions, terminal: Terminal): P
     if (change !== null) {
       await admin.alterConfigs(change)
       printToStderr(terminal, `Changed the configs of ${name}.`)
+      noteIneffectiveConfigs(terminal, change)
     }
   })
   return EXIT.done
@@ -236,6 +238,7 @@ async function create(names: readonly string[], options: CreateOptions, terminal
         )
       }
     })
+    noteIneffectiveConfigs(terminal, { set: configs })
     const offline = json ? [] : await fencedReplicaBrokers(admin, replicasCount)
     if (offline.length > 0) {
       printToStderr(

@@ -1,7 +1,7 @@
 // The text that `vltava apply` shows for a plan.
 import { unreachable } from '../../base/assert.ts'
 import { printableLine } from '../../base/printable.ts'
-import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
+import { TOPIC_SETTINGS, topicSettingOf } from '../../metadata/settings/topic-configs.ts'
 import { ACL_WILDCARD, type Acl } from '../../model/acls.ts'
 import { QUOTA_ENTITY_FIELDS, type QuotaEntity } from '../../model/quotas.ts'
 import { formatCount, plural } from '../terminal/output.ts'
@@ -53,14 +53,14 @@ export function changeLines(change: Change): readonly string[] {
     case 'create-topic':
       return [
         `+ topic ${change.topic}: ${plural(change.partitions, 'partition')}, ${describeReplicaCounts(change)}`,
-        ...change.configs.map(({ name, to }) => `    ${name}: ${configText(name, to!)}`),
+        ...change.configs.map(({ name, to }) => `    ${name}: ${topicConfigText(name, to!)}`),
       ]
     case 'add-partitions':
       return [`~ topic ${change.topic}: ${change.from} -> ${plural(change.to, 'partition')}`]
     case 'alter-configs':
       return [
         `~ topic ${change.topic}`,
-        ...change.configs.map((config) => valueLine(config, configText, DEFAULTS.get(config.name))),
+        ...change.configs.map((config) => valueLine(config, topicConfigText, DEFAULTS.get(config.name))),
       ]
     case 'delete-topic':
       return [`- topic ${change.topic}`]
@@ -73,6 +73,10 @@ export function changeLines(change: Change): readonly string[] {
     default:
       return unreachable(change)
   }
+}
+
+function topicConfigText(name: string, value: string): string {
+  return `${configText(name, value) || '""'}${topicSettingOf(name)?.inert === undefined ? '' : ' (no effect)'}`
 }
 
 function valueLine<Value>(

@@ -6,7 +6,11 @@ import {
   DYNAMIC_SETTING_NAMES,
   isNodeSetting,
 } from '../../metadata/settings/node-settings.ts'
-import { checkTopicConfigs, TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
+import {
+  checkTopicConfigValue,
+  isTopicSetting,
+  TOPIC_SETTINGS,
+} from '../../metadata/settings/topic-configs.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { topicNameValidationError } from '../../model/topic-name.ts'
 import { decodeYaml, REPLACEMENT_CHARACTER } from '../../server/yaml/yaml-syntax.ts'
@@ -43,8 +47,8 @@ const TOPIC_CONFIG_RULES: ConfigRules = {
   key: 'configs',
   example: 'retention.ms: 7d',
   names: Object.keys(TOPIC_SETTINGS),
-  isKnown: (name) => Object.hasOwn(TOPIC_SETTINGS, name),
-  canonicalValue: (name, value) => [...checkTopicConfigs([{ name, value }]).values()][0]!,
+  isKnown: isTopicSetting,
+  canonicalValue: checkTopicConfigValue,
 }
 
 const BROKER_SETTING_RULES: ConfigRules = {

@@ -20,8 +20,11 @@ const SIZE_UNITS: readonly Unit[] = [
 ]
 
 export function configText(name: string, value: string): string {
-  // Brokers store a tiny ratio with an exponent, but do not accept one.
-  if (/^[\d.]+e-\d+$/.test(value)) return Number(value).toFixed(15).replace(/0+$/, '')
+  // A tiny ratio is stored with an exponent, which older releases do not read.
+  if (/^[\d.]+e-\d+$/.test(value)) {
+    const plain = Number(value).toFixed(15).replace(/0+$/, '')
+    return Number(plain) === Number(value) ? plain : value
+  }
   const unit = configUnit(name)
   if (!/^\d+$/.test(value)) return value
   return withUnit(Number(value), unit === 'ms' ? DURATION_UNITS : unit === 'bytes' ? SIZE_UNITS : [])
