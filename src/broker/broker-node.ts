@@ -383,7 +383,7 @@ export class BrokerNode {
 
   addHandlers(router: Pick<Router, 'handle'>): void {
     const { services, counters } = this
-    const { environment, settings, registry } = services
+    const { environment, registry } = services
     const addressesFor = (connection: Connection): ClientAddresses =>
       new ClientAddresses(this.image, this.#options.identity, connection)
     const apisWithUrls: readonly AnyApi[] = [describeQuorum, addVoter, removeVoter]
@@ -401,7 +401,7 @@ export class BrokerNode {
         return { body: { ...changed, voters: addressesFor(connection).inQuorum(changed.voters) } }
       })
     }
-    addGroupHandlers(router, this.groups, { settings: settings.groups, lagTrends: this.lagTrends })
+    addGroupHandlers(router, this.groups, this.lagTrends)
     router.handle(produce, async ({ body, payload }) => ({
       body: await services.produce.handle(body, payload),
     }))

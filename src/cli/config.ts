@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { printableLine } from '../base/printable.ts'
 import type { Admin } from '../client/admin/admin.ts'
 import type { AlterConfigsOptions, ConfigDescription } from '../client/admin/config-calls.ts'
 import { configFromInput, configText, isTypedNoLimit } from '../client/common/config-text.ts'
@@ -18,9 +19,10 @@ import {
 import { collectRepeatedOption, parseId, parsePair } from './terminal/text-options.ts'
 import { noteIneffectiveConfigs } from './topics/config-notes.ts'
 
-/** Selects the topic or brokers whose configs are meant. Exactly one of these three options must be given. */
+/** Selects the topic, group or brokers whose configs are meant. Exactly one of these options must be given. */
 interface ResourceOptions extends CommonOptions {
   readonly topic?: string
+  readonly group?: string
   readonly broker?: string
   readonly allBrokers?: boolean
 }
@@ -35,13 +37,16 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
   const withResource = (command: Command): Command =>
     withConnectionOptions(command)
       .option('--topic <topic>', 'select the configs of this topic')
+      .option('--group <group>', 'select the configs of this consumer group')
       .option('--broker <id>', 'select the settings of this broker')
       .option(
         '--all-brokers',
         'select the cluster-wide defaults, which apply to brokers without their own value',
       )
   withResource(config.command('describe'))
-    .description('show every config of a topic or setting of a broker, with the source of its value')
+    .description(
+      'show every config of a topic or group, or setting of a broker, with the source of its value',
+    )
     .option('--json', 'print one JSON array, which includes allowed values and descriptions')
     .addHelpText(
       'after',
@@ -49,7 +54,9 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
     )
     .action((options: ResourceOptions) => run(() => describe(options, terminal)))
   withResource(config.command('alter'))
-    .description('change topic configs or dynamic broker settings; the others keep their values')
+    .description(
+      'change topic configs, group configs or dynamic broker settings; the others keep their values',
+    )
     .option(
       '--set <name=value>',
       'a new value, such as retention.ms=7d or segment.bytes=64MiB; may be repeated',
@@ -69,6 +76,7 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
       examples(
         'vltava config alter --topic orders --set retention.ms=30d --set retention.bytes=10GiB',
         'vltava config alter --topic orders --delete retention.ms',
+        'vltava config alter --group billing --set consumer.session.timeout.ms=1m',
         'vltava config alter --all-brokers --set replica.lag.time.max.ms=10s',
       ),
     )
@@ -79,18 +87,27 @@ type ConfigChange = Required<Pick<AlterConfigsOptions, 'set' | 'delete'>>
 
 export type ConfigResource =
   | { readonly kind: 'topic'; readonly topic: string }
+  | { readonly kind: 'group'; readonly group: string }
   /** A null broker means the cluster-wide default. */
   | { readonly kind: 'broker'; readonly broker: number | null }
 
-export function parseConfigResource({ topic, broker, allBrokers = false }: ResourceOptions): ConfigResource {
-  const given = [topic !== undefined, broker !== undefined, allBrokers].filter(Boolean)
-  if (given.length !== 1) throw new UsageError('give one of --topic <topic>, --broker <id> or --all-brokers')
+export function parseConfigResource({
+  topic,
+  group,
+  broker,
+  allBrokers = false,
+}: ResourceOptions): ConfigResource {
+  const given = [topic !== undefined, group !== undefined, broker !== undefined, allBrokers].filter(Boolean)
+  if (given.length !== 1)
+    throw new UsageError('give one of --topic <topic>, --group <group>, --broker <id> or --all-brokers')
   if (topic !== undefined) return { kind: 'topic', topic }
+  if (group !== undefined) return { kind: 'group', group }
   if (broker === undefined) return { kind: 'broker', broker: null }
   return { kind: 'broker', broker: parseId(broker, '--broker') }
 }
 
 function describeConfigs(admin: Admin, resource: ConfigResource): Promise<readonly ConfigDescription[]> {
+  if (resource.kind === 'group') return admin.groups.describeConfigs(resource.group)
   return resource.kind === 'topic'
     ? admin.describeConfigs(resource.topic)
     : admin.brokers.describeConfigs(resource.broker)
@@ -168,6 +185,7 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
   const change = await withClient(options, terminal, async ({ admin }) => {
     const stored = await withStoredNoLimits(admin, resource, typed)
     if (resource.kind === 'topic') await admin.alterConfigs({ topic: resource.topic, ...stored })
+    else if (resource.kind === 'group') await admin.groups.alterConfigs({ group: resource.group, ...stored })
     else await admin.brokers.alterConfigs({ broker: resource.broker, ...stored })
     return stored
   })
@@ -183,5 +201,6 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
 
 function resourceName(resource: ConfigResource): string {
   if (resource.kind === 'topic') return resource.topic
+  if (resource.kind === 'group') return `group ${printableLine(resource.group)}`
   return resource.broker === null ? 'all brokers' : `broker ${resource.broker}`
 }

@@ -65,6 +65,7 @@ export type { ClusterAdmin } from './admin/cluster-admin.ts'
 export type {
   AlterBrokerConfigsOptions,
   AlterConfigsOptions,
+  AlterGroupConfigsOptions,
   ConfigDescription,
 } from './admin/config-calls.ts'
 export type { DrainPlan, StuckPartition } from './admin/drain-plan.ts'

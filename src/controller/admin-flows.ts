@@ -5,6 +5,7 @@ import { RateLimitedLog } from '../base/rate-limited-log.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { decideAlterBrokerConfigs } from '../metadata/decisions/decide-alter-broker-configs.ts'
 import { decideAlterTopicConfigs } from '../metadata/decisions/decide-alter-configs.ts'
+import { decideAlterGroupConfigs } from '../metadata/decisions/decide-alter-group-configs.ts'
 import { decideCordonBroker, decideUnregisterBroker } from '../metadata/decisions/decide-broker-removal.ts'
 import { decideChangeTopic } from '../metadata/decisions/decide-change-topic.ts'
 import { decideCreatePartitions } from '../metadata/decisions/decide-create-partitions.ts'
@@ -21,6 +22,7 @@ import { decideReplicaRole } from '../metadata/decisions/decide-replica-role.ts'
 import type { DecisionContext } from '../metadata/decisions/decision.ts'
 import type { BrokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
 import { reassignmentsOf } from '../metadata/reassignment.ts'
+import type { GroupConfigBounds } from '../metadata/settings/group-configs.ts'
 import { VltavaError } from '../model/errors.ts'
 import { CONFIG_REFUSAL_LINES_MAX, PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
 import type { Call } from '../net/router.ts'
@@ -43,6 +45,7 @@ export interface AdminHandlersOptions {
   readonly controller: Controller
   readonly clock: Clock
   readonly random: Random
+  readonly groupConfigBounds: GroupConfigBounds
   readonly brokersExpectedToRegister: (image: ClusterImage) => BrokersExpectedToRegister
   readonly log: Log
 }
@@ -114,6 +117,12 @@ export class AdminHandlers {
     const { resource, name, changes, validateOnly } = body
     return this.#runNonIdempotent(body, (context) => {
       try {
+        if (resource === 'group')
+          return decideAlterGroupConfigs(
+            context,
+            { groupId: name, changes, validateOnly },
+            this.#options.groupConfigBounds,
+          )
         return resource === 'broker'
           ? decideAlterBrokerConfigs(context, { name, changes, validateOnly })
           : decideAlterTopicConfigs(context, { topic: name, changes, validateOnly })

@@ -78,6 +78,7 @@ export class Voter {
       ...parts,
       clock,
       random,
+      groupConfigBounds: settings,
       brokersExpectedToRegister: (image) =>
         brokersExpectedToRegister(image, { uptimeMs: clock.monotonicMs() - startedAtMs, isNewCluster }),
     })

@@ -376,7 +376,7 @@ export class ClassicGroup {
   #onJoin(member: Member, ctx: CoordinatorContext): void {
     member.syncDeadlineMs = NEVER
     if (this.#initialDelayEndMs !== null)
-      this.#initialDelayEndMs = ctx.nowMs + ctx.timeouts.initialRebalanceDelayMs
+      this.#initialDelayEndMs = ctx.nowMs + ctx.settings.initialRebalanceDelayMs
     this.#rebalance(ctx)
   }
 
@@ -517,9 +517,9 @@ export function unknownMemberError(groupId: string): VltavaError {
 
 function checkSessionTimeout(
   { sessionTimeoutMs }: ClassicMemberInfo,
-  { timeouts }: CoordinatorContext,
+  { settings }: CoordinatorContext,
 ): void {
-  const { sessionTimeoutMinMs: minMs, sessionTimeoutMaxMs: maxMs } = timeouts
+  const { sessionTimeoutMinMs: minMs, sessionTimeoutMaxMs: maxMs } = settings
   if (sessionTimeoutMs >= minMs && sessionTimeoutMs <= maxMs) return
   const detail = `session.timeout.ms must be from ${minMs} (group.min.session.timeout.ms) to ${maxMs} (group.max.session.timeout.ms), got ${sessionTimeoutMs}.`
   throw new VltavaError('INVALID_SESSION_TIMEOUT', detail)

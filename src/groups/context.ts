@@ -21,7 +21,11 @@ export interface TopicCatalog {
   byId(topicId: TopicId): TopicInfo | null
 }
 
-export interface GroupTimeouts {
+/** The coordinator's settings, overridden by the configs of the group. */
+export interface EffectiveGroupSettings {
+  readonly consumerMembersMax: number
+  readonly classicMembersMax: number
+  readonly assignmentIntervalMs: number
   readonly sessionTimeoutMs: number
   readonly disconnectGraceMs: number
   readonly failoverGraceMs: number
@@ -36,7 +40,7 @@ export interface CoordinatorContext {
   readonly nowMs: number
   readonly wallMs: number
   readonly catalog: TopicCatalog
-  readonly timeouts: GroupTimeouts
+  readonly settings: EffectiveGroupSettings
   /** Bytes of memory left for new committed offsets. Default: unlimited. */
   readonly freeOffsetBytes?: number
   /** Records to commit to __consumer_offsets before any response is sent. Any prefix of them replays to a valid group state. */

@@ -167,7 +167,7 @@ export class Membership {
     if (isJoin || current !== member.current) this.#storeAssignment(member, current, ctx)
     member.isConnected = true
     member.isEarlyHeartbeatRequested = false
-    member.sessionEndMs = ctx.nowMs + ctx.timeouts.sessionTimeoutMs
+    member.sessionEndMs = ctx.nowMs + ctx.settings.sessionTimeoutMs
     return {
       memberEpoch: current.epoch,
       assignment: toAssignedTopics(current.assigned.keys(), ctx.catalog),
@@ -180,7 +180,7 @@ export class Membership {
     if (member === undefined) return
     if (willReturn && member.metadata.instanceId !== null) {
       member.isConnected = false
-      member.sessionEndMs = ctx.nowMs + ctx.timeouts.sessionTimeoutMs
+      member.sessionEndMs = ctx.nowMs + ctx.settings.sessionTimeoutMs
       this.#storeStaticLeave(member, ctx)
       return
     }
@@ -188,12 +188,12 @@ export class Membership {
     this.#rebalance(ctx)
   }
 
-  onDisconnect(memberId: string, { nowMs, timeouts }: CoordinatorContext): void {
+  onDisconnect(memberId: string, { nowMs, settings }: CoordinatorContext): void {
     const member = this.#members.get(memberId)
     if (member === undefined) return
     member.isConnected = false
     if (!survivesDisconnect(member.metadata))
-      member.sessionEndMs = Math.min(member.sessionEndMs, nowMs + timeouts.disconnectGraceMs)
+      member.sessionEndMs = Math.min(member.sessionEndMs, nowMs + settings.disconnectGraceMs)
   }
 
   expire(ctx: CoordinatorContext): void {
@@ -309,7 +309,7 @@ export class Membership {
     )
   }
 
-  #add(memberId: string, metadata: MemberMetadata, { nowMs, wallMs, timeouts }: CoordinatorContext): Member {
+  #add(memberId: string, metadata: MemberMetadata, { nowMs, wallMs, settings }: CoordinatorContext): Member {
     const member: Member = {
       memberId,
       metadata,
@@ -319,7 +319,7 @@ export class Membership {
       isConnected: false,
       isEarlyHeartbeatRequested: false,
       sessionEndMs:
-        nowMs + (survivesDisconnect(metadata) ? timeouts.sessionTimeoutMs : timeouts.failoverGraceMs),
+        nowMs + (survivesDisconnect(metadata) ? settings.sessionTimeoutMs : settings.failoverGraceMs),
       revokeDeadlineMs: NEVER,
       assignedAtMs: wallMs,
     }
@@ -397,8 +397,10 @@ export class Membership {
       (sum, { metadata }) => sum + metadata.topics.length,
       this.#targetAssignment.size,
     )
-    this.#nextAssignorRunAtMs =
-      ctx.nowMs + (items > UNTHROTTLED_ASSIGNOR_ITEMS_MAX ? items * ASSIGNOR_PAUSE_PER_ITEM_MS : 0)
+    const throttleMs = items > UNTHROTTLED_ASSIGNOR_ITEMS_MAX ? items * ASSIGNOR_PAUSE_PER_ITEM_MS : 0
+    // The first member of an empty group does not wait.
+    const intervalMs = this.size === 0 ? 0 : ctx.settings.assignmentIntervalMs
+    this.#nextAssignorRunAtMs = ctx.nowMs + Math.max(throttleMs, intervalMs)
     for (const member of this.#members.values()) {
       if (member.current.epoch === STATIC_LEAVE_EPOCH) this.#storeStaticLeave(member, ctx)
       else if (!member.isEarlyHeartbeatRequested && this.#canReconcile(member))

@@ -118,6 +118,8 @@ export interface ClusterImage extends AccessImage {
   readonly deletedTopics: ReadonlyMap<TopicId, MetadataOffset>
   /** Dynamic broker configs by node id; the key null holds the cluster-wide defaults. Nodes without overrides are absent. */
   readonly brokerConfigs: ReadonlyMap<NodeId | null, ReadonlyMap<string, string>>
+  /** Group configs by group id. Groups without configs are absent. The order of the entries is arbitrary. */
+  readonly groupConfigs: ReadonlyMap<string, ReadonlyMap<string, string>>
   /** The highest metadata version required by any record so far. Nodes that do not support it are rejected. */
   readonly metadataVersion: number
 }
@@ -131,6 +133,7 @@ export const EMPTY_IMAGE: ClusterImage = {
   topicIds: new Map(),
   deletedTopics: new Map(),
   brokerConfigs: new Map(),
+  groupConfigs: new Map(),
   users: new Map(),
   acls: new Map(),
   quotas: new Map(),

@@ -79,6 +79,9 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'broker-configs-changed':
       draft.setBrokerConfigs(record.brokerId, toConfigMap(record.configs))
       return
+    case 'group-configs-changed':
+      draft.setGroupConfigs(record.groupId, toConfigMap(record.configs))
+      return
     case 'partition-created':
       applyPartitionCreated(draft, record)
       return

@@ -1,5 +1,6 @@
 // A copy-on-write builder for the next image. Each map or list is copied at its first change; the rest is shared.
 import { assert } from '../base/assert.ts'
+import { copyMapWithChanges } from '../base/sharded-immutable-map.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName, TopicPartition } from '../model/ids.ts'
 import { DELETED_TOPICS_MAX } from '../model/limits.ts'
 import { AccessDraft } from './access-draft.ts'
@@ -16,6 +17,7 @@ export class ImageDraft {
   #topicIds: Map<TopicName, TopicId> | null = null
   #deletedTopics: Map<TopicId, MetadataOffset> | null = null
   #brokerConfigs: Map<NodeId | null, ReadonlyMap<string, string>> | null = null
+  readonly #groupConfigChanges: [string, ReadonlyMap<string, string> | null][] = []
   readonly #copiedPartitions = new Map<TopicId, PartitionImage[]>()
   readonly #changedPartitions = new Map<TopicId, Set<number>>()
 
@@ -71,6 +73,10 @@ export class ImageDraft {
     else this.#brokerConfigs.set(brokerId, configs)
   }
 
+  setGroupConfigs(groupId: string, configs: ReadonlyMap<string, string>): void {
+    this.#groupConfigChanges.push([groupId, configs.size === 0 ? null : configs])
+  }
+
   removeTopic(topic: TopicImage, metadataOffset: MetadataOffset): void {
     this.#deletedTopics ??= new Map(this.#base.deletedTopics)
     this.#deletedTopics.set(topic.topicId, metadataOffset)
@@ -120,6 +126,7 @@ export class ImageDraft {
       topicIds: this.#topicIds ?? this.#base.topicIds,
       deletedTopics: this.#deletedTopics ?? this.#base.deletedTopics,
       brokerConfigs: this.#brokerConfigs ?? this.#base.brokerConfigs,
+      groupConfigs: copyMapWithChanges(this.#base.groupConfigs, this.#groupConfigChanges),
       ...this.access.finish(this.#base),
     }
   }

@@ -1,6 +1,7 @@
 // Converts an image to snapshot records and back. Map order is preserved, so that decisions do not depend on whether a node
 // replayed the log or loaded a snapshot (RAFT-33).
 import { unreachable } from '../base/assert.ts'
+import { copyMapWithChanges } from '../base/sharded-immutable-map.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName } from '../model/ids.ts'
 import { AccessDraft, accessRecordsOf } from './access-draft.ts'
@@ -38,6 +39,9 @@ function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> 
   for (const [brokerId, configs] of image.brokerConfigs) {
     yield { type: 'broker-configs', brokerId, configs: toConfigList(configs) }
   }
+  for (const [groupId, configs] of image.groupConfigs) {
+    yield { type: 'group-configs', groupId, configs: toConfigList(configs) }
+  }
   yield* accessRecordsOf(image)
 }
 
@@ -55,6 +59,7 @@ class ImageBuilder {
   readonly #topicIdsByName = new Map<TopicName, TopicId>()
   readonly #deletionOffsetByTopicId = new Map<TopicId, MetadataOffset>()
   readonly #brokerConfigs = new Map<NodeId | null, ReadonlyMap<string, string>>()
+  readonly #groupConfigs: [string, ReadonlyMap<string, string>][] = []
   readonly #accessDraft = new AccessDraft()
   /** The partitions of the topic being read. */
   #partitions: PartitionImage[] = []
@@ -103,6 +108,9 @@ class ImageBuilder {
       case 'broker-configs':
         this.#brokerConfigs.set(record.brokerId, toConfigMap(record.configs))
         break
+      case 'group-configs':
+        this.#groupConfigs.push([record.groupId, toConfigMap(record.configs)])
+        break
       case 'user-changed':
       case 'acl-added':
       case 'quota-changed':
@@ -134,6 +142,7 @@ class ImageBuilder {
       topicIds: this.#topicIdsByName,
       deletedTopics: this.#deletionOffsetByTopicId,
       brokerConfigs: this.#brokerConfigs,
+      groupConfigs: copyMapWithChanges(EMPTY_IMAGE.groupConfigs, this.#groupConfigs),
       ...this.#accessDraft.finish(EMPTY_IMAGE),
       metadataVersion,
     }

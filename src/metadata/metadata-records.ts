@@ -15,7 +15,12 @@ import {
   topicIdSchema,
 } from '../model/id-schemas.ts'
 import { kafkaAddressSchema } from '../model/kafka-address.ts'
-import { REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS, VOTERS_MAX } from '../model/limits.ts'
+import {
+  GROUP_NAME_MAX_CHARACTERS,
+  REPLICAS_MAX,
+  TOPIC_NAME_MAX_CHARACTERS,
+  VOTERS_MAX,
+} from '../model/limits.ts'
 import { advertisedListenersSchema } from '../model/listeners/advertised-listeners.ts'
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { quotaEntitySchema, quotaValuesSchema } from '../model/quotas.ts'
@@ -260,6 +265,12 @@ export const metadataRecordSchema = union({
   }),
   /** Written before the first topic whose name or configs older nodes would mishandle. Locks those nodes out. */
   'kafka-topics-enabled': struct({}),
+  /** Replaces all configs of a group. */
+  'group-configs-changed': struct({
+    groupId: text(GROUP_NAME_MAX_CHARACTERS),
+    configs: configsSchema,
+    cause: causeSchema,
+  }),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

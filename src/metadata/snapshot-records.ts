@@ -15,7 +15,12 @@ import {
 } from '../model/id-schemas.ts'
 import type { BrokerEpoch } from '../model/ids.ts'
 import { kafkaAddressSchema } from '../model/kafka-address.ts'
-import { REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS, VOTERS_MAX } from '../model/limits.ts'
+import {
+  GROUP_NAME_MAX_CHARACTERS,
+  REPLICAS_MAX,
+  TOPIC_NAME_MAX_CHARACTERS,
+  VOTERS_MAX,
+} from '../model/limits.ts'
 import { advertisedListenersSchema } from '../model/listeners/advertised-listeners.ts'
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { rackSchema } from '../model/rack.ts'
@@ -115,6 +120,7 @@ export const snapshotRecordSchema = union({
   'user-changed': userRecordSchema,
   'acl-added': aclRecordSchema,
   'quota-changed': quotaRecordSchema,
+  'group-configs': struct({ groupId: text(GROUP_NAME_MAX_CHARACTERS), configs: configsSchema }),
 })
 
 export type SnapshotRecord = Infer<typeof snapshotRecordSchema>

@@ -219,6 +219,10 @@ export const TRAFFIC_HISTORY_STEPS = 120
 export const CACHED_RECORD_TIMESTAMPS_MAX = 20_000
 /** Members per group. Every membership change recomputes the whole assignment. */
 export const MEMBERS_PER_GROUP_MAX = 1_000
+/** Groups that have configs. Every node holds them in memory, at most about 2 kB each. */
+export const GROUPS_WITH_CONFIGS_MAX = 10_000
+/** Length of a group config's value: enough for a topic name. */
+export const GROUP_CONFIG_VALUE_MAX_CHARACTERS = 249
 /** Topics that the members of one group subscribe to. */
 export const TOPICS_PER_GROUP_MAX = 1_000
 /** Partitions that a group is assigned or has committed offsets for, so that the offsets fit in one response. */

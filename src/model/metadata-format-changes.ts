@@ -25,6 +25,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'journal-enabled' },
   { record: 'listeners-changed' },
   { record: 'kafka-topics-enabled' },
+  { record: 'group-configs-changed' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */

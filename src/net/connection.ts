@@ -393,6 +393,10 @@ export class Connection {
     const { kind, api, correlationId, payload } = call
     const body = encodeBody(api.request, call.body)
     const apiVersion = this.versionFor(api)
+    if (apiVersion < (api.minVersion?.(call.body) ?? 0)) {
+      const detail = `${this.remoteAddress} runs an older release, which cannot serve this ${api.name} request. Upgrade all nodes first.`
+      throw new VltavaError('UNSUPPORTED_VERSION', detail)
+    }
     const header = { kind, apiKey: api.key, apiVersion, correlationId, errorCode: 0, body }
     return this.#send(encodeFrame(header, payload))
   }

@@ -11,23 +11,26 @@ import {
 } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
-const resource = oneOf(['topic', 'broker'])
+const resource = oneOf(['topic', 'broker', 'group'])
+
+const minVersion = (request: { readonly resource: string }): number => (request.resource === 'group' ? 1 : 0)
 
 export const alterConfigs = defineApi({
   key: 33,
   name: 'alter-configs',
-  version: 0,
+  version: 1,
+  minVersion,
   caller: 'client',
   servedBy: 'controller through any broker',
   respondsAfterApply: true,
   oneWay: false,
   doc:
-    'Atomically changes topic configs or dynamic broker configs. Configs that are not listed stay unchanged. ' +
+    'Atomically changes topic configs, group configs or dynamic broker configs. Configs that are not listed stay unchanged. ' +
     'Forwarded to the active controller.',
   request: struct({
-    /** The resource type. */
+    /** The resource type; `group` needs version 1. */
     resource,
-    /** A topic name, a broker id, or empty for the cluster-wide broker defaults. */
+    /** A topic name, a group id, a broker id, or empty for the cluster-wide broker defaults. */
     name: text(1_000),
     /** A null value resets the config to its default. */
     changes: list(struct({ name: text(200), value: nullable(text(1_000)) }), 100),
@@ -42,7 +45,9 @@ export const alterConfigs = defineApi({
   errors: [
     'UNKNOWN_TOPIC_OR_PARTITION',
     'INVALID_TOPIC',
+    'INVALID_GROUP_ID',
     'INVALID_CONFIG',
+    'POLICY_VIOLATION',
     'UNSUPPORTED_VERSION',
     'INVALID_REQUEST',
     'NOT_CONTROLLER',
@@ -53,15 +58,16 @@ export const alterConfigs = defineApi({
 export const describeConfigs = defineApi({
   key: 34,
   name: 'describe-configs',
-  version: 0,
+  version: 1,
+  minVersion,
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Lists the configs of a topic or of this broker, or the cluster-wide dynamic configs, including defaults.',
+  doc: 'Lists the configs of a topic, of a group or of this broker, or the cluster-wide dynamic configs, including defaults.',
   request: struct({
-    /** The resource type. */
+    /** The resource type; `group` needs version 1. */
     resource,
-    /** A topic name, a broker id, or empty for the cluster-wide broker defaults. */
+    /** A topic name, a group id, a broker id, or empty for the cluster-wide broker defaults. */
     name: text(1_000),
   }),
   response: struct({
@@ -81,7 +87,7 @@ export const describeConfigs = defineApi({
         /** The config's documentation. */
         doc: text(2_000),
         /** Where the value comes from; `node` is the broker's static startup config. */
-        source: oneOf(['default', 'topic', 'node', 'all-brokers', 'broker']),
+        source: oneOf(['default', 'topic', 'node', 'all-brokers', 'broker', 'group']),
         /** Whether a change takes effect without a restart. */
         dynamic: boolean(),
         /** false for a config of Kafka that is only stored. */
@@ -90,5 +96,5 @@ export const describeConfigs = defineApi({
       200,
     ),
   }),
-  errors: ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_REQUEST', 'BROKER_FENCED'],
+  errors: ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_GROUP_ID', 'INVALID_REQUEST', 'BROKER_FENCED'],
 })

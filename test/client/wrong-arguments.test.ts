@@ -49,6 +49,8 @@ const CALLS: readonly [string, (client: Client, wrong: never) => unknown, readon
   ['groups.list', ({ admin }, wrong) => admin.groups.list(wrong), NO_OBJECTS],
   ['groups.describe', ({ admin }, wrong) => admin.groups.describe(wrong), NO_TEXTS],
   ['groups.delete', ({ admin }, wrong) => admin.groups.delete(wrong), NO_TEXTS],
+  ['groups.describeConfigs', ({ admin }, wrong) => admin.groups.describeConfigs(wrong), NO_TEXTS],
+  ['groups.alterConfigs', ({ admin }, wrong) => admin.groups.alterConfigs(wrong), [undefined, ...NO_OBJECTS]],
   ['groups.reset', ({ admin }, wrong) => admin.groups.reset(wrong), [undefined, ...NO_OBJECTS]],
   [
     'groups.reset to',

@@ -3,6 +3,7 @@ import { toBase64Url } from '../../src/base/bytes.ts'
 import type { JoinOrSyncReply } from '../../src/groups/classic-requests.ts'
 import {
   type CoordinatorContext,
+  type EffectiveGroupSettings,
   newCoordinatorContext,
   type TopicCatalog,
   type TopicInfo,
@@ -14,7 +15,10 @@ import type { MemberReportedState } from '../../src/groups/reconcile.ts'
 import { decodeRecord, encodeRecord } from '../../src/groups/record-format.ts'
 import { partitionKey } from '../../src/model/ids.ts'
 
-const TIMEOUTS = {
+const SETTINGS: EffectiveGroupSettings = {
+  consumerMembersMax: 1_000,
+  classicMembersMax: 1_000,
+  assignmentIntervalMs: 0,
   sessionTimeoutMs: 45_000,
   disconnectGraceMs: 1_000,
   failoverGraceMs: 10_000,
@@ -65,11 +69,12 @@ export class TestGroup {
   log: { readonly record: GroupRecord; readonly atMs: number }[] = []
   readonly replies: JoinOrSyncReply[] = []
   nowMs = 0
+  readonly settings = { ...SETTINGS }
   group: Group = this.run((ctx) => new Group('g', new StoredGroup(), ctx))
 
   run<T>(step: (ctx: CoordinatorContext) => T): T {
     const { nowMs, catalog } = this
-    const ctx = newCoordinatorContext({ nowMs, wallMs: nowMs, catalog, timeouts: TIMEOUTS })
+    const ctx = newCoordinatorContext({ nowMs, wallMs: nowMs, catalog, settings: this.settings })
     const outcome = step(ctx)
     for (const record of ctx.records) this.log.push({ record, atMs: nowMs })
     for (const memberId of ctx.notified) this.told.add(memberId)

@@ -18,9 +18,11 @@ import type { GroupView, OffsetView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
 import { partitionForGroup } from '../../groups/record-format.ts'
+import { withGroupConfigs } from '../../metadata/settings/group-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { type PartitionIndex, partitionKey, type TopicName } from '../../model/ids.ts'
+import type { GroupSettings } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
@@ -95,6 +97,7 @@ export class GroupCoordinator {
         counts: this.counts,
         memory: this.memory,
         catalog: () => this.#catalog,
+        settingsFor: (groupId) => this.settingsFor(groupId),
       })
       this.#shardByOffsetsPartition.set(partition, shard)
       shard.load().catch((error: unknown) => environment.process.fail('loading groups stopped', error))
@@ -117,9 +120,16 @@ export class GroupCoordinator {
           if (!withMembersOnly || group.activeMembership.size > 0) yield group.view(this.#catalog)
   }
 
+  /** This broker's settings, overridden by the configs of the group. */
+  settingsFor(groupId: string): GroupSettings {
+    const { registry, settings } = this.#options
+    return withGroupConfigs(settings, registry.appliedImage.groupConfigs.get(groupId))
+  }
+
   /** The delay until the next heartbeat, for a heartbeat response that is sent now. */
-  get nextHeartbeatDelayMs(): number {
-    const { environment, settings } = this.#options
+  nextHeartbeatDelayMs(groupId: string): number {
+    const { environment } = this.#options
+    const settings = this.settingsFor(groupId)
     const intervalMs = Math.min(
       settings.heartbeatIntervalMs,
       settings.sessionTimeoutMs / HEARTBEATS_PER_SESSION_MIN,

@@ -26,6 +26,7 @@ import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../groups/memb
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../model/limits.ts'
+import type { GroupSettings } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { GroupMemory } from './group-memory.ts'
 import { GroupWriter, type GroupWriterOptions } from './group-writer.ts'
@@ -50,6 +51,7 @@ export interface ListedGroup extends Pick<GroupView, 'groupId' | 'kind' | 'state
 
 export interface GroupShardOptions extends GroupWriterOptions {
   readonly catalog: () => TopicCatalog
+  readonly settingsFor: (groupId: string) => GroupSettings
   readonly counts: GroupCounts
   readonly memory: GroupMemory
 }
@@ -104,7 +106,7 @@ export class GroupShard {
     const groups = await this.#loadGroupsWithRetry()
     if (groups === null || this.hasEnded) return
     for (const [groupId, stored] of groups) {
-      const ctx = this.#newContext()
+      const ctx = this.#newContext(groupId)
       const group = new Group(groupId, stored, ctx)
       this.#applyEffects(group, ctx)
       this.#scheduleMemberExpiry(group.activeMembership.nextExpiryMs())
@@ -256,15 +258,15 @@ export class GroupShard {
     )
   }
 
-  #newContext(): CoordinatorContext {
-    const { environment, catalog, settings: timeouts, memory } = this.#options
+  #newContext(groupId: string): CoordinatorContext {
+    const { environment, catalog, settingsFor, memory } = this.#options
     const nowMs = environment.clock.monotonicMs()
     const wallMs = Math.max(0, Math.floor(environment.clock.wallMs()))
     return newCoordinatorContext({
       nowMs,
       wallMs,
       catalog: catalog(),
-      timeouts,
+      settings: settingsFor(groupId),
       freeOffsetBytes: memory.freeBytesForOffsets,
     })
   }
@@ -293,7 +295,7 @@ export class GroupShard {
   }
 
   #applyNow<T>(groupId: string, operation: Operation<T>): T {
-    const ctx = this.#newContext()
+    const ctx = this.#newContext(groupId)
     const group = this.#groups.get(groupId) ?? new Group(groupId, new StoredGroup(), ctx)
     const generation = group.classic?.epoch ?? 0
     const outcome = operation(group, ctx)

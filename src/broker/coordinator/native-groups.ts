@@ -9,7 +9,6 @@ import {
   leaveGroup,
 } from '../../protocol/groups/membership.ts'
 import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
-import type { GroupSettings } from '../common/broker-environment.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { LagTrends } from './lag-trends.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
@@ -17,10 +16,9 @@ import type { MemberConnection } from './member-connection-tracker.ts'
 export function addGroupHandlers(
   router: Pick<Router, 'handle'>,
   groups: GroupCoordinator,
-  { settings, lagTrends }: { readonly settings: GroupSettings; readonly lagTrends: LagTrends },
+  lagTrends: LagTrends,
 ): void {
   const memberConnections = new WeakMap<Connection, MemberConnection>()
-  const { sessionTimeoutMs } = settings
   router.handle(findCoordinator, async ({ body }) => ({ body: await groups.finder.find(body) }))
   router.handle(groupHeartbeat, async ({ body, connection }) => {
     if (!memberConnections.has(connection)) memberConnections.set(connection, toMemberConnection(connection))
@@ -31,7 +29,10 @@ export function addGroupHandlers(
       { memberId, memberEpoch, owned, metadata },
       memberConnections.get(connection)!,
     )
-    return { body: { heartbeatIntervalMs: groups.nextHeartbeatDelayMs, sessionTimeoutMs, ...result } }
+    const { sessionTimeoutMs } = groups.settingsFor(groupId)
+    return {
+      body: { heartbeatIntervalMs: groups.nextHeartbeatDelayMs(groupId), sessionTimeoutMs, ...result },
+    }
   })
   router.handle(leaveGroup, async ({ body }) => {
     await groups.leave(body.groupId, body)

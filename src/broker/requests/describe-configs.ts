@@ -1,6 +1,12 @@
 import { type ClusterImage, topicNamed } from '../../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../../metadata/settings/current-settings.ts'
 import {
+  allowedGroupConfigValues,
+  GROUP_CONFIGS,
+  groupConfigSpec,
+  nodeSettingOfGroupConfig,
+} from '../../metadata/settings/group-configs.ts'
+import {
   DYNAMIC_SETTING_NAMES,
   describeAllowedNodeValues,
   isDynamicSetting,
@@ -12,6 +18,7 @@ import {
 import { allowedValues, type TopicSetting } from '../../metadata/settings/topic-config-values.ts'
 import { TOPIC_SETTINGS, type TopicSettingName } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { describeConfigs } from '../../protocol/configs.ts'
@@ -29,6 +36,7 @@ export interface NodeConfigSources {
 /** Rejects a request about another broker, whose static settings are not known here. */
 export function describeResourceConfigs(node: NodeConfigSources, { resource, name }: Request): Response {
   if (resource === 'topic') return describeTopicConfigs(node.image, name)
+  if (resource === 'group') return describeGroupConfigs(node, name)
   if (name === '') return describeClusterWideConfigs(node.image)
   if (name === String(node.nodeId)) return describeNodeConfigs(node)
   throw new VltavaError(
@@ -64,6 +72,34 @@ export function topicConfigEntries(configs: ReadonlyMap<string, string>): Respon
       hasEffect: row.inert === undefined,
     }
   })
+}
+
+/** Any group can be described, because its configs may be set before it exists. */
+function describeGroupConfigs({ image, currentSettings }: NodeConfigSources, groupId: string): Response {
+  const stored = image.groupConfigs.get(checkGroupId(groupId))
+  const bounds = currentSettings.forComponent('controller')
+  const listed = Object.keys(GROUP_CONFIGS).filter(
+    (name) => !GROUP_CONFIGS[name]!.isHidden || stored?.has(name),
+  )
+  const configs = listed.toSorted().map((name): ConfigEntry => {
+    const spec = groupConfigSpec(name, bounds)
+    const setting = nodeSettingOfGroupConfig(name)
+    const inherited = setting === null ? null : currentSettings.get(setting)
+    const defaultValue = String(inherited?.value ?? spec.default)
+    const value = stored?.get(name)
+    return {
+      name,
+      value: value ?? defaultValue,
+      isDefault: value === undefined,
+      defaultValue,
+      allowed: allowedGroupConfigValues(spec),
+      doc: spec.doc,
+      source: value === undefined ? (inherited?.source ?? 'default') : 'group',
+      dynamic: true,
+      hasEffect: spec.inert === undefined,
+    }
+  })
+  return { metadataOffset: image.metadataOffset, configs }
 }
 
 type ConfigValueWithSource = Pick<ConfigEntry, 'source'> & { readonly value: number | string | null }

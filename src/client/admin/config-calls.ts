@@ -1,4 +1,5 @@
 import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type alterConfigs, describeConfigs } from '../../protocol/configs.ts'
@@ -25,7 +26,13 @@ export interface AlterBrokerConfigsOptions extends Omit<AlterConfigsOptions, 'to
   readonly broker: NodeId | null
 }
 
-/** A topic or broker config and its current value. */
+/** The options of `groups.alterConfigs`. */
+export interface AlterGroupConfigsOptions extends Omit<AlterConfigsOptions, 'topic'> {
+  /** The name of the group, which need not exist yet. */
+  readonly group: string
+}
+
+/** A topic, broker or group config and its current value. */
 export interface ConfigDescription {
   /** The name of the config, such as `retention.ms`. */
   readonly name: string
@@ -41,9 +48,9 @@ export interface ConfigDescription {
   readonly doc: string
   /**
    * Where the value comes from, in increasing precedence: `default`, `topic`, `node` (the broker's startup config), `all-brokers`
-   * (dynamic, cluster-wide) and `broker` (dynamic, for this broker).
+   * (dynamic, cluster-wide), `broker` (dynamic, for this broker) and `group`.
    */
-  readonly source: 'default' | 'topic' | 'node' | 'all-brokers' | 'broker'
+  readonly source: 'default' | 'topic' | 'node' | 'all-brokers' | 'broker' | 'group'
   /** Whether a change applies without a restart. */
   readonly dynamic: boolean
   /** `false` for a config of Kafka that is stored and reported, but changes nothing. */
@@ -65,6 +72,17 @@ export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): Alt
   const { broker, ...change } = requireObject(input, 'brokers.alterConfigs')
   const name = brokerResourceName('brokers.alterConfigs', broker)
   return { resource: 'broker', name, ...resolveConfigChanges('brokers.alterConfigs', change) }
+}
+
+export function resolveAlterGroupConfigs(input: AlterGroupConfigsOptions): AlterConfigsRequest {
+  const { group, ...change } = requireObject(input, 'groups.alterConfigs')
+  const name = requireGroupId(group, 'groups.alterConfigs')
+  return { resource: 'group', name, ...resolveConfigChanges('groups.alterConfigs', change) }
+}
+
+export function requireGroupId(group: string, call: string): string {
+  if (typeof group === 'string') return checkGroupId(group)
+  throw new VltavaError('INVALID_ARGUMENT', `${call}: the group must be text, got ${showValue(group)}.`)
 }
 
 /** The config resource name of a broker; empty for the cluster-wide default. */

@@ -1,8 +1,9 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { type GroupOffset, groupOffsets, topicsOfGroup } from '../../model/group-lag.ts'
-import { checkGroupId, type GroupKind, type GroupState, OFFSETS_TOPIC } from '../../model/group-names.ts'
+import { type GroupKind, type GroupState, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { PARTITIONS_PER_REQUEST_MAX, TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { Api } from '../../protocol/api.ts'
+import { alterConfigs } from '../../protocol/configs.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
@@ -10,10 +11,17 @@ import { commitPositions } from '../../protocol/groups/positions.ts'
 import type { BrokerRequest } from '../cluster/any-broker.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
-import { showValue } from '../common/options.ts'
 import { retryTopicName } from '../group/dead-letter-format.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
+import {
+  type AlterGroupConfigsOptions,
+  type ConfigDescription,
+  fetchConfigs,
+  requireGroupId,
+  resolveAlterGroupConfigs,
+} from './config-calls.ts'
+import { awaitPropagation, sendToController } from './controller-requests.ts'
 import {
   buildGroupDescription,
   type DescribeGroupResponse,
@@ -153,11 +161,37 @@ export class GroupAdmin {
         if (toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
       })
   }
+
+  /**
+   * Lists the configs of a group, including defaults, sorted by name. The group need not exist.
+   * @throws VltavaError INVALID_GROUP_ID; UNSUPPORTED_VERSION if the broker's release has no group configs
+   */
+  async describeConfigs(group: string, options: TimeoutOptions = {}): Promise<readonly ConfigDescription[]> {
+    const name = requireGroupId(group, 'groups.describeConfigs')
+    const { calls, deadlineMs } = startCall(this.#context, options, 'groups.describeConfigs')
+    return fetchConfigs(calls, { resource: 'group', name }, deadlineMs)
+  }
+
+  /**
+   * Changes the configs of a group atomically, such as `consumer.session.timeout.ms`. Members follow at their next heartbeat. The
+   * group need not exist, and deleting it keeps its configs.
+   * @throws VltavaError INVALID_CONFIG, INVALID_GROUP_ID, INVALID_ARGUMENT; POLICY_VIOLATION if too many groups have configs;
+   * UNSUPPORTED_VERSION until every node runs a release with group configs
+   */
+  async alterConfigs(options: AlterGroupConfigsOptions): Promise<void> {
+    const { timeoutMs, signal, ...request } = resolveAlterGroupConfigs(options)
+    const { context, calls, deadlineMs } = startCall(
+      this.#context,
+      { timeoutMs, signal },
+      'groups.alterConfigs',
+    )
+    const { metadataOffset } = await sendToController(calls, { api: alterConfigs, request, deadlineMs })
+    if (!request.validateOnly) await awaitPropagation(context, { metadataOffset, deadlineMs })
+  }
 }
 
 function coordinatorOf(context: ClientContext, group: string, call: string): Coordinator {
-  if (typeof group === 'string') return new Coordinator(context, checkGroupId(group), { create: false })
-  throw new VltavaError('INVALID_ARGUMENT', `${call}: the group must be text, got ${showValue(group)}.`)
+  return new Coordinator(context, requireGroupId(group, call), { create: false })
 }
 
 async function resolveGroupOffsets(

@@ -20,6 +20,12 @@ export interface Action<Target = void> {
 
 export type TopicRef = string | { readonly topicId: TopicId }
 
+/** What a config request names. The configs of brokers belong to the cluster. */
+export interface ConfigResource {
+  readonly resource: 'topic' | 'group' | 'broker'
+  readonly name: string
+}
+
 /** Returns null if the caller has the API's required permission on the target, else the error. */
 export type PermissionCheck<Target = TopicRef> = (target: Target) => WireError | null
 
@@ -44,8 +50,8 @@ export const ACTIONS = {
       : permissions.checkDeleteTopicById(topic.topicId),
   ),
   describeTraffic: topicOrClusterAction('describe'),
-  describeConfigs: topicOrClusterAction('describe-configs'),
-  alterConfigs: topicOrClusterAction('alter-configs'),
+  describeConfigs: configAction('describe-configs'),
+  alterConfigs: configAction('alter-configs'),
 
   findCoordinator: groupAction('describe', 'priority'),
   fetchOffsets: groupAction('describe', 'priority'),
@@ -88,6 +94,14 @@ function groupAction(operation: Operation, quota: QuotaClass = 'request'): Actio
 
 function clusterAction(operation: Operation, quota: QuotaClass = 'request'): Action {
   return { quota, check: (permissions) => permissions.check(operation, 'cluster') }
+}
+
+function configAction(operation: Operation): Action<ConfigResource> {
+  return actionWithCheck((permissions, { resource, name }) =>
+    resource === 'broker'
+      ? permissions.check(operation, 'cluster')
+      : permissions.check(operation, resource, name),
+  )
 }
 
 /** The target is a topic name, or null for the cluster. */

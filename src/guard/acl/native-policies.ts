@@ -131,12 +131,8 @@ const TOPIC_POLICIES: readonly Policy[] = [
   authorizeRequest(createTopic, ACTIONS.createTopic, ({ name }) => name),
   authorizeRequest(deleteTopic, ACTIONS.deleteTopic, ({ name }) => name),
   authorizeRequest(createPartitions, ACTIONS.alterTopic, ({ topic }) => topic),
-  authorizeRequest(describeConfigs, ACTIONS.describeConfigs, ({ resource, name }) =>
-    resource === 'topic' ? name : null,
-  ),
-  authorizeRequest(alterConfigs, ACTIONS.alterConfigs, ({ resource, name }) =>
-    resource === 'topic' ? name : null,
-  ),
+  authorizeRequest(describeConfigs, ACTIONS.describeConfigs, (request) => request),
+  authorizeRequest(alterConfigs, ACTIONS.alterConfigs, (request) => request),
 ]
 
 const GROUP_POLICIES: readonly Policy[] = [

@@ -1,4 +1,6 @@
 import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs.ts'
+import { GROUP_CONFIGS } from '../../metadata/settings/group-configs.ts'
+import type { GroupConfigSpec } from '../../metadata/settings/inert-group-configs.ts'
 import { NODE_SETTINGS, type NodeSetting } from '../../metadata/settings/node-settings.ts'
 import type { TopicSetting } from '../../metadata/settings/topic-config-values.ts'
 import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
@@ -7,7 +9,7 @@ import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeConfigs } from '../../protocol/configs.ts'
 import { toTopicConfigChanges } from './topic-config-changes.ts'
 
-export type Resource = 'topic' | 'broker'
+export type Resource = 'topic' | 'broker' | 'group'
 type NativeConfig = ResponseOf<typeof describeConfigs>['configs'][number]
 
 export interface KafkaConfig {
@@ -22,7 +24,14 @@ export interface KafkaConfig {
   readonly documentation: string
 }
 
-export const CONFIG_SOURCE_CODES = { topic: 1, broker: 2, 'all-brokers': 3, node: 4, default: 5 } as const
+export const CONFIG_SOURCE_CODES = {
+  topic: 1,
+  broker: 2,
+  'all-brokers': 3,
+  node: 4,
+  default: 5,
+  group: 8,
+} as const
 const CONFIG_TYPE_CODES = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7, password: 9 } as const
 
 /** Long.MAX_VALUE, which corresponds to Number.MAX_SAFE_INTEGER in Vltava. */
@@ -45,9 +54,12 @@ const FIXED_BROKER_CONFIGS: Readonly<Record<string, FixedValueConfig>> = {
   },
 }
 
-const NATIVE_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, TopicSetting | NodeSetting>>>> = {
+const NATIVE_CONFIGS: Readonly<
+  Record<Resource, Readonly<Record<string, TopicSetting | NodeSetting | GroupConfigSpec>>>
+> = {
   topic: TOPIC_SETTINGS,
   broker: NODE_SETTINGS,
+  group: GROUP_CONFIGS,
 }
 
 export function toKafkaConfigs(resource: Resource, native: readonly NativeConfig[]): KafkaConfig[] {

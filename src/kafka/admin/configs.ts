@@ -11,6 +11,7 @@ import type {
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { topicNamed } from '../../metadata/cluster-image.ts'
 import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs.ts'
+import { GROUP_CONFIGS } from '../../metadata/settings/group-configs.ts'
 import { DYNAMIC_SETTING_NAMES } from '../../metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -28,8 +29,13 @@ import { groupBy, processEntries } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 import { withOlderControllerFallback } from './topic-config-changes.ts'
 
-export const RESOURCE_TYPES = { topic: 2, broker: 4 } as const
+export const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const
 const OPERATION_CODES = { set: 0, delete: 1, append: 2, subtract: 3 } as const
+const ALTERABLE_CONFIG_NAMES: Readonly<Record<Resource, readonly string[]>> = {
+  topic: Object.keys(TOPIC_SETTINGS),
+  broker: DYNAMIC_SETTING_NAMES,
+  group: Object.keys(GROUP_CONFIGS),
+}
 
 export interface NamedResource {
   readonly resourceType: number
@@ -70,7 +76,7 @@ export async function handleAlterConfigs(
   const responses = await processEntries(resources, resourceIdentity, (entry) => {
     const resource = resourceKind(entry)
     const changes = toNativeConfigChanges(resource, entry.configs)
-    for (const name of resource === 'topic' ? Object.keys(TOPIC_SETTINGS) : DYNAMIC_SETTING_NAMES) {
+    for (const name of ALTERABLE_CONFIG_NAMES[resource]) {
       if (!changes.some((change) => change.name === name)) changes.push({ name, value: null })
     }
     return withOlderControllerFallback(changes, (known) =>
@@ -128,7 +134,8 @@ function toConfigChange(
     )
   }
   const current = currentConfigs(broker, resource).find((known) => known.name === name)
-  if (current === undefined || !isList(current))
+  // Kafka cannot append to a group config either.
+  if (current === undefined || !isList(current) || resource.resourceType === RESOURCE_TYPES.group)
     throw new VltavaError('INVALID_CONFIG', `${name} is no list; set its whole value.`)
   const entries = new Set(splitList(current.value ?? ''))
   for (const entry of splitList(requireValue(config).value.toLowerCase())) {
@@ -155,11 +162,20 @@ function resourceIdentity({ resourceType, resourceName }: NamedResource): NamedR
   return { resourceType, resourceName }
 }
 
-function resourceKind({ resourceType }: NamedResource): Resource {
-  if (resourceType === RESOURCE_TYPES.topic) return 'topic'
-  if (resourceType === RESOURCE_TYPES.broker) return 'broker'
+/** null for a type of resource that has no configs in Vltava. */
+export function resourceOfType(resourceType: number): Resource | null {
+  return (
+    (Object.keys(RESOURCE_TYPES) as Resource[]).find((kind) => RESOURCE_TYPES[kind] === resourceType) ?? null
+  )
+}
+
+function resourceKind({ resourceType, resourceName }: NamedResource): Resource {
+  const resource = resourceOfType(resourceType)
+  if (resource === 'group' && resourceName === '')
+    throw new VltavaError('INVALID_REQUEST', 'Name a group. The defaults for all groups are broker settings.')
+  if (resource !== null) return resource
   throw new VltavaError(
     'INVALID_REQUEST',
-    `Only topics (resource type 2) and brokers (4) have settings, got type ${resourceType}.`,
+    `Only topics (resource type 2), brokers (4) and groups (32) have configs, got type ${resourceType}.`,
   )
 }

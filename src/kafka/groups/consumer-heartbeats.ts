@@ -69,7 +69,7 @@ export class ConsumerHeartbeats {
       hasOnlyChangedFields(request, result) &&
       ownedBefore.length === assigned.size &&
       ownedBefore.every((key) => assigned.has(key))
-    const { nextHeartbeatDelayMs } = groups
+    const nextHeartbeatDelayMs = groups.nextHeartbeatDelayMs(groupId)
     const isReconciled = groups.isMemberReconciled(groupId, memberId)
     return {
       memberId,

@@ -1,4 +1,4 @@
-import { ACTIONS, type PermissionCheck } from '../../guard/acl/actions.ts'
+import { ACTIONS, type ConfigResource, type PermissionCheck } from '../../guard/acl/actions.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,
@@ -21,7 +21,7 @@ import {
   deleteTopicsApi,
 } from '../../kafka-wire/apis/topics.ts'
 import { NO_UUID } from '../../kafka-wire/codec/types.ts'
-import { type NamedResource, RESOURCE_TYPES } from '../admin/configs.ts'
+import { type NamedResource, resourceOfType } from '../admin/configs.ts'
 import {
   authorizeRequest,
   authorizeTopics,
@@ -113,14 +113,15 @@ export const ADMIN_POLICIES: readonly Policy[] = [
   ...SECURITY_POLICIES,
 ]
 
-/** Every resource type other than topic is authorized as the cluster. */
+/** Every resource type other than topic and group is authorized as the cluster. */
 function splitAuthorizedResources<Entry extends NamedResource>(
   resources: readonly Entry[],
-  check: PermissionCheck<string | null>,
+  check: PermissionCheck<ConfigResource>,
 ): readonly [allowed: Entry[], denied: NamedResource[]] {
   return splitAuthorized(
     resources,
-    ({ resourceType, resourceName }) => check(resourceType === RESOURCE_TYPES.topic ? resourceName : null),
+    ({ resourceType, resourceName }) =>
+      check({ resource: resourceOfType(resourceType) ?? 'broker', name: resourceName }),
     ({ resourceType, resourceName }, error) => ({ resourceType, resourceName, ...error }),
   )
 }

@@ -7,6 +7,7 @@ import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { RACK_PATTERN } from '../../model/rack.ts'
 import { AUTHORIZER_SETTINGS } from './authorizer-settings.ts'
 import { CONNECTION_SETTINGS } from './connection-settings.ts'
+import { GROUP_SETTINGS } from './group-settings.ts'
 import { LISTENER_SETTINGS } from './listener-settings.ts'
 import { LOGIN_SETTINGS } from './login-settings.ts'
 import { TLS_SETTINGS } from './tls-settings.ts'
@@ -384,6 +385,7 @@ export const NODE_SETTINGS = {
     { unit: 'ms', fallback: 1_800_000, min: 1, max: 7 * DAY_MS },
     'The longest session timeout that a member of a classic group may request.',
   ),
+  ...GROUP_SETTINGS,
   'log.tail.cache.bytes': readOnlySetting(
     'storage.tailCacheBytes',
     { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 64 * 1024 * MIB },

@@ -75,7 +75,7 @@ describe('members', () => {
     }).start()
     for (let i = 0; i < 5; i++) {
       await virtual.pass(37)
-      const { nextHeartbeatDelayMs: nextHeartbeatMs } = coordinator.server!.broker!.groups
+      const nextHeartbeatMs = coordinator.server!.broker!.groups.nextHeartbeatDelayMs(groupId)
       expect(Math.ceil(nextHeartbeatMs / 100)).toBe(20)
       expect((coordinator.currentIncarnation!.clock.monotonicMs() + nextHeartbeatMs) % 100).toBeLessThan(1)
     }

@@ -31,6 +31,7 @@ const READS: Readonly<Record<string, Call>> = {
   'cluster.health': ({ cluster }, options) => cluster.health(options),
   'cluster.planBalance': ({ cluster }, options) => cluster.planBalance(options),
   'groups.describe': ({ groups }, options) => groups.describe('g', options),
+  'groups.describeConfigs': ({ groups }, options) => groups.describeConfigs('g', options),
   'groups.list': ({ groups }, options) => groups.list(options),
   'quorum.describe': ({ quorum }, options) => quorum.describe(options),
   'quotas.describe': ({ quotas }, options) => quotas.describe({}, options),
@@ -68,6 +69,8 @@ const CHANGES: Readonly<Record<string, Call>> = {
   'brokers.uncordon': ({ brokers }, options) => brokers.uncordon({ broker: 3, ...options }),
   'brokers.unregister': ({ brokers }, options) => brokers.unregister({ broker: 3, ...options }),
   'cluster.balance': ({ cluster }, options) => cluster.balance(options),
+  'groups.alterConfigs': ({ groups }, options) =>
+    groups.alterConfigs({ group: 'g', set: { 'consumer.session.timeout.ms': '50s' }, ...options }),
   'groups.delete': ({ groups }, options) => groups.delete('g', options),
   'groups.reset': ({ groups }, options) => groups.reset({ group: 'g', to: 'end', topics: ['t'], ...options }),
   'quorum.addVoter': ({ quorum }, options) => quorum.addVoter({ nodeId: 3, ...options }),

@@ -116,7 +116,7 @@ export const PAGES: readonly Page[] = [
   {
     file: 'admin-groups.md',
     title: 'Admin for consumer groups',
-    purpose: 'List groups, see their lag, and reset their committed offsets.',
+    purpose: 'List groups, see their lag, reset their committed offsets, and change their configs.',
     intro: '`client.admin.groups` does from code what `vltava group` does from a shell.',
     sources: /^src\/client\/admin\/group-/,
     main: ['GroupAdmin'],
@@ -193,6 +193,7 @@ export const PAGES: readonly Page[] = [
 /** Exports that share their source file with those of another page. */
 const PAGE_BY_NAME: Readonly<Record<string, string>> = {
   AlterBrokerConfigsOptions: 'admin-cluster.md',
+  AlterGroupConfigsOptions: 'admin-groups.md',
   ValidationError: 'errors.md',
   SchemaIssue: 'errors.md',
   ConsumerRecord: 'consumer.md',

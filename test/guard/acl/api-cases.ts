@@ -99,6 +99,12 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['delete-topic', ['delete topic'], { name: missing }],
   ['describe-configs', ['describe-configs topic'], { resource: 'topic', name }],
   ['describe-configs', ['describe-configs cluster'], { resource: 'broker', name: '1' }],
+  ['describe-configs', ['describe-configs group'], { resource: 'group', name: groupId }],
+  [
+    'alter-configs',
+    ['alter-configs group'],
+    { resource: 'group', name: groupId, changes: [], validateOnly: true },
+  ],
   ['alter-configs', ['alter-configs topic'], { resource: 'topic', name, changes: [], validateOnly: true }],
   [
     'alter-configs',
@@ -149,6 +155,7 @@ export function kafkaCases(topicId: string): readonly Case[] {
 
 const topics = [{ name, topic, partitions: [{}], partitionIndexes: [0] }]
 const ofTopic = { resources: [{ resourceType: 2, resourceName: name }], validateOnly: true }
+const ofGroup = { resources: [{ resourceType: 32, resourceName: groupId }], validateOnly: true }
 const ofBroker = { resources: [{ resourceType: 4, resourceName: '1' }], validateOnly: true }
 
 const KAFKA_BY_NAME: readonly Case[] = [
@@ -171,6 +178,9 @@ const KAFKA_BY_NAME: readonly Case[] = [
   ['AlterConfigs', ['alter-configs cluster'], ofBroker],
   ['IncrementalAlterConfigs', ['alter-configs topic'], ofTopic],
   ['IncrementalAlterConfigs', ['alter-configs cluster'], ofBroker],
+  ['DescribeConfigs', ['describe-configs group'], ofGroup],
+  ['AlterConfigs', ['alter-configs group'], ofGroup],
+  ['IncrementalAlterConfigs', ['alter-configs group'], ofGroup],
   ['FindCoordinator', ['describe group'], { key: groupId, coordinatorKeys: [groupId] }],
   ['JoinGroup', ['read group'], { groupId }],
   ['SyncGroup', ['read group'], { groupId }],

@@ -282,6 +282,7 @@ export function clusterImage(change: ImageChange = {}): ClusterImage {
     topicIds: new Map([['orders', TOPIC_ID]]),
     deletedTopics: new Map(),
     brokerConfigs: new Map(),
+    groupConfigs: new Map(),
     users: new Map(),
     acls: new Map(),
     quotas: new Map(),

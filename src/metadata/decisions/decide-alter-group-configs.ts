@@ -1,0 +1,47 @@
+import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
+import { GROUPS_WITH_CONFIGS_MAX } from '../../model/limits.ts'
+import { checkGroupConfigValue, type GroupConfigBounds } from '../settings/group-configs.ts'
+import { toConfigList } from '../settings/topic-configs.ts'
+import { type ConfigChange, checkDistinctNames, describeChanges } from './decide-alter-configs.ts'
+import {
+  causeOf,
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from './decision.ts'
+
+export interface AlterGroupConfigs {
+  readonly groupId: string
+  readonly changes: readonly ConfigChange[]
+  readonly validateOnly: boolean
+}
+
+/** As in Kafka, the group need not exist, and its configs outlive it: only its coordinator knows whether it exists. */
+export function decideAlterGroupConfigs(
+  context: DecisionContext,
+  { groupId, changes, validateOnly }: AlterGroupConfigs,
+  bounds: GroupConfigBounds,
+): Decision<MetadataChangeResponse> {
+  const { groupConfigs } = context.image
+  const before = groupConfigs.get(checkGroupId(groupId)) ?? new Map<string, string>()
+  checkDistinctNames(changes.map(({ name }) => name))
+  const after = new Map(before)
+  for (const { name, value } of changes) {
+    if (value === null) after.delete(name)
+    else after.set(name, checkGroupConfigValue(name, value, bounds))
+  }
+  const detail = describeChanges(before, after, 'the default')
+  if (detail === '') return decisionOf(context, [])
+  if (before.size === 0 && groupConfigs.size >= GROUPS_WITH_CONFIGS_MAX)
+    throw new VltavaError(
+      'POLICY_VIOLATION',
+      `At most ${GROUPS_WITH_CONFIGS_MAX} groups may have configs. Delete the configs of groups that are no longer used.`,
+    )
+  if (validateOnly) return decisionOf(context, [])
+  const cause = causeOf(context, 'configs-changed', `an operator changed for group ${groupId}: ${detail}`)
+  return decisionOf(context, [
+    { type: 'group-configs-changed', groupId, configs: toConfigList(after), cause },
+  ])
+}

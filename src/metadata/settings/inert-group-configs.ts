@@ -1,0 +1,102 @@
+// Kafka's group configs that change nothing here: nearly all belong to share groups or streams groups. They are validated within
+// Kafka's default bounds and stored, so that tools which copy or declare them work.
+import { INT32_MAX, NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
+
+interface TextConfig extends Pick<TopicSetting, 'doc' | 'inert' | 'isHidden'> {
+  readonly type: 'text'
+  readonly isList?: true
+  readonly pattern: { readonly regex: RegExp; readonly meaning: string }
+  readonly default: string
+}
+
+export type GroupConfigSpec = TopicSetting | TextConfig
+
+type Value<Spec> = Spec extends unknown ? Omit<Spec, 'doc' | 'inert'> : never
+type Values = Readonly<Record<string, Value<GroupConfigSpec>>>
+
+const duration = (fallback: number, min: number, max: number): Value<TopicSetting> => ({
+  type: 'integer',
+  unit: 'ms',
+  default: fallback,
+  min,
+  max,
+})
+const count = (fallback: number, min: number, max: number): Value<TopicSetting> => ({
+  type: 'integer',
+  unit: 'count',
+  default: fallback,
+  min,
+  max,
+})
+const flag = (fallback: boolean) =>
+  ({ type: 'choice', values: ['false', 'true'], default: `${fallback}` }) as const
+
+const OFFLOAD = { ...flag(true), isHidden: true } as const
+
+/** The configs that share groups and streams groups have alike. */
+const membershipConfigs = (prefix: string): Values => ({
+  [`${prefix}.session.timeout.ms`]: duration(45_000, 45_000, 60_000),
+  [`${prefix}.heartbeat.interval.ms`]: duration(5_000, 5_000, 15_000),
+  [`${prefix}.assignment.interval.ms`]: duration(1_000, 0, 15_000),
+  [`${prefix}.assignor.offload.enable`]: OFFLOAD,
+})
+
+const SHARE_GROUP_VALUES: Values = {
+  ...membershipConfigs('share'),
+  'share.record.lock.duration.ms': duration(30_000, 15_000, 60_000),
+  'share.delivery.count.limit': count(5, 2, 10),
+  'share.partition.max.record.locks': count(2_000, 100, 4_000),
+  'share.auto.offset.reset': {
+    type: 'text',
+    default: 'latest',
+    pattern: {
+      regex: /^(earliest|latest|by_duration:P(?!$)(\d+D)?(T(?!$)(\d+H)?(\d+M)?(\d+([.,]\d{0,9})?S)?)?)$/i,
+      meaning: '"earliest", "latest", or "by_duration:" with an ISO 8601 duration such as PT1H',
+    },
+  },
+  'share.isolation.level': {
+    type: 'choice',
+    values: ['read_committed', 'read_uncommitted'],
+    default: 'read_uncommitted',
+  },
+  'share.renew.acknowledge.enable': flag(true),
+  'errors.deadletterqueue.topic.name': {
+    type: 'text',
+    default: '',
+    pattern: { regex: /^(?!__)[\w.-]*$/, meaning: 'empty, or a topic name that does not begin with "__"' },
+  },
+  'errors.deadletterqueue.copy.record.enable': flag(false),
+}
+
+const STREAMS_GROUP_VALUES: Values = {
+  ...membershipConfigs('streams'),
+  'streams.num.standby.replicas': count(0, 0, 2),
+  'streams.initial.rebalance.delay.ms': duration(3_000, 0, INT32_MAX),
+  'streams.task.offset.interval.ms': { ...duration(60_000, 15_000, INT32_MAX), isHidden: true },
+  'streams.num.warmup.replicas': { ...count(2, 0, 20), isHidden: true },
+  'streams.acceptable.recovery.lag': { ...count(10_000, 0, NO_LIMIT), isHidden: true },
+  'streams.rack.aware.assignment.tags': {
+    type: 'text',
+    isList: true,
+    default: '',
+    pattern: { regex: /^\P{Cc}*$/u, meaning: 'a list of tag keys' },
+  },
+  'streams.assignor.name': { type: 'choice', values: ['sticky'], default: 'sticky' },
+}
+
+function ofMissingFeature(feature: string, values: Values): Readonly<Record<string, GroupConfigSpec>> {
+  const doc = `Stored, but has no effect: Vltava has no ${feature}.`
+  return Object.fromEntries(
+    Object.entries(values).map(([name, value]) => [name, { ...value, inert: 'missing-feature', doc }]),
+  )
+}
+
+export const INERT_GROUP_CONFIGS: Readonly<Record<string, GroupConfigSpec>> = {
+  'consumer.assignor.offload.enable': {
+    ...OFFLOAD,
+    inert: 'hint',
+    doc: 'Stored, but has no effect: the coordinator has no background threads.',
+  },
+  ...ofMissingFeature('share groups', SHARE_GROUP_VALUES),
+  ...ofMissingFeature('streams groups', STREAMS_GROUP_VALUES),
+}
