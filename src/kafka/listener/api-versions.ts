@@ -2,6 +2,7 @@ import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type Dispatcher, versionRange } from './dispatch.ts'
+import { featureFields } from './features.ts'
 import { SASL_APIS } from './sasl-authenticator.ts'
 
 const CLIENT_SOFTWARE_FROM_VERSION = 3
@@ -24,6 +25,9 @@ export function addApiVersionsHandler(
       (nodeId >= 0 && nodeId !== broker.nodeId)
     return isWrongBroker
       ? { errorCode: KAFKA_ERRORS.REBOOTSTRAP_REQUIRED }
-      : { apiKeys: [...dispatch.apis, ...saslApis].sort((a, b) => a.key - b.key).map(versionRange) }
+      : {
+          apiKeys: [...dispatch.apis, ...saslApis].sort((a, b) => a.key - b.key).map(versionRange),
+          ...featureFields(broker.image.metadataOffset),
+        }
   })
 }
