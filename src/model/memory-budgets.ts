@@ -19,6 +19,8 @@ export const MEMORY_BYTES_PER_ITEM = {
   /** A fetch session with its delayed fetch, excluding its partitions. */
   session: 6 * KIB,
   sessionPartition: 768,
+  /** What a partition needs in addition in the session of a Kafka client, excluding its topic's name. */
+  kafkaSessionPartition: 384,
   /** A delayed fetch without a session, excluding its partitions. */
   waitingFetch: 4 * KIB,
   /** One partition in a delayed fetch without a session. */

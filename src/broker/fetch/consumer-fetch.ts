@@ -16,7 +16,7 @@ import type { ReadableReplica } from '../partition/readable-replica.ts'
 import { describeBounds, type ReadLimit } from '../partition/replica-read.ts'
 import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'
-import type { FetchStrategy } from './fetch-strategy.ts'
+import type { FetchRequest, FetchStrategy } from './fetch-strategy.ts'
 import {
   countRecords,
   dataResult,
@@ -27,7 +27,7 @@ import {
 import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
 import { WaitingFetches } from './waiting-fetches.ts'
 
-type Request = RequestOf<typeof fetch>
+type Request = RequestOf<typeof fetch> & Pick<FetchRequest, 'reportsAllPartitions' | 'reportsLogStartMoves'>
 
 export type ConsumerPosition = Request['partitions'][number] &
   AuthorizedPartition & {

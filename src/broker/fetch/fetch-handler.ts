@@ -172,6 +172,7 @@ class FetchOperation<
     let bytesLeft = request.maxBytes
     let cacheBytes = 0
     let fileBytes = 0
+    const mayOmitPartitions = context.id !== null && request.reportsAllPartitions !== true
     let isPartial = false
     while (!isPartial) {
       const partition = context.takePartition(partitions.length)
@@ -188,7 +189,7 @@ class FetchOperation<
       else cacheBytes += retainedBytes(read.batches, 'cache')
       // Once the byte limit is reached, a fetch session leaves the remaining partitions for its next response.
       const isReservationUsed = reservation.maxBytes > 0 && cacheBytes + fileBytes >= reservation.maxBytes
-      isPartial = (bytesLeft <= 0 || isReservationUsed) && context.id !== null
+      isPartial = (bytesLeft <= 0 || isReservationUsed) && mayOmitPartitions
     }
     if (fileBytes === 0) {
       reservation.resize(cacheBytes)

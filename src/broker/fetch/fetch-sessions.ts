@@ -54,6 +54,7 @@ export class FetchSessions<Position> {
   /** These are running totals, because after a failover thousands of sessions start at once and each checks the memory limit. */
   #sessionCount = 0
   #partitions = 0
+  #reservedBytes = 0
 
   constructor(options: FetchSessionsOptions<Position>) {
     this.#options = options
@@ -69,6 +70,7 @@ export class FetchSessions<Position> {
 
   get memory(): MemoryUse {
     const usedBytes =
+      this.#reservedBytes +
       this.#sessionCount * MEMORY_BYTES_PER_ITEM.session +
       this.#partitions * MEMORY_BYTES_PER_ITEM.sessionPartition
     return { usedBytes, limitBytes: this.#options.memoryLimitBytes }
@@ -94,8 +96,7 @@ export class FetchSessions<Position> {
       if (found !== undefined) return found
       throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND')
     }
-    found?.end()
-    if (sessions?.delete(id)) this.#sessionCount--
+    this.close(connection, id)
     const isFull = (sessions?.size ?? 0) >= FETCH_SESSIONS_PER_CONNECTION_MAX
     if (isFull || !connection.isOpen || !this.#hasRoomFor(1, partitions.length)) return null
     const created = new BrokerFetchSession<Position>(id, this.#options, {
@@ -108,6 +109,19 @@ export class FetchSessions<Position> {
     connectionSessions.set(id, created)
     this.#sessionCount++
     return created
+  }
+
+  close(connection: FetchConnection, id: number): void {
+    const sessions = this.#sessionsByConnection.get(connection)
+    sessions?.get(id)?.end()
+    if (sessions?.delete(id)) this.#sessionCount--
+  }
+
+  /** Counts session state that the caller keeps against the memory limit, if it fits. A negative amount releases memory. */
+  tryReserve(bytes: number): boolean {
+    if (bytes > 0 && this.memory.usedBytes + bytes > this.#options.memoryLimitBytes) return false
+    this.#reservedBytes += bytes
+    return true
   }
 
   #hasRoomFor(moreSessions: number, morePartitions: number): boolean {
@@ -200,6 +214,10 @@ class PartitionSubscription<Position> implements PartitionWatcher {
     if (this.#partition.isActive) this.#session.onPartitionChanged(this.#partition, isHighWatermarkOnly)
   }
 
+  onLogStartMoved(): void {
+    this.#session.onLogStartMoved(this.#partition)
+  }
+
   cancel(): void {
     for (const waitList of this.#waitLists) waitList.unwatch(this)
   }
@@ -225,6 +243,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   #isHighWatermarkTimerArmed = false
   /** True from a request that allows it until the timer fires. */
   #delaysHighWatermarks = false
+  #reportsLogStartMoves = false
 
   constructor(id: number, options: FetchSessionsOptions<Position>, quota: SessionCacheQuota) {
     this.id = id
@@ -263,7 +282,8 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   }
 
   /** Validates the epoch and the size of a request, and removes its forgotten partitions. An error ends the session. */
-  beginRequest({ session, partitions, forgotten, allowsLateHighWatermarks }: FetchRequest): void {
+  beginRequest(request: FetchRequest): void {
+    const { session, partitions, forgotten } = request
     if (this.#isEnded) throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND')
     if (!this.#state.advanceEpoch(session!.epoch)) this.#abort(new VltavaError('INVALID_FETCH_SESSION_EPOCH'))
     const added = this.#state.countNewPartitions(partitions)
@@ -280,7 +300,8 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
       if (partition !== null) this.#unwatch(partition)
     }
     this.#updateQuotaUsage()
-    this.#delaysHighWatermarks = allowsLateHighWatermarks === true
+    this.#delaysHighWatermarks = request.allowsLateHighWatermarks === true
+    this.#reportsLogStartMoves = request.reportsLogStartMoves === true
   }
 
   update(
@@ -300,6 +321,11 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   onPartitionChanged(partition: SessionPartition<Position>, isHighWatermarkOnly: boolean): void {
     this.#state.markDirty(partition)
     if (!isHighWatermarkOnly || !this.delayHighWatermark(partition)) this.#parkedFetches.wakeAll()
+  }
+
+  /** This completes no fetch: the next response carries the offset. */
+  onLogStartMoved(partition: SessionPartition<Position>): void {
+    if (this.#reportsLogStartMoves) this.#state.markDirty(partition)
   }
 
   delayHighWatermark({ request: position }: SessionPartition<Position>): boolean {

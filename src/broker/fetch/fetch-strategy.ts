@@ -13,6 +13,10 @@ export interface FetchRequest {
   readonly forgotten: readonly TopicPartition[]
   /** Whether a session may delay a new high watermark, where `canDelayHighWatermark` agrees. Default false. */
   readonly allowsLateHighWatermarks?: boolean
+  /** Whether a session reports every listed partition in this response, even once `maxBytes` is reached. Default false. */
+  readonly reportsAllPartitions?: boolean
+  /** Whether a session reports a new log start offset of an otherwise idle partition. Default false. */
+  readonly reportsLogStartMoves?: boolean
 }
 
 /** The fetch position of a client in one partition. A session keeps it between requests. */

@@ -1,5 +1,5 @@
-// The memory budget for parked sessionless consumer fetches, which include all Kafka fetches. Each holds a few objects per
-// partition, so their memory grows with consumers times partitions.
+// The memory budget for parked sessionless consumer fetches. Each holds a few objects per partition,
+// so their memory grows with consumers times partitions.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { budgetBytes, MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'

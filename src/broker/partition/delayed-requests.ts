@@ -121,6 +121,7 @@ export interface ParkedFetch {
 /** A fetch session's subscription to a partition. It is notified of every change, even while no fetch is parked. */
 export interface PartitionWatcher {
   onChange(isHighWatermarkOnly: boolean): void
+  onLogStartMoved?(): void
 }
 
 /** A wait list: the fetches parked on one partition, and the fetch sessions that watch it. */
@@ -157,6 +158,11 @@ export class ParkedFetches {
 
   unwatch(watcher: PartitionWatcher): void {
     this.#watchers.delete(watcher)
+  }
+
+  /** Notifies the sessions without waking a parked fetch. */
+  logStartMoved(): void {
+    for (const watcher of this.#watchers) watcher.onLogStartMoved?.()
   }
 
   /** @param isHighWatermarkOnly whether nothing has changed but the high watermark */

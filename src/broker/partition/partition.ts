@@ -164,6 +164,7 @@ export class Partition implements TopicPartition, Tickable {
     this.#services.fetchers.markChanged(this)
     // Wake parked follower fetches, so that they learn the new log start offset.
     this.logEndWaiters.wakeAll()
+    this.highWatermarkWaiters.logStartMoved()
   }
 
   corruptionChanged(): void {

@@ -1,148 +1,132 @@
-// Fetch sessions are declined, as Kafka's protocol allows, so every request and response lists all partitions.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
-import type { PartitionData } from '../../broker/fetch/partition-data.ts'
-import type { fetchApi } from '../../kafka-wire/apis/fetch.ts'
-import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
-import type { PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
-import type { NodeId } from '../../model/ids.ts'
+import type { FetchResult } from '../../broker/fetch/fetch-handler.ts'
+import type { FetchRequest } from '../../broker/fetch/fetch-strategy.ts'
+import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { FETCH_RESPONSE_MAX_BYTES, KAFKA_WAIT_MAX_MS } from '../../model/limits.ts'
-import { batchSizeOf, compressionOf } from '../../record/batch-format.ts'
-import { kafkaBroker } from '../serving/brokers.ts'
-import type { KafkaCall } from '../serving/call.ts'
-import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
-import { findTopic } from '../serving/topics.ts'
-import { LeaderHints } from './leader-hints.ts'
+import type { KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
+import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import {
+  type FetchCall,
+  type FetchResponse,
+  failedPartition,
+  mustNotWait,
+  type PartitionResponse,
+  PartitionTranslator,
+  type TopicKey,
+  topicKey,
+} from './fetch-partitions.ts'
+import type { KafkaFetchSession, TopicPartitionResponse } from './fetch-session.ts'
+import { BROKER_SESSION_ID, FetchSessionSlot, NO_SESSION_ID } from './fetch-session-slot.ts'
 import { checkPartitionsCount, clamp } from './request-bounds.ts'
 
-const ZSTD_FROM_VERSION = 10
-export const TOPIC_IDS_FROM_VERSION = 13
-const READ_COMMITTED = 1
-
-type Call = KafkaCall<typeof fetchApi>
-type PartitionRequest = Call['request']['topics'][number]['partitions'][number]
-type Response = ResponseOf<typeof fetchApi>
-type PartitionResponse = NonNullable<NonNullable<Response['responses']>[number]['partitions']>[number]
-
-interface FetchContext {
-  readonly broker: BrokerServices
-  readonly call: Call
-  readonly hints: LeaderHints
-}
-
-interface PartitionReadRequest extends ConsumerPosition {
-  /** If set, the client is redirected to this replica instead of getting records. */
-  readonly preferredReplica: NodeId | null
-}
-
-export async function handleFetch(broker: BrokerServices, call: Call): Promise<Response> {
-  const { request, version, connection } = call
-  checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
-  if (request.sessionEpoch > 0 && request.sessionId !== 0)
-    return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND }
-  const context = { broker, call, hints: new LeaderHints(broker, connection) }
-  const image = broker.newestImage
-  const reads: PartitionReadRequest[] = []
-  let mustNotWait = request.maxWaitMs <= 0
-  const plans = request.topics.map(({ topic: name, topicId, partitions }) => {
-    const topic =
-      version >= TOPIC_IDS_FROM_VERSION ? (image.topics.get(topicId) ?? null) : findTopic(image, name)
-    return partitions.map((requested) => {
-      const plan = preparePartitionRead(context, topic, requested)
-      if (typeof plan !== 'number') reads.push(plan)
-      mustNotWait ||= typeof plan === 'number' || plan.preferredReplica !== null
-      return plan
-    })
+export function addFetchHandler(router: KafkaRouter, broker: BrokerServices): void {
+  const slots = new WeakMap<KafkaClientConnection, FetchSessionSlot>()
+  router.handle(fetchApi, (call) => {
+    checkPartitionsCount(call.request.topics.map(({ partitions }) => partitions))
+    const slot = slots.get(call.connection) ?? new FetchSessionSlot(broker, call.connection)
+    slots.set(call.connection, slot)
+    const session = slot.resolve(call)
+    if (typeof session === 'number') return { errorCode: session }
+    if (session === null) return call.isThrottled === true ? {} : fetchWithoutSession(broker, call)
+    if (!slot.has(session)) return { sessionId: NO_SESSION_ID }
+    return call.isThrottled === true ? { sessionId: session.id } : fetchInSession(broker, call, slot, session)
   })
-  const maxBytes = clamp(request.maxBytes, 1, FETCH_RESPONSE_MAX_BYTES)
-  const minBytes = mustNotWait ? 0 : clamp(request.minBytes, 0, maxBytes)
-  const maxWaitMs = clamp(request.maxWaitMs, 0, KAFKA_WAIT_MAX_MS)
+}
+
+async function fetchWithoutSession(broker: BrokerServices, call: FetchCall): Promise<FetchResponse> {
+  const { request, connection } = call
+  const translator = new PartitionTranslator(broker, call)
+  const plansByTopic = request.topics.map((topic) =>
+    topic.partitions.map((requested) => translator.plan(topicKey(call, topic), requested)),
+  )
+  const plans = plansByTopic.flat()
+  const reads = plans.filter((plan) => typeof plan !== 'number')
   const { data } = await broker.fetch.handle(
-    { maxWaitMs, minBytes, maxBytes, partitions: reads, session: null, forgotten: [] },
+    { ...fetchLimits(call, plans.some(mustNotWait)), partitions: reads, session: null, forgotten: [] },
     connection,
     connection.currentResponse,
   )
   let next = 0
-  const responses = request.topics.map(({ topic, topicId, partitions }, t) => ({
-    topic,
-    topicId,
-    partitions: plans[t]!.map((plan, p) =>
+  const responses = request.topics.map((topic, t) => ({
+    topic: topic.topic,
+    topicId: topic.topicId,
+    partitions: plansByTopic[t]!.map((plan, p) =>
       typeof plan === 'number'
-        ? failedPartition(partitions[p]!.partition, plan)
-        : toPartitionResponse(context, plan, data[next++]!),
+        ? failedPartition(topic.partitions[p]!.partition, plan)
+        : translator.toResponse(topicKey(call, topic), plan, data[next++]!),
     ),
   }))
-  return { responses, nodeEndpoints: context.hints.nodeEndpoints }
+  return { responses, nodeEndpoints: translator.hints.nodeEndpoints }
 }
 
-/** Returns what to read from the partition, or a Kafka error code. */
-function preparePartitionRead(
-  context: FetchContext,
-  topic: TopicImage | null,
-  requested: PartitionRequest,
-): PartitionReadRequest | number {
-  const { request, version } = context.call
-  // An Apache Kafka broker cannot be a follower: replicas authenticate with the cluster secret on the native port.
-  if (request.replicaId >= 0 || request.replicaState.replicaId >= 0)
-    return KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
-  if (topic === null && version >= TOPIC_IDS_FROM_VERSION) return KAFKA_ERRORS.UNKNOWN_TOPIC_ID
-  const partition = topic?.partitions[requested.partition]
-  if (topic === null || partition === undefined) return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
-  const sameRack = isrInClientRack(context, partition)
-  const isSameRack = sameRack.includes(context.broker.nodeId)
-  const preferredReplica = isSameRack ? null : (sameRack[0] ?? null)
+async function fetchInSession(
+  broker: BrokerServices,
+  call: FetchCall,
+  slot: FetchSessionSlot,
+  session: KafkaFetchSession,
+): Promise<FetchResponse> {
+  const { connection } = call
+  const translator = new PartitionTranslator(broker, call)
+  const { epoch, reads, forgotten, failures } = session.takeChanges(translator, planInputs(broker, call))
+  const request = {
+    ...fetchLimits(call, session.size === 0 || failures.length > 0 || reads.some(mustNotWait)),
+    partitions: reads,
+    session: { id: BROKER_SESSION_ID, epoch },
+    forgotten,
+    reportsAllPartitions: epoch === 0,
+    reportsLogStartMoves: true,
+  }
+  let result: FetchResult
+  try {
+    result = await broker.fetch.handle(request, connection, connection.currentResponse)
+  } catch (thrown) {
+    slot.close()
+    // The broker ends a session that outgrows its limits. The client then starts again with a full fetch.
+    if (!(thrown instanceof VltavaError) || thrown.code === 'CONNECTION_LOST') throw thrown
+    return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND }
+  }
+  const { body, data } = result
+  const wasDeclined = body.sessionId === null
+  if (wasDeclined) slot.close()
+  const reported = (wasDeclined ? reads : body.about)
+    .map((target, i) => session.toResponse(translator, target, data[i]!))
+    .filter((response) => response !== null)
+    .concat(failures)
   return {
-    topicId: topic.topicId,
-    partition: requested.partition,
-    currentLeaderEpoch: Math.max(-1, requested.currentLeaderEpoch),
-    fetchOffset: requested.fetchOffset,
-    lastFetchedEpoch: Math.max(-1, requested.lastFetchedEpoch),
-    // A redirect to a follower reads no records, but the leader still checks that the offset is in range.
-    maxBytes: preferredReplica === null ? clamp(requested.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
-    fromReplica: isSameRack,
-    awaitsCommit: true,
-    preferredReplica,
+    sessionId: wasDeclined ? NO_SESSION_ID : session.id,
+    responses: groupByTopic(epoch === 0 ? session.inRequestOrder(reported) : reported),
+    nodeEndpoints: translator.hints.nodeEndpoints,
   }
 }
 
-/** The ISR members in the client's rack, for fetching from the closest replica (KIP-392). */
-function isrInClientRack({ broker, call }: FetchContext, { isr }: PartitionImage): readonly NodeId[] {
-  const { rackId } = call.request
-  return rackId === ''
-    ? []
-    : isr.filter((nodeId) => kafkaBroker(broker, call.connection, nodeId)?.rack === rackId)
+function fetchLimits(
+  { request }: FetchCall,
+  respondsAtOnce: boolean,
+): Pick<FetchRequest, 'maxWaitMs' | 'minBytes' | 'maxBytes'> {
+  const maxBytes = clamp(request.maxBytes, 1, FETCH_RESPONSE_MAX_BYTES)
+  const minBytes = respondsAtOnce || request.maxWaitMs <= 0 ? 0 : clamp(request.minBytes, 0, maxBytes)
+  return { maxWaitMs: clamp(request.maxWaitMs, 0, KAFKA_WAIT_MAX_MS), minBytes, maxBytes }
 }
 
-function toPartitionResponse(
-  { call, hints }: FetchContext,
-  read: PartitionReadRequest,
-  data: PartitionData,
-): PartitionResponse {
-  const { error, diverging, batches, bounds } = data
-  if (error !== null) {
-    const { errorCode } = toKafkaError(error, 'read')
-    return { ...failedPartition(read.partition, errorCode), ...hints.forError(errorCode, read) }
+/** These are compared by identity. Only a client with a rack depends on the ISRs in `topics`, which change often. */
+function planInputs(broker: BrokerServices, { request, connection, permissions }: FetchCall): unknown[] {
+  return [
+    broker.newestImage.topicIds,
+    connection.login,
+    permissions && broker.guard.authorizer.image.acls,
+    request.rackId,
+    request.rackId !== '' && broker.newestImage.topics,
+  ]
+}
+
+function groupByTopic(reported: readonly TopicPartitionResponse[]): FetchResponse['responses'] {
+  const byTopic = new Map<TopicKey, PartitionResponse[]>()
+  for (const [key, response] of reported) {
+    const partitions = byTopic.get(key)
+    if (partitions === undefined) byTopic.set(key, [response])
+    else partitions.push(response)
   }
-  if (call.version < ZSTD_FROM_VERSION && batches.some(hasZstd))
-    return failedPartition(read.partition, KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE)
-  const response = {
-    partitionIndex: read.partition,
-    highWatermark: bounds.highWatermark,
-    lastStableOffset: bounds.lastStableOffset,
-    logStartOffset: bounds.logStartOffset,
-    abortedTransactions: call.request.isolationLevel === READ_COMMITTED ? [] : null,
-    preferredReadReplica: read.preferredReplica ?? -1,
-    records: batches,
-  }
-  return diverging === null ? response : { ...response, divergingEpoch: diverging }
-}
-
-export function failedPartition(partitionIndex: number, errorCode: number): PartitionResponse {
-  return { partitionIndex, errorCode, highWatermark: -1 }
-}
-
-function hasZstd(batches: Uint8Array): boolean {
-  for (let at = 0; at < batches.length; at += batchSizeOf(batches, at))
-    if (compressionOf(batches, at) === 'zstd') return true
-  return false
+  // Each version encodes either the name or the id.
+  return Array.from(byTopic, ([key, partitions]) => ({ topic: key, topicId: key, partitions }))
 }

@@ -1,8 +1,7 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import { addAdminHandlers } from '../admin/admin-handlers.ts'
-import { handleFetch } from '../data/fetch.ts'
+import { addFetchHandler } from '../data/fetch.ts'
 import { handleListOffsets, handleOffsetForLeaderEpoch } from '../data/log-offsets.ts'
 import { addMetadataHandler } from '../data/metadata.ts'
 import { addProduceHandlers } from '../data/produce.ts'
@@ -18,7 +17,7 @@ export function allHandlers(broker: BrokerServices): Dispatcher {
   addMetadataHandler(router, broker)
   addAdminHandlers(router, broker)
   addProduceHandlers(router, broker)
-  router.handle(fetchApi, (call) => handleFetch(broker, call))
+  addFetchHandler(router, broker)
   router.handle(listOffsetsApi, (call) => handleListOffsets(broker, call))
   router.handle(offsetForLeaderEpochApi, (call) => handleOffsetForLeaderEpoch(broker, call))
   addGroupHandlers(router, broker)

@@ -116,12 +116,12 @@ async function serveAndCharge(
 
 function serveOverQuota(throttled: ThrottledCall, account: QuotaAccount): Response {
   if (kafkaQuotaClass(throttled.api) !== 'fetch') return serveAndCharge(throttled, account, 0)
+  // The handler reads nothing, but a fetch session must see the request: franz-go never again uses sessions after losing one here.
+  const response = throttled.handler({ ...throttled.call, isThrottled: true })
   // The Java client accepts an empty fetch response only with a throttle time. Report half the real throttle time, so that the
   // client fetches again before other clients use up their shared quota.
-  return {
-    responses: [],
-    throttleTimeMs: Math.min(1 + Math.floor(account.throttleMs('fetch') / 2), FETCH_THROTTLE_MAX_MS),
-  }
+  const throttleTimeMs = Math.min(1 + Math.floor(account.throttleMs('fetch') / 2), FETCH_THROTTLE_MAX_MS)
+  return Promise.resolve(response).then((empty) => ({ ...(empty as object), throttleTimeMs }))
 }
 
 function fetchedBytes({ responses = [] }: ResponseOf<typeof fetchApi>): number {

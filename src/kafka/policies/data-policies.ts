@@ -1,11 +1,10 @@
-import { ACTIONS, type PermissionCheck } from '../../guard/acl/actions.ts'
+import { ACTIONS } from '../../guard/acl/actions.ts'
 import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import { describeTopicPartitionsApi, metadataApi } from '../../kafka-wire/apis/metadata.ts'
 import { initProducerIdApi, produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { failedPartition, TOPIC_IDS_FROM_VERSION } from '../data/fetch.ts'
 import { errorIfMissing, requestedName, wantsAllTopics } from '../data/metadata.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
@@ -20,7 +19,8 @@ import {
 
 export const DATA_POLICIES: readonly Policy[] = [
   policy(produceApi, ACTIONS.produce, authorizeProduce),
-  policy(fetchApi, ACTIONS.fetch, authorizeFetch),
+  // The handler authorizes each topic, because a request in a fetch session does not name all that it reads.
+  policy(fetchApi, ACTIONS.fetch, ({ serve }) => serve()),
   policy(metadataApi, ACTIONS.describeTopic, authorizeMetadata),
   policy(describeTopicPartitionsApi, ACTIONS.describeTopic, authorizeDescribePartitions),
   policy(
@@ -74,32 +74,6 @@ async function authorizeProduce({
   // With acks=0, closing the connection is the only way to report the denial.
   if (acks === 0) throw new VltavaError('INVALID_REQUEST', 'The rules refused a produce with acks=0.')
   return { ...served, responses: [...(served.responses ?? []), ...denied] }
-}
-
-async function authorizeFetch({
-  request,
-  version,
-  check,
-  serve,
-}: PolicyCall<typeof fetchApi>): Promise<ResponseOf<typeof fetchApi>> {
-  checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
-  const checkTopic: PermissionCheck<Partial<Record<'topic' | 'topicId', string | undefined>>> = ({
-    topic = '',
-    topicId = '',
-  }) => check(version >= TOPIC_IDS_FROM_VERSION ? { topicId } : topic)
-  const [topics, denied] = splitAuthorized(request.topics, checkTopic, (requested, { errorCode }) => ({
-    ...requested,
-    partitions: requested.partitions.map(({ partition }) => failedPartition(partition, errorCode)),
-  }))
-  const served = await serve({ topics, maxWaitMs: denied.length > 0 ? 0 : request.maxWaitMs })
-  // Check again: an ACL may have been removed while the fetch was waiting (SEC-28).
-  const [kept, revoked] = splitAuthorized(served.responses ?? [], checkTopic, (result, { errorCode }) => ({
-    ...result,
-    partitions: result.partitions?.map(({ partitionIndex = 0 }) =>
-      failedPartition(partitionIndex, errorCode),
-    ),
-  }))
-  return { ...served, responses: [...kept, ...revoked, ...denied] }
 }
 
 async function authorizeMetadata(

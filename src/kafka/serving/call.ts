@@ -45,6 +45,8 @@ export interface KafkaCall<A extends KafkaApi> {
   readonly connection: KafkaClientConnection
   /** Authorizes resources that the request does not name, such as regex matches. Absent if the client is unrestricted. */
   readonly permissions?: Permissions
+  /** Set for a fetch that is over its quota. Its response must list no partitions. */
+  readonly isThrottled?: boolean
 }
 
 /** A handler returns null to send no response. Throwing closes the connection, as Kafka has no generic error response. */

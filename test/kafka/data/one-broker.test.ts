@@ -53,6 +53,18 @@ describe('ApiVersions', () => {
     expect(apiKeys.filter(({ apiKey }) => apiKey >= 24 && apiKey <= 28)).toEqual([])
   })
 
+  it.each([3, 4, 5])('version %i -> only the features that exist, and no range from 0', async (version) => {
+    const response = await kafka.call(apiVersionsApi, version, software)
+    const levels = [
+      ['metadata.version', 25, 25],
+      ['group.version', 1, 1],
+      ['eligible.leader.replicas.version', 1, 1],
+    ]
+    expect(response.supportedFeatures.map(Object.values)).toEqual(levels)
+    expect(response.finalizedFeatures.map(Object.values)).toEqual(levels)
+    expect(response.finalizedFeaturesEpoch).toBeGreaterThan(0)
+  })
+
   it.each([
     [{ nodeId: 1 }, 0],
     [{ nodeId: 2 }, 129],
@@ -204,23 +216,25 @@ describe('Fetch', () => {
     })
   })
 
-  it('unknown ids and partitions beside an empty one -> all are answered at once, without a session', async () => {
-    const topics = [UNKNOWN_ID, topicId].map((id) => ({
-      topicId: id,
-      partitions: [{ partition: 1 }, { partition: 0 }],
-    }))
-    const { responses, sessionId } = await kafka.call(fetchApi, 17, {
-      topics,
-      sessionEpoch: 0,
-      minBytes: 1,
-      maxWaitMs: FOR_EVER_MS,
-    })
-    expect(responses.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode))).toEqual([
-      100, 100, 3, 0,
-    ])
-    expect(sessionId).toBe(0)
-    expect(await kafka.call(fetchApi, 11, { sessionId: 5, sessionEpoch: 1 })).toMatchObject({ errorCode: 70 })
-  })
+  it.each([-1, 0])(
+    'unknown ids and partitions beside an empty one, epoch %i -> all at once',
+    async (sessionEpoch) => {
+      const topics = [UNKNOWN_ID, topicId].map((id) => ({
+        topicId: id,
+        partitions: [{ partition: 1 }, { partition: 0 }],
+      }))
+      const { responses, sessionId } = await kafka.call(fetchApi, 17, {
+        topics,
+        sessionEpoch,
+        minBytes: 1,
+        maxWaitMs: FOR_EVER_MS,
+      })
+      expect(responses.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode))).toEqual([
+        100, 100, 3, 0,
+      ])
+      expect(sessionId > 0).toBe(sessionEpoch === 0)
+    },
+  )
 
   it.each([
     [{ fetchOffset: 1 }, {}, 1],

@@ -11,11 +11,13 @@ import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
 import { THROTTLE_MAX_MS } from '../../../src/model/limits.ts'
 import { ANONYMOUS } from '../../../src/model/login.ts'
 import { TcpListenerFactory } from '../../../src/net/node/frame-listener.ts'
+import { baseOffsetOf } from '../../../src/record/batch-format.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { HELD_MAX_BYTES, KeeperRig } from '../../guard/quotas/keeper-rig.ts'
 import { KAFKA_APIS } from '../../kafka-wire/api-table.ts'
 import { batchOf, record } from '../../record/batches.ts'
 import { FOR_EVER_MS, fetch as fetchFrom, produce, produceOf } from '../data/calls.ts'
+import { SessionClient } from '../data/session-client.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
 import { Nodes } from '../nodes.ts'
 
@@ -112,6 +114,19 @@ describe("quotas of Kafka's clients", () => {
       { clientId: 'test' },
       { consumer_byte_rate: null, request_percentage: null },
     )
+  })
+
+  it('a consumer with a fetch session -> keeps it, and what it changed meanwhile takes effect', async () => {
+    await Promise.all([0, 1, 2].map(() => produce(kafka, topic, BATCH)))
+    await client.admin.quotas.set({ clientId: 'test' }, { consumer_byte_rate: 1 })
+    const session = new SessionClient(kafka, 12)
+    session.seek(topic, 0, 0)
+    const { sessionId } = await session.fetch()
+    session.seek(topic, 0, 2)
+    expect(await session.fetch()).toMatchObject({ sessionId, responses: [], throttleTimeMs: 2_000 })
+    await client.admin.quotas.set({ clientId: 'test' }, { consumer_byte_rate: null })
+    const [fetched] = (await session.fetch()).responses[0]!.partitions
+    expect(baseOffsetOf(fetched!.records, 0)).toBe(2)
   })
 
   it('SEC-39: the limit of an address -> holds for both ports together', async () => {

@@ -1,0 +1,150 @@
+// The per-partition steps of a Kafka fetch, with or without a session: decide what to read, and translate the result.
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
+import type { PartitionData } from '../../broker/fetch/partition-data.ts'
+import { ACTIONS } from '../../guard/acl/actions.ts'
+import type { fetchApi } from '../../kafka-wire/apis/fetch.ts'
+import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { PartitionImage } from '../../metadata/cluster-image.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
+import { batchSizeOf, compressionOf } from '../../record/batch-format.ts'
+import { kafkaBroker } from '../serving/brokers.ts'
+import type { KafkaCall } from '../serving/call.ts'
+import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+import { findTopic } from '../serving/topics.ts'
+import { LeaderHints } from './leader-hints.ts'
+import { clamp } from './request-bounds.ts'
+
+const ZSTD_FROM_VERSION = 10
+const TOPIC_IDS_FROM_VERSION = 13
+const READ_COMMITTED = 1
+
+export type FetchCall = KafkaCall<typeof fetchApi>
+export type FetchResponse = ResponseOf<typeof fetchApi>
+export type PartitionRequest = FetchCall['request']['topics'][number]['partitions'][number]
+export type PartitionResponse = NonNullable<
+  NonNullable<FetchResponse['responses']>[number]['partitions']
+>[number]
+
+/** A topic as the client identifies it: by name before version 13, then by id. */
+export type TopicKey = string
+
+export interface PartitionRead extends ConsumerPosition {
+  /** If set, the client is redirected to this replica instead of getting records. */
+  readonly preferredReplica: NodeId | null
+}
+
+/** What to read from a partition, or the Kafka error code to report for it. */
+export type ReadPlan = PartitionRead | number
+
+export function usesTopicIds({ version }: FetchCall): boolean {
+  return version >= TOPIC_IDS_FROM_VERSION
+}
+
+export function topicKey(call: FetchCall, { topic, topicId }: Record<'topic' | 'topicId', string>): TopicKey {
+  return usesTopicIds(call) ? topicId : topic
+}
+
+/** Errors and redirects are reported at once, without waiting for records. */
+export function mustNotWait(plan: ReadPlan): boolean {
+  return typeof plan === 'number' || plan.preferredReplica !== null
+}
+
+/** Serves one request. */
+export class PartitionTranslator {
+  readonly hints: LeaderHints
+  readonly #broker: BrokerServices
+  readonly #call: FetchCall
+  readonly #denialsBeforeRead = new Map<TopicKey, number | null>()
+  /** Topics are authorized again after the read, because an ACL may have been removed while the fetch waited (SEC-28). */
+  readonly #denialsAfterRead = new Map<TopicKey, number | null>()
+
+  constructor(broker: BrokerServices, call: FetchCall) {
+    this.hints = new LeaderHints(broker, call.connection)
+    this.#broker = broker
+    this.#call = call
+  }
+
+  plan(key: TopicKey, requested: PartitionRequest): ReadPlan {
+    const denial = this.#denial(key, this.#denialsBeforeRead)
+    if (denial !== null) return denial
+    const { request } = this.#call
+    // An Apache Kafka broker cannot be a follower: replicas authenticate with the cluster secret on the native port.
+    if (request.replicaId >= 0 || request.replicaState.replicaId >= 0)
+      return KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
+    const image = this.#broker.newestImage
+    const topic = usesTopicIds(this.#call) ? (image.topics.get(key) ?? null) : findTopic(image, key)
+    if (topic === null && usesTopicIds(this.#call)) return KAFKA_ERRORS.UNKNOWN_TOPIC_ID
+    const partition = topic?.partitions[requested.partition]
+    if (topic === null || partition === undefined) return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
+    const sameRack = this.#isrInClientRack(partition)
+    const isSameRack = sameRack.includes(this.#broker.nodeId)
+    const preferredReplica = isSameRack ? null : (sameRack[0] ?? null)
+    return {
+      topicId: topic.topicId,
+      partition: requested.partition,
+      currentLeaderEpoch: Math.max(-1, requested.currentLeaderEpoch),
+      fetchOffset: requested.fetchOffset,
+      lastFetchedEpoch: Math.max(-1, requested.lastFetchedEpoch),
+      // A redirect to a follower reads no records, but the leader still checks that the offset is in range.
+      maxBytes:
+        preferredReplica === null ? clamp(requested.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
+      fromReplica: isSameRack,
+      awaitsCommit: true,
+      preferredReplica,
+    }
+  }
+
+  toResponse(key: TopicKey, read: PartitionRead, data: PartitionData): PartitionResponse {
+    const denial = this.#denial(key, this.#denialsAfterRead)
+    if (denial !== null) return failedPartition(read.partition, denial)
+    const { error, diverging, batches, bounds } = data
+    if (error !== null) {
+      const { errorCode } = toKafkaError(error, 'read')
+      return { ...failedPartition(read.partition, errorCode), ...this.hints.forError(errorCode, read) }
+    }
+    if (this.#call.version < ZSTD_FROM_VERSION && batches.some(hasZstd))
+      return failedPartition(read.partition, KAFKA_ERRORS.UNSUPPORTED_COMPRESSION_TYPE)
+    const response = {
+      partitionIndex: read.partition,
+      highWatermark: bounds.highWatermark,
+      lastStableOffset: bounds.lastStableOffset,
+      logStartOffset: bounds.logStartOffset,
+      abortedTransactions: this.#call.request.isolationLevel === READ_COMMITTED ? [] : null,
+      preferredReadReplica: read.preferredReplica ?? -1,
+      records: batches,
+    }
+    return diverging === null ? response : { ...response, divergingEpoch: diverging }
+  }
+
+  /** Checks each topic once, so that a denial is audited once and not for each partition. */
+  #denial(key: TopicKey, checked: Map<TopicKey, number | null>): number | null {
+    const { permissions } = this.#call
+    if (permissions === undefined) return null
+    const known = checked.get(key)
+    if (known !== undefined) return known
+    const topic = usesTopicIds(this.#call) ? { topicId: key } : key
+    const errorCode = ACTIONS.fetch.check(permissions, topic)?.code ?? null
+    checked.set(key, errorCode)
+    return errorCode
+  }
+
+  /** The ISR members in the client's rack, for fetching from the closest replica (KIP-392). */
+  #isrInClientRack({ isr }: PartitionImage): readonly NodeId[] {
+    const { request, connection } = this.#call
+    return request.rackId === ''
+      ? []
+      : isr.filter((nodeId) => kafkaBroker(this.#broker, connection, nodeId)?.rack === request.rackId)
+  }
+}
+
+export function failedPartition(partitionIndex: number, errorCode: number): PartitionResponse {
+  return { partitionIndex, errorCode, highWatermark: -1 }
+}
+
+function hasZstd(batches: Uint8Array): boolean {
+  for (let at = 0; at < batches.length; at += batchSizeOf(batches, at))
+    if (compressionOf(batches, at) === 'zstd') return true
+  return false
+}
