@@ -4,7 +4,7 @@ import type { System } from './systems.js'
 
 export interface Measure {
   readonly title: string
-  readonly unit: 'k/s' | 's' | 'KiB'
+  readonly unit: 'k/s' | 's' | 'KiB' | 'B' | 'ms'
   /** For a rate the least ratio to Kafka; else a bound that Vltava's worst sample must stay below. */
   readonly goal?: number
 }

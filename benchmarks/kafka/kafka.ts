@@ -10,6 +10,7 @@ import { measureFailover } from './failover.js'
 import { Figures } from './figures.js'
 import { measureIdle } from './idle.js'
 import { type JavaTools, startJavaTools } from './java-tools.js'
+import { measureSessions } from './sessions.js'
 import { type System, startApacheKafka, startVltava } from './systems.js'
 import { LOADS, type LoadName, Turns } from './throughput.js'
 
@@ -46,7 +47,12 @@ export async function benchmarkKafka(flags: Flags, print: Print): Promise<Result
 async function run(flags: Flags, group: () => Processes, print: Print): Promise<Result> {
   const pace = paceOf(flags, { seconds: 3, budgetMs: BUDGET_MS })
   const deadlineMs = performance.now() + pace.budgetMs
-  const parts = chosen('--scenarios', flags.scenarios, { idle: null, ...LOADS, failover: null })
+  const parts = chosen('--scenarios', flags.scenarios, {
+    idle: null,
+    ...LOADS,
+    sessions: null,
+    failover: null,
+  })
   const isBeside = chosen('--with', flags.with, { vltava: null, kafka: null }).includes('kafka')
   const figures = new Figures(print)
   const vltava = await startVltava(group())
@@ -60,6 +66,10 @@ async function run(flags: Flags, group: () => Processes, print: Print): Promise<
     java === null ? [] : loads.flatMap((load) => systems.map((system) => new Turns(system, load, java)))
   if (turns.length > 0) print('kafka: warming up, for about two minutes')
   const rounds = await takeRounds(turns, { ...pace, deadlineMs }, figures)
+  if (parts.includes('sessions')) {
+    const load = pace.small ? { partitions: 20, fetches: 20 } : { partitions: 1_000, fetches: 1_000 }
+    for (const system of systems) await measureSessions(system, load, figures)
+  }
   if (parts.includes('failover')) {
     // Each broker once, so the active controller is among them.
     for (const broker of pace.small ? [0] : [0, 1, 2]) {
