@@ -1,6 +1,7 @@
 // Kafka's group configs that change nothing here: nearly all belong to share groups or streams groups. They are validated within
 // Kafka's default bounds and stored, so that tools which copy or declare them work.
-import { INT32_MAX, NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
+import { INT32_MAX } from '../../model/id-schemas.ts'
+import { NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
 
 interface TextConfig extends Pick<TopicSetting, 'doc' | 'inert' | 'isHidden'> {
   readonly type: 'text'
