@@ -2,7 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { ProducerState } from '../../src/log/producer-state.ts'
 import { toVltavaError } from '../../src/model/errors.ts'
 import { PRODUCERS_PER_PARTITION_MAX } from '../../src/model/limits.ts'
-import { type BatchSpec, batchOf, joined, stamped } from '../storage/fixtures.ts'
+import { stampLogAppendTime } from '../../src/record/batch-format.ts'
+import { decodeProducers, encodeProducers } from '../../src/storage/append/producer-snapshot.ts'
+import { type BatchSpec, batchOf, cpu, joined, stamped } from '../storage/fixtures.ts'
 
 type Numbers = NonNullable<BatchSpec['producer']>
 const EVICTED = 'UNKNOWN_PRODUCER_ID'
@@ -116,4 +118,43 @@ describe('producer state', () => {
     expect(state.entries.size).toBe(17_500)
     expect([0, 2_500, 2_501].map((id) => verdict(state, [id, 0, 0]))).toEqual([EVICTED, EVICTED, 5_002])
   })
+})
+
+describe('producer state with LogAppendTime', () => {
+  function appended(appendTimeMs: number, producer: Numbers, timestampMs = 1_000): Uint8Array {
+    const batch = stamped({ text: 'v', producer, timestampMs, offset: producer[2], leaderEpoch: 4 })
+    stampLogAppendTime(batch, appendTimeMs, cpu)
+    return batch
+  }
+
+  it('retries after a restart from a snapshot -> each gets the time of its original', () => {
+    const state = new ProducerState()
+    state.onBatchesWritten(
+      joined([appended(5_000, [7, 0, 0]), appended(6_000, [7, 0, 1]), at(2, [7, 0, 2])]),
+      0,
+    )
+    const file = JSON.stringify(encodeProducers({ endOffset: 4, leaderEpoch: 4, ...state.snapshot() }, 0))
+    const restored = new ProducerState()
+    restored.restore(decodeProducers(JSON.parse(file), 0)!)
+    const retries = [appended(9_000, [7, 0, 0]), appended(9_000, [7, 0, 1]), at(2, [7, 0, 2])]
+    expect(retries.map((retry) => restored.check(retry, false)!.logAppendTimeMs)).toEqual([
+      5_000,
+      6_000,
+      undefined,
+    ])
+  })
+
+  it.each([
+    ['behind', 1_000],
+    ['ahead of', 90_000],
+  ])(
+    "SEC-43: an evicted producer whose clock is %s the leader's -> its retry is refused, its next batch not",
+    (_where, clockMs) => {
+      const state = new ProducerState()
+      state.onBatchesWritten(joined([appended(5_000, [7, 0, 0], clockMs), at(1, [8, 0, 0])]), 0)
+      state.evict()
+      expect(() => state.check(appended(6_000, [7, 0, 0], clockMs), false)).toThrow('evicted')
+      expect(state.check(appended(6_000, [7, 0, 1], clockMs + 1), false)).toBeNull()
+    },
+  )
 })

@@ -17,7 +17,8 @@ describe('producer table', () => {
         expect(table.get(producerId)).toEqual(model.get(producerId))
         const batches = Array.from({ length: random.below(6) }, () => ({
           baseSequence: value(),
-          count: value(),
+          count: Math.max(1, value()),
+          logAppendTimeMs: random.below(2) === 0 ? value() : undefined,
           baseOffset: value(),
           leaderEpoch: value(),
         }))

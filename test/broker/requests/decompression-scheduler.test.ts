@@ -1,9 +1,11 @@
 import { describe, expect, it } from 'vitest'
+import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { DecompressionScheduler } from '../../../src/broker/requests/decompression-scheduler.ts'
 import { DECOMPRESSION_QUEUE_MAX, DECOMPRESSION_QUEUE_MAX_BYTES } from '../../../src/model/limits.ts'
 import { sampleBatch } from '../../compression/samples.ts'
 import { batchOf, errorOf, record } from '../../record/batches.ts'
+import { settled } from '../../storage/append/gated-disk.ts'
 
 const PLAIN = batchOf([record('plain')])
 const COMPRESSED = sampleBatch('lz4')
@@ -65,5 +67,36 @@ describe('appends of compressed batches', () => {
       expect(errorOf(() => send('b'))).toMatchObject({ code: 'SERVER_BUSY', definite: true, retriable: true })
       expect(finish().match(/a/g)).toHaveLength((round + 1) * (2 + count))
     }
+  })
+})
+
+describe('appends that go on in a thread', () => {
+  it('more than there are threads -> partitions take turns, and those that need no thread pass', async () => {
+    const scheduler = new DecompressionScheduler({
+      monotonicMs: () => 0,
+      afterPendingIo: () => ({ cancel() {} }),
+    })
+    const started: string[] = []
+    const threads = new Map<string, Deferred<void>>()
+    // The first letter is the partition, and a star marks an append that needs a thread.
+    for (const name of ['a1*', 'a2*', 'b1*', 'b2', 'c1*', 'c2', 'd1']) {
+      if (name.endsWith('*')) threads.set(name, deferred())
+      scheduler.run(name[0]!, {
+        batches: PLAIN,
+        mayUseThread: () => threads.has(name),
+        run() {
+          started.push(name)
+          return threads.get(name)?.promise
+        },
+      })
+    }
+    expect(scheduler.isExempt('a', PLAIN)).toBe(false)
+    for (const name of ['a1*', 'b1*', 'c1*', 'a2*']) {
+      started.push('|')
+      threads.get(name)!.resolve()
+      await settled()
+    }
+    expect(started.join(' ')).toBe('a1* b1* d1 | c1* | a2* b2 | c2 |')
+    expect(scheduler.isExempt('a', PLAIN)).toBe(true)
   })
 })
