@@ -8,7 +8,7 @@ const pathOf = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url))
 const isPackage = (id) => !id.startsWith('.') && !isAbsolute(id)
 
 await build({
-  input: pathOf('dist/compression/portable-codecs.js'),
+  input: pathOf('scripts/bundle-shims/codecs-entry.mjs'),
   platform: 'node',
   external: isPackage,
   output: { file: pathOf('dist/commands/codecs.cjs'), format: 'cjs', strict: true },
@@ -22,6 +22,7 @@ await build({
     alias: {
       ws: pathOf('scripts/bundle-shims/ws.mjs'),
       '../../compression/portable-codecs.js': pathOf('scripts/bundle-shims/portable-codecs.mjs'),
+      '../../compression/strict-codecs.js': pathOf('scripts/bundle-shims/portable-codecs.mjs'),
     },
   },
   output: {

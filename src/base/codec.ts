@@ -28,6 +28,13 @@ export class CodecError extends Error {
   }
 }
 
+/** Java's gzip and snappy decoders recurse for each empty stream in a row, and overflow their stack at several thousand. */
+export const EMPTY_STREAMS_MAX = 2_000
+
+export function unreadableByJavaError(problem: string): CodecError {
+  return new CodecError('broken', `${problem}, so Kafka's Java consumers could not read it`)
+}
+
 /** Compares `name` rather than using `instanceof`: the CLI's codec bundle has its own copy of the class. */
 export function isCodecError(thrown: unknown): thrown is CodecError {
   return thrown instanceof Error && thrown.name === 'CodecError'

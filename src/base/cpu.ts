@@ -9,6 +9,8 @@ export interface ChecksumsAndCodecs {
   decodeUtf8(bytes: Uint8Array): string
   /** Loads the codec on first use. */
   codec(name: CodecName): Codec
+  /** Decoders that also refuse what Kafka's Java client cannot read. Absent in browsers, where no broker runs. */
+  readonly strict?: Pick<ChecksumsAndCodecs, 'codec'>
 }
 
 /** HMAC for authenticating with the cluster secret. Only servers need it. */

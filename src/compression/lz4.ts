@@ -5,21 +5,21 @@ import type { CodecOutput } from './codec-output.ts'
 import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
 import { xxhash32 } from './xxhash32.ts'
 
-const MAGIC = 0x184d2204
+export const MAGIC = 0x184d2204
 
 /** Selects the frame flag bits that must have fixed values: the version, a reserved bit and the dictionary flag. */
 const FIXED_FLAGS_MASK = 0xc3
 const VERSION_1_FLAG = 0x40
-const INDEPENDENT_BLOCKS_FLAG = 0x20
-const BLOCK_CHECKSUMS_FLAG = 0x10
-const CONTENT_SIZE_FLAG = 0x08
+export const INDEPENDENT_BLOCKS_FLAG = 0x20
+export const BLOCK_CHECKSUMS_FLAG = 0x10
+export const CONTENT_SIZE_FLAG = 0x08
 const CONTENT_CHECKSUM_FLAG = 0x04
 /** The smallest of the four block size codes in a frame header. Each larger code adds 0x10. */
 const BLOCK_SIZE_CODE_64_KIB = 0x40
 /** This bit of a block's size field marks the block as uncompressed. */
-const UNCOMPRESSED_FLAG = 2 ** 31
+export const UNCOMPRESSED_FLAG = 2 ** 31
 /** In an LZ4 sequence's first byte, a 4-bit length of this value means that more length bytes follow. */
-const EXTENDED_LENGTH_MARKER = 15
+export const EXTENDED_LENGTH_MARKER = 15
 
 export function decompressLz4(input: CodecInput, output: CodecOutput): void {
   forEachFrame(input, MAGIC, () => decompressFrame(input, output))

@@ -8,7 +8,7 @@ import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
 /** Identifies the xerial framing. A raw Snappy block cannot start this way, as it would begin with a back-reference. */
 const XERIAL_MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0)
 /** The magic and two version numbers. */
-const XERIAL_HEADER_BYTES = 16
+export const XERIAL_HEADER_BYTES = 16
 
 /** Element types, in the two low bits of a tag byte. Type 3 is a match with a 32-bit distance. */
 const TAG_TYPE_LITERALS = 0
@@ -26,7 +26,7 @@ export function decompressSnappy(input: CodecInput, output: CodecOutput): void {
   }
 }
 
-function isAtXerialHeader({ bytes, position }: CodecInput): boolean {
+export function isAtXerialHeader({ bytes, position }: CodecInput): boolean {
   return equalBytes(bytes.subarray(position, position + XERIAL_MAGIC.length), XERIAL_MAGIC)
 }
 

@@ -16,7 +16,7 @@ export const BLOCK_MAX_BYTES = 128 * 1024
 /** How a block encodes its literals or an FSE table. Mode 3, which has no constant, reuses the table of an earlier block. */
 const RAW_OR_PREDEFINED_MODE = 0
 const RLE_MODE = 1
-const NEW_TABLE_MODE = 2
+export const NEW_TABLE_MODE = 2
 
 type SequenceTables = readonly [EntropyDecodingTable, EntropyDecodingTable, EntropyDecodingTable]
 
@@ -70,7 +70,7 @@ export class ZstdBlockDecoder {
   readonly #output: CodecOutput
   /** The repeat offsets: the last three match distances, newest first. */
   readonly #repeatOffsets = [1, 4, 8]
-  #huffmanTable: EntropyDecodingTable | null = null
+  huffmanTable: EntropyDecodingTable | null = null
   #fseTables: readonly EntropyDecodingTable[] = []
 
   constructor(output: CodecOutput) {
@@ -103,14 +103,14 @@ export class ZstdBlockDecoder {
     const range = 1 << (4 * moreBytes + 2)
     const literals = allocateLiteralsBuffer(sizes % range)
     const coded = block.readSlice((sizes / range) | 0)
-    if (mode === NEW_TABLE_MODE) this.#huffmanTable = readHuffmanTable(coded)
-    if (this.#huffmanTable === null) throw malformedDataError('a block repeats a table that is not there')
+    if (mode === NEW_TABLE_MODE) this.huffmanTable = readHuffmanTable(coded)
+    if (this.huffmanTable === null) throw malformedDataError('a block repeats a table that is not there')
     const streamSizes = format === 0 ? [] : [coded.uint16(), coded.uint16(), coded.uint16()]
     const streams = [...streamSizes.map((size) => coded.readSlice(size)), coded]
     const share = Math.ceil(literals.length / streams.length)
     for (const [i, stream] of streams.entries()) {
       new BackwardBitReader(stream).readHuffman(
-        this.#huffmanTable,
+        this.huffmanTable,
         literals.subarray(i * share, (i + 1) * share),
       )
     }

@@ -26,6 +26,8 @@ export interface FseLimits {
   readonly symbolMax: number
 }
 
+export const WEIGHT_LIMITS: FseLimits = { sizeLog2Max: 6, symbolMax: HUFFMAN_BITS_MAX }
+
 function highestBit(value: number): number {
   return 31 - Math.clz32(value)
 }
@@ -155,7 +157,7 @@ function readPlainWeights(input: CodecInput, count: number): number[] {
 
 /** Decodes FSE-compressed Huffman weights: two states alternate until one reads past the end of the stream. */
 function readFseCompressedWeights(input: CodecInput): number[] {
-  const table = readFseTable(input, { sizeLog2Max: 6, symbolMax: HUFFMAN_BITS_MAX })
+  const table = readFseTable(input, WEIGHT_LIMITS)
   const bits = new BackwardBitReader(input)
   const states = [table.entries[bits.read(table.sizeLog2)]!, table.entries[bits.read(table.sizeLog2)]!]
   const weights: number[] = []

@@ -3,17 +3,17 @@
 import { CodecInput, forEachFrame, malformedDataError } from './codec-input.ts'
 import type { CodecOutput } from './codec-output.ts'
 import { BLOCK_MAX_BYTES, ZstdBlockDecoder } from './zstd-block.ts'
-import { PADDING_BYTES } from './zstd-entropy.ts'
+import { type EntropyDecodingTable, PADDING_BYTES } from './zstd-entropy.ts'
 
-const MAGIC = 0xfd2fb528
+export const MAGIC = 0xfd2fb528
 
-const SINGLE_SEGMENT_FLAG = 0x20
+export const SINGLE_SEGMENT_FLAG = 0x20
 const RESERVED_FLAG = 0x08
-const CHECKSUM_FLAG = 0x04
+export const CHECKSUM_FLAG = 0x04
 
 const RAW_BLOCK = 0
-const RLE_BLOCK = 1
-const COMPRESSED_BLOCK = 2
+export const RLE_BLOCK = 1
+export const COMPRESSED_BLOCK = 2
 
 /**
  * Bounds CPU time: a tiny compressed block can require tables of 3,000 entries, so blocks after the first 16 must produce a
@@ -22,7 +22,10 @@ const COMPRESSED_BLOCK = 2
 const BLOCKS_BEFORE_MIN_SIZE_CHECK = 16
 const BYTES_PER_BLOCK_MIN = 512
 
-export function decompressZstd(unpadded: CodecInput, output: CodecOutput): void {
+/** Called after each block, with the frame's latest Huffman table. */
+type BlockListener = (huffmanTable: EntropyDecodingTable | null) => void
+
+export function decompressZstd(unpadded: CodecInput, output: CodecOutput, onBlock?: BlockListener): void {
   const padded = new CodecInput(new Uint8Array(unpadded.bytes.length + 2 * PADDING_BYTES))
   padded.bytes.set(unpadded.bytes, PADDING_BYTES)
   padded.skip(PADDING_BYTES)
@@ -33,14 +36,20 @@ export function decompressZstd(unpadded: CodecInput, output: CodecOutput): void 
       throw malformedDataError(`the compressed blocks hold less than ${BYTES_PER_BLOCK_MIN} bytes on average`)
     }
   }
-  forEachFrame(input, MAGIC, () => decompressFrame(input, output, countBlock))
+  forEachFrame(input, MAGIC, () => decompressFrame(input, output, countBlock, onBlock))
 }
 
-function decompressFrame(input: CodecInput, output: CodecOutput, countBlock: () => void): void {
+function decompressFrame(
+  input: CodecInput,
+  output: CodecOutput,
+  countBlock: () => void,
+  onBlock?: BlockListener,
+): void {
   const flags = input.byte()
   const declaredBytes = readHeader(input, flags)
   const blocks = new ZstdBlockDecoder(output)
-  output.windowStart = output.length
+  const frameStart = output.length
+  output.windowStart = frameStart
   for (let isLast = false; !isLast; ) {
     const header = input.uint(3)
     const type = (header >> 1) & 3
@@ -55,16 +64,17 @@ function decompressFrame(input: CodecInput, output: CodecOutput, countBlock: () 
     } else throw malformedDataError('a block has a reserved type')
     if (Math.max(size, output.length - start) > BLOCK_MAX_BYTES)
       throw malformedDataError('a block is larger than 128 KiB')
+    onBlock?.(blocks.huffmanTable)
   }
-  // Skip the checksum: XXH64 is slow without 64-bit integers, and the batch CRC covers the frame.
+  // Readers skip the checksum, because the batch CRC covers the frame. A leader verifies it in strict-zstd.ts.
   if (flags & CHECKSUM_FLAG) input.skip(4)
-  const foundBytes = output.length - output.windowStart
+  const foundBytes = output.length - frameStart
   if (declaredBytes !== null && declaredBytes !== foundBytes)
     throw malformedDataError(`a frame states ${declaredBytes} bytes and holds ${foundBytes}`)
 }
 
 /** Reads the frame header and returns the decompressed size; null if the frame does not declare it. */
-function readHeader(input: CodecInput, flags: number): number | null {
+export function readHeader(input: CodecInput, flags: number): number | null {
   if (flags & RESERVED_FLAG) throw malformedDataError('a frame has a reserved bit set')
   const hasWindowSize = (flags & SINGLE_SEGMENT_FLAG) === 0
   if (hasWindowSize) input.skip(1)

@@ -29,7 +29,10 @@ export function hasBatchNotIn(bytes: Uint8Array, compression: CompressionType): 
  * Decompresses the records of exactly one batch, for a RecordCursor; undefined if the batch is not compressed.
  * @throws VltavaError MESSAGE_TOO_LARGE, INVALID_RECORD. Never CORRUPT_MESSAGE, because no retry or other replica would help.
  */
-export function decompressRecords(batch: Uint8Array, cpu: ChecksumsAndCodecs): Uint8Array | undefined {
+export function decompressRecords(
+  batch: Uint8Array,
+  cpu: Pick<ChecksumsAndCodecs, 'codec'>,
+): Uint8Array | undefined {
   const compression = compressionOf(batch, 0)
   if (compression === 'none') return undefined
   try {

@@ -132,13 +132,14 @@ export function validateBatches(
   options: BatchValidationOptions & RecordValidationOptions,
 ): void {
   const { cpu, checkRecords = true, needsKeys = false, timestampBounds = null } = options
+  const codecs = options.origin === 'producer' ? (cpu.strict ?? cpu) : cpu
   let decompressedBytes = 0
   let decompressedCount = 0
   for (let position = 0, sizeBytes = 0; position < bytes.length; position += sizeBytes) {
     sizeBytes = validateBatch(bytes, position, options)
     if (!checkRecords) continue
     const batch = sizeBytes === bytes.length ? bytes : bytes.subarray(position, position + sizeBytes)
-    const decompressed = decompressRecords(batch, cpu)
+    const decompressed = decompressRecords(batch, codecs)
     if (decompressed !== undefined) {
       decompressedBytes += decompressed.length
       if (decompressedBytes > DECOMPRESSED_MAX_BYTES || ++decompressedCount > COMPRESSED_BATCHES_MAX)

@@ -2,7 +2,7 @@ import { TextDecoder } from 'node:util'
 import { createLazyCodecCache } from '../../base/codec.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { crc32c as crc32cByTable } from '../../base/crc32c.ts'
-import { createNodeClientCodec, createNodeCodec } from './node-codecs.ts'
+import { createNodeClientCodec, createNodeCodec, createNodeStrictCodec } from './node-codecs.ts'
 import { requireOptional } from './optional-package.ts'
 
 type Crc32c = (bytes: Uint8Array, previous?: number) => number
@@ -38,6 +38,7 @@ export function createNodeCpu(native?: Crc32c | null): ChecksumsAndCodecs {
     encodeUtf8: (text) => Buffer.from(text, 'utf8'),
     decodeUtf8: (bytes) => decoder.decode(bytes),
     codec: createLazyCodecCache(createNodeCodec),
+    strict: { codec: createLazyCodecCache(createNodeStrictCodec) },
   }
 }
 
