@@ -28,6 +28,7 @@ import type {
 } from './classic-requests.ts'
 import type { CoordinatorContext, TopicCatalog } from './context.ts'
 import type { ClassicGeneration, ClassicMemberInfo, GenerationMember } from './group-records.ts'
+import { groupFullError } from './group-size.ts'
 import type { MemberView } from './group-view.ts'
 import { BUFFER_OVERHEAD_BYTES, HEAP_BYTES_PER_MEMBER } from './memory-sizes.ts'
 
@@ -77,6 +78,8 @@ export class ClassicGroup {
       this.#members.set(info.memberId, { ...member, assignment, isNew: false, isConnected: false })
     }
     this.#phase = this.size === 0 ? 'empty' : 'stable'
+    // The limit was lowered. Members commit their offsets and rejoin, and the last ones to do so are refused.
+    if (this.size > ctx.settings.classicMembersMax) this.#rebalance(ctx)
   }
 
   get size(): number {
@@ -148,6 +151,14 @@ export class ClassicGroup {
     checkSessionTimeout(info, ctx)
     const previous = this.#findMemberToReplace(request, ctx)
     const member: Member = { ...newMember(info, protocols, ctx), pendingRequestId }
+    const full = this.#fullError(previous, ctx)
+    if (full !== null) {
+      if (previous === undefined) throw full
+      respond(member, full, ctx)
+      this.#remove(previous, 'the group exceeds group.max.size', ctx)
+      this.#rebalance(ctx)
+      return
+    }
     const protocol = this.#checkJoinAndPickProtocol(request, member, previous)
     const isTakeover = isMemberIdGenerated && info.instanceId !== null
     const skipsRebalance =
@@ -282,6 +293,18 @@ export class ClassicGroup {
     return found
   }
 
+  /** As in Kafka, only members that have rejoined count during the join phase, so that an oversized group can shrink. */
+  #fullError(previous: Member | undefined, { settings }: CoordinatorContext): VltavaError | null {
+    const others = this.#memberList.filter((other) => other !== previous)
+    const rejoined = others.filter(({ pendingRequestId }) => pendingRequestId !== null)
+    const { length } = this.#phase === 'joining' && others.length < MEMBERS_PER_GROUP_MAX ? rejoined : others
+    if (previous !== undefined && this.#phase !== 'joining') return null
+    return groupFullError(this.#groupId, length, {
+      name: 'group.max.size',
+      membersMax: settings.classicMembersMax,
+    })
+  }
+
   /** Throws if the member cannot join this group. Returns the protocol that the group would select with this member. */
   #checkJoinAndPickProtocol(
     { protocolType }: JoinRequest,
@@ -289,10 +312,6 @@ export class ClassicGroup {
     previous: Member | undefined,
   ): string {
     const others = this.#memberList.filter((other) => other !== previous)
-    if (others.length >= MEMBERS_PER_GROUP_MAX) {
-      const detail = `Group ${this.#groupId} has ${MEMBERS_PER_GROUP_MAX} members, the most allowed. Divide its topics among several groups.`
-      throw new VltavaError('GROUP_MAX_SIZE_REACHED', detail)
-    }
     if (protocolType === '' || member.protocols.length === 0)
       throw this.#protocolError('needs a protocol type and a protocol')
     if (this.size > 0 && protocolType !== this.#protocolType)

@@ -487,3 +487,25 @@ it('any steps, restarts, lost answers and failovers -> a generation has one plan
     { seed: 1, numRuns: 60 },
   )
 })
+
+describe('group.max.size', () => {
+  it('a full group -> refuses a newcomer without a rebalance, but not a member that rejoins or restarts', () => {
+    const classic = new Classic().stable({ b: { instanceId: 'pod' } })
+    classic.test.settings.classicMembersMax = 2
+    expect(classic.join('c', { supportsMemberIdRequired: true })()).toBe('GROUP_MAX_SIZE_REACHED')
+    expect(classic.join('b2', { instanceId: 'pod' })()).toMatchObject({ generation: 1 })
+    const leader = classic.join('a')
+    classic.join('b2', { instanceId: 'pod' })
+    expect(leader()).toMatchObject({ generation: 2, members: { length: 2 } })
+  })
+
+  it('a coordinator with a lower limit -> rebalances, and removes the member that rejoins last', () => {
+    const classic = new Classic().stable()
+    classic.test.settings.classicMembersMax = 1
+    classic.test.failOver()
+    expect(classic.beat('a')).toBe('join')
+    const first = classic.join('b')
+    expect(classic.join('a')()).toBe('GROUP_MAX_SIZE_REACHED')
+    expect(first()).toMatchObject({ generation: 2, leaderId: 'b', members: { length: 1 } })
+  })
+})
