@@ -57,9 +57,13 @@ function poolTopicsBySubscribers(
   assignor: AssignorName,
   { members, catalog, previous }: AssignorInput,
 ): readonly SameSubscribersTopicPool[] {
+  // Members with the same pattern share one array of topics, so a thousand of them cost as much here as one.
+  const membersByTopicList = new Map<readonly TopicName[], number[]>()
+  for (const [i, { topics }] of members.entries()) getOrAdd(membersByTopicList, topics).push(i)
+  // For each topic, the first member of each list that has it.
   const subscribers = new Map<TopicName, number[]>()
-  for (const [i, { topics }] of members.entries())
-    for (const name of topics) getOrAdd(subscribers, name).push(i)
+  for (const [topics, [first]] of membersByTopicList)
+    for (const name of topics) getOrAdd(subscribers, name).push(first!)
   const similarTopics = new Map<string, TopicInfo[]>()
   for (const [name, indexes] of subscribers) {
     const topic = catalog.byName(name)
@@ -69,13 +73,18 @@ function poolTopicsBySubscribers(
   }
   const loads = members.map(() => ({ units: 0 }))
   return Array.from(similarTopics.values(), (topics) => {
-    const candidates = subscribers.get(topics[0]!.name)!.map(
-      (i): CandidateMember => ({
-        member: members[i]!,
-        partitionSetsToReceive: 0,
-        load: assignor === 'range' ? { units: 0 } : loads[i]!,
-      }),
-    )
+    const indexes = subscribers
+      .get(topics[0]!.name)!
+      .flatMap((first) => membersByTopicList.get(members[first]!.topics)!)
+    const candidates = indexes
+      .sort((a, b) => a - b)
+      .map(
+        (i): CandidateMember => ({
+          member: members[i]!,
+          partitionSetsToReceive: 0,
+          load: assignor === 'range' ? { units: 0 } : loads[i]!,
+        }),
+      )
     const byMemberId = new Map<string | undefined, CandidateMember>(
       candidates.map((candidate) => [candidate.member.memberId, candidate]),
     )

@@ -25,7 +25,7 @@ export interface MemberMetadata {
   readonly topics: readonly TopicName[]
   readonly rebalanceTimeoutMs: number
   readonly assignor: AssignorName | null
-  /** The subscription regex ('' for none); undefined for native clients. `topics` includes its matches. */
+  /** The subscription regex ('' for none); undefined for native clients. `topics` includes its matches (pattern-subscriptions.ts). */
   readonly pattern?: string | undefined
 }
 

@@ -4,7 +4,7 @@ import { assert } from '../base/assert.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { AssignorName, GroupState } from '../model/group-names.ts'
 import type { PartitionKey, TopicName } from '../model/ids.ts'
-import { MEMBERS_PER_GROUP_MAX } from '../model/limits.ts'
+import { checkExistingTopicName } from '../model/topic-name.ts'
 import { assign } from './assignors.ts'
 import type { MemberIdentity } from './classic-requests.ts'
 import type { CoordinatorContext, TopicCatalog } from './context.ts'
@@ -14,9 +14,19 @@ import {
   STATIC_LEAVE_EPOCH,
   type StoredGroup,
 } from './group-records.ts'
+import { groupFullError } from './group-size.ts'
 import type { AssignedTopic, MemberView } from './group-view.ts'
 import { HEAP_BYTES_PER_MEMBER, HEAP_BYTES_PER_PARTITION, subscriptionBytes } from './memory-sizes.ts'
 import { toAssignedTopics } from './partition-sets.ts'
+import {
+  type PatternMatches,
+  type PatternState,
+  type ResolvedPattern,
+  resolvePattern,
+  restorePatterns,
+  shareMatches,
+  topicsOfPattern,
+} from './pattern-subscriptions.ts'
 import {
   filterPartitionEpochs,
   isAcceptableEpoch,
@@ -26,6 +36,7 @@ import {
 } from './reconcile.ts'
 import {
   checkSubscription,
+  distinctTopicLists,
   isSameSubscription,
   selectAssignor,
   subscribedTopics,
@@ -34,7 +45,21 @@ import {
 
 export interface Heartbeat extends MemberReportedState {
   readonly memberId: string
+  /** Its `topics` are only those subscribed by name. */
   readonly metadata: MemberMetadata
+  /** Absent for a member without a pattern. */
+  readonly matches?: PatternMatches | undefined
+}
+
+/** A heartbeat's subscription with its pattern resolved. `metadata.topics` includes the matches. */
+interface Subscription {
+  readonly metadata: MemberMetadata
+  readonly pattern: {
+    readonly resolved: ResolvedPattern
+    readonly matches: PatternMatches
+    /** The other members with the same pattern. */
+    readonly peers: readonly Member[]
+  } | null
 }
 
 export interface LeaveRequest {
@@ -51,6 +76,7 @@ export interface HeartbeatResult {
 interface Member {
   readonly memberId: string
   metadata: MemberMetadata
+  patternState: PatternState | null
   subscriptionBytes: number
   current: CurrentAssignment
   /** The partitions that the assignor wants this member to own. */
@@ -63,7 +89,7 @@ interface Member {
   assignedAtMs: number
 }
 
-export type MemberState = Readonly<Pick<Member, 'metadata' | 'current' | 'target'>>
+export type MemberState = Readonly<Pick<Member, 'metadata' | 'patternState' | 'current' | 'target'>>
 
 const NEVER = Number.POSITIVE_INFINITY
 /**
@@ -107,6 +133,7 @@ export class Membership {
         Array.from(current.assigned.keys(), (key) => [key, memberId] as const),
       ),
     )
+    restorePatterns(this.#memberList, ctx.catalog)
     this.#computeTarget(ctx.catalog)
     if (this.state === 'reconciling') this.#rebalance(ctx)
   }
@@ -156,13 +183,17 @@ export class Membership {
   }
 
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
-    const metadata = { ...request.metadata, topics: [...new Set(request.metadata.topics)].toSorted() }
+    const subscription = this.#resolveSubscription(request)
     const isJoin = request.memberEpoch === 0
-    const member = isJoin ? this.#join(request, metadata, ctx) : this.#resumeMember(request, metadata, ctx)
+    const member = isJoin
+      ? this.#join(request, subscription, ctx)
+      : this.#resumeMember(request, subscription, ctx)
+    // An outdated target may have topics that this member must not learn of.
+    const mayReceive = !this.#isTargetStale || !request.matches?.hidden.length
     const current = reconcile(member.current, isJoin ? { memberEpoch: this.#epoch, owned: [] } : request, {
       groupEpoch: this.#epoch,
       isInTarget: (key) => this.#targetAssignment.get(key) === member.memberId,
-      unownedTargetPartitions: member.target.filter((key) => !this.#ownedPartitions.has(key)),
+      unownedTargetPartitions: member.target.filter((key) => mayReceive && !this.#ownedPartitions.has(key)),
     })
     if (isJoin || current !== member.current) this.#storeAssignment(member, current, ctx)
     member.isConnected = true
@@ -171,7 +202,7 @@ export class Membership {
     return {
       memberEpoch: current.epoch,
       assignment: toAssignedTopics(current.assigned.keys(), ctx.catalog),
-      missingTopics: metadata.topics.filter((name) => ctx.catalog.byName(name) === null),
+      missingTopics: subscription.metadata.topics.filter((name) => ctx.catalog.byName(name) === null),
     }
   }
 
@@ -249,17 +280,43 @@ export class Membership {
     return [...this.#members.values()]
   }
 
-  #join({ memberId, owned }: Heartbeat, metadata: MemberMetadata, ctx: CoordinatorContext): Member {
+  #resolveSubscription({ memberId, metadata, matches }: Heartbeat): Subscription {
+    const named = [...new Set(metadata.topics)].toSorted()
+    if (matches === undefined) return { metadata: { ...metadata, topics: named }, pattern: null }
+    const peers = this.#memberList.filter(
+      (other) => other.metadata.pattern === metadata.pattern && other.memberId !== memberId,
+    )
+    const resolved = resolvePattern(named, matches, peers)
+    return {
+      metadata: { ...metadata, topics: topicsOfPattern(resolved) },
+      pattern: { resolved, matches, peers },
+    }
+  }
+
+  /** Returns whether the topics of other members changed. */
+  #applyPattern(member: Member, { metadata, pattern }: Subscription): boolean {
+    member.patternState = pattern?.resolved ?? null
+    if (pattern === null) return false
+    const changed = shareMatches(pattern.peers, pattern.resolved, pattern.matches)
+    const bytes = changed.length === 0 ? 0 : subscriptionBytes(metadata)
+    for (const peer of changed)
+      peer.subscriptionBytes =
+        peer.metadata.topics === metadata.topics ? bytes : subscriptionBytes(peer.metadata)
+    return changed.length > 0
+  }
+
+  #join({ memberId, owned }: Heartbeat, subscription: Subscription, ctx: CoordinatorContext): Member {
+    const { metadata } = subscription
     if (owned.some(({ partitions }) => partitions.length > 0))
       throw new VltavaError('INVALID_REQUEST', 'A member that joins owns no partitions; drop them first.')
     const duplicate = this.#findOtherWithInstanceId(memberId, metadata.instanceId)
     if (duplicate?.isConnected) throw this.#instanceInUseError('UNRELEASED_INSTANCE_ID', duplicate)
     const existing = this.#members.get(memberId)
-    if (existing === undefined && duplicate === undefined && this.size >= MEMBERS_PER_GROUP_MAX) {
-      const detail = `Group ${this.#groupId} has ${MEMBERS_PER_GROUP_MAX} members, the most allowed. Divide its topics among several groups.`
-      throw new VltavaError('GROUP_MAX_SIZE_REACHED', detail)
-    }
-    this.#checkSubscription(metadata, existing ?? duplicate, ctx)
+    const setting = { name: 'group.consumer.max.size', membersMax: ctx.settings.consumerMembersMax } as const
+    const full =
+      (existing ?? duplicate) === undefined ? groupFullError(this.#groupId, this.size, setting) : null
+    if (full !== null) throw full
+    this.#checkSubscription(subscription, existing ?? duplicate, ctx)
     if (duplicate !== undefined) {
       this.#remove(duplicate, `member ${memberId} took over its instance id`, ctx)
       for (const key of duplicate.target) this.#targetAssignment.set(key, memberId)
@@ -267,12 +324,14 @@ export class Membership {
     if (existing !== undefined) this.#setAssignment(existing, emptyAssignment(0), ctx)
     const member = this.#add(memberId, metadata, ctx)
     member.target = [...(existing?.target ?? []), ...(duplicate?.target ?? [])]
+    this.#applyPattern(member, subscription)
     this.#updateMetadata(member, metadata, ctx)
     member.current = emptyAssignment(this.#epoch)
     return member
   }
 
-  #resumeMember(request: Heartbeat, metadata: MemberMetadata, ctx: CoordinatorContext): Member {
+  #resumeMember(request: Heartbeat, subscription: Subscription, ctx: CoordinatorContext): Member {
+    const { metadata } = subscription
     const duplicate = this.#members.has(request.memberId)
       ? undefined
       : this.#findOtherWithInstanceId(request.memberId, metadata.instanceId)
@@ -285,21 +344,31 @@ export class Membership {
         'A member keeps its instance id; leave and join again to change it.',
       )
     const isSame = isSameSubscription(member.metadata, metadata)
-    if (!isSame) this.#checkSubscription(metadata, member, ctx)
+    if (!isSame) this.#checkSubscription(subscription, member, ctx)
     // Set the flag so that no early heartbeat is requested from this member: the response to this heartbeat carries all changes.
     member.isEarlyHeartbeatRequested = true
+    const havePeersChanged = this.#applyPattern(member, subscription)
     if (!isSame) this.#updateMetadata(member, metadata, ctx)
+    else if (havePeersChanged) this.#rebalance(ctx)
     return member
   }
 
   #checkSubscription(
-    { topics }: MemberMetadata,
+    { metadata: { topics, pattern }, pattern: resolution }: Subscription,
     replaced: Member | undefined,
     { catalog }: CoordinatorContext,
   ): void {
     if (topics.every((name) => this.#subscribedTopics.has(name))) return
-    const others = subscribedTopics(this.#memberList.filter((member) => member !== replaced))
-    checkSubscription(this.#groupId, new Set([...others, ...topics]), catalog)
+    // For a Kafka client, as in Kafka, a name that no topic can have is just a topic that does not exist.
+    if (pattern === undefined) for (const name of topics) checkExistingTopicName(name)
+    const all = new Set(topics)
+    const peers = new Set(resolution?.peers)
+    const others = this.#memberList.filter((member) => member !== replaced && !peers.has(member))
+    for (const name of subscribedTopics(others)) all.add(name)
+    // The peers' former matches are about to be replaced, so they do not count.
+    for (const { patternState } of peers)
+      for (const name of patternState!.named) if (!resolution!.matches.isMatch(name)) all.add(name)
+    checkSubscription(this.#groupId, all, catalog)
   }
 
   #findOtherWithInstanceId(memberId: string, instanceId: string | null): Member | undefined {
@@ -313,6 +382,7 @@ export class Membership {
     const member: Member = {
       memberId,
       metadata,
+      patternState: null,
       subscriptionBytes: subscriptionBytes(metadata),
       current: emptyAssignment(0),
       target: [],
@@ -393,8 +463,8 @@ export class Membership {
     this.#isTargetStale = ctx.nowMs < this.#nextAssignorRunAtMs && this.size > 0
     if (this.#isTargetStale) return
     this.#computeTarget(ctx.catalog)
-    const items = this.#memberList.reduce(
-      (sum, { metadata }) => sum + metadata.topics.length,
+    const items = distinctTopicLists(this.#memberList).reduce(
+      (sum, { length }) => sum + length,
       this.#targetAssignment.size,
     )
     const throttleMs = items > UNTHROTTLED_ASSIGNOR_ITEMS_MAX ? items * ASSIGNOR_PAUSE_PER_ITEM_MS : 0

@@ -2,15 +2,19 @@ import { VltavaError } from '../model/errors.ts'
 import type { AssignorName } from '../model/group-names.ts'
 import type { TopicName } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
-import { checkExistingTopicName } from '../model/topic-name.ts'
 import type { TopicCatalog } from './context.ts'
 import type { MemberMetadata } from './group-records.ts'
 
 type Members = readonly { readonly metadata: MemberMetadata }[]
 
+/** Members with the same pattern share one array, which is returned once. */
+export function distinctTopicLists(members: Members): readonly (readonly TopicName[])[] {
+  return [...new Set(members.map(({ metadata }) => metadata.topics))]
+}
+
 export function subscribedTopics(members: Members): Set<TopicName> {
   const topics = new Set<TopicName>()
-  for (const { metadata } of members) for (const name of metadata.topics) topics.add(name)
+  for (const list of distinctTopicLists(members)) for (const name of list) topics.add(name)
   return topics
 }
 
@@ -24,8 +28,11 @@ export function selectAssignor(members: Members): AssignorName {
 export function isSameSubscription(a: MemberMetadata, b: MemberMetadata): boolean {
   if (a.rack !== b.rack || a.assignor !== b.assignor || a.rebalanceTimeoutMs !== b.rebalanceTimeoutMs)
     return false
-  if (a.pattern !== b.pattern) return false
-  return a.topics.length === b.topics.length && a.topics.every((name, i) => name === b.topics[i])
+  return a.pattern === b.pattern && isSameTopicList(a.topics, b.topics)
+}
+
+export function isSameTopicList(a: readonly TopicName[], b: readonly TopicName[]): boolean {
+  return a === b || (a.length === b.length && a.every((name, i) => name === b[i]))
 }
 
 /** A string that changes when one of the topics is created, deleted or given more partitions. */
@@ -42,8 +49,7 @@ export function checkSubscription(
   catalog: TopicCatalog,
 ): void {
   let partitions = 0
-  for (const name of topics)
-    partitions += catalog.byName(checkExistingTopicName(name))?.partitions.length ?? 0
+  for (const name of topics) partitions += catalog.byName(name)?.partitions.length ?? 0
   if (topics.size <= TOPICS_PER_GROUP_MAX && partitions <= PARTITIONS_PER_GROUP_MAX) return
   throw new VltavaError(
     'GROUP_MAX_SIZE_REACHED',

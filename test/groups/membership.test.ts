@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import type { MemberMetadata } from '../../src/groups/group-records.ts'
 import { toKeys } from '../../src/groups/partition-sets.ts'
 import { VltavaError } from '../../src/model/errors.ts'
-import { TestGroup } from './test-group.ts'
+import { JOIN, TestGroup } from './test-group.ts'
 
 const KINDS = [
   'beat',
@@ -137,3 +137,30 @@ it.each([
     fc.assert(property, { seed: 19, numRuns })
   },
 )
+
+it('group.consumer.max.size -> refuses newcomers only; members stay, rejoin and restart, even above a lowered limit', () => {
+  const test = new TestGroup()
+  test.settings.consumerMembersMax = 2
+  test.beat('a')
+  test.beat('b', { instanceId: 'pod' })
+  expect(() => test.beat('c')).toThrow(
+    "it may have 2 members. Stop a member, or raise the brokers' group.consumer.max.size.",
+  )
+  test.settings.consumerMembersMax = 1
+  test.failOver()
+  test.beat('a', {}, JOIN)
+  test.leave('b', true)
+  test.beat('b2', { instanceId: 'pod' })
+  expect(test.group.members.size).toBe(2)
+})
+
+it('consumer.assignment.interval.ms -> the first member does not wait, and later ones share one assignment', () => {
+  const test = new TestGroup()
+  test.settings.assignmentIntervalMs = 1_000
+  expect(test.beat('a')).toHaveLength(4)
+  for (const id of ['b', 'c', 'd']) test.beat(id)
+  test.pass(999)
+  expect(test.beat('a')).toHaveLength(4)
+  test.pass(1)
+  expect(test.beat('a')).toHaveLength(1)
+})

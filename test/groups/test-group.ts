@@ -11,6 +11,7 @@ import {
 import { Group, type LogEndsByPartition, type OffsetCommitRequest } from '../../src/groups/group.ts'
 import { type GroupRecord, type MemberMetadata, StoredGroup } from '../../src/groups/group-records.ts'
 import type { HeartbeatResult } from '../../src/groups/membership.ts'
+import type { PatternMatches } from '../../src/groups/pattern-subscriptions.ts'
 import type { MemberReportedState } from '../../src/groups/reconcile.ts'
 import { decodeRecord, encodeRecord } from '../../src/groups/record-format.ts'
 import { partitionKey } from '../../src/model/ids.ts'
@@ -43,7 +44,9 @@ export class TestCatalog implements TopicCatalog {
 
   /** Makes or resizes a topic. */
   set(name: string, count: number, racksOf: (partition: number) => readonly string[] = () => []): this {
-    const topicId = this.byName(name)?.topicId ?? toBase64Url(new Uint8Array(16).fill(++this.#made))
+    const topicId =
+      this.byName(name)?.topicId ??
+      toBase64Url(new Uint8Array(16).fill(++this.#made).fill(this.#made % 255, 8))
     const partitions = Array.from({ length: count }, (_, i) => ({
       key: partitionKey(topicId, i),
       racks: racksOf(i),
@@ -65,6 +68,8 @@ export class TestGroup {
   readonly catalog = new TestCatalog().set('t', 4)
   /** The last answer that each member got. */
   readonly claims = new Map<string, MemberReportedState>()
+  /** The topics that each member may not describe. */
+  readonly hidden = new Map<string, readonly string[]>()
   readonly told = new Set<string>()
   log: { readonly record: GroupRecord; readonly atMs: number }[] = []
   readonly replies: JoinOrSyncReply[] = []
@@ -100,8 +105,23 @@ export class TestGroup {
   ): HeartbeatResult {
     this.told.delete(memberId)
     return this.run((ctx) =>
-      this.group.heartbeat({ memberId, ...claim, metadata: { ...PROFILE, ...profile } }, ctx),
+      this.group.heartbeat(
+        {
+          memberId,
+          ...claim,
+          metadata: { ...PROFILE, ...profile },
+          matches: this.#matches(memberId, profile),
+        },
+        ctx,
+      ),
     )
+  }
+
+  #matches(memberId: string, { pattern }: Partial<MemberMetadata>): PatternMatches | undefined {
+    if (!pattern) return undefined
+    const isMatch = (name: string): boolean => new RegExp(`^${pattern}$`).test(name)
+    const topics = [...this.catalog.topics.keys()].filter(isMatch).toSorted()
+    return { topics, isMatch, hidden: topics.filter((name) => this.hidden.get(memberId)?.includes(name)) }
   }
 
   beat(

@@ -3,11 +3,14 @@ import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { type MemberMetadata, STATIC_LEAVE_EPOCH } from '../../groups/group-records.ts'
 import type { HeartbeatResult, MemberState } from '../../groups/membership.ts'
 import { toKeys, toPartitionSet } from '../../groups/partition-sets.ts'
+import type { PatternMatches } from '../../groups/pattern-subscriptions.ts'
 import { ownedPartitionKeys } from '../../groups/reconcile.ts'
 import type { consumerGroupHeartbeatApi } from '../../kafka-wire/apis/consumer-groups.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ASSIGNORS, type AssignorName } from '../../model/group-names.ts'
+import type { TopicName } from '../../model/ids.ts'
+import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { toGroupError } from './group-errors.ts'
 import { checkName, newMemberId, sanitizeClientLabel } from './member-names.ts'
@@ -44,10 +47,7 @@ export class ConsumerHeartbeats {
         await this.#topicPatterns.loadRegexEngine()
       return await this.#heartbeat(call, memberId)
     } catch (error) {
-      return toGroupError(error, {
-        INCONSISTENT_GROUP_PROTOCOL: 'GROUP_ID_NOT_FOUND',
-        INVALID_TOPIC: 'INVALID_REQUEST',
-      })
+      return toGroupError(error, { INCONSISTENT_GROUP_PROTOCOL: 'GROUP_ID_NOT_FOUND' })
     }
   }
 
@@ -56,12 +56,14 @@ export class ConsumerHeartbeats {
     const { request, connection } = call
     const { groupId, memberEpoch } = request
     groups.requireCoordinator(groupId)
-    const { metadata: known, current } = this.#knownMember(request) ?? {}
-    const ownedBefore = current === undefined ? [] : ownedPartitionKeys(current)
+    const known = this.#knownMember(request)
+    const ownedBefore = known === undefined ? [] : ownedPartitionKeys(known.current)
+    const metadata = this.#mergeMetadata(call, known)
+    const matches = metadata.pattern ? this.#matchPattern(call, metadata.pattern) : undefined
     const owned = request.topicPartitions ?? toPartitionSet(ownedBefore)
     const result = await groups.heartbeat(
       groupId,
-      { memberId, memberEpoch, owned, metadata: this.#mergeMetadata(call, known) },
+      { memberId, memberEpoch, owned, metadata, matches },
       connection,
     )
     const assigned = toKeys(result.assignment)
@@ -86,21 +88,36 @@ export class ConsumerHeartbeats {
     return memberEpoch === 0 ? undefined : this.#broker.groups.findMember(groupId, memberId)
   }
 
+  #matchPattern({ permissions }: KafkaCall<Api>, pattern: string): PatternMatches {
+    const topics = this.#topicPatterns.matching(pattern, this.#broker.image.topicIds)
+    const hidden = permissions === undefined ? [] : topics.filter((name) => !permissions.mayDescribe(name))
+    return { topics, hidden, isMatch: this.#topicPatterns.matcher(pattern) }
+  }
+
+  #namedTopics(member: MemberState | undefined): readonly TopicName[] {
+    if (member === undefined) return []
+    const { metadata, patternState } = member
+    if (patternState === null) return metadata.topics
+    if (patternState.matched !== null) return patternState.named
+    const isMatch = this.#topicPatterns.matcher(metadata.pattern!)
+    return patternState.named.filter((name) => !isMatch(name))
+  }
+
   #mergeMetadata(
-    { request, clientId, connection, permissions }: KafkaCall<Api>,
-    known: MemberMetadata | undefined,
+    { request, clientId, connection }: KafkaCall<Api>,
+    member: MemberState | undefined,
   ): MemberMetadata {
-    const { pattern: knownPattern = '', topics = [], rebalanceTimeoutMs = 0 } = known ?? {}
-    const pattern = request.subscribedTopicRegex ?? knownPattern
-    const names = request.subscribedTopicNames ?? this.#topicPatterns.notMatching(knownPattern, topics)
-    const matches = [...this.#topicPatterns.matching(pattern, this.#broker.image.topicIds)]
+    const known = member?.metadata
+    const rebalanceTimeoutMs = known?.rebalanceTimeoutMs ?? 0
+    // Other invalid names are kept and match nothing. One that is too long would not fit the group's native description.
+    const names = request.subscribedTopicNames?.filter(({ length }) => length <= TOPIC_NAME_MAX_CHARACTERS)
     return {
       instanceId: checkName('group.instance.id', request.instanceId) ?? known?.instanceId ?? null,
       rack: checkName('client.rack', request.rackId || null) ?? known?.rack ?? null,
       clientId: sanitizeClientLabel(clientId),
       host: connection.host,
-      topics: [...names, ...matches.filter((name) => permissions?.mayDescribe(name) ?? true)],
-      pattern,
+      topics: names ?? this.#namedTopics(member),
+      pattern: request.subscribedTopicRegex ?? known?.pattern ?? '',
       rebalanceTimeoutMs: request.rebalanceTimeoutMs < 0 ? rebalanceTimeoutMs : request.rebalanceTimeoutMs,
       assignor: parseAssignor(request.serverAssignor) ?? known?.assignor ?? null,
     }

@@ -194,7 +194,7 @@ function toConsumerGroupDescription(
     assignmentEpoch: members.epoch,
     assignorName: members.assignor,
     members: members.memberViews(catalog).map(({ memberId, assignment }) => {
-      const { metadata, current, target } = members.find(memberId)!
+      const { metadata, patternState, current, target } = members.find(memberId)!
       return {
         memberId,
         instanceId: metadata.instanceId,
@@ -202,7 +202,7 @@ function toConsumerGroupDescription(
         memberEpoch: current.epoch,
         clientId: metadata.clientId,
         clientHost: `/${metadata.host}`,
-        subscribedTopicNames: metadata.topics,
+        subscribedTopicNames: patternState?.named ?? metadata.topics,
         subscribedTopicRegex: metadata.pattern || null,
         assignment: { topicPartitions: assignment.map(named) },
         targetAssignment: { topicPartitions: toAssignedTopics(target, catalog).map(named) },

@@ -12,11 +12,12 @@ interface CachedTopicRegex {
   readonly program: RE2JS
   testedTopics: TopicIdsByName
   matches: ReadonlySet<TopicName>
+  sortedMatches: readonly TopicName[]
 }
 
 /**
- * Matches topic names against subscription regexes. An empty regex matches no topic. For any other, call `loadRegexEngine` first;
- * an invalid one throws INVALID_REGULAR_EXPRESSION.
+ * Matches topic names against subscription regexes. Call `loadRegexEngine` first. An invalid regex
+ * throws INVALID_REGULAR_EXPRESSION.
  */
 export class TopicPatterns {
   /** LRU cache, most recently used last. */
@@ -28,26 +29,27 @@ export class TopicPatterns {
     this.#regexEngine ??= (await import('re2js')).RE2JS
   }
 
-  matching(regex: string, topics: TopicIdsByName): Iterable<TopicName> {
-    if (regex === '') return []
+  /** The matches, sorted. Each topic is tested once, however many members and groups have the regex. */
+  matching(regex: string, topics: TopicIdsByName): readonly TopicName[] {
     const pattern = this.#getOrCompile(regex)
     const { program, testedTopics, matches } = pattern
-    if (testedTopics === topics) return matches
+    if (testedTopics === topics) return pattern.sortedMatches
     pattern.matches = new Set(
       [...topics.keys()].filter((name) =>
         testedTopics.has(name) ? matches.has(name) : isMatch(program, name),
       ),
     )
+    pattern.sortedMatches = [...pattern.matches].sort()
     pattern.testedTopics = topics
     // Frees the DFA state cache, which can take megabytes.
     program.reset()
-    return pattern.matches
+    return pattern.sortedMatches
   }
 
-  notMatching(regex: string, names: readonly TopicName[]): readonly TopicName[] {
-    if (regex === '') return names
+  /** Also tests names of topics that do not exist. */
+  matcher(regex: string): (name: TopicName) => boolean {
     const { program, matches } = this.#getOrCompile(regex)
-    return names.filter((name) => !matches.has(name) && !isMatch(program, name))
+    return (name) => matches.has(name) || isMatch(program, name)
   }
 
   #getOrCompile(regex: string): CachedTopicRegex {
@@ -55,6 +57,7 @@ export class TopicPatterns {
       program: compile(this.#regexEngine!, regex),
       testedTopics: new Map(),
       matches: new Set(),
+      sortedMatches: [],
     }
     this.#cache.delete(regex)
     if (this.#cache.size >= TOPIC_PATTERNS_CACHED_MAX) this.#cache.delete(this.#cache.keys().next().value!)

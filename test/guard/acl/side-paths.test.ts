@@ -101,7 +101,11 @@ describe('SEC-37: a hidden topic or group', () => {
     const { assignment } = await ann.kafka.call(consumerGroupHeartbeatApi, 1, { ...join, memberId: 'ann' })
     expect(assignment?.topicPartitions.map(({ topicId }) => topicId)).toEqual([cluster.ordersId])
     const root = await cluster.user('root', [])
-    const joined = await root.kafka.call(consumerGroupHeartbeatApi, 1, { ...join, memberId: 'root' })
+    const joined = await root.kafka.call(consumerGroupHeartbeatApi, 1, {
+      ...join,
+      memberId: 'root',
+      subscribedTopicRegex: 's.*',
+    })
     expect(JSON.stringify(joined)).toContain(cluster.secretId)
     expectOnlyShop(await ask(describeGroup, { groupId: 'shop.all' }))
     expectOnlyShop(await ann.kafka.call(consumerGroupDescribeApi, 1, { groupIds: ['shop.all'] }))

@@ -208,6 +208,21 @@ describe('KIP-848', () => {
     expect(await group.members()).toEqual([])
   })
 
+  it('names that no topic can have -> match nothing, harm no other member, and are described after a failover', async () => {
+    const [group, before] = await start()
+    const odd = ['', ' payments', '__transaction_state', 'line\nbreak', 'orders', 'orders#old']
+    const subscribedTopicNames = [...odd, 'x'.repeat(250)]
+    expect(await before.beat848('a', 0, { ...JOIN_848, subscribedTopicNames })).toMatchObject(assigned(0, 1))
+    const kafka = await failOver(group)
+    expect((await kafka.beat848('a', 1, { ...JOIN_848, subscribedTopicNames })).errorCode).toBe(0)
+    group.topics = ['refunds']
+    await group.beat('native')
+    const { members } = await group.virtual.done(group.admin.groups.describe(groupId))
+    expect(members.map(({ topics }) => topics)).toEqual([odd, ['refunds']])
+    group.topics = ['refunds#old']
+    await expect(group.beat('native')).rejects.toMatchObject({ code: 'INVALID_TOPIC' })
+  })
+
   it('a pattern -> follows the topics, also at the next coordinator', async () => {
     const [group, before] = await start()
     // Virtual time does not wait for an import, so a refused request loads the library.
@@ -228,6 +243,8 @@ describe('KIP-848', () => {
     await refuse(kafka, 'a{999}b{999}')
     const { memberEpoch } = await kafka.beat848('a', 1)
     expect(await topics()).toEqual(['named', 'orders', 'refunds'])
+    const { groups } = await kafka.ask(consumerGroupDescribeApi, { groupIds: [groupId] })
+    expect(groups[0]!.members[0]!.subscribedTopicNames).toEqual(['named'])
     await kafka.beat848('a', memberEpoch, { subscribedTopicRegex: '' })
     expect(await topics()).toEqual(['named'])
   })
