@@ -15,6 +15,7 @@ import { ConfirmDialog } from '../ui/dialog.tsx'
 import { count, duration, plural } from '../ui/format.ts'
 import { Card, Page, Stat } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
+import { GroupConfigs } from './group-configs.tsx'
 import { Members, Partitions } from './group-tables.tsx'
 import { effectText, type ResetEffect } from './group-text.ts'
 import { useReadableTopics } from './readable-topics.ts'
@@ -82,6 +83,9 @@ export function GroupView({ group }: { readonly group: string }): VNode {
         <Loaded polled={polled}>
           {(history) => <Details {...history} readable={readable} onReset={mayReset ? setResetting : null} />}
         </Loaded>
+      )}
+      {description && may('describe-configs') && (
+        <GroupConfigs group={group} mayAlter={may('alter-configs')} />
       )}
       {description && resetting && (
         <ResetDialog

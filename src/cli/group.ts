@@ -1,9 +1,10 @@
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { GroupLagSummary } from '../client/admin/cluster-summary-admin.ts'
-import type { GroupListing } from '../client/admin/group-admin.ts'
+import type { GroupAdmin, GroupListing } from '../client/admin/group-admin.ts'
 import type { GroupDescription } from '../client/admin/group-description.ts'
 import type { ResetTarget } from '../client/admin/group-reset.ts'
+import { configText } from '../client/common/config-text.ts'
 import { sumOfLags } from '../model/group-lag.ts'
 import {
   type CommonOptions,
@@ -37,6 +38,7 @@ interface DeleteOptions extends CommonOptions {
   readonly yes?: boolean
 }
 
+const CONFIGS_TIMEOUT_MS = 2_000
 const LIST_HEADER = 'GROUP STATE MEMBERS KIND'
 
 const LAG_STATUS_HELP = `
@@ -47,7 +49,9 @@ Verdicts:
   stalled         a record has waited for 30 s without a commit, or cannot be read
   stopped         no connected member is reading
 
-The lag and verdict of a group with members leave out the topics that none of them reads any more.`
+The lag and verdict of a group with members leave out the topics that none of them reads any more.
+
+On a terminal, the configs that are set follow. Change them with vltava config alter --group.`
 
 export function addGroupCommands(group: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(group.command('list').alias('ls'))
@@ -134,9 +138,22 @@ export function groupLagTable(
 }
 
 async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<number> {
-  const group = await withClient(options, terminal, ({ admin }) => admin.groups.describe(name))
-  terminal.stdout.write(options.json === true ? jsonLine(group) : formatGroupDescription(group))
+  await withClient(options, terminal, async ({ admin }) => {
+    const group = await admin.groups.describe(name)
+    terminal.stdout.write(options.json === true ? jsonLine(group) : formatGroupDescription(group))
+    if (options.json !== true && isOutputTty(terminal))
+      terminal.stdout.write(await configsTable(admin.groups, name))
+  })
   return EXIT.done
+}
+
+/** The configs that are set. They are only an addition, so a missing permission or an older broker is no error. */
+async function configsTable(groups: GroupAdmin, name: string): Promise<string> {
+  const configs = await groups.describeConfigs(name, { timeoutMs: CONFIGS_TIMEOUT_MS }).catch(() => [])
+  const rows = configs
+    .filter(({ isDefault }) => !isDefault)
+    .map((one) => [one.name, configText(one.name, one.value)])
+  return rows.length === 0 ? '' : `\n${table('CONFIG VALUE', rows)}`
 }
 
 function formatGroupDescription(group: GroupDescription): string {

@@ -25,6 +25,7 @@ describe('vltava config alter', () => {
 describe('whose settings vltava config means', () => {
   it.each([
     [{ topic: 'orders' }, { kind: 'topic', topic: 'orders' }],
+    [{ group: 'billing' }, { kind: 'group', group: 'billing' }],
     [{ broker: '3' }, { kind: 'broker', broker: 3 }],
     [{ allBrokers: true }, { kind: 'broker', broker: null }],
   ])('%j -> %j', (options, owner) => {
@@ -32,9 +33,10 @@ describe('whose settings vltava config means', () => {
   })
 
   it.each([
-    [{}, /give one of --topic <topic>, --broker <id> or --all-brokers/],
+    [{}, /give one of --topic <topic>, --group <group>, --broker <id> or --all-brokers/],
     [{ topic: 'orders', broker: '3' }, /give one of/],
     [{ broker: '3', allBrokers: true }, /give one of/],
+    [{ topic: 'orders', group: 'billing' }, /give one of/],
     [{ broker: 'three' }, /--broker/],
     [{ broker: '-1' }, /--broker/],
   ])('%j -> says what to give', (options, message) => {
