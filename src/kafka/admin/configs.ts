@@ -27,6 +27,7 @@ import {
 } from './config-mapping.ts'
 import { groupBy, processEntries } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
+import { describeGroupConfigs } from './group-configs.ts'
 import { withOlderControllerFallback } from './topic-config-changes.ts'
 
 export const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const
@@ -148,6 +149,7 @@ function toConfigChange(
 function currentConfigs(broker: BrokerServices, entry: NamedResource): KafkaConfig[] {
   const resource = resourceKind(entry)
   const { resourceName: name } = entry
+  if (resource === 'group') return describeGroupConfigs(broker, name)
   // Use the latest metadata: a client may describe a new topic before this broker has created its logs.
   if (resource === 'topic')
     return toKafkaConfigs(resource, topicConfigEntries(topicNamed(broker.newestImage, name).configs))
