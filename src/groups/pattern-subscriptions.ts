@@ -1,4 +1,4 @@
-// Regex subscriptions of Kafka members (docs/adr/ADRNAME). A pattern is resolved for the whole group: the heartbeat that first
+// Regex subscriptions of Kafka members (docs/adr/0051-a-pattern-is-resolved-for-its-group.md). A pattern is resolved for the whole group: the heartbeat that first
 // sees a change updates every member with that pattern, in one rebalance. They get the matches that all of them may describe.
 //
 // The result has no record of its own. A member's record has the matches as of its last write, and the assignments have the rest.

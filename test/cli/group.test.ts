@@ -155,3 +155,16 @@ describe('vltava group', () => {
     expect(await vltava(line)).toEqual({ code: EXIT.usage, out: '', said: expect.stringContaining(text) })
   })
 })
+
+it('config alter --group -> config describe shows it, and group describe does on a terminal only', async () => {
+  const name = 'consumer.session.timeout.ms'
+  await client.admin.groups.reset({ group: 'tuned', topics: ['u'], to: 'end' })
+  expect(await vltava(`config alter --group tuned --set ${name}=1m`)).toMatchObject({ code: 0 })
+  expect((await vltava('config describe --group tuned')).out).toMatch(/^consumer\.session\S+ +60000 +group$/m)
+  expect((await vltava('group describe tuned')).out).not.toContain(name)
+  const stdout = Object.assign(new PassThrough({ encoding: 'utf8' }), { isTTY: true })
+  await capture((terminal) => runCommand(['group', 'describe', 'tuned', '-b', cluster.bootstrap], terminal), {
+    stdout,
+  })
+  expect(String(stdout.read())).toContain(`${name}  1 min`)
+})

@@ -3,6 +3,11 @@ import { describe, expect, it } from 'vitest'
 import { resolveConsumerOptions } from '../../src/client/consumer/consumer-options.ts'
 import { resolveProducerOptions } from '../../src/client/producer/producer-options.ts'
 import {
+  allowedGroupConfigValues,
+  GROUP_CONFIGS,
+  nodeSettingOfGroupConfig,
+} from '../../src/metadata/settings/group-configs.ts'
+import {
   isDynamicSetting,
   NODE_SETTINGS,
   type NodeSetting,
@@ -86,6 +91,18 @@ const DIFFERENCES: readonly Difference[] = [
     reason: 'A classic group starts reading sooner. Members that join later cause one more rebalance.',
   },
   {
+    name: 'group.consumer.assignment.interval.ms',
+    ours: ofNode('group.consumer.assignment.interval.ms'),
+    kafka: '1 s',
+    reason: 'Members get their partitions at once. Large groups are rate-limited automatically.',
+  },
+  ...(['group.max.size', 'group.consumer.max.size'] as const).map((name) => ({
+    name,
+    ours: ofNode(name),
+    kafka: 'none',
+    reason: 'Every change of the members recomputes the whole assignment.',
+  })),
+  {
     name: 'replica.fetch.max.bytes',
     ours: ofNode('replica.fetch.max.bytes'),
     kafka: '1 MiB',
@@ -160,6 +177,32 @@ describe('docs/reference/configuration.md', () => {
       path,
       name: 'topic-settings',
       body: table(['Config', 'Default', 'Allowed', 'Meaning'], rows),
+    })
+  })
+
+  it('the configs of a group: as in the code', () => {
+    const configs = Object.entries(GROUP_CONFIGS)
+    const implemented = configs.flatMap(([name, { doc }]) => {
+      const setting = nodeSettingOfGroupConfig(name)
+      if (setting === null) return []
+      const bounds = ['min', 'max'].map((end) =>
+        ofNode(setting.replace('consumer', `consumer.${end}`) as NodeSettingName),
+      )
+      return [[code(name), code(setting), bounds.join(' to '), doc]]
+    })
+    const body = table(['Config', 'Overrides', 'Allowed by default', 'Meaning'], implemented)
+    expectGenerated({ path, name: 'group-configs', body })
+    const inert = configs
+      .filter(([, spec]) => spec.inert !== undefined)
+      .map(([name, spec]) => [
+        code(name),
+        spec.type === 'text' ? (spec.default && code(spec.default)) || 'empty' : defaultOfTopic(spec),
+        spec.type === 'integer' ? readableRange(spec) : allowedGroupConfigValues(spec),
+      ])
+    expectGenerated({
+      path,
+      name: 'inert-group-configs',
+      body: table(['Config', 'Default', 'Allowed'], inert),
     })
   })
 

@@ -71,6 +71,15 @@ group.consumer.failover.grace.ms: {"min":100,"max":3600000,"pattern":"^([0-9]+([
 group.initial.rebalance.delay.ms: {"min":0,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 group.min.session.timeout.ms: {"min":1,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 group.max.session.timeout.ms: {"min":1,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.max.size: {"min":1,"max":2147483647,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 2^31-1"}
+group.consumer.max.size: {"min":1,"max":2147483647,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 2^31-1"}
+group.consumer.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.consumer.min.session.timeout.ms: {"min":100,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.consumer.max.session.timeout.ms: {"min":100,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.consumer.min.heartbeat.interval.ms: {"min":10,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.consumer.max.heartbeat.interval.ms: {"min":10,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.consumer.min.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.consumer.max.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 log.tail.cache.bytes: {"min":0,"max":68719476736,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 64 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 log.journal.bytes: {"min":0,"max":4294967296,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 4 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 log.journal.buffer.bytes: {"min":8192,"max":4294967296,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"8 KiB to 4 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
