@@ -89,7 +89,7 @@ export function AclDialog({ entry, onChanged, onClose }: EntryDialogProps<Acl | 
       </div>
       <ResourceFields draft={draft} change={change} />
       <TextField
-        label="Only from this IP address"
+        label="Only from this IP address or CIDR range"
         placeholder="any"
         value={draft.host}
         onChange={(host) => change({ host })}

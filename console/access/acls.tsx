@@ -70,7 +70,7 @@ export function Acls(): VNode {
             onChange={(type) => setQuery({ resource: type, page: null })}
           />
         }
-        whenEmpty="With the authorizer on, only super users may do anything that no ACL allows."
+        whenEmpty="With the authorizer on, only super users may do anything that no ACL allows, unless allow.everyone.if.no.acl.found is true."
         mayAlter={usePermissions().cluster.includes('alter')}
         createLabel="Add ACLs"
         EditDialog={AclDialog}

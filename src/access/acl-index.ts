@@ -1,7 +1,9 @@
-// Evaluates ACLs. An operation is denied unless an ACL allows it, and a DENY ACL overrides any ALLOW.
+// Evaluates ACLs. An operation is denied unless an ACL allows it, and a DENY ACL overrides any ALLOW. The exception is
+// allow.everyone.if.no.acl.found, which opens the resources that no ACL of any principal applies to.
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../model/acls.ts'
 import { CACHED_CERT_SUBJECTS_MAX } from '../model/limits.ts'
 import { PrincipalIndex } from '../model/principal-matching.ts'
+import { HostRangeIndex } from './host-range-index.ts'
 import {
   impliedOperationBits,
   OPERATION_BITS,
@@ -18,6 +20,13 @@ export interface Requester {
 interface OperationMasks {
   allowed: number
   denied: number
+}
+
+/** The client's address, and the operations of the ACLs that have matched it so far. */
+interface Evaluation extends OperationMasks {
+  readonly host: string
+  /** The CIDR ranges in ACLs that contain `host`. */
+  readonly ranges: readonly string[]
 }
 
 type OperationsByHost = Map<string, OperationMasks>
@@ -40,9 +49,15 @@ export class AclIndex {
   #principalIndex: PrincipalIndex | null = null
   /** Caches the ACL principals that match each certificate subject. */
   readonly #principalsBySubject = new Map<string, readonly string[]>()
+  readonly #hostRanges = new HostRangeIndex()
+  readonly #allowsEveryoneIfNoAcl: boolean
+  /** The ACLs of all principals together. Built on first use. */
+  readonly #allAclsByResource: Partial<Record<AclResource, ResourceAcls>> = {}
 
-  constructor(acls: Iterable<Acl>) {
+  constructor(acls: Iterable<Acl>, { allowsEveryoneIfNoAcl = false } = {}) {
+    this.#allowsEveryoneIfNoAcl = allowsEveryoneIfNoAcl
     for (const acl of acls) {
+      this.#hostRanges.add(acl.host)
       const own = this.#aclsByPrincipal.get(acl.principal)
       if (own === undefined) this.#aclsByPrincipal.set(acl.principal, [acl])
       else own.push(acl)
@@ -50,17 +65,20 @@ export class AclIndex {
   }
 
   allows({ principal, host }: Requester, operation: Operation, resource: AclResource, name: string): boolean {
-    const masks = { allowed: 0, denied: 0 }
-    if (!principal.includes('=')) this.#aclsFor(principal, resource)?.evaluate(name, host, masks)
+    if (this.#isOpenToEveryone(resource, name))
+      return (patternGrantableOperationBits(resource, name) & OPERATION_BITS[operation]) !== 0
+    const masks = this.#startEvaluation(host)
+    if (!principal.includes('=')) this.#aclsFor(principal, resource)?.evaluate(name, masks)
     else
       for (const one of this.#matchingPrincipals(principal))
-        this.#aclsFor(one, resource)?.evaluate(name, host, masks)
-    this.#aclsFor(ANY_PRINCIPAL, resource)?.evaluate(name, host, masks)
+        this.#aclsFor(one, resource)?.evaluate(name, masks)
+    this.#aclsFor(ANY_PRINCIPAL, resource)?.evaluate(name, masks)
     return (masks.allowed & ~masks.denied & OPERATION_BITS[operation]) !== 0
   }
 
   /** Whether the ACLs allow the operation on some resource name, even one that does not exist. */
   allowsAnyResource(requester: Requester, operation: Operation, resource: AclResource): boolean {
+    if (this.#isOpenToEveryone(resource, UNMATCHED_SUFFIX)) return true
     const grants = (acl: Acl): boolean =>
       acl.resource === resource &&
       acl.permission === 'allow' &&
@@ -77,10 +95,23 @@ export class AclIndex {
 
   /** Whether an ACL denies the operation, as opposed to none allowing it. */
   denies({ principal, host }: Requester, operation: Operation, resource: AclResource, name: string): boolean {
-    const masks = { allowed: 0, denied: 0 }
+    const masks = this.#startEvaluation(host)
     for (const one of [...this.#matchingPrincipals(principal), ANY_PRINCIPAL])
-      this.#aclsFor(one, resource)?.evaluate(name, host, masks)
+      this.#aclsFor(one, resource)?.evaluate(name, masks)
     return (masks.denied & OPERATION_BITS[operation]) !== 0
+  }
+
+  #startEvaluation(host: string): Evaluation {
+    return { allowed: 0, denied: 0, host, ranges: this.#hostRanges.rangesContaining(host) }
+  }
+
+  #isOpenToEveryone(resource: AclResource, name: string): boolean {
+    if (!this.#allowsEveryoneIfNoAcl) return false
+    this.#allAclsByResource[resource] ??= new ResourceAcls(
+      resource,
+      [...this.#aclsByPrincipal.values()].flat(),
+    )
+    return !this.#allAclsByResource[resource].appliesTo(name)
   }
 
   #matchingPrincipals(principal: string): readonly string[] {
@@ -107,7 +138,7 @@ export class AclIndex {
   }
 }
 
-/** The ACLs of one principal for one resource type. */
+/** The ACLs of one principal, or of all, for one resource type. */
 class ResourceAcls {
   readonly #resource: AclResource
   readonly #aclsByLiteralName = new Map<string, OperationsByHost>()
@@ -134,12 +165,18 @@ class ResourceAcls {
       })
   }
 
-  evaluate(name: string, host: string, masks: OperationMasks): void {
+  /** Whether any ACL applies to the resource, whatever its host, operation and permission. */
+  appliesTo(name: string): boolean {
+    const literals = this.#aclsByLiteralName
+    return literals.has(name) || literals.has(ACL_WILDCARD) || this.#longestPrefixOf(name) !== null
+  }
+
+  evaluate(name: string, masks: Evaluation): void {
     const grantableBits = patternGrantableOperationBits(this.#resource, name)
-    addAclOperations(masks, this.#aclsByLiteralName.get(name), host, OPERATION_BITS.all)
-    addAclOperations(masks, this.#aclsByLiteralName.get(ACL_WILDCARD), host, grantableBits)
+    addAclOperations(masks, this.#aclsByLiteralName.get(name), OPERATION_BITS.all)
+    addAclOperations(masks, this.#aclsByLiteralName.get(ACL_WILDCARD), grantableBits)
     for (let prefix = this.#longestPrefixOf(name); prefix !== null; prefix = prefix.parent)
-      addAclOperations(masks, prefix.operationsByHost, host, grantableBits)
+      addAclOperations(masks, prefix.operationsByHost, grantableBits)
   }
 
   /** Finds the longest ACL prefix of `name`: binary search for the last prefix at or before it, then follow `parent`. */
@@ -158,14 +195,18 @@ class ResourceAcls {
 }
 
 function addAclOperations(
-  masks: OperationMasks,
+  masks: Evaluation,
   hosts: OperationsByHost | undefined,
-  host: string,
   grantableBits: number,
 ): void {
   if (hosts === undefined) return
-  const own = hosts.get(host)
-  const any = hosts.get(ACL_WILDCARD)
-  masks.allowed |= ((own?.allowed ?? 0) | (any?.allowed ?? 0)) & grantableBits
-  masks.denied |= (own?.denied ?? 0) | (any?.denied ?? 0)
+  addMasks(masks, hosts.get(masks.host), grantableBits)
+  addMasks(masks, hosts.get(ACL_WILDCARD), grantableBits)
+  for (const range of masks.ranges) addMasks(masks, hosts.get(range), grantableBits)
+}
+
+function addMasks(masks: OperationMasks, added: OperationMasks | undefined, grantableBits: number): void {
+  if (added === undefined) return
+  masks.allowed |= added.allowed & grantableBits
+  masks.denied |= added.denied
 }

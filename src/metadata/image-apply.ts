@@ -61,6 +61,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'groups-enabled':
     case 'journal-enabled':
     case 'kafka-topics-enabled':
+    case 'acl-ranges-enabled':
       return
     case 'topic-created':
       assert(draft.topic(record.topicId) === undefined, `topic id ${record.topicId} is used twice`)

@@ -271,6 +271,8 @@ export const metadataRecordSchema = union({
     configs: configsSchema,
     cause: causeSchema,
   }),
+  /** Written before the first ACL with a CIDR range, which older nodes would ignore. Locks those nodes out. */
+  'acl-ranges-enabled': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -1,7 +1,8 @@
 // Selects ACLs to list or delete, like Kafka's AclBindingFilter. Values are compared literally: the operation `all` matches only
-// ACLs for `all`, and `User:*` only ACLs for `User:*`. Certificate subjects match in any spelling.
+// ACLs for `all`, `User:*` only ACLs for `User:*`, and a CIDR range only ACLs for that range.
+// Certificate subjects match in any spelling.
 import { ACL_WILDCARD, type Acl, type AclPattern } from './acls.ts'
-import { canonicalIp } from './ip-address.ts'
+import { canonicalIpOrRange } from './ip-range.ts'
 import { type PrincipalIndex, principalMatcher } from './principal-matching.ts'
 
 /** A null field matches any value. */
@@ -38,6 +39,6 @@ export function isExact(query: AclQuery): query is Acl {
 }
 
 export function withCanonicalHost<Query extends AclQuery>(query: Query): Query {
-  const host = query.host === null ? null : canonicalIp(query.host)
+  const host = query.host === null ? null : canonicalIpOrRange(query.host)
   return host === null ? query : { ...query, host }
 }

@@ -1,6 +1,6 @@
 // ACLs in Kafka's model: a principal from a host is allowed or denied an operation on a resource.
 import { oneOf, type Schema, struct, text } from '../schema/schema.ts'
-import { canonicalIp } from './ip-address.ts'
+import { canonicalIpOrRange } from './ip-range.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS, TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 import { nameValidationError } from './plain-name.ts'
 
@@ -38,7 +38,7 @@ export const CLUSTER_RESOURCE_NAME = 'kafka-cluster'
 export interface Acl {
   /** `User:alice`, or `User:*` for all. */
   readonly principal: string
-  /** An IP address, or `*` for all. */
+  /** An IP address, a CIDR range, or `*` for all. */
   readonly host: string
   readonly operation: AclOperation
   readonly permission: AclPermission
@@ -51,7 +51,7 @@ export interface Acl {
 export const aclSchema: Schema<Acl> = struct({
   /** `User:alice`, or `User:*` for all. */
   principal: text(PRINCIPAL_MAX_CHARACTERS),
-  /** An IP address, or `*` for all. */
+  /** An IP address, a CIDR range, or `*` for all. */
   host: text(IP_ADDRESS_MAX_CHARACTERS),
   /** The operation to allow or deny, as in Kafka. */
   operation: oneOf(ACL_OPERATIONS),
@@ -79,8 +79,8 @@ export function aclValidationError({ principal, host, resource, name, pattern }:
   if (problem !== null) return problem
   if (!/^User:\S/.test(principal))
     return `A principal reads User:NAME, or User:* for all, got "${principal}".`
-  if (host !== ACL_WILDCARD && canonicalIp(host) === null)
-    return `A host is one IP address, or * for all, got "${host}".`
+  if (host !== ACL_WILDCARD && canonicalIpOrRange(host) === null)
+    return `A host is one IP address, a CIDR range such as 10.0.0.0/8 or fd00::/8, or * for all, got "${host}".`
   if (resource === 'cluster' && name !== CLUSTER_RESOURCE_NAME)
     return `The cluster has the name ${CLUSTER_RESOURCE_NAME} in rules, got "${name}".`
   const isStarMisused =

@@ -21,12 +21,12 @@ export function canonicalIp(address: string): string | null {
   return `${whole.slice(0, longest.index)}::${whole.slice(longest.index + longest[0].length)}`
 }
 
-function parseIpv4(address: string): readonly number[] | null {
+export function parseIpv4(address: string): readonly number[] | null {
   const octets = address.split('.')
   return octets.length === 4 && octets.every((octet) => OCTET_PATTERN.test(octet)) ? octets.map(Number) : null
 }
 
-function parseIpv6(address: string): readonly number[] | null {
+export function parseIpv6(address: string): readonly number[] | null {
   const lastAt = address.lastIndexOf(':') + 1
   const octets = parseIpv4(address.slice(lastAt))
   const pair = (at: number): string => (octets![at]! * 256 + octets![at + 1]!).toString(16)

@@ -137,7 +137,9 @@ export const USER_NAME_MAX_CHARACTERS = 255
 export const PRINCIPAL_MAX_CHARACTERS = 512
 /** Certificate subjects whose matching principals a node caches, about 200 bytes each. */
 export const CACHED_CERT_SUBJECTS_MAX = 10_000
-/** Length of the longest IPv6 notation. */
+/** The client addresses for which a node remembers the matching CIDR ranges of ACLs; about 100 bytes each. */
+export const CACHED_CLIENT_HOSTS_MAX = 10_000
+/** Length of the longest IPv6 notation. A canonical CIDR range is shorter. */
 export const IP_ADDRESS_MAX_CHARACTERS = 45
 /** PBKDF2 iterations of a credential: Kafka's bounds, which its clients also check. */
 export const SCRAM_ITERATIONS_MIN = 4_096

@@ -26,6 +26,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'listeners-changed' },
   { record: 'kafka-topics-enabled' },
   { record: 'group-configs-changed' },
+  { record: 'acl-ranges-enabled' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
@@ -36,6 +37,9 @@ export const JOURNAL_METADATA_VERSION = versionOfRecord('journal-enabled')
 
 /** From this version on, topics may have every name and config that Kafka allows. */
 export const KAFKA_TOPICS_METADATA_VERSION = versionOfRecord('kafka-topics-enabled')
+
+/** From this version on, the host of an ACL may be a CIDR range. */
+export const ACL_RANGES_METADATA_VERSION = versionOfRecord('acl-ranges-enabled')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

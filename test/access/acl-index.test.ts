@@ -71,7 +71,7 @@ describe('AclIndex', () => {
     for (let round = 0; round < 2_000; round++) {
       const rules = Array.from({ length: 25 }, () => ({
         principal: pick(ANN.principal, ANN.principal, 'User:*', 'User:bob'),
-        host: pick('*', ANN.host, '10.0.0.2'),
+        host: pick('*', ANN.host, '10.0.0.2', '10.0.0.0/31', '10.0.0.2/31'),
         permission: pick('allow', 'allow', 'deny'),
         resource: pick('topic', 'topic', 'group'),
         pattern: pick('literal', 'prefixed', 'prefixed'),
@@ -80,7 +80,8 @@ describe('AclIndex', () => {
       const name = word()
       const found = rules
         .filter(
-          (rule) => rule.principal !== 'User:bob' && rule.host !== '10.0.0.2' && rule.resource === 'topic',
+          (rule) =>
+            rule.principal !== 'User:bob' && !rule.host.startsWith('10.0.0.2') && rule.resource === 'topic',
         )
         .filter((rule) =>
           rule.pattern === 'prefixed' ? name.startsWith(rule.name) : [name, '*'].includes(rule.name),
@@ -90,6 +91,62 @@ describe('AclIndex', () => {
       if (isAllowed) allowedCount++
     }
     expect(allowedCount).toBeGreaterThan(500)
+  })
+})
+
+describe('AclIndex with CIDR ranges', () => {
+  it.each([
+    ['10.0.0.0/24', '10.0.0.0', true],
+    ['10.0.0.0/24', '10.0.0.255', true],
+    ['10.0.0.0/24', '10.0.1.0', false],
+    ['10.0.0.5/24', '10.0.0.1', true],
+    ['172.16.0.0/12', '172.31.255.255', true],
+    ['172.16.0.0/12', '172.32.0.0', false],
+    ['10.0.0.1/32', '10.0.0.1', true],
+    ['0.0.0.0/0', '255.255.255.255', true],
+    ['0.0.0.0/0', '::1', false],
+    ['0.0.0.0/0', 'in-memory', false],
+    ['::/0', '10.0.0.1', false],
+    ['::/0', '::1', true],
+    ['2001:db8::/33', '2001:db8:7fff::1', true],
+    ['2001:db8::/33', '2001:db8:8000::', false],
+    ['::1/128', '::1', true],
+  ])('%s and a client at %s -> matches: %s, to allow and to deny', (range, host, isMatch) => {
+    const request = [{ ...ANN, host }, 'read', 'topic', 'a'] as const
+    const allowing = indexOf([{ host: range }])
+    const denying = indexOf([{}, { host: range, permission: 'deny' }])
+    expect(allowing.allows(...request)).toBe(isMatch)
+    expect(allowing.allowsAnyResource(request[0], 'read', 'topic')).toBe(isMatch)
+    expect([denying.allows(...request), denying.denies(...request)]).toEqual([!isMatch, isMatch])
+  })
+})
+
+describe('AclIndex with allow.everyone.if.no.acl.found', () => {
+  const ofBob = (acl: Partial<Acl>): AclIndex =>
+    new AclIndex([{ ...PLAIN, principal: 'User:bob', ...acl }], { allowsEveryoneIfNoAcl: true })
+
+  it.each([
+    [{ name: 'other' }, true],
+    [{ name: 'a' }, true],
+    [{ name: 'abc', pattern: 'prefixed' }, true],
+    [{ name: '*', resource: 'group' }, true],
+    [{ name: 'ab', principal: ANN.principal, operation: 'write' }, true],
+    [{ name: 'ab' }, false],
+    [{ name: 'ab', principal: ANN.principal }, false],
+    [{ name: 'ab', permission: 'deny', host: '10.9.9.9' }, false],
+    [{ name: 'a', pattern: 'prefixed' }, false],
+    [{ name: '*' }, false],
+  ] as const)('the only ACL is %j -> another user may write to "ab": %s', (acl, isAllowed) => {
+    expect(ofBob(acl).allows(ANN, 'write', 'topic', 'ab')).toBe(isAllowed)
+  })
+
+  it('allowsAnyResource -> true unless an ACL for * closes all names', () => {
+    const some = (acl: Partial<Acl>): boolean => ofBob(acl).allowsAnyResource(ANN, 'write', 'topic')
+    expect([some({ pattern: 'prefixed' }), some({ name: '*' })]).toEqual([true, false])
+  })
+
+  it('SEC-22: the internal topic -> not readable without its own ACL', () => {
+    expect(ofBob({}).allows(ANN, 'read', 'topic', OFFSETS_TOPIC)).toBe(false)
   })
 })
 

@@ -29,10 +29,14 @@ function withAclOptions(command: Command): Command {
     )
     .option(
       '--allow-host <address>',
-      'the IP address to which an allow ACL is limited',
+      'the IP address or CIDR range to which an allow ACL is limited',
       collectRepeatedOption,
     )
-    .option('--deny-host <address>', 'the IP address to which a deny ACL is limited', collectRepeatedOption)
+    .option(
+      '--deny-host <address>',
+      'the IP address or CIDR range to which a deny ACL is limited',
+      collectRepeatedOption,
+    )
     .option('--topic <name>', "a topic name, 'prefix*', or '*' for all topics", collectRepeatedOption)
     .option('--group <name>', "a group name, 'prefix*', or '*' for all groups", collectRepeatedOption)
     .option(

@@ -43,7 +43,7 @@ const ACL_FIELDS = {
   pattern: choiceOption(ACL_PATTERNS, 'literal'),
   /** Whether the ACL allows or denies the operation. Default `allow`. */
   permission: choiceOption(ACL_PERMISSIONS, 'allow'),
-  /** The client IP address that the ACL applies to. Default: any. */
+  /** The client IP address or CIDR range, such as `10.0.0.0/8`, that the ACL applies to. Default: any. */
   host: optionalTextOption(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
@@ -60,7 +60,7 @@ const FILTER_FIELDS = {
   pattern: choiceOption([...ACL_PATTERNS, 'match', null], null),
   /** Selects the ACLs that allow, or those that deny. */
   permission: choiceOption([...ACL_PERMISSIONS, null], null),
-  /** The client IP address to filter by. */
+  /** The IP address or CIDR range that the ACL names. An address does not select the ranges that contain it. */
   host: optionalTextOption(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
@@ -93,7 +93,8 @@ export class AclAdmin {
 
   /**
    * Adds ACLs atomically. An ACL that already exists is not an error.
-   * @throws VltavaError INVALID_ARGUMENT; POLICY_VIOLATION if no user could change ACLs afterwards
+   * @throws VltavaError INVALID_ARGUMENT; POLICY_VIOLATION if no user could change ACLs afterwards; UNSUPPORTED_VERSION for a
+   * CIDR range while a node runs a release without them
    */
   async add(newAcls: NewAcl | readonly NewAcl[], options: TimeoutOptions = {}): Promise<void> {
     const acls = toListWithinLimit(newAcls, 'acls.add').map(resolveAcl)

@@ -16,6 +16,7 @@ export class Authorizer implements AclSource {
   readonly isOn: boolean
   readonly superUsers: ReadonlySet<string>
   readonly audit: AuditLog
+  readonly #allowsEveryoneIfNoAcl: boolean
   readonly #metadata: MetadataCache
   readonly #superUserIndex: PrincipalIndex
   readonly #superUserCache = new Map<string, boolean>()
@@ -26,6 +27,7 @@ export class Authorizer implements AclSource {
     this.isOn = options.isOn
     this.superUsers = options.superUsers
     this.#superUserIndex = new PrincipalIndex(options.superUsers)
+    this.#allowsEveryoneIfNoAcl = options.allowsEveryoneIfNoAcl
     this.audit = options.audit
     this.#metadata = options.metadata
   }
@@ -45,7 +47,11 @@ export class Authorizer implements AclSource {
   aclsFor(principal: string): AclIndex | null {
     if (!this.#isSubjectToAcls(principal)) return null
     const { acls } = this.image
-    if (this.#aclCache?.acls !== acls) this.#aclCache = { acls, index: new AclIndex(acls.values()) }
+    if (this.#aclCache?.acls !== acls)
+      this.#aclCache = {
+        acls,
+        index: new AclIndex(acls.values(), { allowsEveryoneIfNoAcl: this.#allowsEveryoneIfNoAcl }),
+      }
     return this.#aclCache.index
   }
 

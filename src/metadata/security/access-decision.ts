@@ -1,10 +1,11 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { DecisionContext } from '../decisions/decision.ts'
 
-/** The active controller's `authorizer` and `super.users` settings. */
+/** The active controller's `authorizer`, `super.users` and `allow.everyone.if.no.acl.found` settings. */
 export interface AuthorizerConfig {
   readonly isOn: boolean
   readonly superUsers: Iterable<string>
+  readonly allowsEveryoneIfNoAcl?: boolean
 }
 
 export interface AccessContext extends DecisionContext {

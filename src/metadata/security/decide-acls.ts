@@ -1,9 +1,12 @@
 import { type AclQuery, aclMatcher, isExact, withCanonicalHost } from '../../model/acl-filter.ts'
 import { type Acl, aclKey, aclValidationError } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { isIpRange } from '../../model/ip-range.ts'
 import { ACL_COMPARISONS_MAX, ACLS_MAX, ACLS_PER_CHANGE_MAX } from '../../model/limits.ts'
+import { ACL_RANGES_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
 import { type Decision, decisionOf, type MetadataChangeResponse } from '../decisions/decision.ts'
+import type { MetadataRecord } from '../metadata-records.ts'
 import { type AccessContext, checkLimit } from './access-decision.ts'
 import { checkAdministratorRemains } from './lock-out.ts'
 
@@ -27,9 +30,21 @@ export function decideCreateAcls(
   const added = [...newAcls.values()]
   checkLimit('rules', acls.size + added.length, ACLS_MAX)
   checkAdministratorRemains(context, { added })
-  return decisionOf(
-    context,
-    added.map((acl) => ({ type: 'acl-added', acl })),
+  return decisionOf(context, [
+    ...enableRanges(context, added),
+    ...added.map((acl) => ({ type: 'acl-added', acl }) as const),
+  ])
+}
+
+/** An older node would never match a range, and so ignore its DENY. The record raises the metadata version, which keeps them out. */
+function enableRanges({ image, nodesBelowVersion }: AccessContext, added: readonly Acl[]): MetadataRecord[] {
+  const range = added.find(({ host }) => isIpRange(host))
+  if (range === undefined || image.metadataVersion >= ACL_RANGES_METADATA_VERSION) return []
+  const outdated = nodesBelowVersion(ACL_RANGES_METADATA_VERSION)
+  if (outdated.length === 0) return [{ type: 'acl-ranges-enabled' }]
+  throw new VltavaError(
+    'UNSUPPORTED_VERSION',
+    `An ACL for the CIDR range ${range.host} would be ignored by older releases. Upgrade these nodes first: ${outdated.join(', ')}.`,
   )
 }
 

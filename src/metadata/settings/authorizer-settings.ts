@@ -23,11 +23,21 @@ export const AUTHORIZER_SETTINGS = {
     doc: 'Principals that are exempt from ACLs.',
     clusterWide: false,
   },
+  'allow.everyone.if.no.acl.found': {
+    type: 'text',
+    fallback: 'false',
+    form: 'name',
+    synonyms: { on: 'true', off: 'false' },
+    pattern: { regex: /^(true|false)$/, meaning: 'true or false' },
+    doc: 'With true, every client may do everything with a topic, a group or the cluster that no ACL applies to. Until the cluster has an ACL, that includes changing ACLs and passwords. Give all nodes the same value.',
+    clusterWide: false,
+  },
 } as const
 
 export interface AuthorizerSettings {
   readonly isOn: boolean
   readonly superUsers: ReadonlySet<string>
+  readonly allowsEveryoneIfNoAcl: boolean
 }
 
 export function parseAuthorizerSettings(
@@ -37,5 +47,6 @@ export function parseAuthorizerSettings(
   return {
     isOn: texts.authorizer === 'on',
     superUsers: new Set(named.filter((principal) => principal !== '')),
+    allowsEveryoneIfNoAcl: texts['allow.everyone.if.no.acl.found'] === 'true',
   }
 }

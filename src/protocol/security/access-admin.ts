@@ -31,7 +31,7 @@ const changeResponse = struct({
 const aclFilter = struct({
   /** The ACL's principal, matched literally. In every filter field, null matches any value. */
   principal: nullable(text(PRINCIPAL_MAX_CHARACTERS)),
-  /** An IP address, or `*`. */
+  /** An IP address, a CIDR range, or `*`. */
   host: nullable(text(IP_ADDRESS_MAX_CHARACTERS)),
   /** `all` matches only ACLs for the operation `all`. */
   operation: nullable(oneOf(ACL_OPERATIONS)),

@@ -155,7 +155,7 @@ const topics = fc.record({
 const acls = fc
   .record({
     principal: oddNames.map((name) => `User:${name}`),
-    host: fc.constantFrom('*', '10.0.0.7', '::1'),
+    host: fc.constantFrom('*', '10.0.0.7', '::1', '10.0.0.0/8', '::/0'),
     permission: fc.constantFrom(...ACL_PERMISSIONS),
     resource: fc.constantFrom(...ACL_RESOURCES),
     name: oddNames,

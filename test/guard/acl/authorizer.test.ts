@@ -29,7 +29,13 @@ function authorizerOf(acl: Acl | null, isOn = true): Authorizer {
   const metadata = new MetadataCache()
   if (acl !== null) metadata.update({ ...EMPTY_IMAGE, acls: new Map([['', acl]]) })
   const audit = new AuditLog({ clock: new ManualClock(), log: silentLog })
-  return new Authorizer({ isOn, superUsers: new Set(['User:root']), metadata, audit })
+  return new Authorizer({
+    isOn,
+    superUsers: new Set(['User:root']),
+    allowsEveryoneIfNoAcl: false,
+    metadata,
+    audit,
+  })
 }
 
 describe('Authorizer', () => {

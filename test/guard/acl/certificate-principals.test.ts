@@ -26,7 +26,13 @@ function rightsOf(user: string, image: ClusterImage, superUsers: readonly string
   const metadata = new MetadataCache()
   metadata.update(image)
   const audit = new AuditLog({ clock: new ManualClock(), log: silentLog })
-  const authorizer = new Authorizer({ isOn: true, superUsers: new Set(superUsers), metadata, audit })
+  const authorizer = new Authorizer({
+    isOn: true,
+    superUsers: new Set(superUsers),
+    allowsEveryoneIfNoAcl: false,
+    metadata,
+    audit,
+  })
   return authorizer.permissionsFor(
     { login: { principal: `User:${user}`, scopes: null }, host: '' },
     'native',

@@ -42,7 +42,7 @@ export class RuledCluster {
   ordersId = ''
   secretId = ''
 
-  async start({ isCombined = true } = {}): Promise<void> {
+  async start({ isCombined = true, settings = {} } = {}): Promise<void> {
     const locked = {
       authorizer: 'on',
       'super.users': 'User:root',
@@ -50,6 +50,7 @@ export class RuledCluster {
       'metrics.access': 'anyone',
       'offsets.topic.replication.factor': 1,
       'offsets.topic.num.partitions': 1,
+      ...settings,
     }
     this.controller = await this.nodes.start({
       ...locked,

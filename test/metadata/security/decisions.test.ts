@@ -111,7 +111,7 @@ describe('users', () => {
 describe('rules', () => {
   it.each<[Partial<Acl>, string]>([
     [{ principal: 'alice' }, 'User:NAME'],
-    [{ host: '10.0.0.0/8' }, 'one IP address'],
+    [{ host: '10.0.0.0/33' }, 'a CIDR range such as'],
     [{ name: 'orders*' }, 'without a star'],
     [{ name: '*', pattern: 'prefixed' }, 'without a star'],
     [{ resource: 'cluster' }, 'kafka-cluster'],
