@@ -12,3 +12,12 @@ it('SEC-53: a flood of warnings -> one of each kind in ten seconds', () => {
   }
   expect(log.events.map(({ fields }) => fields['second'])).toEqual([0, 3, 10, 13])
 })
+
+it('a burst of warnings -> as many as allowed, and as many again ten seconds later', () => {
+  const [clock, log] = [new ManualClock(), new RecordingLog()]
+  const warnings = new RateLimitedLog({ clock, log }, 2)
+  const burst = (): boolean[] => [1, 2, 3].map(() => warnings.warn('refused', {}))
+  expect(burst()).toEqual([true, true, false])
+  clock.advance(10_000)
+  expect(burst()).toEqual([true, true, false])
+})

@@ -90,7 +90,7 @@ describe('units in commands', () => {
     ],
     ['config alter --topic t --set segment.bytes=64m', 'bytes or a size such as 512KiB, 64MiB'],
     ['config alter --broker 1 --set leader.imbalance.check.interval.seconds=1500ms', 'which is 1.5 seconds'],
-    ['topic create t -c segment.bytes=1KiB', 'from 16384 to 2147483647, got "1024"'],
+    ['topic create t -c segment.bytes=2GiB', 'from 14 to 2147483647, got "2147483648"'],
     ['topic create t -c flush.messages=1s', 'flush.messages must be a whole number of records'],
     ['topic create t -c retension.ms=7d', '"retension.ms"'],
     [

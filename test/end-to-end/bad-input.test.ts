@@ -44,7 +44,7 @@ describe('one broker: wrong input gets a clear error', () => {
     }
   })
 
-  it.each(['', 'a/b', '..', 'x'.repeat(250), '__internal', 'ümlaut'])(
+  it.each(['', 'a/b', '..', 'x'.repeat(250), '__vltava_internal', 'ümlaut'])(
     'topic create: bad name %j -> an error that says what is allowed',
     async (name) => {
       const { code, stderr } = await vltava(['topic', 'create', name])

@@ -13,12 +13,23 @@ function refusal(name: string): VltavaError {
 }
 
 describe('checkTopicName', () => {
-  it.each(['a', 'orders', 'Orders.v2_eu-west', '0', '_single', '...', 'a-', 'x'.repeat(249)])(
-    '%s -> accepted as it is',
-    (name) => {
-      expect(checkTopicName(name)).toBe(name)
-    },
-  )
+  it.each([
+    'a',
+    'orders',
+    'Orders.v2_eu-west',
+    '0',
+    '_single',
+    '...',
+    'a-',
+    '-rf',
+    '-',
+    '__',
+    '__debezium-heartbeat.shop',
+    '__consumer_offsets2',
+    'x'.repeat(249),
+  ])('%s -> accepted as it is', (name) => {
+    expect(checkTopicName(name)).toBe(name)
+  })
 
   it.each([
     ['', /empty/],
@@ -31,7 +42,11 @@ describe('checkTopicName', () => {
     ['čeština', /only a-z A-Z 0-9/],
     ['.', /not allowed/],
     ['..', /not allowed/],
-    ['-rf', /must not start with "-"/],
+    ['__transaction_state', /reserved/],
+    ['__share_group_state', /reserved/],
+    ['__cluster_metadata', /reserved/],
+    ['__vltava', /reserved/],
+    ['__vltava.next', /reserved/],
     ['__consumer_offsets', /reserved/],
   ])('SEC-20: %j -> INVALID_TOPIC that says why', (name, why) => {
     const error = refusal(name)

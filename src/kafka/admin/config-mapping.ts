@@ -7,7 +7,7 @@ import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeConfigs } from '../../protocol/configs.ts'
-import { toTopicConfigChanges } from './topic-config-changes.ts'
+import { CONFIG_NAME_MAX_CHARACTERS, toTopicConfigChanges } from './topic-config-changes.ts'
 
 export type Resource = 'topic' | 'broker' | 'group'
 type NativeConfig = ResponseOf<typeof describeConfigs>['configs'][number]
@@ -121,6 +121,8 @@ export function toNativeConfigChanges<Change extends ConfigChange>(
   if (resource === 'topic') return toTopicConfigChanges(changes)
   return changes.flatMap((change) => {
     const { name } = change
+    // No config has a name that the native request cannot carry, so there is nothing to delete.
+    if (change.value === null && name.length > CONFIG_NAME_MAX_CHARACTERS) return []
     const value = change.value?.trim()
     if (!Object.hasOwn(FIXED_BROKER_CONFIGS, name))
       return [exceedsSafeInteger(value) ? { ...change, value: NATIVE_NO_LIMIT } : change]

@@ -10,7 +10,7 @@ import {
 import { VltavaError } from '../../model/errors.ts'
 
 /** The bounds of the native requests. A longer name or list is invalid, and stays so when it is cut. */
-const NAME_MAX_CHARACTERS = 200
+export const CONFIG_NAME_MAX_CHARACTERS = 200
 const CHANGES_MAX = 100
 
 /**
@@ -28,7 +28,7 @@ export function toTopicConfigChanges<Change extends ConfigChange>(changes: reado
       const canonical = setting && canonicalValue(setting, value)
       return {
         ...change,
-        name: name.slice(0, NAME_MAX_CHARACTERS),
+        name: name.slice(0, CONFIG_NAME_MAX_CHARACTERS),
         value: canonical ?? value.slice(0, CONFIG_VALUE_MAX_CHARACTERS),
       }
     })

@@ -96,7 +96,7 @@ describe('cluster view', () => {
   })
 
   it.each([undefined, 'many', '-1', '0', '1.5'])('max.message.bytes %j: the default', (value) => {
-    const configs = value === undefined ? [] : [{ name: 'max.message.bytes', value }]
+    const configs = value === undefined ? [] : [{ name: 'max.message.bytes', value, configured: null }]
     apply(answerOf(5, [{ ...topicOf([[1, 0]]), configs }]))
     expect(view.topic('orders')!.maxMessageBytes).toBe(1_048_588)
   })

@@ -12,7 +12,10 @@ import { TOPIC_SETTINGS } from '../../../src/metadata/settings/topic-configs.ts'
 
 const INTEGERS = [...Object.entries(TOPIC_SETTINGS), ...Object.entries(NODE_SETTINGS)].flatMap(
   ([name, row]) =>
-    row.type === 'integer' ? [{ name, min: row.min, max: row.max, allowed: describeAllowedRange(row) }] : [],
+    // In the configs of tiered storage, negative numbers have other meanings than "no limit".
+    row.type === 'integer' && !/^(remote|local)\./.test(name)
+      ? [{ name, min: row.min, max: row.max, allowed: describeAllowedRange(row) }]
+      : [],
 )
 const config = (wanted: string) => INTEGERS.find(({ name }) => name === wanted)!
 
@@ -35,7 +38,7 @@ describe('config values for people', () => {
   })
 
   it('the bounds of every config -> no sentinel in the value, the field or the allowed range', () => {
-    const texts = INTEGERS.filter(({ name }) => !name.endsWith('.port')).flatMap(
+    const texts = INTEGERS.filter(({ name }) => !/\.(port|level)$/.test(name)).flatMap(
       ({ name, min, max, allowed }) => [
         ...[min, max].flatMap((bound) => [
           configText(name, String(bound)),
@@ -63,7 +66,7 @@ describe('config values for people', () => {
 
   it('"no limit" for a config that needs one -> an error with the range', () => {
     expect(() => configFromInput(config('max.message.bytes'), 'no limit')).toThrow(
-      /^max.message.bytes needs a limit: a size from 1 KiB to /,
+      /^max.message.bytes needs a limit: a size from 0 B to /,
     )
   })
 })

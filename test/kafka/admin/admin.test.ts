@@ -166,8 +166,8 @@ describe('topics', () => {
       const cases = [
         [0, withSetting('cleanup.policy', 'delete,compact')],
         [0, withSetting('compression.type', 'producer')],
-        [40, withSetting('compression.type', 'gzip')],
-        [40, withSetting('message.timestamp.type', 'LogAppendTime')],
+        [40, withSetting('remote.storage.enable', 'true')],
+        [0, withSetting('message.timestamp.type', 'LogAppendTime')],
         [40, withSetting('constructor', '1')],
         [40, withSetting('retention.ms', null)],
         [17, { name: 'a b' }],
@@ -194,7 +194,7 @@ describe('topics', () => {
       expect(topics[0]!.configs).toContainEqual(
         expect.objectContaining({ value: 'compact,delete', configSource: 1 }),
       )
-      expect(topics[2]!.errorMessage).toContain('choose the compression in the producer')
+      expect(topics[2]!.errorMessage).toContain('no tiered storage')
       expect(await replicasOf('case-0')).toHaveLength(validateOnly ? 0 : 1)
     },
   )
@@ -318,11 +318,11 @@ describe('settings', () => {
       includeSynonyms: true,
     })
     expect(described.resources[0]!.configEntries).toMatchObject([
+      { configValue: 'producer', isDefault: true },
       {
         configValue: '7',
         configSynonyms: [{ configSource: 1 }, { configValue: '604800000', configSource: 5 }],
       },
-      { configValue: 'producer', isDefault: true },
     ])
   })
 
@@ -350,15 +350,31 @@ describe('settings', () => {
     expect(
       await alter('steps', [
         [SET, 'retention.ms', '9'],
-        [SET, 'compression.type', 'lz4'],
+        [SET, 'compression.type', 'brotli'],
       ]),
     ).toBe(40)
     expect(await alter('steps', [[APPEND, 'retention.ms', '9']])).toBe(40)
     expect(await alter('steps', [[7, 'retention.ms', '9']])).toBe(42)
     expect(await alter('steps', [[SET, 'leader.replication.throttled.replicas', '0:1,0:2']])).toBe(0)
     expect(await alter('absent', [[SET, 'compression.type', 'producer']])).toBe(3)
-    expect(await ownSettings('steps')).toEqual({ 'cleanup.policy': 'compact' })
+    expect(await ownSettings('steps')).toEqual({
+      'cleanup.policy': 'compact',
+      'leader.replication.throttled.replicas': '0:1,0:2',
+    })
   })
+
+  it.each([
+    [TOPIC, 'unset'],
+    [BROKER, '2'],
+    [BROKER, ''],
+  ])(
+    'resource %i %j: deleting what is not set -> no error, whatever its name',
+    async (resourceType, name) => {
+      if (resourceType === TOPIC) await create(name, [1])
+      for (const config of ['retention.ms', 'node.id', 'no.such.config', 'constructor', '', 'x'.repeat(300)])
+        expect(await alter(name, [[DELETE, config]], { resourceType }), config).toBe(0)
+    },
+  )
 
   it('brokers -> live settings change, the secret stays hidden, other resources are refused', async () => {
     const [name, options] = ['log.cleaner.backoff.ms', { resourceType: BROKER }]

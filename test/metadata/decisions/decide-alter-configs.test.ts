@@ -93,7 +93,6 @@ describe('alter configs of a topic', () => {
       [{ name: 'x', value: '1' }],
       /Unknown topic setting "x". Known are min.insync.replicas/,
     ],
-    ['an unknown name to delete', [{ name: 'x', value: null }], /Unknown topic setting "x"/],
     [
       'a value that is not allowed',
       [{ name: 'flush.messages', value: '0' }],
@@ -105,7 +104,7 @@ describe('alter configs of a topic', () => {
         { name: 'retention.ms', value: '1' },
         { name: 'cleanup.policy', value: 'keep' },
       ],
-      /cleanup.policy must be one of "delete", "compact", "compact,delete", got "keep"/,
+      /cleanup.policy must be one of "delete", "compact", "compact,delete", "", got "keep"/,
     ],
     [
       'the same name twice',

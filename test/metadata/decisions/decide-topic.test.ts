@@ -297,7 +297,7 @@ describe('delete a topic', () => {
   it.each([
     ['orders', 'UNKNOWN_TOPIC_OR_PARTITION'],
     ['', 'INVALID_TOPIC'],
-    ['__internal', 'INVALID_TOPIC'],
+    ['__consumer_offsets', 'INVALID_TOPIC'],
   ])('%j -> %s', (name, code) => {
     expect(() => decideDeleteTopic(contextOf(clusterOf([1])), { name })).toThrow(
       expect.objectContaining({ code }),

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { TopicSetting } from '../../../src/metadata/settings/topic-config-values.ts'
 import {
   checkTopicConfigs,
+  checkTopicConfigValue,
   effectiveMinInsyncReplicas,
   TOPIC_SETTINGS,
   topicConfigOf,
@@ -27,32 +28,46 @@ describe('topic settings', () => {
       minCompactionLagMs: 0,
       maxCompactionLagMs: null,
       deleteRetentionMs: 86_400_000,
+      compressionType: 'producer',
+      gzipLevel: -1,
+      lz4Level: 9,
+      zstdLevel: 3,
+      timestampType: 'CreateTime',
+      timestampBeforeMaxMs: null,
+      timestampAfterMaxMs: null,
     })
   })
 
   it('every bound is allowed, what lies beyond it is not', () => {
     for (const [name, setting] of Object.entries(TOPIC_SETTINGS) as [string, TopicSetting][]) {
-      const allowed =
-        setting.type === 'integer'
-          ? [setting.min, setting.max]
-          : setting.type === 'ratio'
-            ? [0, 1]
-            : setting.values
-      for (const value of [...allowed, setting.default]) {
-        expect(checkTopicConfigs([{ name, value: `${value}` }])).toEqual(new Map([[name, `${value}`]]))
+      const allowed = [setting.default]
+      const refused: unknown[] = ['null', '1 0']
+      if (setting.type === 'choice') allowed.push(...setting.values)
+      if (setting.type === 'integer') {
+        allowed.push(setting.min, setting.max)
+        refused.push('', '1.5', setting.max === Number.MAX_SAFE_INTEGER ? 2n ** 63n : setting.max + 1)
+        refused.push(setting.acceptsLower ? -(2n ** 63n) - 1n : setting.min - 1)
       }
-      const refused =
-        setting.type === 'integer'
-          ? [setting.min - 1, setting.max + 1]
-          : setting.type === 'ratio'
-            ? [-1, 1.1]
-            : ['']
+      for (const value of allowed) expect(checkTopicConfigValue(name, `${value}`)).toBe(`${value}`)
       for (const value of refused) {
-        expect(() => checkTopicConfigs([{ name, value: `${value}` }])).toThrow(
+        expect(() => checkTopicConfigValue(name, `${value}`), `${name}=${value}`).toThrow(
           expect.objectContaining({ code: 'INVALID_CONFIG' }),
         )
       }
     }
+  })
+
+  it.each([
+    ['max.message.bytes', '2147483647', { maxMessageBytes: 8 * 1024 ** 2 }],
+    ['max.message.bytes', '0', { maxMessageBytes: 0 }],
+    ['segment.bytes', '14', { segmentBytes: 16 * 1024 }],
+    ['flush.ms', '0', { flushMs: 0 }],
+    ['retention.ms', '9223372036854775806', { retentionMs: null }],
+    ['retention.bytes', '-9223372036854775808', { retentionBytes: null }],
+    ['cleanup.policy', '', { cleanupDeletes: false, cleanupCompacts: false }],
+    ['message.timestamp.difference.max.ms', '5', { timestampBeforeMaxMs: 5, timestampAfterMaxMs: 5 }],
+  ])('%s=%j, which Kafka allows -> %j', (name, value, effect) => {
+    expect(topicConfigOf(checkTopicConfigs([{ name, value }]))).toMatchObject(effect)
   })
 
   it('cleanup.policy: its parts may come in any order', () => {
@@ -64,18 +79,18 @@ describe('topic settings', () => {
     [
       'min.insync.replicas',
       '0',
-      'min.insync.replicas must be a whole number of replicas from 1 to 64, got "0".',
+      'min.insync.replicas must be a whole number of replicas from 1 to 2147483647, got "0".',
     ],
     [
       'segment.bytes',
       '1GiB',
-      'segment.bytes must be a whole number of bytes from 16384 to 2147483647, got "1GiB".',
+      'segment.bytes must be a whole number of bytes from 14 to 2147483647, got "1GiB".',
     ],
-    ['segment.bytes', '', 'segment.bytes must be a whole number of bytes from 16384 to 2147483647, got "".'],
+    ['segment.bytes', '', 'segment.bytes must be a whole number of bytes from 14 to 2147483647, got "".'],
     [
       'cleanup.policy',
       'keep',
-      'cleanup.policy must be one of "delete", "compact", "compact,delete", got "keep".',
+      'cleanup.policy must be one of "delete", "compact", "compact,delete", "", got "keep".',
     ],
     [
       'min.cleanable.dirty.ratio',
@@ -85,18 +100,24 @@ describe('topic settings', () => {
     [
       'max.message.bytes',
       '2048.5',
-      'max.message.bytes must be a whole number of bytes from 1024 to 8388608, got "2048.5".',
+      'max.message.bytes must be a whole number of bytes from 0 to 2147483647, got "2048.5".',
+    ],
+    [
+      'compression.gzip.level',
+      '0',
+      'compression.gzip.level must be a whole number from -1 to 9, except 0, got "0".',
+    ],
+    [
+      'remote.storage.enable',
+      'true',
+      'remote.storage.enable must be "false", got "true". Vltava has no tiered storage.',
     ],
     [
       'retention.hours',
       '1',
-      `Unknown topic setting "retention.hours". Known are ${Object.keys(TOPIC_SETTINGS).join(', ')}.`,
+      expect.stringMatching(/^Unknown topic setting "retention.hours". Known are .* retention.ms, /),
     ],
-    [
-      'toString',
-      '1',
-      `Unknown topic setting "toString". Known are ${Object.keys(TOPIC_SETTINGS).join(', ')}.`,
-    ],
+    ['toString', '1', expect.stringMatching(/^Unknown topic setting "toString"/)],
   ])('%s=%j is refused with its name, value and range', (name, value, message) => {
     expect(() => checkTopicConfigs([{ name, value }])).toThrow(
       expect.objectContaining({ code: 'INVALID_CONFIG', message }),
@@ -106,6 +127,14 @@ describe('topic settings', () => {
   it.each([
     ['min.cleanable.dirty.ratio', '.5', '0.5'],
     ['min.cleanable.dirty.ratio', '1.', '1'],
+    ['min.cleanable.dirty.ratio', '1e-2', '0.01'],
+    ['min.cleanable.dirty.ratio', '+5.0E-1d', '0.5'],
+    ['min.cleanable.dirty.ratio', '-0.0', '0'],
+    ['retention.ms', '+007', '7'],
+    ['cleanup.policy', 'compact,compact', 'compact'],
+    ['message.timestamp.type', 'logappendtime', 'LogAppendTime'],
+    ['message.format.version', '0.10.2-IV0', '0.10.2-IV0'],
+    ['leader.replication.throttled.replicas', '1:2, 3:4,', '1:2,3:4'],
     ['unclean.leader.election.enable', 'TRUE', 'true'],
     ['cleanup.policy', 'Compact Delete', 'compact,delete'],
     ['segment.bytes', ' 65536\r', '65536'],

@@ -49,10 +49,10 @@ describe('settings of a topic in use', () => {
 
   it('a value that is not allowed -> refused with what is, and nothing has changed', async () => {
     const client = await start(42)
-    const alter = client.admin.alterConfigs({ topic: TOPIC, set: { 'retention.ms': '5', 'flush.ms': '0' } })
+    const alter = client.admin.alterConfigs({ topic: TOPIC, set: { 'retention.ms': '5', 'segment.ms': '0' } })
     await expect(alter).rejects.toMatchObject({
       code: 'INVALID_CONFIG',
-      message: expect.stringMatching(/flush.ms must be a whole number of ms from 1 to .*, got "0"/),
+      message: expect.stringMatching(/segment.ms must be a whole number of ms from 1 to .*, got "0"/),
     })
     await client.admin.alterConfigs({ topic: TOPIC, set: { 'retention.ms': '6' }, validateOnly: true })
     expect(await settingOf(client, 'retention.ms')).toMatchObject({ isDefault: true })

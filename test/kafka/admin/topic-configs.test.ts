@@ -1,0 +1,206 @@
+// What a tool that copies topics from Kafka meets.
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import type { Client } from '../../../src/client/client.ts'
+import { withOlderControllerFallback } from '../../../src/kafka/admin/topic-config-changes.ts'
+import { describeConfigsApi, incrementalAlterConfigsApi } from '../../../src/kafka-wire/apis/configs.ts'
+import { metadataApi } from '../../../src/kafka-wire/apis/metadata.ts'
+import { createTopicsApi } from '../../../src/kafka-wire/apis/topics.ts'
+import type { ConfigChange } from '../../../src/metadata/decisions/decide-alter-configs.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
+import { RecordingLog, type TestCluster } from '../../../src/testing/index.ts'
+import { batchOf, record } from '../../record/batches.ts'
+import { produce, startCalmCluster } from '../data/calls.ts'
+import { KafkaSocket } from '../kafka-socket.ts'
+
+const TOPIC = 2
+const LONG_MAX = '9223372036854775807'
+const MIB = 1024 ** 2
+
+/** Every topic config that Kafka 4.4 describes, with its type's code and its default there. */
+const KAFKA_CONFIGS = `
+  cleanup.policy 7 delete; compression.gzip.level 3 -1; compression.lz4.level 3 9; compression.type 2 producer;
+  compression.zstd.level 3 3; delete.retention.ms 5 86400000; errors.deadletterqueue.group.enable 1 false;
+  file.delete.delay.ms 5 60000; flush.messages 5 ${LONG_MAX}; flush.ms 5 ${LONG_MAX}; follower.replication.throttled.replicas 7;
+  index.interval.bytes 3 4096; leader.replication.throttled.replicas 7; local.retention.bytes 5 -2; local.retention.ms 5 -2;
+  max.compaction.lag.ms 5 ${LONG_MAX}; max.decompressed.message.bytes 3 2147483639; max.message.bytes 3 1048588;
+  message.timestamp.after.max.ms 5 3600000; message.timestamp.before.max.ms 5 ${LONG_MAX}; message.timestamp.type 2 CreateTime;
+  min.cleanable.dirty.ratio 6 0.5; min.compaction.lag.ms 5 0; min.insync.replicas 3 1; preallocate 1 false;
+  remote.copy.lag.bytes 5 -1; remote.copy.lag.ms 5 0; remote.log.copy.disable 1 false; remote.log.delete.on.disable 1 false;
+  remote.storage.enable 1 false; retention.bytes 5 -1; retention.ms 5 604800000; segment.bytes 3 1073741824;
+  segment.index.bytes 3 10485760; segment.jitter.ms 5 0; segment.ms 5 604800000; unclean.leader.election.enable 1 false`
+  .split(';')
+  .map((row) => row.trim().split(' '))
+  .map(([name = '', type, value = '']) => ({ name, value, configType: Number(type) }))
+
+type Configs = Readonly<Record<string, string | null>>
+
+const log = new RecordingLog()
+let cluster: TestCluster
+let client: Client
+let kafka: KafkaSocket
+
+beforeAll(async () => {
+  cluster = await startCalmCluster({ log })
+  client = cluster.client()
+  kafka = await KafkaSocket.open(cluster.kafka[0]!)
+})
+afterAll(async () => {
+  kafka.close()
+  await cluster.stop()
+})
+
+const changesOf = (configs: Configs): ConfigChange[] =>
+  Object.entries(configs).map(([name, value]) => ({ name, value }))
+
+async function create(
+  name: string,
+  configs: Configs,
+  { validateOnly = false, replicationFactor = 1 } = {},
+): Promise<number> {
+  const topics = [{ name, numPartitions: 1, replicationFactor, configs: changesOf(configs) }]
+  return (await kafka.call(createTopicsApi, 7, { topics, validateOnly, timeoutMs: 0 })).topics[0]!.errorCode
+}
+
+async function described(resourceName: string) {
+  const { results } = await kafka.call(describeConfigsApi, 4, {
+    resources: [{ resourceType: TOPIC, resourceName }],
+  })
+  return results[0]!.configs
+}
+
+async function autoCreate(name: string): Promise<number> {
+  const { topics } = await kafka.call(metadataApi, 12, { topics: [{ name }], allowAutoTopicCreation: true })
+  return topics[0]!.errorCode
+}
+
+const logged = (event: string, field: string, value: string) =>
+  log.named(event).flatMap(({ fields }) => (fields[field] === value ? [fields.reason] : []))
+
+describe('topic configs of Kafka', () => {
+  it("all of them, with Kafka's defaults -> stored, and described with Kafka's types", async () => {
+    expect(
+      await create('all', Object.fromEntries(KAFKA_CONFIGS.map(({ name, value }) => [name, value]))),
+    ).toBe(0)
+    expect(await described('all')).toMatchObject(
+      KAFKA_CONFIGS.map((config) => ({ ...config, configSource: 1 })),
+    )
+  })
+
+  it('configs of Kafka 3, and a very long list of replicas -> stored', async () => {
+    const older = { 'message.format.version': '2.8', 'message.downconversion.enable': 'false' }
+    const name = 'leader.replication.throttled.replicas'
+    expect(await create('older', { ...older, [name]: '100:1,'.repeat(500) })).toBe(0)
+    expect(Object.fromEntries((await described('older')).map((one) => [one.name, one.value]))).toMatchObject({
+      ...older,
+      [name]: '*',
+    })
+  })
+
+  it('max.message.bytes above 8 MiB -> echoed, but the limit in effect and in the metadata is 8 MiB', async () => {
+    const [name, value] = ['max.message.bytes', String(20 * MIB)]
+    await client.admin.createTopic({ name: 'large', configs: { [name]: value } })
+    expect((await client.admin.describeTopic('large')).configs).toEqual({ [name]: value })
+    const { topics } = await client.admin.surveys.metadata()
+    expect(topics.find((topic) => topic.name === 'large')!.configs).toMatchObject([
+      { value: String(8 * MIB) },
+    ])
+    const why = expect.stringMatching(/8388608.*however high max.message.bytes is/)
+    expect(await produce(kafka, 'large', batchOf([record('x'.repeat(9 * MIB))]))).toMatchObject({
+      errorCode: 10,
+      errorMessage: why,
+    })
+    await expect(
+      client.producer().send({ topic: 'large', value: new Uint8Array(9 * MIB) }),
+    ).rejects.toMatchObject({ code: 'RECORD_TOO_LARGE', message: why })
+    expect(await produce(kafka, 'large', batchOf([record('x'.repeat(7 * MIB))]))).toMatchObject({
+      errorCode: 0,
+    })
+  })
+
+  it('names that begin with "__" or "-" -> auto-created like any other, except the reserved ones', async () => {
+    for (const name of ['__debezium-heartbeat.shop', '-x', '__vltava.x', '__transaction_state'])
+      await autoCreate(name)
+    const { topics } = await kafka.call(metadataApi, 12, { topics: null })
+    expect(topics.filter(({ name }) => /^[_-]/.test(name!))).toMatchObject([
+      { name: '__debezium-heartbeat.shop', isInternal: false },
+      { name: '-x', isInternal: false },
+    ])
+  })
+})
+
+describe('refusals', () => {
+  it.each([
+    ['tiered', { 'remote.storage.enable': 'true' }, 1, 'no tiered storage'],
+    ['unknown', { 'vendor.option\n': '1' }, 1, '"vendor.option\\n"'],
+    ['no-value', { 'retention.ms': null }, 1, 'got "null"'],
+    ['long', { ['x'.repeat(5_000)]: 'y'.repeat(5_000) }, 1, 'Unknown topic setting'],
+    ['replicas', {}, 2, 'Replication factor 2'],
+  ])(
+    'creation of %s -> logged, and no auto-creation until it is created explicitly',
+    async (name, configs, replicationFactor, reason) => {
+      expect(await create(name, { 'cleanup.policy': 'compact', ...configs }, { replicationFactor })).not.toBe(
+        0,
+      )
+      expect(logged('topic-refused', 'topic', name)).toEqual([expect.stringContaining(reason)])
+      expect(await autoCreate(name)).toBe(3)
+      expect(await create(name, { 'cleanup.policy': 'compact' })).toBe(0)
+      await client.admin.deleteTopic(name)
+      expect(await autoCreate(name)).not.toBe(3)
+    },
+  )
+
+  it('a native creation -> the same; one that only validates -> does not hold back auto-creation', async () => {
+    const configs = { 'remote.storage.enable': 'true' }
+    await expect(client.admin.createTopic({ name: 'native', configs })).rejects.toThrow(/no tiered storage/)
+    expect(await autoCreate('native')).toBe(3)
+    expect(await create('trial', configs, { validateOnly: true })).toBe(40)
+    expect(await autoCreate('trial')).not.toBe(3)
+    expect(log.named('topic-not-made')[0]!.fields.reason).toMatch(/is not auto-created.*no tiered storage/)
+  })
+
+  it('changes through either protocol -> each is logged once', async () => {
+    await create('altered', {})
+    for (const configOperation of [0, 2]) {
+      const configs = [{ name: 'retention.ms', value: 'long', configOperation }]
+      await kafka.call(incrementalAlterConfigsApi, 1, {
+        resources: [{ resourceType: TOPIC, resourceName: 'altered', configs }],
+      })
+    }
+    await client.admin.alterConfigs({ topic: 'altered', set: { preallocate: 'yes' } }).catch(() => {})
+    expect(logged('configs-refused', 'name', 'altered')).toEqual(
+      ['got "long"', 'is no list', 'got "yes"'].map((reason) => expect.stringContaining(reason)),
+    )
+  })
+})
+
+describe('a controller of 0.2.0', () => {
+  const sendToOlder = (configs: Configs) =>
+    withOlderControllerFallback(changesOf(configs), async (changes) => {
+      const unknown = changes.find(({ name }) => name !== 'retention.ms')
+      if (unknown)
+        throw new VltavaError(
+          'INVALID_CONFIG',
+          `Unknown topic setting "${unknown.name}". Known are retention.ms.`,
+        )
+      return changes
+    })
+
+  it('configs that ask for nothing -> left out', async () => {
+    const idle = {
+      'message.timestamp.type': 'CreateTime',
+      'compression.type': null,
+      'segment.jitter.ms': '9',
+    }
+    expect(await sendToOlder({ ...idle, 'retention.ms': '5' })).toEqual([
+      { name: 'retention.ms', value: '5' },
+    ])
+  })
+
+  it.each([
+    ['message.timestamp.type', 'LogAppendTime', 'UNSUPPORTED_VERSION'],
+    ['remote.storage.enable', 'true', 'INVALID_CONFIG'],
+    ['retention.hours', '1', 'INVALID_CONFIG'],
+  ])('%s=%s -> %s', async (name, value, code) => {
+    await expect(sendToOlder({ [name]: value })).rejects.toMatchObject({ code })
+  })
+})
