@@ -41,6 +41,7 @@ allowed.origins: {"isList":true,"pattern":"","allowed":"a list"}
 console.enable: {"pattern":"(?i)^(true|false)$|^on$|^off$","allowed":"true or false"}
 authorizer: {"instead":"use the value auth"}
 super.users: {"instead":"use the value auth"}
+allow.everyone.if.no.acl.found: {"pattern":"(?i)^(true|false)$|^on$|^off$","allowed":"true or false"}
 log.level: {"pattern":"(?i)^(debug|info|warn|error|silent)$","allowed":"debug, info, warn, error or silent"}
 broker.heartbeat.interval.ms: {"min":10,"max":60000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 1 minute, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 broker.session.timeout.ms: {"min":50,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"50 ms to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
