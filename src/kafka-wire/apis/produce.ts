@@ -4,9 +4,12 @@ import { int16, int32, int64, list, nullable, records, string, struct } from '..
 export const produceApi = defineKafkaApi({
   key: 0,
   name: 'Produce',
-  versions: [3, 10],
+  versions: [3, 12],
   // librdkafka before 2.11.1 compresses only if version 0 is advertised (KAFKA-18659).
   advertisedMinVersion: 0,
+  // Versions 11 and 12 differ from 10 only within transactions, which advertising them would promise. They are served for clients
+  // that are pinned to a release and do not negotiate.
+  advertisedMaxVersion: 10,
   flexibleFrom: 9,
   request: {
     transactionalId: nullable(string()),

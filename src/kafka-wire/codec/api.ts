@@ -6,6 +6,7 @@ export interface KafkaApi<Request extends Field = Field, Response extends Field 
   readonly minVersion: number
   readonly maxVersion: number
   readonly advertisedMinVersion: number
+  readonly advertisedMaxVersion: number
   /** The first version with compact lengths and tagged fields. */
   readonly flexibleFrom: number
   readonly request: Request
@@ -22,6 +23,7 @@ export function defineKafkaApi<Request extends Fields, Response extends Fields>(
   readonly name: string
   readonly versions: readonly [min: number, max: number]
   readonly advertisedMinVersion?: number
+  readonly advertisedMaxVersion?: number
   readonly flexibleFrom: number
   readonly request: Request
   readonly response: Response
@@ -33,6 +35,7 @@ export function defineKafkaApi<Request extends Fields, Response extends Fields>(
     minVersion,
     maxVersion,
     advertisedMinVersion: definition.advertisedMinVersion ?? minVersion,
+    advertisedMaxVersion: definition.advertisedMaxVersion ?? maxVersion,
     flexibleFrom: definition.flexibleFrom,
     request: struct(definition.request),
     response: struct(definition.response),

@@ -75,6 +75,12 @@ describe('ApiVersions', () => {
   })
 })
 
+describe('a client that is pinned to a release', () => {
+  it.each([11, 12])('Produce %i, which is not advertised -> stored', async (version) => {
+    expect(await produce(kafka, topic, ONE, version)).toMatchObject({ errorCode: 0, baseOffset: 0 })
+  })
+})
+
 describe('Metadata', () => {
   it('names this listener, and each topic once, by name or by id', async () => {
     const told = { name: topic, topicId, partitions: [{ leaderId: 1, leaderEpoch: 0, isrNodes: [1] }] }

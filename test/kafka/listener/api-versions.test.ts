@@ -55,7 +55,7 @@ const KAFKA_RANGES: Readonly<Record<string, string>> = {
   ConsumerGroupDescribe: '0-1',
   DescribeTopicPartitions: '0-0',
 }
-/** Versions 11 to 13 belong to transactions. */
+/** Later versions are advertised only together with transactions. */
 const DIFFERENT_RANGES = { Produce: '0-10' }
 
 const nodes = new Nodes()
