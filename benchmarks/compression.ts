@@ -14,7 +14,7 @@ const BATCH_BYTES = 256 * 1024
 const ROUNDS = 7
 const ROUND_BYTES = 16_000_000
 
-function readLines(directory: string | undefined): readonly string[] {
+export function readLines(directory: string | undefined): readonly string[] {
   if (directory === undefined) {
     const random = seededRandom(1)
     return Array.from(

@@ -21,6 +21,7 @@ import { PEER_FLAGS, planOf } from './peers/plan.js'
 import { benchmarkProduce } from './produce.js'
 import { benchmarkQuotas } from './quotas/quotas.js'
 import { benchmarkReads } from './reads.js'
+import { benchmarkRecompression } from './recompression.js'
 import { benchmarkReplication } from './replication.js'
 import { benchmarkRules } from './rules.js'
 import { benchmarkStart } from './start.js'
@@ -49,6 +50,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   produce: benchmarkProduce,
   quotas: benchmarkQuotas,
   reads: benchmarkReads,
+  recompression: benchmarkRecompression,
   replication: benchmarkReplication,
   rules: benchmarkRules,
   start: benchmarkStart,
