@@ -378,6 +378,7 @@ export class PartitionRegistry {
     const config = topicConfigOf(topic.configs)
     const limits = {
       ...config,
+      topicName: topic.name,
       minInsyncReplicas: minIsrOf(topic, image),
       isInternal: topic.name === OFFSETS_TOPIC,
     }

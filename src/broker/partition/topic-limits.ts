@@ -14,6 +14,8 @@ type BatchConfigs = Pick<
 
 /** The configs of a topic that the leader of a partition applies. */
 export interface TopicLimits extends Partial<BatchConfigs> {
+  /** For log messages. */
+  readonly topicName?: string
   readonly minInsyncReplicas: number
   readonly maxMessageBytes: number
   readonly flushMessages: number

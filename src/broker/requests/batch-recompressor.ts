@@ -1,5 +1,5 @@
 // Converts produced batches to the compression.type of their topic. The records keep their bytes, and the header keeps everything
-// but codec, size and CRC, so deduplication is unaffected.
+// but codec, size and CRC, so deduplication is unaffected (ADR 52).
 import { concatBytes } from '../../base/bytes.ts'
 import type { BackgroundCompress } from '../../base/codec.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
@@ -131,9 +131,9 @@ export class BatchRecompressor {
     )
   }
 
-  #warnOfMissingCodec({ topicId, partition }: LeaderRole, compression: CompressionType): void {
+  #warnOfMissingCodec({ limits, partition }: LeaderRole, compression: CompressionType): void {
     this.#warnings.warn('compression-codec-missing', {
-      topicId,
+      topic: limits.topicName,
       partition,
       compression,
       reason:

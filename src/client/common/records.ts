@@ -81,7 +81,7 @@ export interface ConsumerRecord {
   readonly offset: Offset
   /** The epoch of the leader that wrote the record. To resume after it, start at `{ offset: offset + 1, leaderEpoch }`. */
   readonly leaderEpoch: LeaderEpoch
-  /** Milliseconds since 1970. */
+  /** Milliseconds since 1970: the producer's timestamp, or the leader's on a topic with `LogAppendTime`. */
   readonly timestampMs: number
   /** The key; null if the record has none. */
   readonly key: Uint8Array | null

@@ -163,7 +163,7 @@ export const TOPIC_SETTINGS = {
     min: 1,
     max: 17,
     default: 9,
-    doc: 'With `compression.type=lz4`: the level at which the broker compresses.',
+    doc: 'It has no effect, because the LZ4 compressor of the broker has one level.',
   },
   'compression.zstd.level': {
     type: 'integer',
@@ -171,7 +171,7 @@ export const TOPIC_SETTINGS = {
     min: -131_072,
     max: 22,
     default: 3,
-    doc: 'With `compression.type=zstd`: the level at which the broker compresses.',
+    doc: 'With `compression.type=zstd`: the level at which the broker compresses. With the package `zstd-napi`, 6 at most takes effect.',
   },
   'message.timestamp.type': {
     type: 'choice',

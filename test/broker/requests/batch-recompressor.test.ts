@@ -29,7 +29,7 @@ async function leading(configs: Partial<TopicLimits>) {
   const hosted = await hostedPartition(1, { isr: [1] })
   const role = hosted.partition.requireLeader()
   const configure = (change: Partial<TopicLimits>) => role.configure({ ...role.limits, ...change })
-  configure({ gzipLevel: -1, ...configs })
+  configure({ topicName: 'orders', gzipLevel: -1, ...configs })
   const threads: Deferred<void>[] = []
   const gzip: BackgroundCompress = async (bytes, level) => {
     threads.push(deferred())
@@ -145,7 +145,7 @@ describe('a topic with a compression.type', () => {
     expect(await codecs()).toEqual(['none', 'snappy'])
     expect(counters).toMatchObject({ batchesLackingCodec: 2, recompressedBatches: 0 })
     expect(warn.mock.calls).toEqual([
-      ['compression-codec-missing', expect.objectContaining({ topicId: TOPIC_ID })],
+      ['compression-codec-missing', expect.objectContaining({ topic: 'orders' })],
     ])
   })
 

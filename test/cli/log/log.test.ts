@@ -11,6 +11,7 @@ import { metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
 import { decideAlterUser } from '../../../src/metadata/security/decide-user.ts'
 import { encodeWire } from '../../../src/protocol/wire/codec.ts'
 import { BatchBuilder } from '../../../src/record/batch-builder.ts'
+import { stampLogAppendTime } from '../../../src/record/batch-format.ts'
 import { packValues } from '../../../src/record/batch-values.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/storage/append/log-settings.ts'
 import { NodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
@@ -94,6 +95,15 @@ describe('vltava log dump', () => {
       '    3  1970-01-01T00:00:03.000Z  key base64:G1sySg==  value "x"',
       '',
     ])
+  })
+
+  it('a batch with LogAppendTime -> only that time, for the batch and its records', async () => {
+    const segment = await readFile(join(log, SEGMENT))
+    stampLogAppendTime(segment, 60_000, cpu)
+    writeFileSync(join(log, SEGMENT), segment)
+    const { stdout } = await run(['dump', join(log, SEGMENT), '--records'])
+    expect(stdout).toContain('crc ok  not compressed  2 records  1970-01-01T00:01:00.000Z  append time\n')
+    expect(new Set(stdout.match(/1970\S+/g))).toEqual(new Set(['1970-01-01T00:01:00.000Z']))
   })
 
   it('--from and --limit -> the part that is asked for', async () => {
