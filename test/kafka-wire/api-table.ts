@@ -12,6 +12,7 @@ import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
+  listConfigResourcesApi,
 } from '../../src/kafka-wire/apis/configs.ts'
 import {
   consumerGroupDescribeApi,
@@ -97,6 +98,7 @@ const APIS: readonly KafkaApi[] = [
   describeProducersApi,
   consumerGroupHeartbeatApi,
   consumerGroupDescribeApi,
+  listConfigResourcesApi,
   describeTopicPartitionsApi,
 ]
 

@@ -61,6 +61,7 @@ export const ACTIONS = {
 
   describeCluster: clusterAction('describe'),
   alterCluster: clusterAction('alter'),
+  listConfigResources: clusterAction('describe-configs'),
   describeQuotas: clusterAction('describe-configs'),
   alterQuotas: clusterAction('alter-configs', 'priority'),
   /** Needs both `describe` and `describe-configs` on the cluster, as the metadata log reveals every topic, ACL and config. */

@@ -77,3 +77,16 @@ export const incrementalAlterConfigsApi = defineKafkaApi({
   },
   response: alterResponse,
 })
+
+export const listConfigResourcesApi = defineKafkaApi({
+  key: 74,
+  name: 'ListConfigResources',
+  versions: [0, 1],
+  flexibleFrom: 0,
+  request: { resourceTypes: array(int8(), { since: 1 }) },
+  response: {
+    throttleTimeMs: int32(),
+    errorCode: int16(),
+    configResources: list({ resourceName: string(), resourceType: int8({ since: 1, default: 16 }) }),
+  },
+})

@@ -5,6 +5,7 @@ import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
+  listConfigResourcesApi,
 } from '../../kafka-wire/apis/configs.ts'
 import { describeClusterApi, describeTopicPartitionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { describeQuorumApi } from '../../kafka-wire/apis/quorum.ts'
@@ -33,6 +34,7 @@ import { CONFIG_REFUSAL_LINES_MAX } from '../../model/limits.ts'
 import type { KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { handleCreateAcls, handleDeleteAcls, handleDescribeAcls } from './acls.ts'
 import { handleDescribeCluster, handleDescribeQuorum, handleDescribeTopicPartitions } from './cluster.ts'
+import { handleListConfigResources } from './config-resources.ts'
 import { handleAlterConfigs, handleDescribeConfigs, handleIncrementalAlterConfigs } from './configs.ts'
 import { handleAlterLogDirs, handleDescribeLogDirs, handleDescribeProducers } from './logs.ts'
 import { handleAlterQuotas, handleDescribeQuotas } from './quotas.ts'
@@ -58,6 +60,9 @@ export function addAdminHandlers(router: KafkaRouter, broker: BrokerServices): v
   add(alterConfigsApi, handleAlterConfigs)
   const refusalLog = new RateLimitedLog(broker.environment, CONFIG_REFUSAL_LINES_MAX)
   add(incrementalAlterConfigsApi, (_, request) => handleIncrementalAlterConfigs(broker, request, refusalLog))
+  router.handle(listConfigResourcesApi, ({ request, version }) =>
+    handleListConfigResources(broker, request, version),
+  )
   add(electLeadersApi, handleElectLeaders)
   add(alterPartitionReassignmentsApi, handleAlterReassignments)
   add(listPartitionReassignmentsApi, handleListReassignments)

@@ -3,6 +3,7 @@ import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
+  listConfigResourcesApi,
 } from '../../kafka-wire/apis/configs.ts'
 import { describeClusterApi } from '../../kafka-wire/apis/metadata.ts'
 import { describeQuorumApi } from '../../kafka-wire/apis/quorum.ts'
@@ -60,6 +61,8 @@ const TOPIC_POLICIES: readonly Policy[] = [
 ]
 
 const CONFIG_POLICIES: readonly Policy[] = [
+  // As in Kafka, this one permission shows the names of all topics.
+  authorizeRequest(listConfigResourcesApi, ACTIONS.listConfigResources),
   policy(describeConfigsApi, ACTIONS.describeConfigs, async ({ request, check, serve }) => {
     const [resources, denied] = splitAuthorizedResources(request.resources, check)
     const { results = [] } = await serve({ resources })

@@ -181,6 +181,7 @@ const KAFKA_BY_NAME: readonly Case[] = [
   ['DescribeConfigs', ['describe-configs group'], ofGroup],
   ['AlterConfigs', ['alter-configs group'], ofGroup],
   ['IncrementalAlterConfigs', ['alter-configs group'], ofGroup],
+  ['ListConfigResources', ['describe-configs cluster'], {}],
   ['FindCoordinator', ['describe group'], { key: groupId, coordinatorKeys: [groupId] }],
   ['JoinGroup', ['read group'], { groupId }],
   ['SyncGroup', ['read group'], { groupId }],

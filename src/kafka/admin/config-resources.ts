@@ -1,0 +1,39 @@
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { listConfigResourcesApi } from '../../kafka-wire/apis/configs.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { RESOURCE_TYPES } from './configs.ts'
+
+const BROKER_LOGGER = 8
+const CLIENT_METRICS = 16
+
+/** Vltava has neither logger configs nor client metrics subscriptions, so it lists none. */
+const NAMES_BY_RESOURCE_TYPE = new Map<number, (image: ClusterImage) => Iterable<string>>([
+  [RESOURCE_TYPES.group, ({ groupConfigs }) => groupConfigs.keys()],
+  [CLIENT_METRICS, () => []],
+  [BROKER_LOGGER, () => []],
+  [
+    RESOURCE_TYPES.broker,
+    ({ brokers }) =>
+      [...brokers.values()].filter(({ fenced }) => !fenced).map(({ brokerId }) => String(brokerId)),
+  ],
+  [RESOURCE_TYPES.topic, ({ topicIds }) => topicIds.keys()],
+])
+
+export function handleListConfigResources(
+  { newestImage }: BrokerServices,
+  { resourceTypes }: RequestOf<typeof listConfigResourcesApi>,
+  version: number,
+): ResponseOf<typeof listConfigResourcesApi> {
+  // Version 0 is ListClientMetricsResources.
+  const wanted = new Set(version === 0 ? [CLIENT_METRICS] : resourceTypes)
+  if ([...wanted].some((type) => !NAMES_BY_RESOURCE_TYPE.has(type)))
+    return { errorCode: KAFKA_ERRORS.UNSUPPORTED_VERSION }
+  const configResources = [...NAMES_BY_RESOURCE_TYPE]
+    .filter(([type]) => wanted.size === 0 || wanted.has(type))
+    .flatMap(([resourceType, namesIn]) =>
+      [...namesIn(newestImage)].map((resourceName) => ({ resourceName, resourceType })),
+    )
+  return { configResources }
+}
