@@ -43,12 +43,13 @@ export function BrokerSettings({ broker }: { readonly broker: NodeId | null }): 
       </div>
       <p class="muted">
         {broker === null ? (
-          'These dynamic settings apply to every broker that has no dynamic value of its own. They override the brokers’ config files, whose values each broker’s page shows.'
+          'These dynamic settings apply to every broker that has no dynamic value of its own. They override the brokers’ config files, whose values each broker’s page shows. Topic defaults, such as log.retention.ms, apply at once to every topic without its own value.'
         ) : (
           <>
             A change here applies to this broker alone, without a restart. It overrides the{' '}
             <a href={href(['brokers', 'settings'])}>value for all brokers</a>, which overrides the config file
-            (source “node”). Settings that are not dynamic change in that file.
+            (source “node”). Settings that are not dynamic change in that file. Topic defaults can only be
+            changed for all brokers.
           </>
         )}
       </p>

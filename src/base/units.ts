@@ -94,6 +94,12 @@ const QUANTITY_UNITS = {
     parse: unroundedDurationMs,
     divisor: 60_000,
   },
+  hours: {
+    name: 'hours',
+    forms: 'a duration such as 12h or 7d',
+    parse: unroundedDurationMs,
+    divisor: 3_600_000,
+  },
   bytes: { name: 'bytes', forms: SIZE_FORMS, parse: unroundedSizeBytes, divisor: 1 },
 } as const
 

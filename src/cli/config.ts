@@ -41,7 +41,7 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
       .option('--broker <id>', 'select the settings of this broker')
       .option(
         '--all-brokers',
-        'select the cluster-wide defaults, which apply to brokers without their own value',
+        'select the cluster-wide defaults, which apply to topics and brokers without their own value',
       )
   withResource(config.command('describe'))
     .description(
@@ -77,6 +77,7 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
         'vltava config alter --topic orders --set retention.ms=30d --set retention.bytes=10GiB',
         'vltava config alter --topic orders --delete retention.ms',
         'vltava config alter --group billing --set consumer.session.timeout.ms=1m',
+        'vltava config alter --all-brokers --set log.retention.ms=30d',
         'vltava config alter --all-brokers --set replica.lag.time.max.ms=10s',
       ),
     )

@@ -138,7 +138,7 @@ function addCreateCommand(command: Command, terminal: Terminal, run: RunAction):
     .option('-p, --partitions <count>', 'the number of partitions', '1')
     .option(
       '-r, --replication-factor <count>',
-      'the number of replicas of each partition (default: 3, or the number of brokers if less)',
+      'the number of replicas of each partition (default: default.replication.factor, or else 3, or the number of brokers if less)',
     )
     .option('--observers <count>', 'the number of additional, asynchronous replicas of each partition', '0')
     .option(...CONFIG_OPTION)

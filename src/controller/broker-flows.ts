@@ -1,4 +1,5 @@
 // The active controller's handlers for broker requests. The broker id comes from the authenticated connection (SEC-33).
+
 import type { Log } from '../base/log.ts'
 import {
   type AlterPartitionResult,
@@ -26,6 +27,7 @@ import type { allocateProducerIds } from '../protocol/produce.ts'
 import type { Snapshot } from '../raft/types.ts'
 import type { Controller, DecideCommand } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
+import { StaticDefaultsAdopter } from './defaults/static-defaults-adopter.ts'
 
 export interface BrokerHandlersOptions {
   readonly nodeId: NodeId
@@ -37,10 +39,12 @@ type IsrRequest = RequestOf<typeof alterPartition>
 
 export class BrokerHandlers {
   readonly #options: BrokerHandlersOptions
+  readonly #staticDefaults: StaticDefaultsAdopter
   readonly #lastIsrRequests = new Map<NodeId, Pick<IsrRequest, 'brokerEpoch' | 'sequence'>>()
 
   constructor(options: BrokerHandlersOptions) {
     this.#options = options
+    this.#staticDefaults = new StaticDefaultsAdopter(options)
   }
 
   async registerBroker({ body, connection }: Call<typeof registerBroker>): Reply<typeof registerBroker> {
@@ -84,7 +88,11 @@ export class BrokerHandlers {
         records: body.wantsJournal ? [...records, ...enableJournalRecords(context)] : records,
       }
     }
-    return { body: await controller.run(decide) }
+    // The defaults are proposed first, so that a broker that this heartbeat unfences never serves without them.
+    const adoption = this.#staticDefaults.onHeartbeat(brokerId, body)
+    const response = controller.run(decide)
+    if (adoption !== null) await Promise.all([adoption, response])
+    return { body: await response }
   }
 
   async alterPartition({ body, connection }: Call<typeof alterPartition>): Reply<typeof alterPartition> {

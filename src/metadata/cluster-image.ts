@@ -90,7 +90,9 @@ export interface PartitionImage {
 export interface TopicImage {
   readonly topicId: TopicId
   readonly name: TopicName
-  /** The topic's config overrides; see settings/topic-configs.ts for the defaults. */
+  /** The configs that are set on the topic itself. */
+  readonly overrides: ReadonlyMap<string, string>
+  /** The overrides, laid over the cluster-wide defaults. `topicConfigOf` adds the built-in defaults. */
   readonly configs: ReadonlyMap<string, string>
   /** Indexed by partition number. */
   readonly partitions: readonly PartitionImage[]
@@ -120,6 +122,8 @@ export interface ClusterImage extends AccessImage {
   readonly brokerConfigs: ReadonlyMap<NodeId | null, ReadonlyMap<string, string>>
   /** Group configs by group id. Groups without configs are absent. The order of the entries is arbitrary. */
   readonly groupConfigs: ReadonlyMap<string, ReadonlyMap<string, string>>
+  /** The topic defaults on which the configurations of all brokers last agreed, by their broker names. */
+  readonly staticTopicDefaults: ReadonlyMap<string, string>
   /** The highest metadata version required by any record so far. Nodes that do not support it are rejected. */
   readonly metadataVersion: number
 }
@@ -134,6 +138,7 @@ export const EMPTY_IMAGE: ClusterImage = {
   deletedTopics: new Map(),
   brokerConfigs: new Map(),
   groupConfigs: new Map(),
+  staticTopicDefaults: new Map(),
   users: new Map(),
   acls: new Map(),
   quotas: new Map(),

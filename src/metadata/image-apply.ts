@@ -62,14 +62,15 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'journal-enabled':
     case 'kafka-topics-enabled':
     case 'acl-ranges-enabled':
+    case 'topic-defaults-enabled':
       return
     case 'topic-created':
       assert(draft.topic(record.topicId) === undefined, `topic id ${record.topicId} is used twice`)
       assert(draft.topicIdOf(record.name) === undefined, `topic ${record.name} exists already`)
-      draft.addTopic({ topicId: record.topicId, name: record.name, configs: toConfigMap(record.configs) })
+      draft.addTopic({ topicId: record.topicId, name: record.name, overrides: toConfigMap(record.configs) })
       return
     case 'topic-configs-changed':
-      draft.setConfigs(record.topicId, toConfigMap(record.configs))
+      draft.setOverrides(record.topicId, toConfigMap(record.configs))
       return
     case 'topic-deleted': {
       const topic = draft.topic(record.topicId)
@@ -82,6 +83,9 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
       return
     case 'group-configs-changed':
       draft.setGroupConfigs(record.groupId, toConfigMap(record.configs))
+      return
+    case 'static-topic-defaults-changed':
+      draft.setStaticTopicDefaults(toConfigMap(record.configs))
       return
     case 'partition-created':
       applyPartitionCreated(draft, record)

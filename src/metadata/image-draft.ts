@@ -1,10 +1,18 @@
 // A copy-on-write builder for the next image. Each map or list is copied at its first change; the rest is shared.
+
 import { assert } from '../base/assert.ts'
 import { copyMapWithChanges } from '../base/sharded-immutable-map.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName, TopicPartition } from '../model/ids.ts'
 import { DELETED_TOPICS_MAX } from '../model/limits.ts'
 import { AccessDraft } from './access-draft.ts'
 import type { BrokerImage, ClusterImage, PartitionImage, TopicImage } from './cluster-image.ts'
+import type { ConfigMap } from './settings/topic-configs.ts'
+import {
+  configResolver,
+  isSameConfigs,
+  type ResolveConfigs,
+  topicDefaultsOf,
+} from './settings/topic-defaults.ts'
 
 export class ImageDraft {
   readonly access = new AccessDraft()
@@ -18,6 +26,7 @@ export class ImageDraft {
   #deletedTopics: Map<TopicId, MetadataOffset> | null = null
   #brokerConfigs: Map<NodeId | null, ReadonlyMap<string, string>> | null = null
   readonly #groupConfigChanges: [string, ReadonlyMap<string, string> | null][] = []
+  #staticTopicDefaults: ConfigMap
   readonly #copiedPartitions = new Map<TopicId, PartitionImage[]>()
   readonly #changedPartitions = new Map<TopicId, Set<number>>()
 
@@ -26,6 +35,7 @@ export class ImageDraft {
     this.clusterId = base.clusterId
     this.voters = base.voters
     this.metadataVersion = base.metadataVersion
+    this.#staticTopicDefaults = base.staticTopicDefaults
   }
 
   broker(brokerId: NodeId): BrokerImage | undefined {
@@ -50,27 +60,32 @@ export class ImageDraft {
     return (this.#topicIds ?? this.#base.topicIds).get(name)
   }
 
-  addTopic(topic: Omit<TopicImage, 'partitions'>): void {
+  addTopic(topic: Omit<TopicImage, 'configs' | 'partitions'>): void {
     const partitions: PartitionImage[] = []
     this.#copiedPartitions.set(topic.topicId, partitions)
     this.#changedPartitions.set(topic.topicId, new Set())
-    this.#writableTopics().set(topic.topicId, { ...topic, partitions })
+    const configs = this.#configResolver()(topic)
+    this.#writableTopics().set(topic.topicId, { ...topic, configs, partitions })
     this.#writableTopicIds().set(topic.name, topic.topicId)
   }
 
-  /** Marks all the topic's partitions as changed, because their invariants depend on its configs. */
-  setConfigs(topicId: TopicId, configs: TopicImage['configs']): void {
+  setOverrides(topicId: TopicId, overrides: ConfigMap): void {
     const topic = this.topic(topicId)
     assert(topic !== undefined, `settings of unknown topic ${topicId}`)
-    const partitions = this.#writablePartitions(topic)
-    this.#writableTopics().set(topicId, { ...topic, configs, partitions })
-    for (const { partition } of partitions) this.#changedPartitions.get(topicId)!.add(partition)
+    const changed = { ...topic, overrides }
+    this.#setConfigs(changed, this.#configResolver()(changed))
+  }
+
+  setStaticTopicDefaults(configs: ConfigMap): void {
+    this.#staticTopicDefaults = configs
+    this.#applyTopicDefaults()
   }
 
   setBrokerConfigs(brokerId: NodeId | null, configs: ReadonlyMap<string, string>): void {
     this.#brokerConfigs ??= new Map(this.#base.brokerConfigs)
     if (configs.size === 0) this.#brokerConfigs.delete(brokerId)
     else this.#brokerConfigs.set(brokerId, configs)
+    if (brokerId === null) this.#applyTopicDefaults()
   }
 
   setGroupConfigs(groupId: string, configs: ReadonlyMap<string, string>): void {
@@ -127,8 +142,30 @@ export class ImageDraft {
       deletedTopics: this.#deletedTopics ?? this.#base.deletedTopics,
       brokerConfigs: this.#brokerConfigs ?? this.#base.brokerConfigs,
       groupConfigs: copyMapWithChanges(this.#base.groupConfigs, this.#groupConfigChanges),
+      staticTopicDefaults: this.#staticTopicDefaults,
       ...this.access.finish(this.#base),
     }
+  }
+
+  #configResolver(): ResolveConfigs {
+    const brokerConfigs = this.#brokerConfigs ?? this.#base.brokerConfigs
+    return configResolver(topicDefaultsOf({ brokerConfigs, staticTopicDefaults: this.#staticTopicDefaults }))
+  }
+
+  /** A topic whose configs stay the same keeps its object, so that brokers and clients see no change. */
+  #applyTopicDefaults(): void {
+    const resolve = this.#configResolver()
+    for (const topic of [...this.topics()]) {
+      const configs = resolve(topic)
+      if (!isSameConfigs(configs, topic.configs)) this.#setConfigs(topic, configs)
+    }
+  }
+
+  /** Marks all the topic's partitions as changed, because their invariants depend on its configs. */
+  #setConfigs(topic: TopicImage, configs: ConfigMap): void {
+    const partitions = this.#writablePartitions(topic)
+    this.#writableTopics().set(topic.topicId, { ...topic, configs, partitions })
+    for (const { partition } of partitions) this.#changedPartitions.get(topic.topicId)!.add(partition)
   }
 
   #writablePartitions(topic: TopicImage): PartitionImage[] {

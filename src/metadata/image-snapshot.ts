@@ -1,5 +1,6 @@
 // Converts an image to snapshot records and back. Map order is preserved, so that decisions do not depend on whether a node
 // replayed the log or loaded a snapshot (RAFT-33).
+
 import { unreachable } from '../base/assert.ts'
 import { copyMapWithChanges } from '../base/sharded-immutable-map.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -13,6 +14,7 @@ import {
   type TopicImage,
 } from './cluster-image.ts'
 import { toConfigList, toConfigMap } from './settings/topic-configs.ts'
+import { configResolver, topicDefaultsOf } from './settings/topic-defaults.ts'
 import type { SnapshotRecord } from './snapshot-records.ts'
 
 /** The metadata image must not be EMPTY_IMAGE. */
@@ -29,8 +31,8 @@ function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> 
   const { metadataOffset, clusterId, voters, metadataVersion } = image
   yield { type: 'snapshot', metadataOffset, clusterId, voters, metadataVersion }
   for (const broker of image.brokers.values()) yield { type: 'broker', ...broker }
-  for (const { topicId, name, configs, partitions } of image.topics.values()) {
-    yield { type: 'topic', topicId, name, configs: toConfigList(configs) }
+  for (const { topicId, name, overrides, partitions } of image.topics.values()) {
+    yield { type: 'topic', topicId, name, configs: toConfigList(overrides) }
     for (const partition of partitions) yield { type: 'partition', ...partition }
   }
   for (const [topicId, deletedAt] of image.deletedTopics) {
@@ -42,6 +44,8 @@ function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> 
   for (const [groupId, configs] of image.groupConfigs) {
     yield { type: 'group-configs', groupId, configs: toConfigList(configs) }
   }
+  if (image.staticTopicDefaults.size > 0)
+    yield { type: 'static-topic-defaults', configs: toConfigList(image.staticTopicDefaults) }
   yield* accessRecordsOf(image)
 }
 
@@ -55,11 +59,12 @@ export function imageOfRecords(records: Iterable<SnapshotRecord>): ClusterImage 
 class ImageBuilder {
   #header: Extract<SnapshotRecord, { readonly type: 'snapshot' }> | null = null
   readonly #brokers = new Map<NodeId, BrokerImage>()
-  readonly #topics = new Map<TopicId, TopicImage>()
+  readonly #topics = new Map<TopicId, Omit<TopicImage, 'configs'>>()
   readonly #topicIdsByName = new Map<TopicName, TopicId>()
   readonly #deletionOffsetByTopicId = new Map<TopicId, MetadataOffset>()
   readonly #brokerConfigs = new Map<NodeId | null, ReadonlyMap<string, string>>()
   readonly #groupConfigs: [string, ReadonlyMap<string, string>][] = []
+  #staticTopicDefaults = EMPTY_IMAGE.staticTopicDefaults
   readonly #accessDraft = new AccessDraft()
   /** The partitions of the topic being read. */
   #partitions: PartitionImage[] = []
@@ -88,8 +93,8 @@ class ImageBuilder {
           `has topic ${name} twice`,
         )
         this.#partitions = []
-        const configs = toConfigMap(record.configs)
-        this.#topics.set(topicId, { topicId, name, configs, partitions: this.#partitions })
+        const overrides = toConfigMap(record.configs)
+        this.#topics.set(topicId, { topicId, name, overrides, partitions: this.#partitions })
         this.#topicIdsByName.set(name, topicId)
         break
       }
@@ -110,6 +115,9 @@ class ImageBuilder {
         break
       case 'group-configs':
         this.#groupConfigs.push([record.groupId, toConfigMap(record.configs)])
+        break
+      case 'static-topic-defaults':
+        this.#staticTopicDefaults = toConfigMap(record.configs)
         break
       case 'user-changed':
       case 'acl-added':
@@ -133,16 +141,18 @@ class ImageBuilder {
     const header = this.#header
     requireValidSnapshot(header !== null && this.#hasSeenEndRecord, 'has no end')
     const { metadataOffset, clusterId, voters, metadataVersion } = header
+    const settings = { brokerConfigs: this.#brokerConfigs, staticTopicDefaults: this.#staticTopicDefaults }
+    const resolve = configResolver(topicDefaultsOf(settings))
     return {
       metadataOffset,
       clusterId,
       voters,
       brokers: this.#brokers,
-      topics: this.#topics,
+      topics: new Map([...this.#topics].map(([id, topic]) => [id, { ...topic, configs: resolve(topic) }])),
       topicIds: this.#topicIdsByName,
       deletedTopics: this.#deletionOffsetByTopicId,
-      brokerConfigs: this.#brokerConfigs,
       groupConfigs: copyMapWithChanges(EMPTY_IMAGE.groupConfigs, this.#groupConfigs),
+      ...settings,
       ...this.#accessDraft.finish(EMPTY_IMAGE),
       metadataVersion,
     }

@@ -273,6 +273,13 @@ export const metadataRecordSchema = union({
   }),
   /** Written before the first ACL with a CIDR range, which older nodes would ignore. Locks those nodes out. */
   'acl-ranges-enabled': struct({}),
+  /** Written with every change of a topic default. Locks out older nodes, which would ignore the defaults. */
+  'topic-defaults-enabled': struct({}),
+  /** Replaces the topic defaults on which the configurations of all brokers agree. Dynamic defaults take precedence. */
+  'static-topic-defaults-changed': struct({
+    configs: configsSchema,
+    cause: causeSchema,
+  }),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -121,6 +121,8 @@ export const snapshotRecordSchema = union({
   'acl-added': aclRecordSchema,
   'quota-changed': quotaRecordSchema,
   'group-configs': struct({ groupId: text(GROUP_NAME_MAX_CHARACTERS), configs: configsSchema }),
+  /** The topic defaults on which the configurations of all brokers agree. Absent if there are none. */
+  'static-topic-defaults': struct({ configs: configsSchema }),
 })
 
 export type SnapshotRecord = Infer<typeof snapshotRecordSchema>

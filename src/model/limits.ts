@@ -101,6 +101,8 @@ export const PARTITIONS_PER_TOPIC_MAX = 10_000
  * about 100 bytes at replication factor 3.
  */
 export const REPLICAS_PER_BROKER_MAX = 10_000
+/** Partitions whose replication state one change of a topic default may change. Their records, too, share one Raft entry. */
+export const PARTITIONS_PER_DEFAULT_CHANGE_MAX = 15_000
 /**
  * Deleted topics remembered in the metadata, about 1 MB. If more are deleted while a broker is down, it never learns of the
  * oldest deletions and keeps those files.

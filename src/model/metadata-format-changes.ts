@@ -27,6 +27,8 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'kafka-topics-enabled' },
   { record: 'group-configs-changed' },
   { record: 'acl-ranges-enabled' },
+  { record: 'static-topic-defaults-changed' },
+  { record: 'topic-defaults-enabled' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */

@@ -32,6 +32,7 @@ import {
   withOmittedFallback,
 } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
+import { configListSchema } from './topics.ts'
 
 /** The broker id comes from the authenticated connection, so a request cannot impersonate another broker (SEC-33). */
 export const registerBroker = defineApi({
@@ -124,6 +125,8 @@ export const brokerHeartbeat = defineApi({
     wantsJournal: withOmittedFallback(boolean(), false),
     /** The addresses of the broker's named listeners; null if it has none. */
     listeners: advertisedListenersSchema,
+    /** The topic defaults in the broker's configuration, by their broker names; null if it has none. */
+    topicDefaults: withOmittedFallback(nullable(configListSchema), null),
   }),
   response: struct({ fenced: boolean(), mayShutDown: boolean() }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],

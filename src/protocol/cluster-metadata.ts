@@ -20,6 +20,9 @@ import { boolean, list, nullable, struct, text, withFallback, withOmittedFallbac
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
+/** The topic configs that producers check records against. */
+export const PRODUCER_CONFIGS: readonly string[] = ['max.message.bytes', 'cleanup.policy']
+
 export const nodeListSchema = list(nodeIdSchema, REPLICAS_MAX)
 
 const partitionMetadataSchema = struct({
@@ -45,12 +48,15 @@ const topicMetadataSchema = struct({
   name: text(TOPIC_NAME_MAX_CHARACTERS),
   /** null if `error` is set. */
   topicId: nullable(topicIdSchema),
+  /** The topic's overrides, and the cluster-wide defaults that producers need. */
   configs: list(
     struct({
       name: text(200),
       value: text(1_000),
       /** The value as it was set, if `value` is a lower one that is in effect: `max.message.bytes` above 8 MiB. */
       configured: withOmittedFallback(nullable(text(1_000)), null),
+      /** The value is a cluster-wide default, not an override. */
+      isInherited: withOmittedFallback(boolean(), false),
     }),
     100,
   ),

@@ -16,7 +16,7 @@ import { defineApi } from './api.ts'
 /** Allows overlong names, so that they get a specific error instead of a schema error. */
 const uncheckedName = text(1_000)
 const int32 = integer(-2_147_483_648, 2_147_483_647)
-const configs = list(struct({ name: text(200), value: text(1_000) }), 100)
+export const configListSchema = list(struct({ name: text(200), value: text(1_000) }), 100)
 
 export const createTopic = defineApi({
   key: 19,
@@ -30,9 +30,9 @@ export const createTopic = defineApi({
   request: struct({
     name: uncheckedName,
     partitions: int32,
-    /** Replicas without the observers. null: min(3, registered brokers that are not needed for observers). */
+    /** Replicas without the observers. null: default.replication.factor, or else min(3, registered brokers that are not needed for observers). */
     replicationFactor: nullable(int32),
-    configs,
+    configs: configListSchema,
     timeoutMs: integer(0, 300_000),
     /** Asynchronous replicas of each partition, in addition to the replication factor. */
     observers: withFallback(int32, 0),
@@ -126,7 +126,7 @@ export const changeTopic = defineApi({
         /** The number of partitions. */
         partitions: int32,
         replicationFactor: nullable(int32),
-        configs,
+        configs: configListSchema,
         /** The replicas of each partition; null: the controller places them. */
         assignments: replicaLists,
       }),

@@ -13,6 +13,12 @@ import {
   type NodeSettingName,
   type TextSetting,
 } from '../metadata/settings/node-settings.ts'
+import { allowedValues, canonicalValue } from '../metadata/settings/topic-config-values.ts'
+import {
+  isTopicDefault,
+  TOPIC_DEFAULTS,
+  type TopicDefaultName,
+} from '../metadata/settings/topic-default-settings.ts'
 import { JOURNAL_MIN_BYTES } from '../storage/journal/journal-format.ts'
 import {
   type ConfigSources,
@@ -80,6 +86,20 @@ function checkText(setting: TextSetting, { value, source }: SourcedValue): strin
   return read.text
 }
 
+function checkTopicDefault(name: TopicDefaultName, { value, source }: SourcedValue): string {
+  const { setting } = TOPIC_DEFAULTS[name]
+  const given = String(value).trim()
+  let plain = setting.type === 'choice' ? given.replaceAll(/[\s,]+/g, ',') : given
+  if (setting.type === 'integer' && isQuantityUnit(setting.unit) && !/^[+-]?\d+$/.test(given)) {
+    const read = readQuantity(given, setting.unit, setting)
+    if ('problem' in read) throw invalidSettingError(source, read.problem)
+    plain = String(read.value)
+  }
+  const checked = canonicalValue(setting, plain)
+  if (checked !== null) return checked
+  throw invalidSettingError(source, `must be ${allowedValues(setting)}, got ${JSON.stringify(given)}`)
+}
+
 function checkSettingNamesInFile(file: ConfigSources['file']): void {
   if (file === null) return
   for (const [name, value] of Object.entries(file.values)) {
@@ -127,7 +147,8 @@ export function readSettings(sources: ConfigSources): Omit<NodeConfig, 'roles' |
     if (given !== null) named.add(name)
     if (setting.type === 'integer')
       integers[name] = given === null ? setting.fallback : checkInteger(setting, given)
-    else texts[name] = given === null ? setting.fallback : checkText(setting, given)
+    else if (given === null) texts[name] = setting.fallback
+    else texts[name] = isTopicDefault(name) ? checkTopicDefault(name, given) : checkText(setting, given)
   }
   if (texts['node.id.from.hostname'] === 'true') integers['node.id'] = nodeIdFromHostname(hostname(), sources)
   const unknownNames = [...unknownFlags(sources.flags), ...unknownEnvVariables(sources.environment)]

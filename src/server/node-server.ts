@@ -11,6 +11,7 @@ import { NativeAuthentication } from '../guard/authentication/native-authenticat
 import type { SecurityServices } from '../guard/guard.ts'
 import { NativeQuotas } from '../guard/quotas/native-quotas.ts'
 import { CurrentSettings } from '../metadata/settings/current-settings.ts'
+import { isTopicDefault } from '../metadata/settings/topic-default-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
@@ -128,6 +129,12 @@ export class NodeServer {
       const hint = meant === null ? '' : ` ${meant} may be meant.`
       environment.log.warn('variable-unknown', { name, reason: `It is no setting and has no effect.${hint}` })
     }
+    const ignored = config.roles.broker ? [] : [...config.named].filter(isTopicDefault)
+    if (ignored.length > 0)
+      environment.log.info('topic-defaults-unused', {
+        names: ignored.join(','),
+        reason: 'This node is no broker. Topic defaults are taken from the configurations of the brokers.',
+      })
     const path = config.texts['log.dir']
     if (path === null)
       throw new VltavaError('INVALID_CONFIG', 'log.dir: is needed; name the data directory with --data-dir.')

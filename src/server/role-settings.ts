@@ -18,6 +18,7 @@ export function brokerSettings(current: CurrentSettings): BrokerSettings {
     heartbeatTimeoutMs: Math.min(CONTROLLER_REQUEST_TIMEOUT_MS, Math.max(1, heartbeatShareMs)),
     responsesMaxBytes: current.forComponent('fetch').responsesMaxBytes,
     autoCreatesTopics: current.get('auto.create.topics.enable').value === 'true',
+    topicDefaults: current.staticTopicDefaults(),
     scrub: current.forComponent('scrub'),
     cleaner: current.forComponent('cleaner'),
     groups: current.forComponent('groups'),

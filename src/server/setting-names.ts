@@ -4,6 +4,7 @@ import {
   NODE_SETTING_NAMES,
   type NodeSettingName,
 } from '../metadata/settings/node-settings.ts'
+import { defaultNamesOf } from '../metadata/settings/topic-default-settings.ts'
 
 export function environmentVariable(name: NodeSettingName): string {
   return `VLTAVA_${name.toUpperCase().replace(/[.-]/g, '_')}`
@@ -30,7 +31,7 @@ const MAX_EDITS_PER_TEN_CHARACTERS = 3
 
 export function nearestSetting(name: string): NodeSettingName | null {
   const given = name.toLowerCase().replaceAll(/[-_]/g, '.')
-  const other = SETTING_BY_MISTAKEN_NAME.get(given)
+  const other = SETTING_BY_MISTAKEN_NAME.get(given) ?? defaultNamesOf(given)[0]
   if (other !== undefined) return other
   const words = given.split('.')
   const withAllWords = NODE_SETTING_NAMES.filter((known) => words.every((word) => hasWord(known, word)))

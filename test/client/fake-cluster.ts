@@ -464,7 +464,7 @@ export class FakeCluster {
         observers,
       }
     })
-    const configs = topic.configs.map((config) => ({ ...config, configured: null }))
+    const configs = topic.configs.map((config) => ({ ...config, configured: null, isInherited: false }))
     return { error: null, name, topicId: topic.id, configs, partitions }
   }
 

@@ -77,6 +77,7 @@ export class TestBroker {
       listeners: null,
       replicasMax: REPLICAS_PER_BROKER_MAX,
       wantsJournal: false,
+      topicDefaults: null,
       ...fields,
     })
   }

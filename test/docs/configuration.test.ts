@@ -1,4 +1,5 @@
 // Holds docs/reference/configuration.md to the tables of settings.
+
 import { describe, expect, it } from 'vitest'
 import { resolveConsumerOptions } from '../../src/client/consumer/consumer-options.ts'
 import { resolveProducerOptions } from '../../src/client/producer/producer-options.ts'
@@ -15,6 +16,12 @@ import {
 } from '../../src/metadata/settings/node-settings.ts'
 import { allowedValues, type TopicSetting } from '../../src/metadata/settings/topic-config-values.ts'
 import { TOPIC_SETTINGS } from '../../src/metadata/settings/topic-configs.ts'
+import {
+  DEFAULT_TARGETS,
+  defaultNamesOf,
+  isTopicDefault,
+  TOPIC_DEFAULTS,
+} from '../../src/metadata/settings/topic-default-settings.ts'
 import { environmentVariable } from '../../src/server/setting-names.ts'
 import { expectGenerated, readDocument } from './documents.ts'
 import { code, table } from './markdown.ts'
@@ -155,13 +162,15 @@ const DIFFERENCES: readonly Difference[] = [
 
 describe('docs/reference/configuration.md', () => {
   it('the settings of a node: as in the code', () => {
-    const rows = settings.map(([name, row]) => [
-      code(name),
-      defaultOf(row),
-      row.type === 'integer' ? readableRange(row) : (row.pattern?.meaning ?? 'text'),
-      changeOf(name, row),
-      row.doc,
-    ])
+    const rows = settings
+      .filter(([name]) => !isTopicDefault(name))
+      .map(([name, row]) => [
+        code(name),
+        defaultOf(row),
+        row.type === 'integer' ? readableRange(row) : (row.pattern?.meaning ?? 'text'),
+        changeOf(name, row),
+        row.doc,
+      ])
     const body = table(['Setting', 'Default', 'Allowed', 'Change', 'Meaning'], rows)
     expectGenerated({ path, name: 'node-settings', body })
   })
@@ -203,6 +212,23 @@ describe('docs/reference/configuration.md', () => {
       path,
       name: 'inert-group-configs',
       body: table(['Config', 'Default', 'Allowed'], inert),
+    })
+  })
+
+  it('the topic defaults: as in the code', () => {
+    const rows = DEFAULT_TARGETS.map((target) => {
+      const names = defaultNamesOf(target)
+      const { inert } = TOPIC_DEFAULTS[names[0]!].setting
+      const meaning = target === 'replication.factor' ? 'the replication factor of new topics' : code(target)
+      return [
+        names.map((name) => code(name)).join(', '),
+        inert === undefined ? meaning : `${meaning}, which has no effect`,
+      ]
+    })
+    expectGenerated({
+      path,
+      name: 'topic-defaults',
+      body: table(['Broker setting', 'Is the default of'], rows),
     })
   })
 

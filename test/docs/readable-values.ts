@@ -1,6 +1,6 @@
 // Values of settings as people say them: "7 days" and "64 MiB" instead of numbers of milliseconds and bytes.
 
-export type Unit = 'ms' | 's' | 'minutes' | 'bytes' | 'percent' | 'count' | 'replicas' | 'records'
+export type Unit = 'ms' | 's' | 'minutes' | 'hours' | 'bytes' | 'percent' | 'count' | 'replicas' | 'records'
 
 interface Step {
   readonly size: number
@@ -36,6 +36,7 @@ export function readableValue(value: number, unit: Unit): string {
   if (unit === 'bytes') return inSteps(value, BYTES)
   if (unit === 'ms') return inSteps(value, TIMES)
   if (unit === 'minutes') return inSteps(value * 60_000, TIMES)
+  if (unit === 'hours') return inSteps(value * 3_600_000, TIMES)
   return unit === 's' ? inSteps(value * 1_000, TIMES) : String(value)
 }
 

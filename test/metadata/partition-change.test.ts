@@ -27,7 +27,7 @@ function outcome(before: Before, change: Change): string {
     ['min.insync.replicas', String(minIsr)],
     ['unclean.leader.election.enable', String(unclean)],
   ])
-  const topic: TopicImage = { topicId: TOPIC, name: 'orders', configs, partitions: [] }
+  const topic: TopicImage = { topicId: TOPIC, name: 'orders', overrides: configs, configs, partitions: [] }
   const partition: PartitionImage = {
     partition: 7,
     replicas: [1, 2, 3],
@@ -288,7 +288,13 @@ describe('REP-30: logs that were cut off at an unclean start', () => {
   })
 
   it('the election of the longest is recorded as possible data loss, with what the choice was made of', () => {
-    const topic: TopicImage = { topicId: TOPIC, name: 'orders', configs: new Map(), partitions: [] }
+    const topic: TopicImage = {
+      topicId: TOPIC,
+      name: 'orders',
+      overrides: new Map(),
+      configs: new Map(),
+      partitions: [],
+    }
     const partition: PartitionImage = {
       partition: 7,
       replicas: [1, 2, 3],

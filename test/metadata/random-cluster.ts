@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import type { Random } from '../../src/base/random.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { type ClusterImage, EMPTY_IMAGE, type PartitionImage } from '../../src/metadata/cluster-image.ts'
+import { decideAlterBrokerConfigs } from '../../src/metadata/decisions/decide-alter-broker-configs.ts'
 import { decideAlterTopicConfigs } from '../../src/metadata/decisions/decide-alter-configs.ts'
 import { decideAlterPartition } from '../../src/metadata/decisions/decide-alter-partition.ts'
 import {
@@ -19,6 +20,7 @@ import { decideRegisterBroker } from '../../src/metadata/decisions/decide-regist
 import { decideReplicaRole } from '../../src/metadata/decisions/decide-replica-role.ts'
 import type { Decision } from '../../src/metadata/decisions/decision.ts'
 import { partitionsOf } from '../../src/metadata/partition-change.ts'
+import { defaultNamesOf } from '../../src/metadata/settings/topic-default-settings.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { contextOf, decided, directory, id128, incarnation } from './cluster-fixture.ts'
@@ -84,7 +86,8 @@ const changes = fc.oneof(
   fc.record({ type: fc.constant('delete' as const), name: fc.constantFrom('a', 'b', 'c') }),
   fc.record({
     type: fc.constant('configure' as const),
-    topic: fc.constantFrom('a', 'b', 'c'),
+    /** Null changes the default of all topics. */
+    topic: fc.constantFrom('a', 'b', 'c', null),
     name: fc.constantFrom('min.insync.replicas', 'flush.messages', 'unclean.leader.election.enable'),
     value: fc.constantFrom('1', '2', '3', 'true', 'false', 'false', 'false', null),
   }),
@@ -173,6 +176,10 @@ function decide(image: ClusterImage, command: Command): Decision<unknown> {
       )
     case 'configure': {
       const { topic, name, value } = command
+      if (topic === null) {
+        const defaults = [{ name: defaultNamesOf(name)[0]!, value }]
+        return decideAlterBrokerConfigs(context, { name: '', changes: defaults, validateOnly: false })
+      }
       return decideAlterTopicConfigs(context, { topic, changes: [{ name, value }], validateOnly: false })
     }
     case 'role': {

@@ -33,7 +33,7 @@ describe('readConfig', () => {
   it.each(Object.entries(NODE_SETTINGS) as [NodeSettingName, NodeSetting][])(
     '%s: default within its own rule, environment name known',
     (name, row) => {
-      expect(environmentVariable(name)).toMatch(/^VLTAVA_[A-Z_]+$/)
+      expect(environmentVariable(name)).toMatch(/^VLTAVA_[A-Z0-9_]+$/)
       if (row.type === 'integer') {
         expect(row.fallback).toBeGreaterThanOrEqual(row.min)
         expect(row.fallback).toBeLessThanOrEqual(row.max)

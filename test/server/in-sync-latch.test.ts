@@ -5,7 +5,11 @@ import { InSyncLatch } from '../../src/server/in-sync-latch.ts'
 function imageOf(...changes: Partial<PartitionImage>[]): Pick<ClusterImage, 'topics'> {
   const lagging = { replicas: [1, 2, 3], isr: [1, 2], leader: 1, observers: [], reassignment: null }
   const partitions = changes.map((change) => ({ ...lagging, ...change }) as PartitionImage)
-  return { topics: new Map([['id', { topicId: 'id', name: 'orders', configs: new Map(), partitions }]]) }
+  return {
+    topics: new Map([
+      ['id', { topicId: 'id', name: 'orders', overrides: new Map(), configs: new Map(), partitions }],
+    ]),
+  }
 }
 
 const ONE_MISSING = 'the broker is not in the ISR of 1 partition yet'

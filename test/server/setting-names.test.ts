@@ -15,7 +15,7 @@ describe('a name that is no setting', () => {
     ['LOG_DIRS', 'log.dir'],
     ['listener.prot', 'listener.port'],
     ['log_levle', 'log.level'],
-    ['min.insync.replicas', null],
+    ['zookeeper.connect', null],
     ['AUTHORIZER_CLASS_NAME', 'authorizer'],
     ['ssl.keystore.key', 'ssl.key.location'],
     ['x', null],

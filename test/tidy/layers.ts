@@ -61,6 +61,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['model', ['.', 'listeners']],
   ['net', ['link', '.', 'relay', 'node', 'web']],
   ['platform', ['node', 'web']],
+  ['controller', ['defaults', '.']],
   ['protocol', ['.', 'groups', 'security', 'surveys', 'wire']],
   ['metadata', ['settings', '.', 'placement', 'decisions', 'security']],
   [

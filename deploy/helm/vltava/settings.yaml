@@ -27,6 +27,43 @@ sasl.oauthbearer.sub.claim.name: {"pattern":"","allowed":"one value"}
 metrics.access: {"pattern":"(?i)^(anyone|login)$","allowed":"anyone or login"}
 auto.create.topics.enable: {"pattern":"(?i)^(true|false)$|^on$|^off$","allowed":"true or false"}
 num.partitions: {"min":1,"max":10000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 10000"}
+default.replication.factor: {"min":1,"max":64,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 64"}
+min.insync.replicas: {"min":1,"max":2147483647,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 2^31-1"}
+unclean.leader.election.enable: {"pattern":"(?i)^(true|false)$","allowed":"one of \"true\", \"false\""}
+message.max.bytes: {"min":0,"max":2147483647,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 2^31-1 bytes, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.cleanup.policy: {"isList":true,"pattern":"","allowed":"a list"}
+log.retention.ms: {"min":-1,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"-1 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.retention.minutes: {"min":-1,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"-1 to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.retention.hours: {"min":-1,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"-1 to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.retention.bytes: {"min":-1,"max":9007199254740991,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"-1 or more, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.segment.bytes: {"min":14,"max":2147483647,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"14 bytes to 2^31-1 bytes, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.roll.ms: {"min":1,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.roll.hours: {"min":1,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 hour to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.index.interval.bytes: {"min":0,"max":2147483647,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 2^31-1 bytes, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.segment.delete.delay.ms: {"min":0,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.flush.interval.messages: {"min":1,"max":9007199254740991,"pattern":"^[0-9]+$","allowed":"an integer, 1 or more"}
+log.flush.interval.ms: {"min":0,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.flush.scheduler.interval.ms: {"min":0,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.cleaner.min.cleanable.ratio: {"pattern":"^(0?[.][0-9]+|0|1([.]0+)?)$","allowed":"a number from 0 to 1"}
+log.cleaner.min.compaction.lag.ms: {"min":0,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.cleaner.max.compaction.lag.ms: {"min":1,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.cleaner.delete.retention.ms: {"min":0,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+compression.type: {"pattern":"(?i)^(producer|uncompressed|gzip|snappy|lz4|zstd)$","allowed":"one of \"producer\", \"uncompressed\", \"gzip\", \"snappy\", \"lz4\", \"zstd\""}
+compression.gzip.level: {"min":-1,"max":9,"pattern":"^[0-9]+$","allowed":"an integer, -1 to 9"}
+compression.lz4.level: {"min":1,"max":17,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 17"}
+compression.zstd.level: {"min":-131072,"max":22,"pattern":"^[0-9]+$","allowed":"an integer, -131072 to 22"}
+log.message.timestamp.type: {"pattern":"(?i)^(CreateTime|LogAppendTime)$","allowed":"one of \"CreateTime\", \"LogAppendTime\""}
+log.message.timestamp.before.max.ms: {"min":0,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.message.timestamp.after.max.ms: {"min":0,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.index.size.max.bytes: {"min":0,"max":2147483647,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 2^31-1 bytes, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.roll.jitter.ms: {"min":0,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.roll.jitter.hours: {"min":0,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.preallocate: {"pattern":"(?i)^(true|false)$","allowed":"one of \"true\", \"false\""}
+max.decompressed.message.bytes: {"min":1,"max":2147483639,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 byte to 2147483639 bytes, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.local.retention.ms: {"min":-2,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"-2 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.local.retention.bytes: {"min":-2,"max":9007199254740991,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"-2 or more, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+log.remote.copy.lag.ms: {"min":-1,"max":9007199254740991,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"-1 or more, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+log.remote.copy.lag.bytes: {"min":-1,"max":9007199254740991,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"-1 or more, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 broker.rack: {"pattern":"^[!-~]([ -~]{0,247}[!-~])?$","allowed":"1 to 249 printable ASCII characters without blanks at the ends, such as eu-central-1a"}
 controller.quorum.voters: {"instead":"use the value controllers"}
 cluster.secret.file: {"instead":"use the value clusterSecret"}

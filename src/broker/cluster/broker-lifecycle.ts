@@ -195,6 +195,7 @@ export class BrokerLifecycle {
           replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
           wantsJournal: directory.wantsJournal,
           listeners: this.#options.identity.listeners ?? null,
+          topicDefaults: settings.topicDefaults.length === 0 ? null : settings.topicDefaults,
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.
         {

@@ -6,6 +6,7 @@ import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'
 import type { ComponentSettings } from '../../metadata/settings/node-settings.ts'
+import type { ConfigEntry } from '../../metadata/settings/topic-configs.ts'
 import type { IncarnationId, NodeId } from '../../model/ids.ts'
 import type { AdvertisedListeners, ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import type { Connection } from '../../net/connection.ts'
@@ -33,6 +34,8 @@ export interface BrokerSettings extends ComponentSettings<'broker'> {
   /** `queued.max.response.bytes`, or a default derived from the memory limit. */
   readonly responsesMaxBytes: number
   readonly autoCreatesTopics: boolean
+  /** Only reported to the controller. The defaults in effect are those of the metadata. */
+  readonly topicDefaults: readonly ConfigEntry[]
   readonly scrub: LogScrubSettings
   readonly cleaner: CleanerSettings
   readonly groups: GroupSettings

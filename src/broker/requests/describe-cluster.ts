@@ -3,7 +3,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { clusterMetadata } from '../../protocol/cluster-metadata.ts'
+import { type clusterMetadata, PRODUCER_CONFIGS } from '../../protocol/cluster-metadata.ts'
 import { wireError } from '../../protocol/error-schema.ts'
 
 type Request = RequestOf<typeof clusterMetadata>
@@ -15,7 +15,10 @@ function topicMetadata(topic: TopicImage): TopicMetadata {
     error: null,
     name: topic.name,
     topicId: topic.topicId,
-    configs: [...topic.configs].map(([name, value]) => configMetadata(name, value)),
+    configs: [...topic.configs]
+      .map(([name, value]) => ({ ...configMetadata(name, value), isInherited: !topic.overrides.has(name) }))
+      // With every default repeated for every topic, a list of all topics could outgrow a message.
+      .filter(({ name, isInherited }) => !isInherited || PRODUCER_CONFIGS.includes(name)),
     partitions: topic.partitions.map((partition) => ({
       partition: partition.partition,
       leader: partition.leader,
@@ -32,7 +35,7 @@ function topicMetadata(topic: TopicImage): TopicMetadata {
 }
 
 /** Producers size their batches by max.message.bytes, so they get the limit that is in effect. */
-function configMetadata(name: string, value: string): TopicMetadata['configs'][number] {
+function configMetadata(name: string, value: string): Omit<TopicMetadata['configs'][number], 'isInherited'> {
   return name === 'max.message.bytes' && Number(value) > BATCH_ABSOLUTE_MAX_BYTES
     ? { name, value: String(BATCH_ABSOLUTE_MAX_BYTES), configured: value }
     : { name, value, configured: null }

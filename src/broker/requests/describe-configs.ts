@@ -1,4 +1,4 @@
-import { type ClusterImage, topicNamed } from '../../metadata/cluster-image.ts'
+import { type ClusterImage, mayTakeReplicas, topicNamed } from '../../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../../metadata/settings/current-settings.ts'
 import {
   allowedGroupConfigValues,
@@ -17,6 +17,20 @@ import {
 } from '../../metadata/settings/node-settings.ts'
 import { allowedValues, type TopicSetting } from '../../metadata/settings/topic-config-values.ts'
 import { TOPIC_SETTINGS, type TopicSettingName } from '../../metadata/settings/topic-configs.ts'
+import {
+  builtInReplicationFactor,
+  isTopicDefault,
+  TOPIC_DEFAULT_NAMES,
+  TOPIC_DEFAULTS,
+  type TopicDefaultName,
+} from '../../metadata/settings/topic-default-settings.ts'
+import {
+  defaultsForTopic,
+  defaultValuesOf,
+  effectiveDefault,
+  type TopicDefaults,
+  topicDefaultsOf,
+} from '../../metadata/settings/topic-defaults.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -48,16 +62,23 @@ export function describeResourceConfigs(node: NodeConfigSources, { resource, nam
 function describeTopicConfigs(image: ClusterImage, name: string): Response {
   return {
     metadataOffset: image.metadataOffset,
-    configs: topicConfigEntries(topicNamed(image, name).configs),
+    configs: topicConfigEntries(
+      topicNamed(image, name).overrides,
+      defaultsForTopic(topicDefaultsOf(image), name),
+    ),
   }
 }
 
-export function topicConfigEntries(configs: ReadonlyMap<string, string>): Response['configs'] {
+export function topicConfigEntries(
+  overrides: ReadonlyMap<string, string>,
+  defaults: TopicDefaults,
+): Response['configs'] {
   const names = Object.keys(TOPIC_SETTINGS) as TopicSettingName[]
   return names.toSorted().flatMap((setting) => {
     const row: TopicSetting = TOPIC_SETTINGS[setting]
-    const value = configs.get(setting)
-    const defaultValue = String(row.default)
+    const value = overrides.get(setting)
+    const inherited = effectiveDefault(defaults, setting)
+    const defaultValue = inherited?.value ?? String(row.default)
     const isDefault = value === undefined
     if (isDefault && row.isHidden) return []
     return {
@@ -67,7 +88,7 @@ export function topicConfigEntries(configs: ReadonlyMap<string, string>): Respon
       defaultValue,
       allowed: allowedValues(row),
       doc: row.inert === undefined ? row.doc : `Has no effect. ${row.doc}`,
-      source: isDefault ? 'default' : 'topic',
+      source: isDefault ? (inherited?.source ?? 'default') : 'topic',
       dynamic: true,
       hasEffect: row.inert === undefined,
     }
@@ -119,11 +140,39 @@ function nodeConfigEntry(name: NodeSettingName, { value, source }: ConfigValueWi
   }
 }
 
+/** Shows the value that the cluster uses, which may not yet be the one in this broker's own configuration. */
+function topicDefaultEntry(image: ClusterImage, name: TopicDefaultName): ConfigEntry {
+  const { target, setting, hasBuiltInValue } = TOPIC_DEFAULTS[name]
+  const values = defaultValuesOf(topicDefaultsOf(image), target).filter((set) => set.name === name)
+  // Some clients read default.replication.factor and create their topics with it, so it must fit the cluster.
+  const builtIn =
+    target === 'replication.factor'
+      ? builtInReplicationFactor([...image.brokers.values()].filter(mayTakeReplicas).length)
+      : setting.default
+  const defaultValue = image.staticTopicDefaults.get(name) ?? (hasBuiltInValue ? String(builtIn) : '')
+  return {
+    name,
+    value: values[0]?.value ?? defaultValue,
+    isDefault: values.length === 0,
+    defaultValue,
+    allowed: allowedValues(setting),
+    doc: setting.doc,
+    hasEffect: setting.inert === undefined,
+    source: values[0]?.source ?? 'default',
+    dynamic: true,
+  }
+}
+
 function describeClusterWideConfigs(image: ClusterImage): Response {
   const configs = image.brokerConfigs.get(null)
   return {
     metadataOffset: image.metadataOffset,
-    configs: DYNAMIC_SETTING_NAMES.toSorted().map((name) => {
+    configs: [...DYNAMIC_SETTING_NAMES, ...TOPIC_DEFAULT_NAMES].toSorted().map((name) => {
+      if (isTopicDefault(name)) {
+        const entry = topicDefaultEntry(image, name)
+        // A static value is not a setting of this resource, and must not be exported as one.
+        return { ...entry, isDefault: entry.source !== 'all-brokers' }
+      }
       const row = NODE_SETTINGS[name]
       const value = parseBoundedInteger(row, configs?.get(name) ?? '')
       return nodeConfigEntry(
@@ -137,6 +186,10 @@ function describeClusterWideConfigs(image: ClusterImage): Response {
 function describeNodeConfigs({ image, currentSettings }: NodeConfigSources): Response {
   return {
     metadataOffset: image.metadataOffset,
-    configs: NODE_SETTING_NAMES.toSorted().map((name) => nodeConfigEntry(name, currentSettings.get(name))),
+    configs: NODE_SETTING_NAMES.toSorted().map((name) =>
+      isTopicDefault(name)
+        ? topicDefaultEntry(image, name)
+        : nodeConfigEntry(name, currentSettings.get(name)),
+    ),
   }
 }

@@ -36,6 +36,8 @@ export interface ActualState {
   /** Whether ACLs hide topics from the caller, or the broker does not say. */
   readonly mayHideTopics: boolean
   readonly brokerSettings: Configs | Unreadable
+  /** The topic defaults that apply where `brokerSettings` has none or is unreadable, by their broker names. */
+  readonly fallbackTopicDefaults: Configs
   readonly acls: readonly Acl[] | Unreadable
   readonly quotas: readonly Quota[] | Unreadable
   /** The names of the SCRAM users, whose quotas are never taken for those of a certificate subject. */

@@ -217,11 +217,13 @@ function requireSameTopics({ changes, problems }: Plan, topics: ReadonlySet<stri
 }
 
 async function confirmDeletions(changes: readonly Change[], { options, terminal }: Run): Promise<void> {
-  const topics = changes.flatMap((change) =>
-    change.action === 'delete-topic' || (change.action === 'alter-configs' && change.prunesRecords)
+  const losing = changes.flatMap((change) => {
+    if (change.action === 'alter-broker-settings') return change.prunesRecordsOf ?? []
+    return change.action === 'delete-topic' || (change.action === 'alter-configs' && change.prunesRecords)
       ? [change.topic]
-      : [],
-  )
+      : []
+  })
+  const topics = [...new Set(losing)]
   if (topics.length === 0 || options.yes === true) return
   const loss = `deletes records of ${topics.length === 1 ? `topic ${topics[0]}` : plural(topics.length, 'topic')} permanently`
   // With --json no diff was shown, and with -f - the input is used up.

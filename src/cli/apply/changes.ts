@@ -22,7 +22,12 @@ export interface ValueChange<Value = string> {
 }
 
 export type Change = { readonly warnings: readonly string[] } & (
-  | { readonly action: 'alter-broker-settings'; readonly configs: readonly ValueChange[] }
+  | {
+      readonly action: 'alter-broker-settings'
+      readonly configs: readonly ValueChange[]
+      /** The topics that lose records only because a topic default is pruned. */
+      readonly prunesRecordsOf?: readonly string[]
+    }
   | {
       readonly action: 'create-topic'
       readonly topic: string
@@ -38,6 +43,8 @@ export type Change = { readonly warnings: readonly string[] } & (
       readonly configs: readonly ValueChange[]
       /** Whether it deletes records only because overrides are pruned, and not because of a value in the file. */
       readonly prunesRecords: boolean
+      /** The cluster-wide defaults of the configs that change, if any are set. */
+      readonly defaults?: Readonly<Record<string, string>>
     }
   | { readonly action: 'delete-topic'; readonly topic: string }
   | {

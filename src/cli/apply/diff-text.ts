@@ -1,7 +1,7 @@
 // The text that `vltava apply` shows for a plan.
 import { unreachable } from '../../base/assert.ts'
 import { printableLine } from '../../base/printable.ts'
-import { TOPIC_SETTINGS, topicSettingOf } from '../../metadata/settings/topic-configs.ts'
+import { topicSettingOf } from '../../metadata/settings/topic-configs.ts'
 import { ACL_WILDCARD, type Acl } from '../../model/acls.ts'
 import { QUOTA_ENTITY_FIELDS, type QuotaEntity } from '../../model/quotas.ts'
 import { formatCount, plural } from '../terminal/output.ts'
@@ -13,12 +13,6 @@ import { configText, quotaText } from './value-text.ts'
 /** A file may cover a small part of a large cluster, and the changes must not scroll away. `--json` has everything. */
 const EXTRAS_SHOWN_PER_KIND = 10
 const PROBLEMS_SHOWN = 30
-const DEFAULTS: ReadonlyMap<string, string> = new Map(
-  Object.entries(TOPIC_SETTINGS).map(([name, setting]) => [
-    name,
-    `${configText(name, String(setting.default))} (default)`,
-  ]),
-)
 
 export function diffText({ changes, extras }: Plan): string {
   const lines = changes.flatMap((change) => [
@@ -60,7 +54,9 @@ export function changeLines(change: Change): readonly string[] {
     case 'alter-configs':
       return [
         `~ topic ${change.topic}`,
-        ...change.configs.map((config) => valueLine(config, topicConfigText, DEFAULTS.get(config.name))),
+        ...change.configs.map((config) =>
+          valueLine(config, topicConfigText, defaultText(config.name, change.defaults?.[config.name])),
+        ),
       ]
     case 'delete-topic':
       return [`- topic ${change.topic}`]
@@ -73,6 +69,11 @@ export function changeLines(change: Change): readonly string[] {
     default:
       return unreachable(change)
   }
+}
+
+function defaultText(name: string, clusterWide: string | undefined): string | undefined {
+  const value = clusterWide ?? topicSettingOf(name)?.default
+  return value === undefined ? undefined : `${configText(name, String(value))} (default)`
 }
 
 function topicConfigText(name: string, value: string): string {

@@ -1,9 +1,12 @@
 // Reads a cluster's state with a number of requests that hardly depends on its size.
+
 import type { Admin } from '../../client/admin/admin.ts'
+import type { ConfigDescription } from '../../client/admin/config-calls.ts'
 import type { Permissions } from '../../client/admin/permissions.ts'
 import { type OngoingReassignment, partitionName } from '../../client/admin/reassign-calls.ts'
-import type { MetadataResponse, PartitionView } from '../../client/cluster/cluster-view.ts'
+import { type MetadataResponse, overridesOf, type PartitionView } from '../../client/cluster/cluster-view.ts'
 import { toConfigMap } from '../../metadata/settings/topic-configs.ts'
+import { defaultNamesOf, isTopicDefault } from '../../metadata/settings/topic-default-settings.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
@@ -11,7 +14,9 @@ import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
 import {
   type ActualState,
   type ActualTopic,
+  type Configs,
   isUnreadable,
+  mayOnTopic,
   type ReplicaCounts,
   type Unreadable,
 } from './actual-state.ts'
@@ -48,10 +53,8 @@ export async function fetchState(admin: Admin, listedTopics: readonly string[]):
       }
     }
   }
-  const [brokerSettings, acls, quotas, users, reassignments] = await Promise.all([
-    readIfAllowed('describe-configs', async () =>
-      toConfigMap((await admin.brokers.describeConfigs(null)).filter(({ isDefault }) => !isDefault)),
-    ),
+  const [settings, acls, quotas, users, reassignments] = await Promise.all([
+    readIfAllowed('describe-configs', () => admin.brokers.describeConfigs(null)),
     readIfAllowed('describe', () => admin.acls.list()),
     readIfAllowed('describe-configs', () => admin.quotas.describe()),
     readIfAllowed('describe', () => admin.users.list()),
@@ -62,19 +65,50 @@ export async function fetchState(admin: Admin, listedTopics: readonly string[]):
     : settledPlacements(reassignments, await admin.surveys.metadata())
   return {
     brokersCount: metadata.brokers.filter(({ cordoned }) => !cordoned).length,
-    topics: visible.map(({ name, partitions, configs }) => ({
-      name,
-      partitions: partitions.length,
-      replicaCounts: distinctReplicaCounts(partitions.map((one) => settle(name, one))),
-      configs: new Map(configs.map((config) => [config.name, config.configured ?? config.value])),
+    topics: visible.map((topic) => ({
+      name: topic.name,
+      partitions: topic.partitions.length,
+      replicaCounts: distinctReplicaCounts(topic.partitions.map((one) => settle(topic.name, one))),
+      configs: overridesOf(topic),
     })),
     mayHideTopics: metadata.hidesTopics || !permissions.cluster.includes('describe'),
-    brokerSettings,
+    brokerSettings: isUnreadable(settings)
+      ? settings
+      : toConfigMap(settings.filter(({ isDefault }) => !isDefault)),
+    fallbackTopicDefaults: isUnreadable(settings)
+      ? await defaultsOfTopic(
+          admin,
+          visible.find(({ name }) => mayOnTopic(permissions, 'describe-configs', name))?.name,
+        )
+      : staticDefaults(settings),
     acls,
     quotas,
     users: new Set(isUnreadable(users) ? [] : users.map(({ name }) => name)),
     permissions,
   }
+}
+
+function staticDefaults(settings: readonly ConfigDescription[]): Configs {
+  return new Map(
+    settings
+      .filter(
+        ({ name, source, defaultValue }) =>
+          isTopicDefault(name) && source !== 'default' && defaultValue !== '',
+      )
+      .map(({ name, defaultValue }) => [name, defaultValue]),
+  )
+}
+
+/** A caller who may not read the broker settings still sees the defaults in the description of any topic. */
+async function defaultsOfTopic(admin: Admin, topic: string | undefined): Promise<Configs> {
+  const configs = topic === undefined ? [] : await admin.describeConfigs(topic)
+  return new Map(
+    configs.flatMap(({ name, defaultValue }) =>
+      defaultNamesOf(name)
+        .slice(0, 1)
+        .map((known) => [known, defaultValue] as const),
+    ),
+  )
 }
 
 /**

@@ -1,6 +1,12 @@
 import { operand } from '../../base/printable.ts'
 import { hasDeadLetterPrefix } from '../../client/dead-letters/dead-letter-names.ts'
-import { REPLICATION_FACTOR_DEFAULT } from '../../metadata/decisions/decide-create-topic.ts'
+import { builtInReplicationFactor } from '../../metadata/settings/topic-default-settings.ts'
+import {
+  configResolver,
+  defaultReplicationFactor,
+  type ResolveConfigs,
+  type TopicDefaults,
+} from '../../metadata/settings/topic-defaults.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import { formatCount, plural } from '../terminal/output.ts'
@@ -15,6 +21,7 @@ import {
 } from './actual-state.ts'
 import { type Change, diffValues, type Plan, type PlanOptions } from './changes.ts'
 import { type DesiredTopic, plainConfigs } from './desired-state.ts'
+import { defaultsAfter } from './plan-defaults.ts'
 import { recordLossWarnings } from './record-loss.ts'
 
 export function planTopics(
@@ -64,12 +71,17 @@ class TopicPlanner {
   readonly #plan: Plan
   readonly #actual: ActualState
   readonly #options: PlanOptions
+  /** As they will be when topics change, which is after the broker settings. */
+  readonly #defaults: TopicDefaults
+  readonly #resolve: ResolveConfigs
   #newReplicasCount = 0
 
   constructor(plan: Plan, actual: ActualState, options: PlanOptions) {
     this.#plan = plan
     this.#actual = actual
     this.#options = options
+    this.#defaults = defaultsAfter(actual, plan.changes)
+    this.#resolve = configResolver(this.#defaults)
   }
 
   refuse(line: number | null, message: string): void {
@@ -103,7 +115,8 @@ class TopicPlanner {
     const observers = topic.observers?.value ?? 0
     const replicationFactor =
       topic.replicationFactor?.value ??
-      Math.max(1, Math.min(REPLICATION_FACTOR_DEFAULT, this.#actual.brokersCount - observers))
+      defaultReplicationFactor(this.#defaults) ??
+      builtInReplicationFactor(this.#actual.brokersCount - observers)
     const counts = { replicationFactor, observers }
     this.#placeReplicas(
       { name, line: (topic.replicationFactor ?? topic.observers ?? topic).line },
@@ -183,9 +196,21 @@ class TopicPlanner {
     this.requirePermission('alter-configs', topic)
     const unpruned: Configs = new Map([...before, ...desired])
     const after = prunes ? desired : unpruned
-    const warnings = recordLossWarnings(before, after)
-    const prunesRecords = warnings.length > 0 && recordLossWarnings(unpruned, after).length > 0
-    this.#add({ action: 'alter-configs', topic: name, configs: changed, prunesRecords, warnings })
+    const effective = (overrides: Configs): Configs => this.#resolve({ name, overrides })
+    const warnings = recordLossWarnings(effective(before), effective(after))
+    const prunesRecords =
+      warnings.length > 0 && recordLossWarnings(effective(unpruned), effective(after)).length > 0
+    const defaults = [...effective(new Map())].filter(([config]) =>
+      changed.some((one) => one.name === config),
+    )
+    this.#add({
+      action: 'alter-configs',
+      topic: name,
+      configs: changed,
+      prunesRecords,
+      warnings,
+      ...(defaults.length > 0 && { defaults: Object.fromEntries(defaults) }),
+    })
   }
 
   #checkReplicaCounts(

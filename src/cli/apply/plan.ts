@@ -2,6 +2,7 @@
 //
 // Quotas follow topics, so that a new quota does not slow down the run itself. ACLs come last, because the permissions that the
 // other changes need are checked against the ACLs as they are now.
+
 import type { AclOperation } from '../../model/acls.ts'
 import { THROTTLE_SETTINGS } from '../../model/reassignment-throttle.ts'
 import { formatCount } from '../terminal/output.ts'
@@ -9,6 +10,7 @@ import { type ActualState, type Configs, isUnreadable, type Unreadable } from '.
 import { type Change, diffValues, type Plan, type PlanOptions, type PruneKind } from './changes.ts'
 import { type DesiredConfigs, type DesiredState, plainConfigs, type Section } from './desired-state.ts'
 import { planAcls } from './plan-acls.ts'
+import { checkNewDefaults } from './plan-defaults.ts'
 import { planQuotas } from './plan-quotas.ts'
 import { isWorkerTopic, planTopics } from './plan-topics.ts'
 
@@ -52,6 +54,7 @@ export function planChanges(desired: DesiredState, actual: ActualState, options:
       prune.includes('broker-settings'),
     )
   planTopics(plan, desired.topics ?? [], actual, { ...options, prune })
+  checkNewDefaults(plan, actual)
   if (isReadable('quotas', quotas))
     planQuotas(plan, desired.quotas ?? [], { quotas, users: actual.users }, prune.includes('quotas'))
   if (isReadable('acls', acls))

@@ -1,4 +1,5 @@
 // Reads an apply file, and finds every problem that can be found without a cluster.
+
 import { withPlainNumbers } from '../../client/common/config-units.ts'
 import {
   checkedDynamicName,
@@ -11,6 +12,7 @@ import {
   isTopicSetting,
   TOPIC_SETTINGS,
 } from '../../metadata/settings/topic-configs.ts'
+import { TOPIC_DEFAULT_NAMES } from '../../metadata/settings/topic-default-settings.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { topicNameValidationError } from '../../model/topic-name.ts'
 import { decodeYaml, REPLACEMENT_CHARACTER } from '../../server/yaml/yaml-syntax.ts'
@@ -54,7 +56,7 @@ const TOPIC_CONFIG_RULES: ConfigRules = {
 const BROKER_SETTING_RULES: ConfigRules = {
   key: 'brokerSettings',
   example: 'replica.lag.time.max.ms: 10s',
-  names: DYNAMIC_SETTING_NAMES,
+  names: [...DYNAMIC_SETTING_NAMES, ...TOPIC_DEFAULT_NAMES],
   isKnown: isNodeSetting,
   canonicalValue: (name, value) => checkedDynamicValue(checkedDynamicName(name), value),
 }
@@ -168,8 +170,9 @@ function readConfigs(given: YamlValue | undefined, rules: ConfigRules, reader: V
       reader.report(line, `Unknown name ${quote(name)} in ${rules.key}. ${remedy}`)
       continue
     }
-    const parts =
-      name === 'cleanup.policy' ? reader.texts(value, name) : [reader.text(value, name) ?? []].flat()
+    const parts = name.endsWith('cleanup.policy')
+      ? reader.texts(value, name)
+      : [reader.text(value, name) ?? []].flat()
     if (parts.length === 0) continue
     const text = parts.map((part) => part.value).join(',')
     const canonical = reader.check(line, () =>

@@ -2,7 +2,7 @@ import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import type { Configs } from './actual-state.ts'
 import { configText } from './value-text.ts'
 
-/** Describes the records that a topic keeps with the overrides `before`, and may lose with those `after`. */
+/** Describes the records that a topic keeps with the configs `before`, and may lose with those `after`. */
 export function recordLossWarnings(beforeConfigs: Configs, afterConfigs: Configs): readonly string[] {
   const before = topicConfigOf(beforeConfigs)
   const after = topicConfigOf(afterConfigs)

@@ -49,7 +49,10 @@ const isConfigMap = (value: unknown): boolean =>
 export const CREATE_TOPIC_OPTIONS = {
   /** The number of partitions, 1 to 10,000. Default 1. */
   partitions: integerOption({ min: INT32_MIN, max: INT32_MAX, fallback: 1 }),
-  /** Replicas per partition, at most one per broker. Default (null): 3, or the number of brokers if there are fewer. */
+  /**
+   * Replicas per partition, at most one per broker. Default (null): the cluster's `default.replication.factor`. If that is not set: 3,
+   * or the number of brokers if there are fewer.
+   */
   replicationFactor: customOption<number | null>({
     fallback: null,
     allowed: `an integer from ${INT32_MIN} to ${INT32_MAX}, or null`,

@@ -47,8 +47,8 @@ export interface ConfigDescription {
   /** What the config does. */
   readonly doc: string
   /**
-   * Where the value comes from, in increasing precedence: `default`, `topic`, `node` (the broker's startup config), `all-brokers`
-   * (dynamic, cluster-wide), `broker` (dynamic, for this broker) and `group`.
+   * Where the value comes from, in increasing precedence: `default` (built in), `node` (the brokers' startup config),
+   * `all-brokers` (dynamic, cluster-wide), and then `broker`, `topic` or `group` (set on the resource itself).
    */
   readonly source: 'default' | 'topic' | 'node' | 'all-brokers' | 'broker' | 'group'
   /** Whether a change applies without a restart. */

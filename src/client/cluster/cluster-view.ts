@@ -97,6 +97,7 @@ export interface TopicView {
   readonly partitions: readonly PartitionView[]
   /** The partitions that have a leader, in order. */
   readonly available: readonly PartitionIndex[]
+  /** The overrides, without the cluster-wide defaults. */
   readonly configs: ReadonlyMap<string, string>
   readonly maxMessageBytes: number
   /** Whether the topic is compacted, so that every record needs a key. */
@@ -316,27 +317,33 @@ function toTopicView(
         ? { ...partition, leader: before.leader, leaderEpoch: before.leaderEpoch }
         : partition
     })
-  const configs = new Map(response.configs.map(({ name, value, configured }) => [name, configured ?? value]))
+  const configs = new Map(response.configs.map(({ name, value }) => [name, value]))
   return {
     name: response.name,
     topicId: response.topicId!,
     partitions,
     available: availablePartitions(partitions),
-    configs,
-    maxMessageBytes: parseMaxMessageBytes(
-      response.configs.find(({ name }) => name === 'max.message.bytes')?.value,
-    ),
+    configs: overridesOf(response),
+    maxMessageBytes: parseMaxMessageBytes(configs.get('max.message.bytes')),
     isCompacted: configs.get('cleanup.policy')?.includes('compact') ?? false,
     metadataOffset,
     refreshedAtMs: nowMs,
   }
 }
 
+export function overridesOf({ configs }: MetadataResponse['topics'][number]): ReadonlyMap<string, string> {
+  return new Map(
+    configs
+      .filter(({ isInherited }) => !isInherited)
+      .map(({ name, value, configured }) => [name, configured ?? value]),
+  )
+}
+
 function availablePartitions(partitions: readonly PartitionView[]): readonly PartitionIndex[] {
   return partitions.filter(({ leader }) => leader !== null).map(({ partition }) => partition)
 }
 
-/** Brokers send only overridden configs. An invalid value can be ignored, because the broker checks each batch anyway. */
+/** Brokers do not send built-in defaults. An invalid value can be ignored, because the broker checks each batch anyway. */
 function parseMaxMessageBytes(text: string | undefined): number {
   const value = Number(text)
   return Number.isSafeInteger(value) && value > 0 ? value : MAX_MESSAGE_BYTES_DEFAULT

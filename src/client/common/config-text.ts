@@ -25,7 +25,13 @@ const SIZE_UNITS: readonly Unit[] = ['B', 'KiB', 'MiB', 'GiB', 'TiB'].map((unit,
   unit,
   1024 ** i,
 ])
-const BASE_UNITS: Readonly<Record<QuantityUnit, number>> = { bytes: 1, ms: 1, s: 1_000, minutes: 60_000 }
+const BASE_UNITS: Readonly<Record<QuantityUnit, number>> = {
+  bytes: 1,
+  ms: 1,
+  s: 1_000,
+  minutes: 60_000,
+  hours: 3_600_000,
+}
 
 export function isNoLimit(name: string, value: string): boolean {
   if (value === LARGEST_INT32) return name.startsWith('max.connection')

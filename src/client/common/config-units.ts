@@ -8,6 +8,7 @@ const UNIT_BY_NAME: readonly (readonly [RegExp, QuantityUnit])[] = [
   [/\.ms$/, 'ms'],
   [/\.seconds$/, 's'],
   [/\.minutes$/, 'minutes'],
+  [/\.hours$/, 'hours'],
   [/\.bytes(\.|$)|\.buffer\.size$|\.throttled\.rate$/, 'bytes'],
 ]
 

@@ -3,7 +3,7 @@
 import { concatBytes } from '../../base/bytes.ts'
 import type { AnyApi } from '../../protocol/api.ts'
 import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts'
-import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
+import { clusterMetadata, PRODUCER_CONFIGS } from '../../protocol/cluster-metadata.ts'
 import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
 import { deleteRecords } from '../../protocol/delete-records.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
@@ -56,9 +56,6 @@ export interface AuthorizedPartition {
 export interface AuthorizedLagRequest {
   readonly mayDescribe?: (resource: 'topic' | 'group', name: string) => boolean
 }
-
-/** Producers need these configs, so `describe` permission is enough to see them. */
-const PUBLIC_CONFIGS: readonly string[] = ['max.message.bytes', 'cleanup.policy']
 
 const RECORD_POLICIES: readonly Policy[] = [
   policy(produce, ACTIONS.produce, async ({ body, payload, check, serve }) => {
@@ -123,7 +120,8 @@ const TOPIC_POLICIES: readonly Policy[] = [
       if (!permissions.maySeeLeaders(name))
         return { error: check(name), name, topicId: null, configs: [], partitions: [] }
       if (permissions.may('describe-configs', 'topic', name)) return topic
-      return { ...topic, configs: configs.filter((config) => PUBLIC_CONFIGS.includes(config.name)) }
+      // Producers need some configs, so `describe` permission is enough to see them.
+      return { ...topic, configs: configs.filter((config) => PRODUCER_CONFIGS.includes(config.name)) }
     })
     const hidesTopics = listed.length < served.topics.length && permissions.may('describe', 'cluster')
     return { body: { ...served, topics, hidesTopics } }

@@ -4,13 +4,13 @@ import type { GroupConfigSpec } from '../../metadata/settings/inert-group-config
 import { NODE_SETTINGS, type NodeSetting } from '../../metadata/settings/node-settings.ts'
 import type { TopicSetting } from '../../metadata/settings/topic-config-values.ts'
 import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
+import { isTopicDefault, TOPIC_DEFAULTS } from '../../metadata/settings/topic-default-settings.ts'
+import { NO_TOPIC_DEFAULTS } from '../../metadata/settings/topic-defaults.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import type { describeConfigs } from '../../protocol/configs.ts'
+import { isUnsetDefault, type NativeConfig, ownSynonyms, topicSynonyms } from './config-synonyms.ts'
 import { CONFIG_NAME_MAX_CHARACTERS, toTopicConfigChanges } from './topic-config-changes.ts'
 
 export type Resource = 'topic' | 'broker' | 'group'
-type NativeConfig = ResponseOf<typeof describeConfigs>['configs'][number]
 
 export interface KafkaConfig {
   readonly name: string
@@ -18,7 +18,7 @@ export interface KafkaConfig {
   readonly readOnly: boolean
   readonly configSource: number
   readonly isSensitive: boolean
-  /** The values in order of precedence: the effective one, then the default. */
+  /** The values in order of precedence: the effective one, then the defaults. */
   readonly synonyms: readonly (Pick<KafkaConfig, 'name' | 'value'> & { readonly source: number })[]
   readonly configType: number
   readonly documentation: string
@@ -62,22 +62,31 @@ const NATIVE_CONFIGS: Readonly<
   group: GROUP_CONFIGS,
 }
 
-export function toKafkaConfigs(resource: Resource, native: readonly NativeConfig[]): KafkaConfig[] {
+export function toKafkaConfigs(
+  resource: Resource,
+  native: readonly NativeConfig[],
+  defaults = NO_TOPIC_DEFAULTS,
+): KafkaConfig[] {
   const fixed = Object.entries(resource === 'broker' ? FIXED_BROKER_CONFIGS : {}).map(
     ([name, { value, doc }]) =>
       ({ name, value, defaultValue: value, doc, source: 'default', dynamic: false }) as const,
   )
-  return [...native, ...fixed].map(({ name, value, defaultValue, doc, source, dynamic }) => {
+  return [...native, ...fixed].map((config) => {
+    const { name, value, doc, source, dynamic } = config
     const type = configTypeName(resource, name)
     const isSensitive = type === 'password'
     const shown = (text: string): string | null =>
       isSensitive ? null : text === NATIVE_NO_LIMIT ? KAFKA_NO_LIMIT : text
-    const synonyms = [{ name, value: shown(value), source: CONFIG_SOURCE_CODES[source] }]
-    if (source !== 'default')
-      synonyms.push({ name, value: shown(defaultValue), source: CONFIG_SOURCE_CODES.default })
+    const synonyms = (resource === 'topic' ? topicSynonyms : ownSynonyms)(config, defaults).map(
+      (synonym) => ({
+        name: synonym.name,
+        value: shown(synonym.value),
+        source: CONFIG_SOURCE_CODES[synonym.source],
+      }),
+    )
     return {
       name,
-      value: shown(value),
+      value: isUnsetDefault(config) ? null : shown(value),
       readOnly: !dynamic,
       configSource: CONFIG_SOURCE_CODES[source],
       isSensitive,
@@ -93,7 +102,7 @@ export function isList({ configType }: KafkaConfig): boolean {
 }
 
 function configTypeName(resource: Resource, name: string): keyof typeof CONFIG_TYPE_CODES {
-  const spec = NATIVE_CONFIGS[resource][name]
+  const spec = isTopicDefault(name) ? TOPIC_DEFAULTS[name].setting : NATIVE_CONFIGS[resource][name]
   if (spec === undefined) return FIXED_BROKER_CONFIGS[name]!.type
   switch (spec.type) {
     case 'integer':

@@ -14,6 +14,8 @@ import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs
 import { GROUP_CONFIGS } from '../../metadata/settings/group-configs.ts'
 import { DYNAMIC_SETTING_NAMES } from '../../metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
+import { isTopicDefault } from '../../metadata/settings/topic-default-settings.ts'
+import { defaultsForTopic, topicDefaultsOf } from '../../metadata/settings/topic-defaults.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
 import {
@@ -77,7 +79,10 @@ export async function handleAlterConfigs(
   const responses = await processEntries(resources, resourceIdentity, (entry) => {
     const resource = resourceKind(entry)
     const changes = toNativeConfigChanges(resource, entry.configs)
-    for (const name of ALTERABLE_CONFIG_NAMES[resource]) {
+    // An older controller refuses the name of a topic default, so only those that are set are reset.
+    const setDefaults =
+      resource === 'broker' ? [...topicDefaultsOf(broker.newestImage)['all-brokers'].keys()] : []
+    for (const name of [...ALTERABLE_CONFIG_NAMES[resource], ...setDefaults.filter(isTopicDefault)]) {
       if (!changes.some((change) => change.name === name)) changes.push({ name, value: null })
     }
     return withOlderControllerFallback(changes, (known) =>
@@ -151,13 +156,29 @@ function currentConfigs(broker: BrokerServices, entry: NamedResource): KafkaConf
   const { resourceName: name } = entry
   if (resource === 'group') return describeGroupConfigs(broker, name)
   // Use the latest metadata: a client may describe a new topic before this broker has created its logs.
-  if (resource === 'topic')
-    return toKafkaConfigs(resource, topicConfigEntries(topicNamed(broker.newestImage, name).configs))
-  const settings = toKafkaConfigs(resource, broker.describeConfigs({ resource, name }).configs)
-  // For the cluster-wide default (empty name), Kafka lists only configs that are set.
-  return name === ''
-    ? settings.filter(({ configSource }) => configSource !== CONFIG_SOURCE_CODES.default)
-    : settings
+  if (resource === 'topic') {
+    const { newestImage } = broker
+    const defaults = defaultsForTopic(topicDefaultsOf(newestImage), name)
+    return toKafkaConfigs(
+      resource,
+      topicConfigEntries(topicNamed(newestImage, name).overrides, defaults),
+      defaults,
+    )
+  }
+  const settings = toKafkaConfigs(
+    resource,
+    broker.describeConfigs({ resource, name }).configs,
+    topicDefaultsOf(broker.image),
+  )
+  if (name !== '') return settings
+  // For the cluster-wide default (empty name), Kafka lists only what is set there.
+  const source = CONFIG_SOURCE_CODES['all-brokers']
+  return settings
+    .filter(({ configSource }) => configSource === source)
+    .map((config) => ({
+      ...config,
+      synonyms: config.synonyms.filter((synonym) => synonym.source === source),
+    }))
 }
 
 function resourceIdentity({ resourceType, resourceName }: NamedResource): NamedResource {

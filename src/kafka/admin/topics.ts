@@ -10,6 +10,7 @@ import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { NO_UUID } from '../../kafka-wire/codec/types.ts'
 import type { Assignments } from '../../metadata/placement/manual-placement.ts'
 import { checkTopicConfigs } from '../../metadata/settings/topic-configs.ts'
+import { topicDefaultsOf } from '../../metadata/settings/topic-defaults.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
@@ -48,11 +49,12 @@ export async function handleCreateTopics(
           validateOnly,
         }),
       )
+      const defaults = topicDefaultsOf(broker.newestImage)
       return {
         topicId: validateOnly ? NO_UUID : created?.topicId,
         numPartitions: partitions,
         replicationFactor: created?.replicationFactor,
-        configs: toKafkaConfigs('topic', topicConfigEntries(checkTopicConfigs(configs))),
+        configs: toKafkaConfigs('topic', topicConfigEntries(checkTopicConfigs(configs), defaults), defaults),
       }
     },
   )

@@ -3,7 +3,15 @@ import type { NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { checkedDynamicName, checkedDynamicValue } from '../settings/node-settings.ts'
 import { type ConfigMap, toConfigList } from '../settings/topic-configs.ts'
+import {
+  defaultNamesOf,
+  isTopicDefault,
+  TOPIC_DEFAULTS,
+  type TopicDefaultName,
+} from '../settings/topic-default-settings.ts'
+import { topicDefaultsOf } from '../settings/topic-defaults.ts'
 import { type ConfigChange, checkDistinctNames, describeChanges } from './decide-alter-configs.ts'
+import { recordsForNewDefaults } from './decide-topic-defaults.ts'
 import {
   causeOf,
   type Decision,
@@ -28,11 +36,44 @@ export function decideAlterBrokerConfigs(
   const before = image.brokerConfigs.get(brokerId) ?? new Map<string, string>()
   const after = changedConfigs(before, request.changes)
   const detail = describeChanges(before, after, 'what counts without it')
-  if (detail === '' || request.validateOnly) return decisionOf(context, [])
+  if (detail === '') return decisionOf(context, [])
+  const defaults = request.changes
+    .map(({ name }) => name)
+    .filter(isTopicDefault)
+    .filter((name) => before.get(name) !== after.get(name))
+  for (const name of defaults) if (after.has(name)) checkDefaultTakesEffect(name, { brokerId, before, after })
+  const related =
+    defaults.length === 0
+      ? []
+      : recordsForNewDefaults(context, { ...topicDefaultsOf(image), 'all-brokers': after })
+  if (request.validateOnly) return decisionOf(context, [])
   const resource = brokerId === null ? 'all brokers' : `broker ${brokerId}`
   const cause = causeOf(context, 'configs-changed', `an operator changed for ${resource}: ${detail}`)
   const configs = toConfigList(after)
-  return decisionOf(context, [{ type: 'broker-configs-changed', brokerId, configs, cause }])
+  return decisionOf(context, [{ type: 'broker-configs-changed', brokerId, configs, cause }, ...related])
+}
+
+/** Refuses a default for one broker, and one that a setting with precedence would leave without effect. */
+function checkDefaultTakesEffect(
+  name: TopicDefaultName,
+  {
+    brokerId,
+    before,
+    after,
+  }: { readonly brokerId: NodeId | null; readonly before: ConfigMap; readonly after: ConfigMap },
+): void {
+  if (brokerId !== null)
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      `${name} cannot be set for one broker, because all replicas of a topic need the same value. Set it for all brokers: ` +
+        'use --all-brokers with vltava config alter, or --entity-default with kafka-configs.',
+    )
+  const winner = defaultNamesOf(TOPIC_DEFAULTS[name].target).find((known) => after.has(known))!
+  if (before.get(winner) === after.get(winner))
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      `${name} would have no effect, because ${winner} is set and takes precedence. Change ${winner}, or delete it.`,
+    )
 }
 
 /** Parses a config resource name as the id of a broker or controller; null means cluster-wide. */

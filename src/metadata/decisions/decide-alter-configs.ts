@@ -9,7 +9,7 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
 import { computeElr, type ElrState, minIsrOf } from '../eligible-replicas.ts'
-import type { Cause, MetadataRecord } from '../metadata-records.ts'
+import type { Cause } from '../metadata-records.ts'
 import {
   brokerEligibility,
   changePartition,
@@ -23,6 +23,7 @@ import {
   toConfigList,
   topicConfigOf,
 } from '../settings/topic-configs.ts'
+import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
 import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
 import {
   causeOf,
@@ -49,22 +50,18 @@ export function decideAlterTopicConfigs(
   request: AlterTopicConfigs,
 ): Decision<MetadataChangeResponse> {
   const topic = topicNamed(context.image, checkExistingTopicName(request.topic))
-  const configs = changedConfigs(topic.configs, request.changes)
-  if (topic.name === OFFSETS_TOPIC) checkOffsetsTopicConfigs(topic.configs, configs)
-  const detail = describeChanges(topic.configs, configs, 'the default')
-  const enabling = enableKafkaTopicsRecords(context, { configs })
+  const overrides = changedConfigs(topic.overrides, request.changes)
+  if (topic.name === OFFSETS_TOPIC) checkOffsetsTopicConfigs(topic.overrides, overrides)
+  const detail = describeChanges(topic.overrides, overrides, 'the default')
+  const enabling = enableKafkaTopicsRecords(context, { configs: overrides })
   if (detail === '' || request.validateOnly) return decisionOf(context, [])
   const cause = causeOf(context, 'configs-changed', `an operator changed ${detail}`)
-  const records: MetadataRecord[] = [
+  const configs = configResolver(topicDefaultsOf(context.image))({ name: topic.name, overrides })
+  return decisionOf(context, [
     ...enabling,
-    { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(configs), cause },
-  ]
-  const after = { ...topic, configs }
-  for (const partition of topic.partitions) {
-    const record = reconfigurePartition(context, { before: topic, after, partition, cause })
-    if (record !== null) records.push(record)
-  }
-  return decisionOf(context, records)
+    { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(overrides), cause },
+    ...reconfigurePartitions(context, { before: topic, after: { ...topic, overrides, configs }, cause }),
+  ])
 }
 
 /**
@@ -109,16 +106,26 @@ export function describeChanges(before: ConfigMap, after: ConfigMap, unset: stri
     .join(', ')
 }
 
-interface PartitionConfigChange {
+interface TopicConfigChange {
   readonly before: TopicImage
   readonly after: TopicImage
-  readonly partition: PartitionImage
   readonly cause: Cause
+}
+
+/** The partition changes that must be in the same batch as a change of the topic's configs. */
+export function reconfigurePartitions(
+  context: DecisionContext,
+  change: TopicConfigChange,
+): readonly PartitionChanged[] {
+  return change.before.partitions.flatMap(
+    (partition) => reconfigurePartition(context, change, partition) ?? [],
+  )
 }
 
 function reconfigurePartition(
   { image }: DecisionContext,
-  { before, after, partition, cause }: PartitionConfigChange,
+  { before, after, cause }: TopicConfigChange,
+  partition: PartitionImage,
 ): PartitionChanged | null {
   const minIsr = minIsrOf(after, partition)
   const minIsrChanged = minIsr !== minIsrOf(before, partition)

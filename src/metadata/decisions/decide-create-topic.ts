@@ -1,4 +1,5 @@
 // A new topic's random id and placement are stored in its records, so applying them is deterministic (RAFT-33).
+
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -17,18 +18,25 @@ import {
   toConfigList,
   topicConfigOf,
 } from '../settings/topic-configs.ts'
+import { builtInReplicationFactor } from '../settings/topic-default-settings.ts'
+import {
+  configResolver,
+  defaultReplicationFactor,
+  defaultsForTopic,
+  topicDefaultsOf,
+} from '../settings/topic-defaults.ts'
 import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 const TOPIC_ID_BYTES = 16
-export const REPLICATION_FACTOR_DEFAULT = 3
 
 export interface CreateTopic {
   readonly name: string
   readonly partitions: number
   /**
-   * Replicas per partition, excluding observers (asynchronous replicas). Null means 3, capped at the number of uncordoned brokers
-   * minus the observers. That number includes fenced brokers and, in a new cluster, those expected to register.
+   * Replicas per partition, excluding observers (asynchronous replicas). Null means default.replication.factor if it is set. Otherwise
+   * it means 3, capped at the number of uncordoned brokers minus the observers. That number includes fenced brokers and, in a new
+   * cluster, those expected to register.
    */
   readonly replicationFactor: number | null
   readonly configs: readonly ConfigEntry[]
@@ -74,8 +82,12 @@ export function createWithoutNameCheck(
   }
   const observersCount = request.observers ?? 0
   const configs = checkTopicConfigs(request.configs)
-  const replicationFactor =
-    assignments?.[0]?.length ?? checkedReplicationFactor(context, { ...request, observersCount })
+  const defaults = defaultsForTopic(topicDefaultsOf(image), name)
+  const wanted = {
+    replicationFactor: request.replicationFactor ?? defaultReplicationFactor(defaults),
+    observersCount,
+  }
+  const replicationFactor = assignments?.[0]?.length ?? checkedReplicationFactor(context, wanted)
   const replicasIncludingObservers = replicationFactor + observersCount
   const placed = assignments
     ? checkedAssignments(image, assignments, {
@@ -91,7 +103,7 @@ export function createWithoutNameCheck(
   checkReplicasPerBrokerLimit(context, placed)
   const topicId = newTopicId(image, random)
   const cause = causeOf(context, 'topic-created', `topic ${name} was created`)
-  const synced = topicConfigOf(configs).flushMessages === 1
+  const synced = topicConfigOf(configResolver(defaults)({ name, overrides: configs })).flushMessages === 1
   const records: MetadataRecord[] = [{ type: 'topic-created', topicId, name, configs: toConfigList(configs) }]
   for (const [partition, replicas] of placed.entries()) {
     records.push(
@@ -149,8 +161,7 @@ export function checkedReplicationFactor(
   }
   const brokers = [...image.brokers.values()].filter(mayTakeReplicas)
   const expected = brokers.length + (expectedBrokers.isNewCluster ? expectedBrokers.ids.length : 0)
-  const replicationFactor =
-    request.replicationFactor ?? Math.max(1, Math.min(REPLICATION_FACTOR_DEFAULT, expected - observersCount))
+  const replicationFactor = request.replicationFactor ?? builtInReplicationFactor(expected - observersCount)
   if (replicationFactor < 1 || replicationFactor > REPLICAS_MAX) {
     throw new VltavaError(
       'INVALID_REPLICATION_FACTOR',

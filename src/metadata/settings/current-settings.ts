@@ -1,9 +1,9 @@
 import type { NodeId } from '../../model/ids.ts'
+import { describeAllowedRange } from './allowed-range.ts'
 import {
   type ComponentSettings,
   DYNAMIC_SETTING_NAMES,
   type DynamicSettingName,
-  describeAllowedRange,
   type IntegerSettingName,
   isDynamicSetting,
   NODE_SETTINGS,
@@ -12,6 +12,8 @@ import {
   parseBoundedInteger,
   type TextSettingName,
 } from './node-settings.ts'
+import type { ConfigEntry } from './topic-configs.ts'
+import { isTopicDefault, TOPIC_DEFAULT_NAMES } from './topic-default-settings.ts'
 
 export interface StaticSettings {
   readonly integers: Readonly<Record<IntegerSettingName, number>>
@@ -78,6 +80,14 @@ export class CurrentSettings {
     return this.#dynamicOverrides.get(name)?.value ?? this.#staticSettings.integers[name]
   }
 
+  /** The topic defaults in this node's own configuration. They count only once the controller has adopted them. */
+  staticTopicDefaults(): readonly ConfigEntry[] {
+    return TOPIC_DEFAULT_NAMES.flatMap((name) => {
+      const value = this.#staticSettings.texts[name]
+      return typeof value === 'string' ? [{ name, value }] : []
+    })
+  }
+
   /** Returns one component's settings as getters for the current values. A copy of the object would miss later changes. */
   forComponent<Component extends string>(component: Component): ComponentSettings<Component> {
     const settings = {}
@@ -107,6 +117,7 @@ export class CurrentSettings {
     ] as const
     for (const { nodeId, source } of levels) {
       for (const [name, text] of brokerConfigs.get(nodeId) ?? []) {
+        if (isTopicDefault(name)) continue
         const row = isDynamicSetting(name) ? NODE_SETTINGS[name] : null
         const value = row === null ? null : parseBoundedInteger(row, text)
         if (value !== null) dynamicOverrides.set(name as DynamicSettingName, { value, source })

@@ -5,12 +5,20 @@
 import { VltavaError } from '../../model/errors.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { RACK_PATTERN } from '../../model/rack.ts'
+import { describeAllowedRange } from './allowed-range.ts'
 import { AUTHORIZER_SETTINGS } from './authorizer-settings.ts'
 import { CONNECTION_SETTINGS } from './connection-settings.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { LISTENER_SETTINGS } from './listener-settings.ts'
 import { LOGIN_SETTINGS } from './login-settings.ts'
 import { TLS_SETTINGS } from './tls-settings.ts'
+import {
+  checkedTopicDefault,
+  defaultNamesOf,
+  isTopicDefault,
+  TOPIC_DEFAULT_NODE_SETTINGS,
+  type TopicDefaultName,
+} from './topic-default-settings.ts'
 
 interface SettingBase {
   readonly doc: string
@@ -171,14 +179,15 @@ export const NODE_SETTINGS = {
     form: 'name',
     synonyms: { on: 'true', off: 'false' },
     pattern: { regex: /^(true|false)$/, meaning: 'true or false' },
-    doc: 'Whether a topic is created when a Kafka client requests it, with min(3, brokers) replicas. Native clients never create topics this way.',
+    doc: 'Whether a topic is created when a Kafka client requests it, with num.partitions and default.replication.factor. Native clients never create topics this way.',
     clusterWide: false,
   },
-  'num.partitions': readOnlySetting(
+  'num.partitions': dynamicSetting(
     'broker.defaultPartitions',
     { unit: 'count', fallback: 1, min: 1, max: PARTITIONS_PER_TOPIC_MAX },
     'The number of partitions of a topic that a Kafka client creates without giving a number.',
   ),
+  ...TOPIC_DEFAULT_NODE_SETTINGS,
   'broker.rack': {
     type: 'text',
     fallback: null,
@@ -516,10 +525,6 @@ export function isDynamicSetting(name: string): name is DynamicSettingName {
 
 type Bounds = Pick<IntegerSetting, 'min' | 'max'>
 
-export function describeAllowedRange({ unit, min, max }: Bounds & { readonly unit: string }): string {
-  return `a whole number ${unit === 'count' ? '' : `of ${unit} `}from ${min} to ${max}`
-}
-
 export function describeAllowedNodeValues(setting: NodeSetting): string {
   return setting.type === 'integer' ? describeAllowedRange(setting) : (setting.pattern?.meaning ?? 'text')
 }
@@ -530,7 +535,8 @@ export function parseBoundedInteger({ min, max }: Bounds, text: string): number 
 }
 
 /** Validates a dynamic config value and returns its canonical form. */
-export function checkedDynamicValue(name: DynamicSettingName, text: string): string {
+export function checkedDynamicValue(name: DynamicSettingName | TopicDefaultName, text: string): string {
+  if (isTopicDefault(name)) return checkedTopicDefault(name, text)
   const value = parseBoundedInteger(NODE_SETTINGS[name], text.trim())
   if (value !== null) return String(value)
   throw new VltavaError(
@@ -539,9 +545,15 @@ export function checkedDynamicValue(name: DynamicSettingName, text: string): str
   )
 }
 
-export function checkedDynamicName(name: string): DynamicSettingName {
-  if (isDynamicSetting(name)) return name
-  const known = `While nodes run, ${DYNAMIC_SETTING_NAMES.join(', ')} can be changed.`
+export function checkedDynamicName(name: string): DynamicSettingName | TopicDefaultName {
+  if (isDynamicSetting(name) || isTopicDefault(name)) return name
+  const [meant] = defaultNamesOf(name)
+  if (meant !== undefined)
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      `${name} belongs to a topic. The default for all topics is ${meant}.`,
+    )
+  const known = `While nodes run, ${DYNAMIC_SETTING_NAMES.join(', ')} and the topic defaults, such as log.retention.ms, can be changed.`
   throw new VltavaError(
     'INVALID_CONFIG',
     isNodeSetting(name)

@@ -2,7 +2,7 @@
 // topic gives up on the whole topic if one value is refused.
 import { unreachable } from '../../base/assert.ts'
 import { splitList } from '../../base/text-list.ts'
-import { describeAllowedRange } from './node-settings.ts'
+import { describeAllowedRange } from './allowed-range.ts'
 
 interface SettingBase {
   readonly doc: string
@@ -17,7 +17,7 @@ interface SettingBase {
 
 interface IntegerSetting extends SettingBase {
   readonly type: 'integer'
-  readonly unit: 'replicas' | 'bytes' | 'ms' | 'records' | 'count'
+  readonly unit: 'replicas' | 'bytes' | 'ms' | 'minutes' | 'hours' | 'records' | 'count'
   /** `min` and `max` are inclusive. */
   readonly min: number
   readonly max: number

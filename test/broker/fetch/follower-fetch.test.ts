@@ -26,7 +26,13 @@ function movingTo2(isr: readonly number[]): ClusterImage {
     ...{ elr: [], lastKnownElr: [], synced: true, droppedTails: [], observers: [] },
     reassignment: { original: [1], target: [2] },
   }
-  const topic = { topicId: TOPIC_ID, name: 't', configs: new Map(), partitions: [partition] }
+  const topic = {
+    topicId: TOPIC_ID,
+    name: 't',
+    overrides: new Map(),
+    configs: new Map(),
+    partitions: [partition],
+  }
   return { ...EMPTY_IMAGE, metadataOffset: 9, topics: new Map([[TOPIC_ID, topic]]) }
 }
 

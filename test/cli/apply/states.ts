@@ -28,6 +28,7 @@ export const EMPTY_CLUSTER: ActualState = {
   topics: [],
   mayHideTopics: false,
   brokerSettings: new Map(),
+  fallbackTopicDefaults: new Map(),
   acls: [],
   quotas: [],
   users: new Set(),

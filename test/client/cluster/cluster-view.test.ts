@@ -83,7 +83,7 @@ describe('cluster view', () => {
             [1, 0],
             [null, 3],
           ]),
-          configs: [{ name: 'max.message.bytes', value: '500', configured: null }],
+          configs: [{ name: 'max.message.bytes', value: '500', configured: null, isInherited: false }],
         },
       ]),
       7,
@@ -96,7 +96,8 @@ describe('cluster view', () => {
   })
 
   it.each([undefined, 'many', '-1', '0', '1.5'])('max.message.bytes %j: the default', (value) => {
-    const configs = value === undefined ? [] : [{ name: 'max.message.bytes', value, configured: null }]
+    const configs =
+      value === undefined ? [] : [{ name: 'max.message.bytes', value, configured: null, isInherited: false }]
     apply(answerOf(5, [{ ...topicOf([[1, 0]]), configs }]))
     expect(view.topic('orders')!.maxMessageBytes).toBe(1_048_588)
   })

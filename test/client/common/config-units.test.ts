@@ -3,10 +3,16 @@ import { isQuantityUnit } from '../../../src/base/units.ts'
 import { configUnit, withPlainNumbers } from '../../../src/client/common/config-units.ts'
 import { NODE_SETTINGS } from '../../../src/metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../../src/metadata/settings/topic-configs.ts'
+import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/metadata/settings/topic-default-settings.ts'
 
 describe('units in configs', () => {
   it('every topic config and node setting: its name gives the unit that its table has', () => {
-    const rows = [...Object.entries(TOPIC_SETTINGS), ...Object.entries(NODE_SETTINGS)]
+    const rows = [
+      ...Object.entries(TOPIC_SETTINGS),
+      ...Object.entries(NODE_SETTINGS).map(
+        ([name, row]) => [name, isTopicDefault(name) ? TOPIC_DEFAULTS[name].setting : row] as const,
+      ),
+    ]
     expect(rows.map(([name]) => [name, configUnit(name)])).toEqual(
       rows.map(([name, row]) => [name, 'unit' in row && isQuantityUnit(row.unit) ? row.unit : null]),
     )

@@ -1,16 +1,18 @@
 // Holds the chart's table of broker settings, against which it checks the value `config`, to the broker's own table.
+
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { DURATION_FORMS, SIZE_FORMS } from '../../../src/base/units.ts'
 import {
-  type IntegerSetting,
   NODE_SETTINGS,
   type NodeSetting,
   type TextSetting,
 } from '../../../src/metadata/settings/node-settings.ts'
+import { allowedValues, type TopicSetting } from '../../../src/metadata/settings/topic-config-values.ts'
+import { isTopicDefault, TOPIC_DEFAULTS } from '../../../src/metadata/settings/topic-default-settings.ts'
 import { expectGeneratedPage } from '../../docs/documents.ts'
-import { readableRange } from '../../docs/readable-values.ts'
+import { readableRange, type Unit } from '../../docs/readable-values.ts'
 
 const HEADER = `# The broker settings, for the checks of the value \`config\`. This file is generated:
 # UPDATE_DOCS=1 npx vitest run test/deploy/helm/settings.test.ts
@@ -30,10 +32,24 @@ const DECIDED_BY_CHART: readonly (readonly [RegExp, string])[] = [
 
 const DURATION = { pattern: '^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$', forms: DURATION_FORMS }
 const SIZE = { pattern: '^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$', forms: SIZE_FORMS }
-const QUANTITIES = { ms: DURATION, s: DURATION, minutes: DURATION, bytes: SIZE, percent: null, count: null }
+const QUANTITIES: Partial<Record<Unit, typeof SIZE>> = {
+  ms: DURATION,
+  s: DURATION,
+  minutes: DURATION,
+  hours: DURATION,
+  bytes: SIZE,
+}
 
-function integerRule({ min, max, unit }: IntegerSetting): object {
-  const quantity = QUANTITIES[unit]
+function integerRule({
+  min,
+  max,
+  unit,
+}: {
+  readonly min: number
+  readonly max: number
+  readonly unit: Unit
+}): object {
+  const quantity = QUANTITIES[unit] ?? null
   const range = readableRange({ min, max, unit })
   return {
     min,
@@ -51,9 +67,17 @@ function textRule({ pattern, form, synonyms = {}, isList }: TextSetting): object
   return { pattern: `${form === 'name' ? '(?i)' : ''}${forms.join('|')}`, allowed: pattern.meaning }
 }
 
+function topicDefaultRule(setting: TopicSetting): object {
+  if (setting.type === 'integer') return integerRule(setting)
+  const pattern =
+    setting.type === 'choice' ? `(?i)^(${setting.values.join('|')})$` : '^(0?[.][0-9]+|0|1([.]0+)?)$'
+  return { pattern, allowed: allowedValues(setting) }
+}
+
 function rule(name: string, setting: NodeSetting): object {
   const instead = DECIDED_BY_CHART.find(([names]) => names.test(name))?.[1]
   if (instead !== undefined) return { instead }
+  if (isTopicDefault(name) && !('isList' in setting)) return topicDefaultRule(TOPIC_DEFAULTS[name].setting)
   return setting.type === 'integer' ? integerRule(setting) : textRule(setting)
 }
 

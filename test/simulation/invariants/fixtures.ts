@@ -274,6 +274,7 @@ export function clusterImage(change: ImageChange = {}): ClusterImage {
         {
           topicId: TOPIC_ID,
           name: 'orders',
+          overrides: new Map(),
           configs: new Map(Object.entries(change.configs ?? { 'min.insync.replicas': '2' })),
           partitions: [partition],
         },
@@ -282,6 +283,7 @@ export function clusterImage(change: ImageChange = {}): ClusterImage {
     topicIds: new Map([['orders', TOPIC_ID]]),
     deletedTopics: new Map(),
     brokerConfigs: new Map(),
+    staticTopicDefaults: new Map(),
     groupConfigs: new Map(),
     users: new Map(),
     acls: new Map(),

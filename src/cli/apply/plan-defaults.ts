@@ -1,0 +1,74 @@
+// What a change of the cluster-wide topic defaults means for the records of existing topics.
+import {
+  configResolver,
+  type ResolveConfigs,
+  type TopicDefaults,
+} from '../../metadata/settings/topic-defaults.ts'
+import { plural } from '../terminal/output.ts'
+import { type ActualState, type Configs, isUnreadable } from './actual-state.ts'
+import type { Change, Plan, ValueChange } from './changes.ts'
+import { recordLossWarnings } from './record-loss.ts'
+
+/** The cluster's defaults once the changes of broker settings among `changes` are made. */
+export function defaultsAfter(actual: ActualState, changes: readonly Change[]): TopicDefaults {
+  const now = isUnreadable(actual.brokerSettings) ? new Map<string, string>() : actual.brokerSettings
+  const settings = changes.flatMap((change) =>
+    change.action === 'alter-broker-settings' ? change.configs : [],
+  )
+  return { 'all-brokers': withChanges(now, settings), node: actual.fallbackTopicDefaults }
+}
+
+/** Adds the losses to the plan's change of broker settings. The changes of topics must be planned already. */
+export function checkNewDefaults(plan: Plan, actual: ActualState): void {
+  const change = plan.changes[0]
+  if (change?.action !== 'alter-broker-settings') return
+  const resolverAfter = (configs: readonly ValueChange[]): ResolveConfigs =>
+    configResolver(defaultsAfter(actual, [{ ...change, configs }]))
+  const [resolveOld, resolveNew] = [resolverAfter([]), resolverAfter(change.configs)]
+  const resolveUnpruned = resolverAfter(change.configs.filter(({ to }) => to !== null))
+  const topicChanges = new Map(
+    plan.changes.flatMap((one) =>
+      one.action === 'alter-configs' ? [[one.topic, one.configs] as const] : [],
+    ),
+  )
+  const topicsByWarning = new Map<string, string[]>()
+  const pruned: string[] = []
+  const endangered: string[] = []
+  for (const { name, configs: overrides } of actual.topics) {
+    // Broker settings change first, so each topic briefly has the new defaults with its old overrides.
+    const between = resolveNew({ name, overrides })
+    const warnings = recordLossWarnings(resolveOld({ name, overrides }), between)
+    if (warnings.length === 0) continue
+    const final = resolveNew({ name, overrides: withChanges(overrides, topicChanges.get(name) ?? []) })
+    if (recordLossWarnings(final, between).some((warning) => warnings.includes(warning)))
+      endangered.push(name)
+    if (recordLossWarnings(resolveUnpruned({ name, overrides }), between).length > 0) pruned.push(name)
+    for (const warning of warnings) {
+      const topics = topicsByWarning.get(warning) ?? []
+      topics.push(name)
+      topicsByWarning.set(warning, topics)
+    }
+  }
+  if (endangered.length > 0)
+    plan.problems.push({
+      line: null,
+      message: `The new defaults could delete records of ${topicsText(endangered)} before the configs in the file protect them. Run the command with --only topics first.`,
+    })
+  const warnings = [...topicsByWarning].map(([warning, topics]) => `In ${topicsText(topics)}: ${warning}`)
+  plan.changes[0] = { ...change, warnings, ...(pruned.length > 0 && { prunesRecordsOf: pruned }) }
+}
+
+function topicsText(topics: readonly string[]): string {
+  return topics.length === 1
+    ? `topic ${topics[0]}`
+    : `${plural(topics.length, 'topic')}, such as ${topics[0]}`
+}
+
+function withChanges(configs: Configs, changes: readonly ValueChange[]): Configs {
+  const changed = new Map(configs)
+  for (const { name, to } of changes) {
+    if (to === null) changed.delete(name)
+    else changed.set(name, to)
+  }
+  return changed
+}

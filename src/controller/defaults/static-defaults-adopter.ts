@@ -1,0 +1,71 @@
+// Collects the topic defaults that brokers report from their configurations, and writes those they agree on to the metadata.
+import type { Log } from '../../base/log.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import {
+  decideStaticTopicDefaults,
+  type StaticDefaultsReport,
+} from '../../metadata/decisions/decide-topic-defaults.ts'
+import type { Decision, DecisionContext } from '../../metadata/decisions/decision.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { MetadataOffset, NodeId } from '../../model/ids.ts'
+import type { RequestOf } from '../../protocol/api.ts'
+import type { brokerHeartbeat } from '../../protocol/broker-lifecycle.ts'
+
+interface AdopterOptions {
+  readonly controller: {
+    readonly image: ClusterImage
+    readonly activeTerm: number | null
+    run<Response>(decide: (context: DecisionContext) => Decision<Response>): Promise<Response>
+  }
+  readonly log: Log
+}
+
+export class StaticDefaultsAdopter {
+  readonly #options: AdopterOptions
+  readonly #reports = new Map<NodeId, StaticDefaultsReport>()
+  /** Finding that a change is too large takes long, so it is tried again only after the metadata has changed. */
+  #tooLargeAtOffset: MetadataOffset | null = null
+  #loggedProblem = ''
+
+  constructor(options: AdopterOptions) {
+    this.#options = options
+  }
+
+  /** Proposes any change synchronously. Returns null if there is nothing to decide. */
+  onHeartbeat(
+    brokerId: NodeId,
+    { brokerEpoch, topicDefaults }: RequestOf<typeof brokerHeartbeat>,
+  ): Promise<void> | null {
+    const { image, activeTerm } = this.#options.controller
+    if (activeTerm === null || brokerEpoch < (this.#reports.get(brokerId)?.brokerEpoch ?? -1)) return null
+    this.#reports.set(brokerId, { brokerEpoch, configs: topicDefaults ?? [] })
+    if (topicDefaults === null && image.staticTopicDefaults.size === 0) return null
+    return image.metadataOffset === this.#tooLargeAtOffset ? null : this.#adopt()
+  }
+
+  async #adopt(): Promise<void> {
+    const { controller } = this.#options
+    const { metadataOffset } = controller.image
+    try {
+      const disagreements = await controller.run((context) =>
+        decideStaticTopicDefaults(context, this.#reports),
+      )
+      this.#logProblem(
+        disagreements.length === 0
+          ? ''
+          : `${disagreements.join('; ')}. The previous value applies until all brokers run with the same one.`,
+      )
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+      const isTooLarge = thrown.code === 'INVALID_CONFIG' || thrown.code === 'INVALID_REQUEST'
+      if (isTooLarge) this.#tooLargeAtOffset = metadataOffset
+      if (isTooLarge || thrown.code === 'UNSUPPORTED_VERSION') this.#logProblem(thrown.message)
+    }
+  }
+
+  #logProblem(reason: string): void {
+    if (reason !== '' && reason !== this.#loggedProblem)
+      this.#options.log.warn('topic-defaults-pending', { reason })
+    this.#loggedProblem = reason
+  }
+}
