@@ -124,7 +124,7 @@ export function checkedTopicDefault(name: TopicDefaultName, value: string): stri
   )
 }
 
-interface NodeSettingRow {
+export interface NodeSettingRow {
   readonly type: 'text'
   readonly fallback: null
   readonly isList?: true
