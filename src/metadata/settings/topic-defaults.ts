@@ -1,5 +1,5 @@
 // Resolves the cluster-wide topic defaults. They come from the metadata alone, never from a node's own configuration, so that all
-// nodes agree on the configs of a topic (ADR 52).
+// nodes agree on the configs of a topic (ADR 53).
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ConfigMap } from './topic-configs.ts'
