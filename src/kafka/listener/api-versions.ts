@@ -11,9 +11,8 @@ const CLIENT_SOFTWARE_PATTERN = /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i
 
 export function addApiVersionsHandler(
   dispatch: Dispatcher,
-  broker: Pick<BrokerServices, 'nodeId' | 'image' | 'guard'>,
+  broker: Pick<BrokerServices, 'nodeId' | 'image'>,
 ): void {
-  const saslApis = broker.guard.authenticator.mode === 'off' ? [] : SASL_APIS
   dispatch.handle(apiVersionsApi, ({ request, version }) => {
     const { clientSoftwareName, clientSoftwareVersion, clusterId, nodeId } = request
     const isValidSoftware =
@@ -26,7 +25,7 @@ export function addApiVersionsHandler(
     return isWrongBroker
       ? { errorCode: KAFKA_ERRORS.REBOOTSTRAP_REQUIRED }
       : {
-          apiKeys: [...dispatch.apis, ...saslApis].sort((a, b) => a.key - b.key).map(versionRange),
+          apiKeys: [...dispatch.apis, ...SASL_APIS].sort((a, b) => a.key - b.key).map(versionRange),
           ...featureFields(broker.image.metadataOffset),
         }
   })

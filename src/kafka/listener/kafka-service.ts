@@ -85,10 +85,7 @@ export class KafkaService {
       onAddressesGiven: (given) => this.#addressAdvisor.onAddressesGiven(client, given),
       onReject,
     })
-    const isAnonymous = broker.services.guard.authenticator.mode === 'off' && !connection.tls?.subject
-    const entryPoint = isAnonymous
-      ? this.#dispatcher
-      : new SaslAuthenticator(broker.services, connection, this.#dispatcher)
+    const entryPoint = new SaslAuthenticator(broker.services, connection, this.#dispatcher)
     connection.start()
     if (limits.add(connection, ip) !== null) stream.close()
   }

@@ -13,6 +13,7 @@ import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { Dispatcher } from './dispatch.ts'
 import type { KafkaConnection } from './kafka-connection.ts'
 
+/** Advertised even with login=off. Otherwise a client with credentials sends them without a handshake, and cannot be told why it is refused. */
 export const SASL_APIS = [saslHandshakeApi, saslAuthenticateApi] as const
 
 type Broker = Pick<BrokerServices, 'guard' | 'environment'>
@@ -95,8 +96,9 @@ export class SaslAuthenticator {
       return { mechanisms }
     }
     this.#closeAfterResponse(this.#session.reject(mechanism, problem))
+    const takesLogin = isExpected && authenticator.mode !== 'off'
     return {
-      errorCode: isExpected ? KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM : KAFKA_ERRORS.ILLEGAL_SASL_STATE,
+      errorCode: takesLogin ? KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM : KAFKA_ERRORS.ILLEGAL_SASL_STATE,
       mechanisms,
     }
   }

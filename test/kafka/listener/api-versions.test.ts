@@ -62,7 +62,7 @@ const nodes = new Nodes()
 let served: Received<typeof apiVersionsApi>['apiKeys']
 
 beforeAll(async () => {
-  const kafka = await KafkaSocket.open((await nodes.start({ login: 'optional' })).kafka!)
+  const kafka = await KafkaSocket.open((await nodes.start()).kafka!)
   served = (await kafka.call(apiVersionsApi, 0, {})).apiKeys
 })
 afterAll(() => nodes.stop())

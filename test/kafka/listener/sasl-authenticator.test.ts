@@ -126,6 +126,16 @@ describe('SASL at the Kafka listener', () => {
     })
   })
 
+  it('a handshake with login=off -> 34 and the end, and the log names the setting', async () => {
+    const socket = await KafkaSocket.open((await nodes.start()).kafka!)
+    expect(await socket.call(saslHandshakeApi, 1, { mechanism: 'SCRAM-SHA-256' })).toEqual({
+      errorCode: 34,
+      mechanisms: [],
+    })
+    await socket.closed
+    expect(nodes.log.named('login-refused').at(-1)!.fields['reason']).toContain('login=off')
+  })
+
   it('SEC-01: a large request before the login -> the end at its size', async () => {
     const socket = await KafkaSocket.open(address)
     socket.socket.write(Uint8Array.of(0, 2, 0, 0))
