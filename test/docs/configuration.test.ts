@@ -42,7 +42,11 @@ function changeOf(name: NodeSettingName, row: NodeSetting): string {
 }
 
 function defaultOfTopic(row: TopicSetting): string {
-  return row.type === 'integer' ? readableValue(row.default, row.unit) : code(row.default)
+  if (row.default === '') return 'empty'
+  // In a compression level or a config of tiered storage, a negative number does not mean "no limit".
+  const isQuantity =
+    row.type === 'integer' && (row.default >= 0 || (row.unit !== 'count' && row.inert === undefined))
+  return isQuantity ? readableValue(row.default, row.unit) : code(row.default)
 }
 
 const producer = resolveProducerOptions({})
@@ -72,6 +76,12 @@ const DIFFERENCES: readonly Difference[] = [
     ours: ofTopic('flush.messages'),
     kafka: 'none',
     reason: 'No acknowledged record is lost if all brokers lose power.',
+  },
+  {
+    name: 'message.timestamp.after.max.ms',
+    ours: ofTopic('message.timestamp.after.max.ms'),
+    kafka: '1 hour',
+    reason: 'A producer whose clock is ahead can still write.',
   },
   {
     name: 'broker.session.timeout.ms',
@@ -175,18 +185,21 @@ describe('docs/reference/configuration.md', () => {
     expectGenerated({ path, name: 'node-settings', body })
   })
 
-  it('the settings of a topic: as in the code', () => {
-    const rows = (Object.entries(TOPIC_SETTINGS) as [string, TopicSetting][]).map(([name, row]) => [
-      code(name),
-      defaultOfTopic(row),
-      row.type === 'integer' ? readableRange(row) : allowedValues(row),
-      row.doc,
-    ])
-    expectGenerated({
-      path,
-      name: 'topic-settings',
-      body: table(['Config', 'Default', 'Allowed', 'Meaning'], rows),
-    })
+  it.each([
+    ['topic-settings', undefined],
+    ['topic-hints', 'hint'],
+    ['topic-missing-features', 'missing-feature'],
+  ])('the configs of a topic, section %s: as in the code', (section, inert) => {
+    const rows = (Object.entries(TOPIC_SETTINGS) as [string, TopicSetting][])
+      .filter(([, row]) => row.inert === inert)
+      .map(([name, row]) => [
+        code(name),
+        defaultOfTopic(row),
+        row.type === 'integer' && row.unit !== 'count' ? readableRange(row) : allowedValues(row),
+        row.doc,
+      ])
+    const meaning = inert === undefined ? 'Meaning' : 'Why it has no effect'
+    expectGenerated({ path, name: section, body: table(['Config', 'Default', 'Allowed', meaning], rows) })
   })
 
   it('the configs of a group: as in the code', () => {

@@ -287,9 +287,7 @@ function requireCompressedFit(batch: ProducerBatch, maxBytes: number): void {
   throw new VltavaError(
     'RECORD_TOO_LARGE',
     `The record makes a batch of ${batch.sizeBytes} bytes, ${compressedBytes} after compression; at most ${maxBytes} bytes are ` +
-      (maxBytes < BATCH_ABSOLUTE_MAX_BYTES
-        ? 'allowed. Make the record smaller, or raise max.message.bytes of the topic and maxRequestBytes of the producer.'
-        : 'allowed, however high max.message.bytes is. Make the record smaller.'),
+      'allowed. Make the record smaller, or raise max.message.bytes of the topic and maxRequestBytes of the producer.',
   )
 }
 

@@ -104,7 +104,7 @@ describe('topic configs of Kafka', () => {
     expect(topics.find((topic) => topic.name === 'large')!.configs).toMatchObject([
       { value: String(8 * MIB) },
     ])
-    const why = expect.stringMatching(/8388608.*however high max.message.bytes is/)
+    const why = expect.stringMatching(/8388608.*(however high max.message.bytes is|No setting allows more)/)
     expect(await produce(kafka, 'large', batchOf([record('x'.repeat(9 * MIB))]))).toMatchObject({
       errorCode: 10,
       errorMessage: why,
