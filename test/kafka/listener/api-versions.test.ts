@@ -53,6 +53,7 @@ const KAFKA_RANGES: Readonly<Record<string, string>> = {
   DescribeProducers: '0-0',
   ConsumerGroupHeartbeat: '0-1',
   ConsumerGroupDescribe: '0-1',
+  ListConfigResources: '0-1',
   DescribeTopicPartitions: '0-0',
 }
 /** Later versions are advertised only together with transactions. */
