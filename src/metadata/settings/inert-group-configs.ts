@@ -51,7 +51,7 @@ const SHARE_GROUP_VALUES: Values = {
     type: 'text',
     default: 'latest',
     pattern: {
-      regex: /^(earliest|latest|by_duration:P(?!$)(\d+D)?(T(?!$)(\d+H)?(\d+M)?(\d+([.,]\d{0,9})?S)?)?)$/i,
+      regex: /^(earliest|latest|by_duration:P(?!$)(\d+D)?(T(?!$)(\d+H)?(\d+M)?(\d+([.,]\d{0,9})?S)?)?)$/,
       meaning: '"earliest", "latest", or "by_duration:" with an ISO 8601 duration such as PT1H',
     },
   },
