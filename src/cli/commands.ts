@@ -84,6 +84,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./apply/export.ts')).addExportCommand,
   },
   {
+    usage: 'migrate',
+    summary: 'move from Apache Kafka with MirrorMaker 2: plan the copy, verify it, and switch',
+    load: async () => (await import('./migrate/migrate.ts')).addMigrateCommands,
+  },
+  {
     usage: 'explain <topic/partition>',
     summary: "show every change of a partition's leader and ISR, with its time and its cause",
     load: async () => (await import('./explain.ts')).addExplainCommand,

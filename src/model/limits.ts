@@ -280,6 +280,18 @@ export const MAX_MESSAGE_BYTES_DEFAULT = 1_048_588
 export const COMPACTION_KEY_MAX_BYTES = 64 * 1024
 /** The CLI's profiles file: enough for thousands of profiles, and most commands read all of it. */
 export const PROFILES_FILE_MAX_BYTES = 1024 * 1024
+/** A response to `vltava migrate`, and a batch in it after decompression. It must stay below a TLS alert read as a size. */
+export const MIGRATE_RESPONSE_MAX_BYTES = 256 * 1024 * 1024
+/** Array elements in such a response: the metadata of half a million partitions. */
+export const MIGRATE_RESPONSE_ELEMENTS_MAX = 2 ** 22
+/** Partitions that `vltava migrate verify` compares at once. Each may reach one of the next two limits. */
+export const MIGRATE_PARTITIONS_AT_ONCE_MAX = 4
+/** How far back in a partition a duplicate is recognised, at 8 bytes a record. MirrorMaker repeats about 5 s after a crash. */
+export const MIGRATE_DUPLICATE_WINDOW_RECORDS = 2 ** 22
+/** Keys of a compacted partition in memory, at about 300 bytes for each side. More keys take more passes. */
+export const MIGRATE_KEYS_PER_PASS_MAX = 2 ** 18
+/** Topics, partitions or groups that are printed for one finding. */
+export const MIGRATE_NAMES_SHOWN_MAX = 10
 
 assert(
   FETCH_RESPONSE_MAX_BYTES + HEADER_MAX_BYTES <= MESSAGE_MAX_BYTES,

@@ -101,6 +101,15 @@ const EXEMPTIONS: readonly Exemption[] = [
     reason: 'they make the certificates of a local cluster',
   },
   {
+    paths: [
+      'src/cli/kafka-client/endpoint.ts',
+      'src/cli/kafka-client/sasl-login.ts',
+      'src/cli/migrate/record-digests.ts',
+    ],
+    names: ['crypto'],
+    reason: 'a migration converts a private key for Java, makes SCRAM nonces and hashes records',
+  },
+  {
     paths: ['src/client/browser.ts', 'src/client/reader.ts'],
     names: ['WebSocket'],
     reason: 'the entries for browsers bind what the page offers, as the entry for Node binds the adapters',

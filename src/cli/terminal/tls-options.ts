@@ -9,6 +9,9 @@ import { envVar, type Terminal, wallMs } from './terminal.ts'
 
 export const DEFAULT_DATA_DIR = './.vltava'
 
+/** The client's TLS config as commands build it, from PEM files. */
+type PemTls = { readonly [Part in keyof ClientTls]?: string | undefined }
+
 export interface TlsOptions {
   readonly ca?: string | undefined
   readonly tlsCert?: string | undefined
@@ -39,7 +42,7 @@ export async function resolveTls(
   options: TlsOptions,
   terminal: Terminal,
   bootstrap: string,
-): Promise<ClientTls | undefined> {
+): Promise<PemTls | undefined> {
   const paths = {
     ca: options.ca ?? envVar(terminal, 'VLTAVA_CA') ?? localCaFileForBootstrap(bootstrap, DEFAULT_DATA_DIR),
     cert: options.tlsCert ?? envVar(terminal, 'VLTAVA_TLS_CERT') ?? null,
@@ -50,10 +53,13 @@ export async function resolveTls(
   return Object.values(paths).every((path) => path === null) ? undefined : await readClientTls(paths)
 }
 
-export async function readClientTls({ ca, cert, key }: TlsFiles['paths']): Promise<ClientTls> {
+export async function readClientTls(
+  { ca, cert, key }: TlsFiles['paths'],
+  names: TlsFiles['names'] = { ca: '--ca', cert: '--tls-cert', key: '--tls-key' },
+): Promise<PemTls> {
   const files: TlsFiles = {
     paths: { ca: ca && expandHome(ca), cert: cert && expandHome(cert), key: key && expandHome(key) },
-    names: { ca: '--ca', cert: '--tls-cert', key: '--tls-key' },
+    names,
     code: 'INVALID_ARGUMENT',
   }
   // Imported lazily, so that commands without TLS start faster.

@@ -81,10 +81,18 @@ export function decodeResponse<Api extends KafkaApi>(
   api: Api,
   version: number,
   frame: Uint8Array,
+  maxElements?: number,
 ): { readonly correlationId: number; readonly response: Decoded<Api['response']> } {
   const header = new Decoder(frame, 0, api.name, version, hasFlexibleResponseHeader(api, version))
   const { correlationId } = header.read(RESPONSE_HEADER)
-  const body = new Decoder(frame, header.position, api.name, version, version >= api.flexibleFrom)
+  const body = new Decoder(
+    frame,
+    header.position,
+    api.name,
+    version,
+    version >= api.flexibleFrom,
+    maxElements,
+  )
   return { correlationId, response: body.read(api.response) }
 }
 

@@ -1,0 +1,173 @@
+// Compares a compacted partition by the latest record of each key, because the two sides compact at different times.
+import { MIGRATE_KEYS_PER_PASS_MAX } from '../../model/limits.ts'
+import { plural } from '../terminal/output.ts'
+import {
+  type Comparison,
+  EMPTY_TALLY,
+  extendHash,
+  isExpired,
+  type PartitionPair,
+  type RecordDigest,
+  shortHash,
+  type Tally,
+} from './comparison.ts'
+
+/** The keys whose hash leaves this remainder. */
+interface Shard {
+  readonly modulus: number
+  readonly remainder: number
+}
+
+type LatestByKey = Map<string, RecordDigest>
+
+/** Summarises the latest records of a set of keys. */
+interface KeyRange {
+  count: number
+  minOffset: number
+  maxOffset: number
+  newestMs: number
+}
+
+/** A partition with more than `keysMax` keys is read several times, each time for a part of its keys. */
+export async function compareByKey(
+  pair: PartitionPair,
+  keysMax = MIGRATE_KEYS_PER_PASS_MAX,
+): Promise<Comparison> {
+  const totals = new KeyTotals(pair)
+  const shards: Shard[] = [{ modulus: 1, remainder: 0 }]
+  for (let shard = shards.pop(); shard !== undefined; shard = shards.pop()) {
+    const source = await readLatest(pair, 'source', shard, keysMax, totals)
+    const target =
+      typeof source === 'number' ? source : await readLatest(pair, 'target', shard, keysMax, totals)
+    if (typeof target === 'number') {
+      const { modulus, remainder } = shard
+      for (let i = 0; i < target; i++)
+        shards.push({ modulus: modulus * target, remainder: remainder + i * modulus })
+    } else totals.add(source as LatestByKey, target)
+  }
+  return totals.result()
+}
+
+const SPLIT_PARTS_MAX = 16
+
+/** If the shard has too many keys, returns the number of parts to split it into. */
+async function readLatest(
+  pair: PartitionPair,
+  side: 'source' | 'target',
+  { modulus, remainder }: Shard,
+  keysMax: number,
+  totals: KeyTotals,
+): Promise<LatestByKey | number> {
+  const log = pair[side]
+  const latest: LatestByKey = new Map()
+  for await (const chunk of log.read(log.startOffset))
+    for (const record of chunk) {
+      totals.locateCommitted(side, record)
+      if (shortHash(record.keyDigest) % modulus !== remainder) continue
+      if (latest.set(record.keyDigest, record).size <= keysMax) continue
+      const shareRead = (record.offset + 1 - log.startOffset) / (log.endOffset - log.startOffset)
+      return Math.min(SPLIT_PARTS_MAX, Math.floor(1.25 / shareRead) + 1)
+    }
+  return latest
+}
+
+class KeyTotals {
+  readonly #pair: PartitionPair
+  readonly #tally: { -readonly [Field in keyof Tally]: number } = { ...EMPTY_TALLY }
+  readonly #changed = emptyRange()
+  readonly #onlyOnSource = emptyRange()
+  readonly #onlyOnTarget = emptyRange()
+  readonly #matchedOnSource = emptyRange()
+  #firstMatchOnTarget = Infinity
+  #matchedBytes = 0
+  readonly #translations: Map<number, number | null>
+  /** The committed offsets whose first unread record has not been seen, in descending order. */
+  readonly #upcoming: number[]
+  readonly #committedByFirstUnread = new Map<string, number[]>()
+
+  constructor(pair: PartitionPair) {
+    this.#pair = pair
+    this.#translations = new Map(pair.committedOffsets.map((offset) => [offset, pair.target.endOffset]))
+    this.#upcoming = [...this.#translations.keys()].sort((a, b) => b - a)
+  }
+
+  /** A group resumes at its first unread record if the target still has it, even if a later record has the same key. */
+  locateCommitted(side: 'source' | 'target', { offset, digest }: RecordDigest): void {
+    const waiting = this.#committedByFirstUnread
+    if (side === 'target') for (const committed of waiting.get(digest) ?? []) this.#limit(committed, offset)
+    else
+      while ((this.#upcoming.at(-1) ?? Infinity) <= offset)
+        waiting.set(digest, [...(waiting.get(digest) ?? []), this.#upcoming.pop()!])
+  }
+
+  add(source: LatestByKey, target: LatestByKey): void {
+    const tally = this.#tally
+    for (const [key, record] of source) {
+      const copy = target.get(key)
+      const isSame = copy?.digest === record.digest
+      for (const committed of this.#translations.keys())
+        if (committed <= record.offset) this.#limit(committed, isSame ? copy.offset : null)
+      if (isSame) {
+        note(this.#matchedOnSource, record)
+        this.#firstMatchOnTarget = Math.min(this.#firstMatchOnTarget, copy.offset)
+        this.#matchedBytes += record.sizeBytes
+        if (!record.isTombstone) tally.matched++
+      } else if (copy === undefined) {
+        if (!record.isTombstone) note(this.#onlyOnSource, record)
+      } else if (!(record.isTombstone && copy.isTombstone)) note(this.#changed, record)
+      if (record.isTombstone) continue
+      tally.sourceRecords++
+      tally.sourceHash = extendHash(tally.sourceHash, record.digest, 1)
+    }
+    for (const [key, record] of target) {
+      if (record.isTombstone) continue
+      if (!source.has(key)) note(this.#onlyOnTarget, record)
+      tally.targetRecords++
+      tally.targetHash = extendHash(tally.targetHash, record.digest, 1)
+    }
+  }
+
+  result(): Comparison {
+    const pair = this.#pair
+    const [onSource, onTarget, matched] = [this.#onlyOnSource, this.#onlyOnTarget, this.#matchedOnSource]
+    // With "compact,delete", either side may have deleted whole old segments that the other still has.
+    const isTargetTrimmed =
+      pair.target.startOffset > 0 &&
+      onSource.maxOffset < matched.minOffset &&
+      isExpired(pair, onSource.newestMs, this.#matchedBytes)
+    const isSourceTrimmed =
+      pair.retention !== null && pair.source.startOffset > 0 && onTarget.maxOffset < this.#firstMatchOnTarget
+    const trimmed = (isTargetTrimmed ? onSource.count : 0) + (isSourceTrimmed ? onTarget.count : 0)
+    const stale = this.#changed.count + (isTargetTrimmed ? 0 : onSource.count)
+    const staleFrom = Math.min(this.#changed.minOffset, isTargetTrimmed ? Infinity : onSource.minOffset)
+    const foreign = isSourceTrimmed ? 0 : onTarget.count
+    const base = { ...this.#tally, trimmed, translations: this.#translations }
+    if (stale > 0) {
+      const detail = `the target lacks the latest record of ${plural(stale, 'key')}, from offset ${staleFrom} of the source`
+      // MirrorMaker copies in order, so it has passed these records if a later one has arrived.
+      return { ...base, status: staleFrom > matched.maxOffset ? 'behind' : 'different', detail }
+    }
+    if (foreign === 0) return { ...base, status: 'equal', detail: '' }
+    const detail = `the source lacks ${plural(foreign, 'key')} of the target, the first at offset ${onTarget.minOffset} there`
+    return { ...base, status: 'different', detail }
+  }
+
+  #limit(committed: number, targetOffset: number | null): void {
+    const current = this.#translations.get(committed)!
+    this.#translations.set(
+      committed,
+      current === null || targetOffset === null ? null : Math.min(current, targetOffset),
+    )
+  }
+}
+
+function emptyRange(): KeyRange {
+  return { count: 0, minOffset: Infinity, maxOffset: -1, newestMs: -1 }
+}
+
+function note(keys: KeyRange, { offset, timestampMs }: RecordDigest): void {
+  keys.count++
+  keys.minOffset = Math.min(keys.minOffset, offset)
+  keys.maxOffset = Math.max(keys.maxOffset, offset)
+  keys.newestMs = Math.max(keys.newestMs, timestampMs)
+}

@@ -1,0 +1,307 @@
+// Compares a partition record by record. The copy is equal if the source's records are a subsequence of the target's, and each
+// other record of the target repeats an earlier one (MirrorMaker restarted) or precedes them all (the source's retention).
+import { MIGRATE_DUPLICATE_WINDOW_RECORDS } from '../../model/limits.ts'
+import { plural } from '../terminal/output.ts'
+import {
+  type Comparison,
+  EMPTY_TALLY,
+  extendHash,
+  isExpired,
+  type LogReader,
+  type PartitionPair,
+  type RecordDigest,
+  shortHash,
+  type Tally,
+} from './comparison.ts'
+
+/** The state after a match, from which a later comparison of the same, longer logs can continue. */
+interface Checkpoint extends Tally {
+  readonly sourceOffset: number
+  readonly targetOffset: number
+  readonly lastDigest: string | null
+}
+
+export interface OrderedComparison extends Comparison {
+  /** In ascending order: one before each committed offset, and the last match. */
+  readonly checkpoints: readonly Checkpoint[]
+  /** The translations that more records cannot change. */
+  readonly settled: ReadonlyMap<number, number | null>
+}
+
+export interface OrderOptions {
+  /** A result for the same logs with the same start offsets, so that only new records are read. */
+  readonly previous?: OrderedComparison | undefined
+  /** On the way back, the source holds the duplicates of the first copy below this offset. */
+  readonly sourceDuplicatesBefore?: number | undefined
+  readonly windowRecords?: number
+}
+
+export async function compareInOrder(
+  pair: PartitionPair,
+  options: OrderOptions = {},
+): Promise<OrderedComparison> {
+  const resumed = await resume(pair, options)
+  // A duplicate of a record before the checkpoint looks like a foreign record, so only a full read can find a difference.
+  if (resumed !== null && resumed.status !== 'different') return resumed
+  const fromStart = (): Promise<OrderedComparison> => new Matcher(pair, options).run()
+  if (pair.target.startOffset === 0) return await fromStart()
+
+  const fromTargetStart = (): Promise<OrderedComparison> => new Matcher(pair, options).runFromTargetStart()
+  const sourceFirst = await new Cursor(pair.source, pair.source.startOffset).next()
+  const targetFirst = await new Cursor(pair.target, pair.target.startOffset).next()
+  // Timestamps need not ascend, so they only suggest which side reaches back further.
+  const isSourceOlder = (sourceFirst?.timestampMs ?? Infinity) < (targetFirst?.timestampMs ?? Infinity)
+  const first = await (isSourceOlder ? fromTargetStart() : fromStart())
+  if (first.status === 'equal' || (first.status === 'behind' && first.matched > 0)) return first
+  const second = await (isSourceOlder ? fromStart() : fromTargetStart())
+  return second.status === 'equal' || (first.matched === 0 && (second.matched > 0 || isSourceOlder))
+    ? second
+    : first
+}
+
+async function resume(pair: PartitionPair, options: OrderOptions): Promise<OrderedComparison | null> {
+  const { previous } = options
+  if (previous === undefined || previous.status === 'different') return null
+  const lowest = Math.min(...pair.committedOffsets.filter((offset) => !previous.settled.has(offset)))
+  const at = previous.checkpoints.findLastIndex(({ sourceOffset }) => sourceOffset <= lowest)
+  const checkpoint = previous.checkpoints[at]
+  if (checkpoint === undefined) return null
+  if (checkpoint.sourceOffset > pair.source.endOffset || checkpoint.targetOffset > pair.target.endOffset)
+    return null
+  const settled = new Map([...previous.settled].filter(([offset]) => pair.committedOffsets.includes(offset)))
+  const result = await new Matcher(pair, options, checkpoint, settled).run()
+  // Each group needs only the last checkpoint before its offset.
+  const all = [...previous.checkpoints.slice(0, at + 1), ...result.checkpoints]
+  const needed = [...pair.committedOffsets, Infinity].map((offset) =>
+    all.findLast((one) => one.sourceOffset <= offset),
+  )
+  return { ...result, checkpoints: all.filter((one) => needed.includes(one)) }
+}
+
+class Matcher {
+  readonly #pair: PartitionPair
+  readonly #sourceDuplicatesBefore: number
+  readonly #seen: RecentDigests
+  readonly #source: Cursor
+  readonly #target: Cursor
+  readonly #state: { -readonly [Field in keyof Checkpoint]: Checkpoint[Field] }
+  readonly #settled: Map<number, number | null>
+  /** The committed offsets that the source's cursor has not reached, in descending order. */
+  readonly #upcoming: number[]
+  readonly #checkpoints: Checkpoint[] = []
+  #lastMatch: Checkpoint | null = null
+  #lastTargetDigest: string | null
+  #firstTimestampMs: number | null = null
+  #matchedBytes = 0
+
+  constructor(
+    pair: PartitionPair,
+    options: OrderOptions,
+    from?: Checkpoint,
+    settled = new Map<number, number | null>(),
+  ) {
+    const { source, target } = pair
+    this.#pair = pair
+    this.#sourceDuplicatesBefore = options.sourceDuplicatesBefore ?? 0
+    this.#seen = new RecentDigests(options.windowRecords ?? MIGRATE_DUPLICATE_WINDOW_RECORDS)
+    this.#state = from
+      ? { ...from }
+      : {
+          ...EMPTY_TALLY,
+          sourceOffset: source.startOffset,
+          targetOffset: target.startOffset,
+          lastDigest: null,
+        }
+    this.#source = new Cursor(source, this.#state.sourceOffset)
+    this.#target = new Cursor(target, this.#state.targetOffset)
+    this.#lastTargetDigest = this.#state.lastDigest
+    this.#settled = settled
+    this.#upcoming = [...new Set(pair.committedOffsets)]
+      .filter((one) => !settled.has(one))
+      .sort((a, b) => b - a)
+  }
+
+  /** For a target whose retention is ahead: skips the source's records before the target's first one. They must have expired. */
+  async runFromTargetStart(): Promise<OrderedComparison> {
+    const first = await this.#target.peek()
+    let newestMs = -1
+    for (let record = await this.#source.peek(); record !== null && record.digest !== first?.digest; ) {
+      newestMs = Math.max(newestMs, record.timestampMs)
+      this.#seen.add(record.digest)
+      this.#translate(record, null)
+      this.#state.sourceRecords++
+      this.#state.trimmed++
+      await this.#source.next()
+      record = await this.#source.peek()
+    }
+    const skipped = this.#state.trimmed
+    if (first !== null && (await this.#source.peek()) === null)
+      return await this.#finish('different', "the source lacks the target's first record")
+    const result = await this.run()
+    if (skipped === 0 || result.status === 'different' || isExpired(this.#pair, newestMs, this.#matchedBytes))
+      return result
+    const detail = `the target lacks the oldest ${plural(skipped, 'record')}, which the source still retains`
+    // While the copy is behind, more bytes may yet put these records beyond retention.bytes.
+    const status = result.status === 'behind' || first === null ? 'behind' : 'different'
+    return { ...result, status, detail, checkpoints: [] }
+  }
+
+  async run(): Promise<OrderedComparison> {
+    const state = this.#state
+    let source = await this.#source.peek()
+    let target = await this.#target.peek()
+    for (; ; source = await this.#source.peek(), target = await this.#target.peek()) {
+      if (source !== null && source.digest === target?.digest) {
+        this.#match(source, target)
+        this.#source.skip()
+        this.#target.skip()
+      } else if (source !== null && source.offset < this.#sourceDuplicatesBefore && this.#isRepeat(source)) {
+        state.sourceRecords++
+        state.duplicates++
+        this.#source.skip()
+      } else if (target !== null && this.#skipExtra(target)) this.#target.skip()
+      else break
+    }
+    if (target !== null) {
+      const expected =
+        source === null ? 'is not on the source' : `differs from offset ${source.offset} of the source`
+      return await this.#finish(
+        'different',
+        `the record at offset ${target.offset} of the target ${expected}`,
+      )
+    }
+    if (source !== null)
+      return await this.#finish('behind', `the copy has not reached offset ${source.offset} of the source`)
+    if (state.matched > 0 && this.#lastTargetDigest !== state.lastDigest)
+      return await this.#finish('behind', 'MirrorMaker is still repeating records after a restart')
+    return await this.#finish('equal', '')
+  }
+
+  #isRepeat(record: RecordDigest): boolean {
+    return this.#state.matched > 0 && this.#seen.has(record.digest)
+  }
+
+  #match(source: RecordDigest, target: RecordDigest): void {
+    const state = this.#state
+    if ((this.#upcoming.at(-1) ?? Infinity) <= source.offset && this.#lastMatch !== null)
+      this.#checkpoints.push(this.#lastMatch)
+    this.#translate(source, target.offset)
+    if (state.matched === 0) this.#firstTimestampMs = source.timestampMs
+    else if (this.#firstTimestampMs !== source.timestampMs) this.#firstTimestampMs = null
+    state.matched++
+    state.sourceRecords++
+    state.targetRecords++
+    state.sourceHash = extendHash(state.sourceHash, source.digest, 31)
+    state.targetHash = extendHash(state.targetHash, target.digest, 31)
+    state.sourceOffset = source.offset + 1
+    state.targetOffset = target.offset + 1
+    state.lastDigest = source.digest
+    this.#lastMatch = { ...state }
+    this.#lastTargetDigest = target.digest
+    this.#matchedBytes += source.sizeBytes
+    this.#seen.add(source.digest)
+  }
+
+  /** `record` is the first one that the groups at or before its offset have not read. */
+  #translate(record: RecordDigest, targetOffset: number | null): void {
+    while ((this.#upcoming.at(-1) ?? Infinity) <= record.offset)
+      this.#settled.set(this.#upcoming.pop()!, targetOffset)
+  }
+
+  /** Returns false if the target's record is neither older than the source's first one nor a duplicate. */
+  #skipExtra(record: RecordDigest): boolean {
+    const state = this.#state
+    // Records of one millisecond can be identical, so the first matches may have come too early.
+    const isAtHead = state.matched === 0 || record.timestampMs === this.#firstTimestampMs
+    if (this.#isRepeat(record)) state.duplicates++
+    else if (isAtHead && this.#pair.source.startOffset > 0) {
+      state.trimmed++
+      this.#seen.add(record.digest)
+    } else return false
+    state.targetRecords++
+    this.#lastTargetDigest = record.digest
+    return true
+  }
+
+  /** Counts and hashes what is left of both logs. */
+  async #finish(status: Comparison['status'], detail: string): Promise<OrderedComparison> {
+    const state = this.#state
+    let hasGap = false
+    for (let record = await this.#source.next(); record !== null; record = await this.#source.next()) {
+      state.sourceRecords++
+      state.sourceHash = extendHash(state.sourceHash, record.digest, 31)
+      // The target's records were taken for older ones, but the source has them too.
+      hasGap ||= status === 'behind' && state.matched === 0 && record.digest === this.#lastTargetDigest
+    }
+    for (let record = await this.#target.next(); record !== null; record = await this.#target.next()) {
+      state.targetRecords++
+      state.targetHash = extendHash(state.targetHash, record.digest, 31)
+    }
+    const atEnd = this.#upcoming.map((offset) => [offset, this.#pair.target.endOffset] as const)
+    return {
+      ...state,
+      ...(hasGap
+        ? { status: 'different', detail: "the target lacks the source's first record" }
+        : { status, detail }),
+      translations: new Map([...this.#settled, ...atEnd]),
+      settled: this.#settled,
+      checkpoints: this.#lastMatch === null ? [] : [...this.#checkpoints, this.#lastMatch],
+    }
+  }
+}
+
+class Cursor {
+  readonly #chunks: AsyncIterator<readonly RecordDigest[]>
+  #chunk: readonly RecordDigest[] = []
+  #index = 0
+
+  constructor(log: LogReader, from: number) {
+    this.#chunks = log.read(from)[Symbol.asyncIterator]()
+  }
+
+  /** null at the end of the log. */
+  async peek(): Promise<RecordDigest | null> {
+    while (this.#index >= this.#chunk.length) {
+      const next = await this.#chunks.next()
+      if (next.done === true) return null
+      this.#chunk = next.value
+      this.#index = 0
+    }
+    return this.#chunk[this.#index]!
+  }
+
+  /** Moves past the record that `peek` returned. */
+  skip(): void {
+    this.#index++
+  }
+
+  async next(): Promise<RecordDigest | null> {
+    const record = await this.peek()
+    this.skip()
+    return record
+  }
+}
+
+/** A ring of short hashes. Duplicates come in runs, so a search starts where the previous one ended, and is usually over at once. */
+class RecentDigests {
+  readonly #capacity: number
+  readonly #ring: number[] = []
+  #addedCount = 0
+  #searchFrom = 0
+
+  constructor(capacity: number) {
+    this.#capacity = capacity
+  }
+
+  add(digest: string): void {
+    this.#ring[this.#addedCount++ % this.#capacity] = shortHash(digest)
+  }
+
+  has(digest: string): boolean {
+    const hash = shortHash(digest)
+    let at = this.#ring.indexOf(hash, this.#searchFrom)
+    if (at < 0) at = this.#ring.lastIndexOf(hash, this.#searchFrom)
+    if (at >= 0) this.#searchFrom = at
+    return at >= 0
+  }
+}

@@ -1,0 +1,68 @@
+import type { Command } from 'commander'
+import { examples } from '../terminal/help-text.ts'
+import type { RunAction, Terminal } from '../terminal/terminal.ts'
+import { collectRepeatedOption } from '../terminal/text-options.ts'
+import { DEFAULT_DIRECTORY } from './migration-files.ts'
+import { type PlanOptions, runPlan } from './plan.ts'
+import { withSideOptions } from './sides.ts'
+import { runSwitch, type SwitchOptions } from './switch.ts'
+import { runVerify, type VerifyOptions } from './verify.ts'
+
+export function addMigrateCommands(migrate: Command, terminal: Terminal, run: RunAction): void {
+  addSubcommand(
+    migrate,
+    'plan',
+    "show what carries over from a Kafka cluster; with --apply, create the topics and MirrorMaker 2's properties",
+  )
+    .option('--apply', 'create the missing topics, and write the properties into --dir')
+    .option('--acls', 'copy the ACLs too')
+    .addHelpText(
+      'after',
+      examples(
+        'vltava migrate plan --from kafka-1:9092',
+        'vltava migrate plan --from-config client.properties --topics "orders,shop.*" --apply --acls',
+      ),
+    )
+    .action((options: PlanOptions) => run(() => runPlan(options, terminal)))
+
+  withVerifyOptions(
+    addSubcommand(
+      migrate,
+      'verify',
+      'compare the records and committed offsets of both clusters; exit with 0 if it is safe to switch, 3 if not yet, 1 if they differ',
+    ),
+  )
+    .addHelpText('after', examples('vltava migrate verify --from kafka-1:9092 --wait 10m'))
+    .action((options: VerifyOptions) => run(() => runVerify(options, terminal)))
+
+  withVerifyOptions(
+    addSubcommand(
+      migrate,
+      'switch',
+      "verify, then commit the groups' exact offsets, set the topics' final configs and prepare the way back",
+    ),
+  )
+    .option('--no-way-back', 'do not prepare the copy back to Kafka, which writes to one topic there')
+    .addHelpText('after', examples('vltava migrate switch --from kafka-1:9092 --wait 10m'))
+    .action((options: SwitchOptions) => run(() => runSwitch(options, terminal)))
+}
+
+function addSubcommand(migrate: Command, name: string, description: string): Command {
+  return withSideOptions(migrate.command(name).description(description))
+    .option(
+      '--topics <names>',
+      'only these topics, comma-separated; * matches any text (default: all)',
+      collectRepeatedOption,
+    )
+    .option('--exclude-topics <names>', 'leave out these topics', collectRepeatedOption)
+    .option('--exclude-groups <names>', 'leave out these consumer groups', collectRepeatedOption)
+    .option('--dir <directory>', 'the directory for the files of this migration', DEFAULT_DIRECTORY)
+    .option('--json', 'print the result as JSON')
+}
+
+function withVerifyOptions(command: Command): Command {
+  return command
+    .option('--wait <time>', 'follow both clusters for up to this long, until it is safe')
+    .option('--quiet-period <time>', 'how long the source must be without writes and commits', '5s')
+    .option('--back', 'for the way back: treat Vltava as the source and Kafka as the target')
+}

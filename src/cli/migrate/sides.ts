@@ -1,0 +1,217 @@
+// Connects to the two clusters. Vltava is reached through its Kafka listener too, as MirrorMaker will reach it.
+import type { Command } from 'commander'
+import { formatKafkaAddress } from '../../model/kafka-address.ts'
+import { parseServerUrl } from '../../net/server-address.ts'
+import {
+  type Endpoint,
+  type EndpointNames,
+  resolveEndpoint,
+  SASL_MECHANISMS,
+} from '../kafka-client/endpoint.ts'
+import { KafkaCluster } from '../kafka-client/kafka-cluster.ts'
+import {
+  bootstrapOption,
+  type CommonOptions,
+  resolveTarget,
+  withClient,
+  withConnectionOptions,
+} from '../terminal/client-options.ts'
+import { resolveAuth } from '../terminal/login-options.ts'
+import { applyProfile } from '../terminal/profile-choice.ts'
+import { expandHome, readPassword, readToken } from '../terminal/secret-file.ts'
+import { envVar, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { readClientTls, resolveTls } from '../terminal/tls-options.ts'
+
+export interface SideOptions extends CommonOptions {
+  readonly from?: string
+  readonly fromConfig?: string
+  readonly fromTls?: boolean
+  readonly fromCa?: string
+  readonly fromCert?: string
+  readonly fromKey?: string
+  readonly fromUser?: string
+  readonly fromPasswordFile?: string
+  readonly fromSaslMechanism?: string
+  readonly fromTokenFile?: string
+  readonly to?: string
+  readonly toConfig?: string
+  /** Swaps the sides. */
+  readonly back?: boolean
+}
+
+export interface Side {
+  readonly alias: 'kafka' | 'vltava'
+  readonly cluster: KafkaCluster
+}
+
+export interface Sides {
+  readonly source: Side
+  readonly target: Side
+}
+
+export const KAFKA_NAMES: EndpointNames = {
+  cluster: 'Kafka',
+  bootstrap: '--from',
+  config: '--from-config',
+  ca: '--from-ca',
+  cert: '--from-cert',
+  user: '--from-user',
+  tokenFile: '--from-token-file',
+}
+const VLTAVA_NAMES: EndpointNames = {
+  cluster: 'Vltava',
+  bootstrap: '--to',
+  config: '--to-config',
+  ca: '--ca',
+  cert: '--tls-cert',
+  user: '--user',
+  tokenFile: '--token-file',
+}
+
+export function withSideOptions(command: Command): Command {
+  command
+    .option('--from <servers>', "Kafka's bootstrap servers, as host:port, comma-separated")
+    .option(
+      '--from-config <file>',
+      "a Java client.properties with Kafka's TLS and SASL settings; the other options override it",
+    )
+    .option('--from-tls', "use TLS for Kafka, and trust the system's CAs")
+    .option('--from-ca <file>', 'use TLS for Kafka, and trust the CA in this PEM file')
+    .option('--from-cert <file>', 'a PEM file with the client certificate for Kafka')
+    .option('--from-key <file>', 'a PEM file with the private key of that certificate')
+    .option('--from-user <name>', 'authenticate to Kafka as this user')
+    .option('--from-password-file <file>', 'a file with the password of that user')
+    .option('--from-sasl-mechanism <name>', `one of ${SASL_MECHANISMS.join(', ')} (default: SCRAM-SHA-256)`)
+    .option('--from-token-file <file>', 'authenticate to Kafka with the OAUTHBEARER token in this file')
+    .option(
+      '--to <servers>',
+      "Vltava's Kafka listeners, as host:port (default: those that the brokers of --bootstrap have)",
+    )
+    .option(
+      '--to-config <file>',
+      'a Java client.properties for those listeners; the connection options override it',
+    )
+  return withConnectionOptions(command)
+}
+
+export async function withSides<T>(
+  options: SideOptions,
+  terminal: Terminal,
+  task: (sides: Sides) => Promise<T>,
+): Promise<T> {
+  const endpoints = {
+    kafka: await kafkaEndpoint(options, terminal),
+    vltava: await vltavaEndpoint(options, terminal),
+  }
+  const kafka: Side = { alias: 'kafka', cluster: new KafkaCluster(endpoints.kafka, terminal.interrupted) }
+  const vltava: Side = { alias: 'vltava', cluster: new KafkaCluster(endpoints.vltava, terminal.interrupted) }
+  try {
+    await kafka.cluster.refresh()
+    await vltava.cluster.refresh()
+    if (kafka.cluster.metadata.clusterId === vltava.cluster.metadata.clusterId)
+      throw new UsageError(
+        '--from names the same cluster as the target; give the address of the Kafka cluster',
+      )
+    return await task(
+      options.back === true ? { source: vltava, target: kafka } : { source: kafka, target: vltava },
+    )
+  } finally {
+    kafka.cluster.close()
+    vltava.cluster.close()
+  }
+}
+
+async function kafkaEndpoint(options: SideOptions, terminal: Terminal): Promise<Endpoint> {
+  const {
+    fromUser: user,
+    fromPasswordFile,
+    fromTokenFile,
+    fromCa: ca = null,
+    fromCert: cert = null,
+    fromKey: key = null,
+  } = options
+  if ((user === undefined) !== (fromPasswordFile === undefined))
+    throw new UsageError('--from-user and --from-password-file belong together; give both')
+  if (user !== undefined && fromTokenFile !== undefined)
+    throw new UsageError('--from-user and --from-token-file are two ways to authenticate; give one')
+  const hasTls = options.fromTls === true || (ca ?? cert ?? key) !== null
+  const tlsNames = { ca: '--from-ca', cert: '--from-cert', key: '--from-key' }
+  const passwordFile = { path: expandHome(fromPasswordFile ?? ''), source: '--from-password-file' }
+  const tokenFile = { path: expandHome(fromTokenFile ?? ''), source: '--from-token-file' }
+  return resolveEndpoint(
+    {
+      bootstrap: options.from,
+      configFile: options.fromConfig,
+      tls: hasTls ? await readClientTls({ ca, cert, key }, tlsNames) : undefined,
+      mechanism: options.fromSaslMechanism,
+      login: user === undefined ? undefined : { user, password: await readPassword(passwordFile, terminal) },
+      token:
+        fromTokenFile === undefined
+          ? undefined
+          : { path: tokenFile.path, read: () => readToken(tokenFile, terminal) },
+    },
+    KAFKA_NAMES,
+  )
+}
+
+async function vltavaEndpoint(flags: SideOptions, terminal: Terminal): Promise<Endpoint> {
+  const isNamed = (flags.to ?? flags.toConfig) !== undefined
+  // A profile's credentials go to another address only if the command line asks for both.
+  const { bootstrap, chosen } =
+    isNamed && flags.profile === undefined
+      ? { bootstrap: bootstrapOption(flags) ?? '-', chosen: null }
+      : resolveTarget(flags, terminal)
+  const { options, env } =
+    chosen === null ? { options: flags, env: terminal.env } : applyProfile(chosen, flags, terminal)
+  if (options.clusterSecretFile !== undefined)
+    throw new UsageError(
+      "Vltava's Kafka listener does not accept the cluster secret; give --user with --password-file",
+    )
+  const tls =
+    (await resolveTls(options, { ...terminal, env }, bootstrap)) ??
+    (/^wss:/i.test(bootstrap) ? {} : undefined)
+  const auth = await resolveAuth(options, { ...terminal, env })
+  const tokenPath = expandHome(options.tokenFile ?? envVar({ env }, 'VLTAVA_TOKEN_FILE') ?? '')
+  const credentials =
+    auth === null || 'user' in auth
+      ? { login: auth ?? undefined, mechanism: auth?.mechanism }
+      : {
+          token: {
+            path: tokenPath,
+            read: async () => (typeof auth.token === 'string' ? auth.token : await auth.token()),
+          },
+        }
+  const addresses = isNamed ? flags.to : await findKafkaListeners(flags, terminal)
+  return resolveEndpoint(
+    { bootstrap: addresses, configFile: flags.toConfig, tls, ...credentials },
+    VLTAVA_NAMES,
+  )
+}
+
+/** The native protocol does not list the Kafka listeners, so they are derived from the brokers' settings. */
+function findKafkaListeners(options: SideOptions, terminal: Terminal): Promise<string> {
+  return withClient(
+    options,
+    terminal,
+    async ({ admin }) => {
+      const { brokers, reachableBrokers } = await admin.describeCluster()
+      const addresses: string[] = []
+      for (const { brokerId, url } of brokers.filter(
+        (one) => reachableBrokers?.includes(one.brokerId) ?? true,
+      )) {
+        const settings = new Map(
+          (await admin.brokers.describeConfigs(brokerId)).map(({ name, value }) => [name, value]),
+        )
+        const port =
+          Number(settings.get('kafka.advertised.port')) || Number(settings.get('kafka.listener.port'))
+        const host = settings.get('kafka.advertised.host') || parseServerUrl(url).host
+        if (port > 0) addresses.push(formatKafkaAddress({ host, port }))
+      }
+      if (addresses.length > 0) return addresses.join(',')
+      throw new UsageError(
+        'no broker of the target has a fixed kafka.listener.port; name its Kafka listeners with --to',
+      )
+    },
+    { warnsOfStaleMetadata: false },
+  )
+}

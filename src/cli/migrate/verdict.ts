@@ -1,0 +1,205 @@
+// Decides whether it is safe to switch, from the comparisons and from snapshots before and after them.
+import type { CommittedOffset } from '../kafka-client/group-admin.ts'
+import { partitionName, type TopicPartition } from '../kafka-client/partition-logs.ts'
+import type { Comparison } from './comparison.ts'
+import { type Finding, Findings } from './findings.ts'
+import { isSkippedByMirrorMaker } from './selection.ts'
+import { type GroupState, partitionsOf, type Snapshot } from './snapshot.ts'
+import { cleanupPolicies, formatConfigs, weakerRetention } from './topic-configs.ts'
+
+export interface OffsetVerdict extends CommittedOffset {
+  readonly group: string
+  /** The committed offset on the target, if there is one. */
+  readonly targetOffset: number | null
+  /** The offset on the target at which the group would neither skip nor repeat; null if there is none, or it is unknown. */
+  readonly exactOffset: number | null
+  readonly status: 'exact' | 'rereads' | 'skips' | 'missing' | 'unknown'
+}
+
+export interface Verdict {
+  readonly partitions: readonly (TopicPartition & Comparison)[]
+  readonly offsets: readonly OffsetVerdict[]
+  /** Empty if it is safe to switch. */
+  readonly problems: readonly Finding[]
+}
+
+const PROBLEMS = {
+  'topic-missing':
+    'These topics are not on the target. Run "vltava migrate plan --apply" again, and restart MirrorMaker.',
+  'partition-count': 'These topics have more partitions on the target, so keys would move.',
+  'config-conflict':
+    'The target would delete records that the source keeps. Set these configs on the target.',
+  'records-differ': 'The records of these partitions differ.',
+  'name-not-mirrored':
+    'MirrorMaker does not copy topics with these names. Refill them, or leave them out with --exclude-topics.',
+  'unread-records-lost':
+    'The target has deleted records that these groups have not read. Let them read on, on the source.',
+  'copy-behind':
+    'The copy of these partitions is incomplete. Check that MirrorMaker runs, and look for errors in its log.',
+  'not-compared': 'These partitions could not be compared.',
+  'source-written': 'These partitions are still being written on the source. Stop their producers.',
+  'open-transaction': 'These partitions have an open transaction on the source.',
+  'target-changed': 'These partitions changed on the target during the comparison.',
+  'topics-changed': 'These topics were created, deleted or altered during the comparison.',
+  'group-active': 'These groups are still consuming on the source. Stop their consumers.',
+  'group-active-on-target':
+    'These groups already have members on the target. Stop them, or leave them out with --exclude-groups.',
+  'offset-missing':
+    'These committed offsets are not on the target. Wait for MirrorMaker, or let "vltava migrate switch" commit them.',
+  'offset-skips':
+    'These groups would skip records on the target. "vltava migrate switch" corrects their offsets.',
+} as const
+
+type Problem = keyof typeof PROBLEMS
+type AddProblem = (code: Problem, subject: string) => void
+
+/** Waiting does not solve these. */
+const PERMANENT: readonly string[] = [
+  'topic-missing',
+  'partition-count',
+  'config-conflict',
+  'records-differ',
+  'name-not-mirrored',
+] satisfies Problem[]
+
+export function isPermanent({ code }: Finding): boolean {
+  return PERMANENT.includes(code)
+}
+
+export function isSolvedBySwitch({ code }: Finding): boolean {
+  return code === 'offset-missing' || code === 'offset-skips'
+}
+
+/** `comparisons` are by `partitionName`, and cover the logs of `before`. */
+export function judge(
+  before: Snapshot,
+  comparisons: ReadonlyMap<string, Comparison>,
+  after: Snapshot,
+): Verdict {
+  const findings = new Findings()
+  const add: AddProblem = (code, subject) => findings.add(code, PROBLEMS[code], subject)
+  judgeTopics(before, after, add)
+  const partitions = partitionsOf(before.source.topics.values()).flatMap((partition) => {
+    const comparison = comparisons.get(partitionName(partition))
+    judgePartition(partition, comparison, { before, after }, add)
+    return comparison === undefined ? [] : [{ ...partition, ...comparison }]
+  })
+  const offsets = [...after.source.groups].flatMap(([group, state]) => {
+    const earlier = before.source.groups.get(group)
+    if (state.offsets.length === 0) return []
+    if (state.isActive || earlier?.isActive || offsetsKey(earlier) !== offsetsKey(state))
+      add('group-active', group)
+    else if (after.target.groups.get(group)?.isActive) add('group-active-on-target', group)
+    else return judgeOffsets(group, after, comparisons, add)
+    return []
+  })
+  const order = Object.keys(PROBLEMS)
+  return {
+    partitions,
+    offsets,
+    problems: findings.list.toSorted((a, b) => order.indexOf(a.code) - order.indexOf(b.code)),
+  }
+}
+
+function judgeTopics(before: Snapshot, after: Snapshot, add: AddProblem): void {
+  for (const name of new Set([...before.source.topics.keys(), ...after.source.topics.keys()])) {
+    const [source, target] = [after.source.topics.get(name), after.target.topics.get(name)]
+    if (source === undefined || topicKey(before, name) !== topicKey(after, name)) add('topics-changed', name)
+    else if (target === undefined) {
+      // MirrorMaker leaves this empty topic on its target, even with heartbeats turned off.
+      const isLeftOver =
+        name === 'heartbeats' &&
+        source.leaders.length === 1 &&
+        after.source.logs.get(`${name}/0`)?.highWatermark === 0
+      if (!isLeftOver) add('topic-missing', name)
+    } else {
+      if (target.leaders.length > source.leaders.length) add('partition-count', name)
+      const needed = formatConfigs(weakerRetention(source.configs, target.configs))
+      if (needed !== '') add('config-conflict', `${name}: ${needed}`)
+    }
+  }
+}
+
+/** Changes if a topic is recreated, or altered so that a comparison of its records is void. */
+export function topicKey(snapshot: Snapshot, name: string): string {
+  const topics = [snapshot.source.topics.get(name), snapshot.target.topics.get(name)]
+  const configs = ['cleanup.policy', 'retention.ms', 'retention.bytes', 'message.timestamp.type']
+  return JSON.stringify(
+    topics.map(
+      (topic) =>
+        topic && [topic.id, topic.leaders.length, configs.map((key) => topic.configs.get(key)?.value)],
+    ),
+  )
+}
+
+function judgePartition(
+  partition: TopicPartition,
+  comparison: Comparison | undefined,
+  { before, after }: { readonly before: Snapshot; readonly after: Snapshot },
+  add: AddProblem,
+): void {
+  const name = partitionName(partition)
+  const [source, target] = [before.source.logs.get(name)!, before.target.logs.get(name)]
+  const [sourceAfter, targetAfter] = [after.source.logs.get(name), after.target.logs.get(name)]
+  const isWritten = source.highWatermark !== sourceAfter?.highWatermark
+  const hasTargetChanged =
+    target?.highWatermark !== targetAfter?.highWatermark || target?.startOffset !== targetAfter?.startOffset
+  if (isWritten) add('source-written', name)
+  else if (source.endOffset < source.highWatermark) add('open-transaction', name)
+  else if (hasTargetChanged) add('target-changed', name)
+  if (comparison === undefined) {
+    if (before.target.topics.has(partition.topic))
+      add('copy-behind', `${name}: the target lacks the partition`)
+    return
+  }
+  const subject = `${name}: ${comparison.detail}`
+  // Compaction during the read can fake a difference, but only in a log that is being written.
+  const isCompacted = cleanupPolicies(before.source.topics.get(partition.topic)!.configs).includes('compact')
+  const isCertain = !(isCompacted && (isWritten || hasTargetChanged))
+  if (comparison.status === 'equal') return
+  if (comparison.status === 'unknown') add('not-compared', subject)
+  else if (isSkippedByMirrorMaker(partition.topic)) add('name-not-mirrored', name)
+  else if (comparison.status === 'different' && isCertain) add('records-differ', subject)
+  else if (!isWritten) add('copy-behind', subject)
+}
+
+function offsetsKey(group: GroupState | undefined): string {
+  return (group?.offsets ?? [])
+    .map((committed) => `${partitionName(committed)}@${committed.offset}`)
+    .sort()
+    .join()
+}
+
+function judgeOffsets(
+  group: string,
+  { source, target }: Snapshot,
+  comparisons: ReadonlyMap<string, Comparison>,
+  add: AddProblem,
+): OffsetVerdict[] {
+  const onTarget = new Map(target.groups.get(group)?.offsets.map((one) => [partitionName(one), one.offset]))
+  return source.groups.get(group)!.offsets.flatMap((committed): OffsetVerdict[] => {
+    const name = partitionName(committed)
+    // An offset can outlive its partition if the topic was recreated.
+    if (!source.logs.has(name)) return []
+    const comparison = comparisons.get(name)
+    const targetOffset = onTarget.get(name) ?? null
+    const exactOffset =
+      comparison?.status === 'equal' ? (comparison.translations.get(committed.offset) ?? null) : null
+    const verdict = { group, ...committed, targetOffset, exactOffset }
+    const subject = `${group}: ${name}`
+    if (exactOffset === null) {
+      if (comparison?.status === 'equal') add('unread-records-lost', subject)
+      return [{ ...verdict, status: 'unknown' }]
+    }
+    const { startOffset, endOffset } = target.logs.get(name) ?? { startOffset: 0, endOffset: 0 }
+    // An offset before the log counts as none: auto.offset.reset then decides, which by default skips to the end.
+    if (targetOffset === null || targetOffset < startOffset) {
+      if (endOffset > 0) add('offset-missing', subject)
+      return [{ ...verdict, status: 'missing' }]
+    }
+    if (targetOffset <= exactOffset)
+      return [{ ...verdict, status: targetOffset === exactOffset ? 'exact' : 'rereads' }]
+    add('offset-skips', `${subject} is at ${targetOffset} instead of ${exactOffset}`)
+    return [{ ...verdict, status: 'skips' }]
+  })
+}
