@@ -28,9 +28,10 @@ async function produceTwo(isr: readonly NodeId[], limits: Partial<TopicLimits>) 
   const acknowledged: unknown[] = []
   gated.hold(SYNC)
   for (const text of ['a', 'b']) {
-    void handler
+    handler
       .append([{ ...target, batches: batchOf({ text }) }], { acks: 1, timeoutMs: 0 })
       .then(({ partitions }) => acknowledged.push(partitions[0]!.error ?? partition.highWatermark))
+      .catch((error: unknown) => acknowledged.push(error))
   }
   // The first append of a leader epoch makes the epoch durable before its records are written.
   while (partition.log.logEndOffset < 7) {
