@@ -89,11 +89,12 @@ export class DecompressionScheduler {
     }
     this.#busyThreadCount++
     if (!this.#queuedAppends.has(partition)) this.#queuedAppends.set(partition, [])
-    void inThread.then(() => {
+    const resume = (): void => {
       this.#busyThreadCount--
       this.#endTurn(partition)
       this.#runQueued()
-    })
+    }
+    inThread.then(resume, resume)
   }
 
   #endTurn(partition: string): void {
