@@ -174,14 +174,18 @@ export class PartitionRegistry {
   }
 
   /**
-   * Lets a produce request wait for the log of a partition that this broker is about to lead. Requests resume in call order.
+   * Lets a request wait for the log of a partition that this broker is about to lead. Requests resume in call order.
    * @returns null if there is nothing to wait for; else resolves when the broker leads or no longer will, when the creation
    * fails, or after the timeout
    */
-  whenLogCreated(key: PartitionKey, timeoutMs: number): Promise<void> | null {
+  whenLogCreated(
+    key: PartitionKey,
+    timeoutMs: number,
+    priority: LogCreationPriority = 'write',
+  ): Promise<void> | null {
     if (this.#pendingPartitions.size === 0 || !this.#pendingPartitions.has(key) || !this.#isAboutToLead(key))
       return null
-    this.#scheduler.prioritize(key, 'write')
+    this.#scheduler.prioritize(key, priority)
     const waiters = this.#pendingPartitions.get(key) ?? new ThresholdWaiters(this.#options.environment.clock)
     this.#pendingPartitions.set(key, waiters)
     return waiters.waitUntilReached(1, timeoutMs)

@@ -16,6 +16,9 @@ type TargetPartition = Omit<PartitionRequest, 'spec'>
 
 export type OffsetSpec = PartitionRequest['spec'] | { readonly type: 'max-timestamp' }
 
+/** The longest that a lookup, and the requests behind it on a Kafka connection, wait for the log of a new partition. */
+const LOG_CREATION_WAIT_MS = 2_000
+
 /** Looks up the earliest or latest offset, or the offset for a timestamp, in partitions that this broker leads. */
 export class ListOffsetsHandler {
   readonly #registry: PartitionRegistry
@@ -30,11 +33,17 @@ export class ListOffsetsHandler {
     }
   }
 
-  /** Returns an offset with its leader epoch. The timestamp is -1 unless the lookup is by time. */
+  /**
+   * Returns an offset with its leader epoch. The timestamp is -1 unless the lookup is by time.
+   * Metadata names the leader of a new partition before its log exists, and librdkafka hands NOT_LEADER_OR_FOLLOWER to the
+   * application instead of retrying, so this waits for the log.
+   */
   async findOffset(
     target: TargetPartition,
     spec: OffsetSpec,
   ): Promise<(TimestampAndOffset & { readonly leaderEpoch: LeaderEpoch }) | null> {
+    const key = partitionKey(target.topicId, target.partition)
+    await this.#registry.whenLogCreated(key, LOG_CREATION_WAIT_MS, 'read')
     const role = this.#requireLeader(target)
     const found = await lookUpOffset(role, spec)
     if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')

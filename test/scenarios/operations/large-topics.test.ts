@@ -104,6 +104,21 @@ describe('the logs of a new topic are being created', () => {
     expect(await large.readAll()).toEqual(['a', 'b'])
   })
 
+  it('the leader of its last partition is asked for an offset -> it creates that log first, and answers', async () => {
+    const at = await stage(2)
+    const { virtual, nodes } = at
+    slowDown(at, 5)
+    const large = await createLarge(at)
+    large.partition = PARTITIONS - 1
+    const leader = nodes.find(({ id }) => id === large.image.leader)!
+    expect(large.replicaOn(leader)).toBeNull()
+    const { listOffsets } = leader.server!.broker!.services
+    const target = { topicId: large.id, partition: large.partition, currentLeaderEpoch: -1 }
+    const found = await virtual.done(listOffsets.findOffset(target, { type: 'latest' }))
+    expect(found).toMatchObject({ offset: 0 })
+    for (const node of nodes) expect(pendingOn(node)).toBeGreaterThan(0)
+  })
+
   it('it is deleted and created again -> no log of the first is left, and the second is whole', async () => {
     const at = await stage(3)
     slowDown(at)
