@@ -14,7 +14,6 @@ import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs
 import { GROUP_CONFIGS } from '../../metadata/settings/group-configs.ts'
 import { DYNAMIC_SETTING_NAMES } from '../../metadata/settings/node-settings.ts'
 import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
-import { isTopicDefault } from '../../metadata/settings/topic-default-settings.ts'
 import { defaultsForTopic, topicDefaultsOf } from '../../metadata/settings/topic-defaults.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
@@ -36,7 +35,7 @@ export const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const
 const OPERATION_CODES = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 const ALTERABLE_CONFIG_NAMES: Readonly<Record<Resource, readonly string[]>> = {
   topic: Object.keys(TOPIC_SETTINGS),
-  broker: DYNAMIC_SETTING_NAMES,
+  broker: DYNAMIC_SETTING_NAMES.filter((name) => name !== 'num.partitions'),
   group: Object.keys(GROUP_CONFIGS),
 }
 
@@ -79,10 +78,10 @@ export async function handleAlterConfigs(
   const responses = await processEntries(resources, resourceIdentity, (entry) => {
     const resource = resourceKind(entry)
     const changes = toNativeConfigChanges(resource, entry.configs)
-    // An older controller refuses the name of a topic default, so only those that are set are reset.
-    const setDefaults =
-      resource === 'broker' ? [...topicDefaultsOf(broker.newestImage)['all-brokers'].keys()] : []
-    for (const name of [...ALTERABLE_CONFIG_NAMES[resource], ...setDefaults.filter(isTopicDefault)]) {
+    // An older controller refuses num.partitions and the topic defaults, so they are reset only if they are set.
+    const nodeId = entry.resourceName === '' ? null : Number(entry.resourceName)
+    const set = resource === 'broker' ? broker.newestImage.brokerConfigs.get(nodeId) : undefined
+    for (const name of [...ALTERABLE_CONFIG_NAMES[resource], ...(set?.keys() ?? [])]) {
       if (!changes.some((change) => change.name === name)) changes.push({ name, value: null })
     }
     return withOlderControllerFallback(changes, (known) =>
