@@ -33,9 +33,9 @@ describe.skipIf(!isThere)(`an upgrade from 0.2.0${isThere ? '' : WITHOUT}`, () =
     await cluster.destroy()
   })
 
-  async function change(id: number, release: string): Promise<void> {
+  async function change(id: number, release: string, settings: readonly string[] = []): Promise<void> {
     expect(await cluster.stop(id)).toBe('code 0')
-    cluster.start(id, release)
+    cluster.start(id, release, settings)
     await cluster.whenReady(id)
     await eventually(`node ${id} in sync`, async () => {
       const { partitions } = await client.admin.describeTopic(TOPIC)
@@ -48,7 +48,7 @@ describe.skipIf(!isThere)(`an upgrade from 0.2.0${isThere ? '' : WITHOUT}`, () =
   const hasLogged = (id: number, event: string): boolean =>
     cluster.logOf(id).some((line) => line.includes(event))
 
-  it('the journal waits for the last node, and until then a node can go back; afterwards 0.2.0 refuses its entries', async () => {
+  it('the journal and topic defaults wait for the last node, and until then a node can go back; afterwards 0.2.0 refuses its entries', async () => {
     cluster = await MixedCluster.create('upgrade-to-journal', 3)
     client = createClient({ bootstrap: cluster.bootstrap, log: null })
     for (const id of cluster.ids) cluster.start(id, old)
@@ -57,12 +57,21 @@ describe.skipIf(!isThere)(`an upgrade from 0.2.0${isThere ? '' : WITHOUT}`, () =
     stream = new NumberedStream(client.producer(), TOPIC)
     await stream.progress(RECORDS_PER_STEP)
 
-    for (const id of [1, 2]) await change(id, PRESENT)
+    const forever = ['log.retention.ms=-1']
+    const retention = async (): Promise<string | undefined> =>
+      (await client.admin.describeConfigs(TOPIC)).find(({ name }) => name === 'retention.ms')?.value
+    for (const id of [1, 2]) await change(id, PRESENT, forever)
+    const set = { 'log.retention.bytes': '1GiB' }
+    await expect(client.admin.brokers.alterConfigs({ broker: null, set })).rejects.toThrow(
+      /Topic defaults need a release that every node runs|Unknown setting/,
+    )
+    expect(await retention()).toBe('604800000')
     await change(1, old)
-    await change(1, PRESENT)
+    await change(1, PRESENT, forever)
     expect(cluster.ids.filter(hasJournal)).toEqual([])
 
-    await change(3, PRESENT)
+    await change(3, PRESENT, forever)
+    await eventually('the static default', async () => (await retention()) === '-1' || null)
     await eventually(
       'all journals',
       async () => cluster.ids.every((id) => hasLogged(id, 'journal-ready')) || null,

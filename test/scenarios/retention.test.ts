@@ -92,6 +92,16 @@ describe('retention in a cluster', () => {
     expect(one.virtual.failures).toEqual([])
   })
 
+  it('log.retention.ms is set for all brokers -> every replica of an existing topic follows it', async () => {
+    const three = await started(3, {})
+    await fill(three, 10)
+    await three.wait(
+      three.client.admin.brokers.alterConfigs({ broker: null, set: { 'log.retention.ms': '2s' } }),
+    )
+    await three.virtual.until(() => starts(three).every((offset) => offset === 10))
+    expect([starts(three), three.virtual.failures, three.virtual.logged]).toEqual([[10, 10, 10], [], []])
+  })
+
   it('STO-25: the clock of the leader jumps to 2100 -> nothing goes before its time', async () => {
     const one = await started(1, { 'retention.ms': '60000', 'min.insync.replicas': '1' })
     await fill(one, 10)

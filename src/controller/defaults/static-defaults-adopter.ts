@@ -34,7 +34,7 @@ export class StaticDefaultsAdopter {
   /** Proposes any change synchronously. Returns null if there is nothing to decide. */
   onHeartbeat(
     brokerId: NodeId,
-    { brokerEpoch, topicDefaults }: RequestOf<typeof brokerHeartbeat>,
+    { brokerEpoch, topicDefaults }: Pick<RequestOf<typeof brokerHeartbeat>, 'brokerEpoch' | 'topicDefaults'>,
   ): Promise<void> | null {
     const { image, activeTerm } = this.#options.controller
     if (activeTerm === null || brokerEpoch < (this.#reports.get(brokerId)?.brokerEpoch ?? -1)) return null

@@ -321,7 +321,7 @@ describe('settings', () => {
       { configValue: 'producer', isDefault: true },
       {
         configValue: '7',
-        configSynonyms: [{ configSource: 1 }, { configValue: '604800000', configSource: 5 }],
+        configSynonyms: [{ configValue: '7', configSource: 1 }],
       },
     ])
   })

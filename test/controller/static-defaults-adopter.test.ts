@@ -1,0 +1,60 @@
+import { describe, expect, it } from 'vitest'
+import type { Log } from '../../src/base/log.ts'
+import { StaticDefaultsAdopter } from '../../src/controller/defaults/static-defaults-adopter.ts'
+import type { Decision, DecisionContext } from '../../src/metadata/decisions/decision.ts'
+import { clusterOf, contextOf, decided, epochOf } from '../metadata/cluster-fixture.ts'
+
+function twoBrokers(outdated: number[] = []) {
+  const warnings: unknown[] = []
+  const controller = {
+    image: clusterOf([1, 2]),
+    activeTerm: 1,
+    async run<Response>(decide: (context: DecisionContext) => Decision<Response>): Promise<Response> {
+      const decision = decide({ ...contextOf(this.image), nodesBelowVersion: () => outdated })
+      this.image = decided(this.image, decision)
+      return decision.response
+    },
+  }
+  const ignore = (): void => {}
+  const log: Log = {
+    child: () => log,
+    debug: ignore,
+    info: ignore,
+    error: ignore,
+    warn: (_event, fields) => void warnings.push(fields?.['reason']),
+  }
+  const adopter = new StaticDefaultsAdopter({ controller, log })
+  const heartbeat = (brokerId: number, hours: string | null) =>
+    adopter.onHeartbeat(brokerId, {
+      brokerEpoch: epochOf(controller.image, brokerId),
+      topicDefaults: hours === null ? null : [{ name: 'log.retention.hours', value: hours }],
+    })
+  return { heartbeat, warnings, adopted: () => [...controller.image.staticTopicDefaults.values()] }
+}
+
+describe('static topic defaults in heartbeats', () => {
+  it('no broker has one -> nothing is decided', () => {
+    expect(twoBrokers().heartbeat(1, null)).toBeNull()
+  })
+
+  it('the brokers differ, agree, then remove it -> one warning, adopted, removed', async () => {
+    const { heartbeat, warnings, adopted } = twoBrokers()
+    await heartbeat(2, null)
+    for (let i = 0; i < 3; i++) await heartbeat(1, '1')
+    expect(warnings).toEqual([expect.stringContaining('3600000 on broker 1, not set on broker 2')])
+    await heartbeat(2, '1')
+    expect(adopted()).toEqual(['1'])
+    for (const brokerId of [1, 2]) await heartbeat(brokerId, null)
+    expect(adopted()).toEqual([])
+  })
+
+  it('an older controller node -> the heartbeat succeeds, and the default waits for the upgrade', async () => {
+    const outdated = [9]
+    const { heartbeat, warnings, adopted } = twoBrokers(outdated)
+    for (const brokerId of [1, 2]) await heartbeat(brokerId, '1')
+    expect([adopted(), warnings.at(-1)]).toEqual([[], expect.stringContaining('never connected: 9')])
+    outdated.pop()
+    await heartbeat(1, '1')
+    expect(adopted()).toEqual(['1'])
+  })
+})
