@@ -1,4 +1,4 @@
-import { isIpRange, networkBits } from '../model/ip-range.ts'
+import { isIpRange, networkBits } from '../model/ip-address.ts'
 import { CACHED_CLIENT_HOSTS_MAX } from '../model/limits.ts'
 
 const NO_RANGES: readonly string[] = []

@@ -2,7 +2,7 @@
 // ACLs for `all`, `User:*` only ACLs for `User:*`, and a CIDR range only ACLs for that range.
 // Certificate subjects match in any spelling.
 import { ACL_WILDCARD, type Acl, type AclPattern } from './acls.ts'
-import { canonicalIpOrRange } from './ip-range.ts'
+import { canonicalIpOrRange } from './ip-address.ts'
 import { type PrincipalIndex, principalMatcher } from './principal-matching.ts'
 
 /** A null field matches any value. */

@@ -1,4 +1,4 @@
-// Normalizes IP addresses. ACLs and quotas compare addresses as strings, so an alternative notation would bypass them.
+// Normalizes IP addresses and CIDR ranges. ACLs and quotas compare them as strings, so an alternative notation would bypass them.
 
 const OCTET_PATTERN = /^(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/
 const IPV6_GROUP_PATTERN = /^[\da-f]{1,4}$/i
@@ -21,12 +21,46 @@ export function canonicalIp(address: string): string | null {
   return `${whole.slice(0, longest.index)}::${whole.slice(longest.index + longest[0].length)}`
 }
 
-export function parseIpv4(address: string): readonly number[] | null {
+/** The `networkBits` of `0.0.0.0/0`. */
+export const ALL_IPV4_BITS = '4'
+
+export function isIpRange(host: string): boolean {
+  return host.includes('/')
+}
+
+/**
+ * The canonical spelling of an IP address or a CIDR range; null if the input is neither. As in Kafka, a range keeps the bits after
+ * its prefix, which have no effect, and must not be written with an IPv4-mapped address.
+ */
+export function canonicalIpOrRange(host: string): string | null {
+  if (!isIpRange(host)) return canonicalIp(host)
+  const [, written = '', length] = /^([^/]+)\/(\d{1,3})$/.exec(host) ?? []
+  const address = canonicalIp(written)
+  const isIpv6 = written.includes(':')
+  if (address === null || address.includes(':') !== isIpv6 || Number(length) > (isIpv6 ? 128 : 32))
+    return null
+  return `${address}/${Number(length)}`
+}
+
+/**
+ * The IP version followed by the significant bits of a canonical address or range, so that a range contains whatever starts with
+ * its result. Anything else, such as `*`, gives the empty string. As in Kafka, `::/0` contains no IPv4 address.
+ */
+export function networkBits(host: string): string {
+  const [address = '', length = 128] = host.split('/')
+  const [version, width, parts] = address.includes(':')
+    ? [6, 16, parseIpv6(address)]
+    : [4, 8, parseIpv4(address)]
+  const bits = parts?.map((part) => part.toString(2).padStart(width, '0')).join('')
+  return bits === undefined ? '' : version + bits.slice(0, Number(length))
+}
+
+function parseIpv4(address: string): readonly number[] | null {
   const octets = address.split('.')
   return octets.length === 4 && octets.every((octet) => OCTET_PATTERN.test(octet)) ? octets.map(Number) : null
 }
 
-export function parseIpv6(address: string): readonly number[] | null {
+function parseIpv6(address: string): readonly number[] | null {
   const lastAt = address.lastIndexOf(':') + 1
   const octets = parseIpv4(address.slice(lastAt))
   const pair = (at: number): string => (octets![at]! * 256 + octets![at + 1]!).toString(16)

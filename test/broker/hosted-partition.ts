@@ -27,6 +27,22 @@ const FIRST_IMAGE: Omit<PartitionImage, 'isr' | 'leader'> = {
   reassignment: null,
 }
 
+const BROKER_STATES = REPLICAS.map(
+  (id) => [id, { brokerEpoch: 10 + id, fenced: false, shuttingDown: false }] as const,
+)
+
+const LIMITS: TopicLimits = {
+  minInsyncReplicas: 2,
+  maxMessageBytes: 1_000_000,
+  flushMessages: 1,
+  cleanupCompacts: false,
+}
+
+interface HostingOptions extends TestLogOptions {
+  readonly isr?: readonly NodeId[]
+  readonly disk?: MemoryFileSystem
+}
+
 export interface HostedPartition {
   readonly partition: Partition
   readonly clock: ManualClock
@@ -49,11 +65,7 @@ export interface HostedPartition {
  */
 export async function hostedPartition(
   leader: NodeId,
-  {
-    isr = REPLICAS,
-    disk = new MemoryFileSystem(),
-    ...options
-  }: TestLogOptions & { readonly isr?: readonly NodeId[]; readonly disk?: MemoryFileSystem } = {},
+  { isr = REPLICAS, disk = new MemoryFileSystem(), ...options }: HostingOptions = {},
 ): Promise<HostedPartition> {
   const { log } = await openTestLog(disk, options)
   for (let offset = 0; offset < 5; offset++) {
@@ -79,23 +91,14 @@ export async function hostedPartition(
     fetchers: { follow: ignore, unfollow: ignore, reportFlush: ignore, markChanged: ignore },
     lagCheck: { tickUntilIdle },
   })
-  const states = REPLICAS.map(
-    (id) => [id, { brokerEpoch: 10 + id, fenced: false, shuttingDown: false }] as const,
-  )
   let image: PartitionImage = { ...FIRST_IMAGE, isr, leader }
   const update = (change: Partial<PartitionImage>, limits: Partial<TopicLimits> = {}): Promise<void> => {
     image = { ...image, ...change }
     return partition.update({
       image,
       brokerEpoch: 11,
-      brokers: new Map(states),
-      limits: {
-        minInsyncReplicas: 2,
-        maxMessageBytes: 1_000_000,
-        flushMessages: 1,
-        cleanupCompacts: false,
-        ...limits,
-      },
+      brokers: new Map(BROKER_STATES),
+      limits: { ...LIMITS, ...limits },
     })
   }
   await update({})

@@ -1,7 +1,7 @@
 import { type AclQuery, aclMatcher, isExact, withCanonicalHost } from '../../model/acl-filter.ts'
 import { type Acl, aclKey, aclValidationError } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { isIpRange } from '../../model/ip-range.ts'
+import { isIpRange } from '../../model/ip-address.ts'
 import { ACL_COMPARISONS_MAX, ACLS_MAX, ACLS_PER_CHANGE_MAX } from '../../model/limits.ts'
 import { ACL_RANGES_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'

@@ -2,7 +2,7 @@
 // they may authenticate with a certificate or JWT.
 import { type Acl, ANY_PRINCIPAL, aclKey } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { ALL_IPV4_BITS, networkBits } from '../../model/ip-range.ts'
+import { ALL_IPV4_BITS, networkBits } from '../../model/ip-address.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
 import type { AccessContext, AuthorizerConfig } from './access-decision.ts'
 
