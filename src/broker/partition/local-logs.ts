@@ -158,7 +158,6 @@ export function toLogSettings(config: TopicConfig): LogSettings {
     uncleanLeaderElection: _election,
     compressionType: _compression,
     gzipLevel: _gzip,
-    lz4Level: _lz4,
     zstdLevel: _zstd,
     timestampType: _timestamps,
     timestampBeforeMaxMs: _before,

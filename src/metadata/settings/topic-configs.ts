@@ -163,7 +163,8 @@ export const TOPIC_SETTINGS = {
     min: 1,
     max: 17,
     default: 9,
-    doc: 'It has no effect, because the LZ4 compressor of the broker has one level.',
+    inert: 'hint',
+    doc: 'The LZ4 compressor of the broker has one level.',
   },
   'compression.zstd.level': {
     type: 'integer',
@@ -224,7 +225,6 @@ export interface TopicConfig {
   readonly compressionType: (typeof COMPRESSION_TYPES)[number]
   /** -1 means the default level of zlib. */
   readonly gzipLevel: number
-  readonly lz4Level: number
   readonly zstdLevel: number
   readonly timestampType: (typeof TIMESTAMP_TYPES)[number]
   /** message.timestamp.before.max.ms; null means no limit. */
@@ -278,7 +278,6 @@ export function topicConfigOf(configs: ConfigMap): TopicConfig {
     deleteRetentionMs: value('delete.retention.ms'),
     compressionType: text('compression.type') as TopicConfig['compressionType'],
     gzipLevel: value('compression.gzip.level'),
-    lz4Level: value('compression.lz4.level'),
     zstdLevel: value('compression.zstd.level'),
     timestampType: text('message.timestamp.type') as TopicConfig['timestampType'],
     timestampBeforeMaxMs: limit('message.timestamp.before.max.ms') ?? timestampDifferenceMaxMs,

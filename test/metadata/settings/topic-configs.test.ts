@@ -30,7 +30,6 @@ describe('topic settings', () => {
       deleteRetentionMs: 86_400_000,
       compressionType: 'producer',
       gzipLevel: -1,
-      lz4Level: 9,
       zstdLevel: 3,
       timestampType: 'CreateTime',
       timestampBeforeMaxMs: null,
