@@ -35,7 +35,7 @@ export class DeleteRecordsHandler {
       const role = this.#registry.require(partitionKey(request.topicId, request.partition)).requireLeader()
       role.checkEpoch(request.currentLeaderEpoch)
       const { log } = role
-      if (!log.settings.cleanupDeletes)
+      if (log.settings.cleanupCompacts && !log.settings.cleanupDeletes)
         throw new VltavaError(
           'POLICY_VIOLATION',
           'The topic is compacted only (cleanup.policy=compact), so its records cannot be deleted by offset; write ' +

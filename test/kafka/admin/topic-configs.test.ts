@@ -4,7 +4,7 @@ import type { Client } from '../../../src/client/client.ts'
 import { withOlderControllerFallback } from '../../../src/kafka/admin/topic-config-changes.ts'
 import { describeConfigsApi, incrementalAlterConfigsApi } from '../../../src/kafka-wire/apis/configs.ts'
 import { metadataApi } from '../../../src/kafka-wire/apis/metadata.ts'
-import { createTopicsApi } from '../../../src/kafka-wire/apis/topics.ts'
+import { createTopicsApi, deleteRecordsApi } from '../../../src/kafka-wire/apis/topics.ts'
 import type { ConfigChange } from '../../../src/metadata/decisions/decide-alter-configs.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { RecordingLog, type TestCluster } from '../../../src/testing/index.ts'
@@ -114,6 +114,15 @@ describe('topic configs of Kafka', () => {
     ).rejects.toMatchObject({ code: 'RECORD_TOO_LARGE', message: why })
     expect(await produce(kafka, 'large', batchOf([record('x'.repeat(7 * MIB))]))).toMatchObject({
       errorCode: 0,
+    })
+  })
+
+  it('an empty cleanup.policy -> records can still be deleted by offset', async () => {
+    await client.admin.createTopic({ name: 'kept', configs: { 'cleanup.policy': '' } })
+    await produce(kafka, 'kept', batchOf([record('x')]))
+    const topics = [{ name: 'kept', partitions: [{ partitionIndex: 0, offset: 1 }] }]
+    expect(await kafka.call(deleteRecordsApi, 2, { topics, timeoutMs: 0 })).toMatchObject({
+      topics: [{ partitions: [{ errorCode: 0, lowWatermark: 1 }] }],
     })
   })
 

@@ -40,7 +40,7 @@ describe('topic settings', () => {
   it('every bound is allowed, what lies beyond it is not', () => {
     for (const [name, setting] of Object.entries(TOPIC_SETTINGS) as [string, TopicSetting][]) {
       const allowed = [setting.default]
-      const refused: unknown[] = ['null', '1 0']
+      const refused: (string | number | bigint)[] = ['null', '1 0']
       if (setting.type === 'choice') allowed.push(...setting.values)
       if (setting.type === 'integer') {
         allowed.push(setting.min, setting.max)
