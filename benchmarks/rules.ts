@@ -31,7 +31,13 @@ function buildAuthorizer(usersCount: number): Authorizer {
   const metadata = new MetadataCache()
   metadata.update({ ...EMPTY_IMAGE, acls: new Map(acls.map((acl) => [aclKey(acl), acl])) })
   const audit = new AuditLog({ clock: new ManualClock(), log: silentLog })
-  return new Authorizer({ isOn: true, superUsers: new Set(['User:admin']), metadata, audit })
+  return new Authorizer({
+    isOn: true,
+    allowsEveryoneIfNoAcl: false,
+    superUsers: new Set(['User:admin']),
+    metadata,
+    audit,
+  })
 }
 
 function topicName(i: number): string {
