@@ -278,6 +278,19 @@ export function stampLogAppendTime(bytes: Uint8Array, timestampMs: number, cpu: 
   }
 }
 
+/** Whether no record of the batch has a timestamp, which Kafka's producers express as -1. */
+export function hasNoTimestamps(bytes: Uint8Array, position: number): boolean {
+  return baseTimestampOf(bytes, position) === -1 && maxTimestampOf(bytes, position) === -1
+}
+
+/** Gives exactly one batch without timestamps this one, in place. A damaged batch stays as it is, so that validation refuses it. */
+export function fillTimestamps(batch: Uint8Array, timestampMs: number, cpu: ChecksumsAndCodecs): void {
+  if (cpu.crc32c(batch.subarray(ATTRIBUTES_POSITION)) !== crcOf(batch, 0)) return
+  writeInt64(batch, BASE_TIMESTAMP_POSITION, timestampMs)
+  writeMaxTimestamp(batch, 0, timestampMs)
+  updateCrc(batch, cpu)
+}
+
 export function writeHeaderFields(bytes: Uint8Array, position: number, fields: BatchFields): void {
   writeBaseOffsetAndEpoch(bytes, position, fields)
   bytes[position + MAGIC_POSITION] = MAGIC

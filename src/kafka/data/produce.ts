@@ -8,7 +8,9 @@ import {
   baseTimestampOf,
   batchSizeOf,
   compressionOf,
+  fillTimestamps,
   HEADER_BYTES,
+  hasNoTimestamps,
   isLogAppendTime,
   MAGIC,
   MAGIC_POSITION,
@@ -145,6 +147,9 @@ function prepareAppend(
   try {
     const invalid = checkBatch(records, call.version)
     if (invalid !== null) return invalid
+    // Kafka stores such records with -1. Released clients cannot read that, so they get the time of their arrival.
+    if (hasNoTimestamps(records, 0))
+      fillTimestamps(records, broker.environment.clock.wallMs(), broker.environment.cpu)
     // Track the sequence by topic name before the lookup, because the topic may be created between two batches.
     const sequenceKey = `${name}/${index}`
     const sequence = sequenceOf(records, 0)
@@ -194,8 +199,9 @@ function checkBatch(
       "A producer may not mark a batch as LogAppendTime. Set the topic's message.timestamp.type instead."
     return kafkaError('INVALID_TIMESTAMP', detail)
   }
-  if (baseTimestampOf(records, 0) < 0) {
-    const message = 'Every record needs a time of creation, 0 or more.'
+  if (baseTimestampOf(records, 0) < 0 && !hasNoTimestamps(records, 0)) {
+    const message =
+      'The time of creation must be 0 or more, unless it is -1 (none) for all records of a batch.'
     return {
       ...kafkaError('INVALID_TIMESTAMP', message),
       recordErrors: [toKafkaRecordError({ index: 0, message })],

@@ -8,6 +8,7 @@ import { initProducerIdApi, produceApi } from '../../../src/kafka-wire/apis/prod
 import { parseKafkaAddress } from '../../../src/model/kafka-address.ts'
 import { compressBatch } from '../../../src/record/batch-compression.ts'
 import { HEADER_BYTES, MAGIC_POSITION, maxTimestampOf } from '../../../src/record/batch-format.ts'
+import { readRecords } from '../../../src/record/batch-reader.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import { batchOf, cpu, rawBatch, record, TIME_MS } from '../../record/batches.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
@@ -16,6 +17,7 @@ import { FOR_EVER_MS, fetch, produce, produceOf, startCalmCluster } from './call
 const UNKNOWN_ID = 'BBBBBBBBBBBBBBBBBBBBBA'
 const ONE = batchOf([record('one')])
 const RECORDS = ONE.subarray(HEADER_BYTES)
+const NO_TIME = { baseTimestampMs: -1, maxTimestampMs: -1 }
 /** A frame of zstd with one raw block (RFC 8878), since Node 20 cannot write this codec. */
 const ZSTD = rawBatch(
   [0x28, 0xb5, 0x2f, 0xfd, 0x20, RECORDS.length, (RECORDS.length << 3) | 1, 0, 0, ...RECORDS],
@@ -130,7 +132,14 @@ describe('Produce', () => {
     ['too large a batch', batchOf([record('x'.repeat(1_100_000))]), 10, 'max.message.bytes'],
     ['a transaction', rawBatch(RECORDS, { attributes: 0x10 }), 87, 'transactions are not supported'],
     ['the time of the log', rawBatch(RECORDS, { attributes: 0x08 }), 32, 'may not mark'],
-    ['no time', rawBatch(RECORDS, { baseTimestampMs: -1 }), 32, 'time of creation'],
+    ['no time for only some records', rawBatch(RECORDS, { baseTimestampMs: -1 }), 32, 'time of creation'],
+    [
+      'a time before 1970',
+      rawBatch(RECORDS, { baseTimestampMs: -5, maxTimestampMs: -5 }),
+      32,
+      'time of creation',
+    ],
+    ['no time and a wrong checksum', rawBatch(RECORDS, NO_TIME).with(-2, 0), 2, 'CRC-32C'],
   ])(
     '%s -> its error, nothing is stored, and the connection goes on',
     async (_, records, errorCode, text) => {
@@ -160,6 +169,14 @@ describe('Produce', () => {
       await produce(kafka, topic, rawBatch(RECORDS, { leaderEpoch: 0, maxTimestampMs: -1 })),
     ).toMatchObject({ errorCode: 0 })
     expect(maxTimestampOf((await fetch(kafka, topic)).records!, 0)).toBe(TIME_MS)
+  })
+
+  it('records without a timestamp -> stored with the time of their arrival', async () => {
+    const beforeMs = Date.now()
+    expect(await produce(kafka, topic, rawBatch(RECORDS, NO_TIME))).toMatchObject({ errorCode: 0 })
+    const [stored] = readRecords((await fetch(kafka, topic)).records!, { cpu })
+    expect(stored!.timestampMs).toBeGreaterThanOrEqual(beforeMs)
+    expect(stored!.timestampMs).toBeLessThanOrEqual(Date.now())
   })
 
   it('acks=0 -> no answer; a failure closes the connection', async () => {
