@@ -67,6 +67,7 @@ const GROUPS: readonly Group[] = [
     slow: [
       'broker/{coordinator/group-coordinator,fetch/unread-responses}',
       'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
+      'cli/{kafka-client/reading,migrate/commands}',
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
       'client/producer/producer-idempotence',
       'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
