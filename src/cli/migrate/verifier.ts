@@ -95,7 +95,7 @@ export class Verifier {
     const name = partitionName(partition)
     const [source, target] = [snapshot.source.logs.get(name)!, snapshot.target.logs.get(name)!]
     const logsKey = `${topicKey(snapshot, partition.topic)} ${source.startOffset} ${target.startOffset}`
-    const endsKey = `${source.endOffset} ${target.endOffset} ${committedOffsets}`
+    const endsKey = `${source.endOffset} ${target.endOffset} ${committedOffsets.join()}`
     const remembered = this.#remembered.get(name)
     const previous = remembered?.logsKey === logsKey ? remembered.comparison : undefined
     if (previous !== undefined && remembered?.endsKey === endsKey) return previous

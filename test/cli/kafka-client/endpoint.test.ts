@@ -40,7 +40,7 @@ describe('Java properties', () => {
 
   it('any key and value -> one ASCII line that reads back the same', () => {
     const random = seededRandom(1)
-    const characters = [...' =:#!\\\n\r\tun$ž😀']
+    const characters = Array.from(' =:#!\\\n\r\tun$ž😀')
     const text = (): string =>
       Array.from({ length: random.u32() % 6 }, () => characters[random.u32() % characters.length]).join('')
     for (let i = 0; i < 500; i++) {

@@ -97,7 +97,7 @@ function createTopic(
 async function write({ client }: Cluster, topic: string, letters: string): Promise<void> {
   const producer = client.producer()
   await Promise.all(
-    [...letters].map((letter) => producer.send({ topic, key: letter, value: letter, timestampMs: 1 })),
+    Array.from(letters, (letter) => producer.send({ topic, key: letter, value: letter, timestampMs: 1 })),
   )
   await producer.close()
 }
