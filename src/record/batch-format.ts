@@ -278,9 +278,9 @@ export function stampLogAppendTime(bytes: Uint8Array, timestampMs: number, cpu: 
   }
 }
 
-/** Whether no record of the batch has a timestamp, which Kafka's producers express as -1. */
+/** Whether no record of the batch has a timestamp, which Kafka's producers express as -1. librdkafka's max timestamp is then 0. */
 export function hasNoTimestamps(bytes: Uint8Array, position: number): boolean {
-  return baseTimestampOf(bytes, position) === -1 && maxTimestampOf(bytes, position) === -1
+  return baseTimestampOf(bytes, position) === -1 && maxTimestampOf(bytes, position) <= 0
 }
 
 /** Gives exactly one batch without timestamps this one, in place. A damaged batch stays as it is, so that validation refuses it. */

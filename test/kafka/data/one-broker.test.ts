@@ -171,13 +171,18 @@ describe('Produce', () => {
     expect(maxTimestampOf((await fetch(kafka, topic)).records!, 0)).toBe(TIME_MS)
   })
 
-  it('records without a timestamp -> stored with the time of their arrival', async () => {
-    const beforeMs = Date.now()
-    expect(await produce(kafka, topic, rawBatch(RECORDS, NO_TIME))).toMatchObject({ errorCode: 0 })
-    const [stored] = readRecords((await fetch(kafka, topic)).records!, { cpu })
-    expect(stored!.timestampMs).toBeGreaterThanOrEqual(beforeMs)
-    expect(stored!.timestampMs).toBeLessThanOrEqual(Date.now())
-  })
+  it.each([-1, 0])(
+    'no timestamps, with the max timestamp %i -> stored with the time of their arrival',
+    async (maxTimestampMs) => {
+      const beforeMs = Date.now()
+      expect(await produce(kafka, topic, rawBatch(RECORDS, { ...NO_TIME, maxTimestampMs }))).toMatchObject({
+        errorCode: 0,
+      })
+      const [stored] = readRecords((await fetch(kafka, topic)).records!, { cpu })
+      expect(stored!.timestampMs).toBeGreaterThanOrEqual(beforeMs)
+      expect(stored!.timestampMs).toBeLessThanOrEqual(Date.now())
+    },
+  )
 
   it('acks=0 -> no answer; a failure closes the connection', async () => {
     kafka.send(produceApi, 9, produceOf(topic, ONE, 0))
