@@ -71,6 +71,7 @@ it('MirrorMaker 2: from Kafka, with a broker crash -> records, configs and their
     'offset-syncs.topic.replication.factor': 1,
     // These only shorten the test.
     'plugin.discovery': 'service_load',
+    'refresh.topics.interval.seconds': 1,
     'sync.topic.configs.interval.seconds': 1,
     'emit.heartbeats.enabled': false,
   })
