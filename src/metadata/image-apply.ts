@@ -65,9 +65,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'topic-defaults-enabled':
       return
     case 'topic-created':
-      assert(draft.topic(record.topicId) === undefined, `topic id ${record.topicId} is used twice`)
-      assert(draft.topicIdOf(record.name) === undefined, `topic ${record.name} exists already`)
-      draft.addTopic({ topicId: record.topicId, name: record.name, overrides: toConfigMap(record.configs) })
+      applyTopicCreated(draft, record)
       return
     case 'topic-configs-changed':
       draft.setOverrides(record.topicId, toConfigMap(record.configs))
@@ -102,6 +100,12 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     default:
       unreachable(record)
   }
+}
+
+function applyTopicCreated(draft: ImageDraft, record: MetadataRecordOf<'topic-created'>): void {
+  assert(draft.topic(record.topicId) === undefined, `topic id ${record.topicId} is used twice`)
+  assert(draft.topicIdOf(record.name) === undefined, `topic ${record.name} exists already`)
+  draft.addTopic({ topicId: record.topicId, name: record.name, overrides: toConfigMap(record.configs) })
 }
 
 function applyBrokerChange(

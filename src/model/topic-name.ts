@@ -3,7 +3,7 @@ import { OFFSETS_TOPIC } from './group-names.ts'
 import type { TopicName } from './ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 
-const KAFKA_INTERNAL_TOPICS = [
+const KAFKA_INTERNAL_TOPICS: readonly string[] = [
   OFFSETS_TOPIC,
   '__transaction_state',
   '__share_group_state',

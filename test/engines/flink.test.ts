@@ -23,7 +23,7 @@ it('Flink: a broker crashes during a job -> every record arrives, and checkpoint
     })
 
   await writeWords(0, 2_000)
-  await startProgram(bed, 'flink', 'Uppercase', [kafkaBootstrap])
+  await startProgram(bed, 'flink', 'uppercase', [kafkaBootstrap])
   await expectCopied(2_000)
   await Promise.all([crashBroker(2), writeWords(2_000, 4_000)])
   await expectCopied(4_000)

@@ -35,7 +35,7 @@ it('Kafka Streams: a broker crashes, then the state directory is lost -> joins a
       expect(await latestValues(client, 'hourly-counts')).toEqual(Object.fromEntries(hourly))
     })
   const start = (state: string) =>
-    startProgram(bed, 'kafka', 'OrderCounts', [kafkaBootstrap, join(bed.directory, state)])
+    startProgram(bed, 'kafka', 'order-counts', [kafkaBootstrap, join(bed.directory, state)])
 
   await placeOrders(0, 2_000)
   const first = await start('first-state')

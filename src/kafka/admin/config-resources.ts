@@ -8,8 +8,10 @@ import { RESOURCE_TYPES } from './configs.ts'
 const BROKER_LOGGER = 8
 const CLIENT_METRICS = 16
 
+type ListNames = (image: ClusterImage) => Iterable<string>
+
 /** Vltava has neither logger configs nor client metrics subscriptions, so it lists none. */
-const NAMES_BY_RESOURCE_TYPE = new Map<number, (image: ClusterImage) => Iterable<string>>([
+const NAMES_BY_RESOURCE_TYPE: ReadonlyMap<number, ListNames> = new Map<number, ListNames>([
   [RESOURCE_TYPES.group, ({ groupConfigs }) => groupConfigs.keys()],
   [CLIENT_METRICS, () => []],
   [BROKER_LOGGER, () => []],

@@ -69,12 +69,12 @@ export class KafkaService {
     const client = { ip, local, listenerName: listener.name }
     let hasArrived = false
     const dispatch: Pick<Dispatcher, 'serve'> = {
-      serve: (frame, caller) => {
+      serve: (frame) => {
         if (!hasArrived && isArrival(frame)) {
           hasArrived = true
           this.#addressAdvisor.onArrival(client)
         }
-        return entryPoint.serve(frame, caller)
+        return entryPoint.serve(frame)
       },
     }
     const connection = new KafkaConnection(stream, {

@@ -24,7 +24,7 @@ export interface DefaultValue {
   readonly source: keyof TopicDefaults
 }
 
-const NO_CONFIGS: ConfigMap = new Map()
+const NO_CONFIGS: ReadonlyMap<string, string> = new Map()
 export const NO_TOPIC_DEFAULTS: TopicDefaults = { 'all-brokers': NO_CONFIGS, node: NO_CONFIGS }
 
 export function topicDefaultsOf(image: {

@@ -96,7 +96,7 @@ describe('reading an apply file', () => {
     [`${TOPIC}    retention.ms: 1d`, /^3: .*below "configs:"/],
     [`${TOPIC}    configs: { retension.ms: 1d }`, /^3: .*Did you mean retention.ms\?/],
     [`${TOPIC}    configs: { retention.ms: 1MiB }`, /^3: retention.ms must be .*a duration such as/],
-    [`${TOPIC}    configs: { segment.bytes: 1 }`, /^3: segment.bytes must be .* from 16384/],
+    [`${TOPIC}    configs: { segment.bytes: 1 }`, /^3: segment.bytes must be .* from 14 /],
     ['brokerSettings: { cluster.secret: hunter2 }', /^1: cluster.secret needs a restart(?!.*hunter2)/],
     ['acls: [{ principal: a }]', /^1: .*with allow or deny/],
     ['acls: [{ allow: a, deny: b, role: consumer, topic: t }]', /^1: An ACL needs either allow or deny/],

@@ -38,7 +38,7 @@ export async function runJava(
   return bed.run(name, await java(bed, jars, args))
 }
 
-/** Compiles a class of test/engines/programs and starts it. */
+/** Compiles a file of test/engines/programs and starts its class `Main`. */
 export async function startProgram(
   bed: Testbed,
   jars: JarSet,
@@ -58,5 +58,5 @@ export async function startProgram(
     source,
   ])
   // The last -cp counts.
-  return startJava(bed, name, jars, ['-cp', classPath, name, ...args])
+  return startJava(bed, name, jars, ['-cp', classPath, 'Main', ...args])
 }

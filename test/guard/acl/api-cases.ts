@@ -93,7 +93,7 @@ const NATIVE_BY_NAME: readonly Case[] = [
   [
     'create-topic',
     ['create topic'],
-    { name, partitions: 1, replicationFactor: null, configs: [], observers: 0 },
+    { name, partitions: 1, replicationFactor: null, configs: [], observers: 0, isAutomatic: false },
   ],
   ['create-partitions', ['alter topic'], { topic, partitions: 1 }],
   ['delete-topic', ['delete topic'], { name: missing }],

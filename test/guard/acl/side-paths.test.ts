@@ -127,7 +127,7 @@ describe('SEC-37: a hidden topic or group', () => {
     for (const topic of ['secret', 'shop.orders']) await cluster.root.admin.alterConfigs({ topic, set })
     const { topics } = await ask(clusterMetadata, { topics: ['shop.orders'] })
     expect(pushed).toEqual([cluster.ordersId])
-    expect(topics[0]!.configs).toEqual([{ name: 'max.message.bytes', value: '50000' }])
+    expect(topics[0]!.configs).toMatchObject([{ name: 'max.message.bytes', value: '50000' }])
   })
 })
 

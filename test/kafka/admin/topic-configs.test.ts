@@ -74,7 +74,7 @@ async function autoCreate(name: string): Promise<number> {
 }
 
 const logged = (event: string, field: string, value: string) =>
-  log.named(event).flatMap(({ fields }) => (fields[field] === value ? [fields.reason] : []))
+  log.named(event).flatMap(({ fields }) => (fields[field] === value ? [fields['reason']] : []))
 
 describe('topic configs of Kafka', () => {
   it("all of them, with Kafka's defaults -> stored, and described with Kafka's types", async () => {
@@ -164,7 +164,7 @@ describe('refusals', () => {
     expect(await autoCreate('native')).toBe(3)
     expect(await create('trial', configs, { validateOnly: true })).toBe(40)
     expect(await autoCreate('trial')).not.toBe(3)
-    expect(log.named('topic-not-made')[0]!.fields.reason).toMatch(/is not auto-created.*no tiered storage/)
+    expect(log.named('topic-not-made')[0]!.fields['reason']).toMatch(/is not auto-created.*no tiered storage/)
   })
 
   it('changes through either protocol -> each is logged once', async () => {

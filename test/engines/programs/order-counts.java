@@ -13,7 +13,7 @@ import org.apache.kafka.streams.kstream.KTable;
 import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.TimeWindows;
 
-public class OrderCounts {
+class Main {
   public static void main(String[] args) {
     StreamsBuilder builder = new StreamsBuilder();
     KTable<String, String> names = builder.table("customers");
@@ -21,14 +21,14 @@ public class OrderCounts {
     KGroupedStream<String, String> orders = builder.<String, String>stream("orders")
         .map((number, customer) -> KeyValue.pair(customer, number))
         .groupByKey();
-    orders.aggregate(() -> new byte[0], OrderCounts::add, Materialized.with(Serdes.String(), Serdes.ByteArray()))
+    orders.aggregate(() -> new byte[0], Main::add, Materialized.with(Serdes.String(), Serdes.ByteArray()))
         .join(names, (numbers, name) -> name + " " + count(numbers))
         .toStream()
         .to("counts");
     orders.windowedBy(TimeWindows.ofSizeAndGrace(Duration.ofHours(1), Duration.ofDays(1)))
-        .aggregate(() -> new byte[0], OrderCounts::add, Materialized.with(Serdes.String(), Serdes.ByteArray()))
+        .aggregate(() -> new byte[0], Main::add, Materialized.with(Serdes.String(), Serdes.ByteArray()))
         .toStream((window, numbers) -> window.key() + "@" + window.window().start())
-        .mapValues(OrderCounts::count)
+        .mapValues(Main::count)
         .to("hourly-counts");
 
     Properties config = new Properties();
