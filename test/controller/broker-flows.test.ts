@@ -38,7 +38,7 @@ class Heartbeats {
       if (decision.records.length > 0) this.change((before) => decided(before, decision))
       return Promise.resolve(decision.response)
     }
-    const controller = { sessions, run } as unknown as Controller
+    const controller = { sessions, run, image, activeTerm: 1 } as unknown as Controller
     this.#flows = new BrokerHandlers({ controller } as BrokerHandlersOptions)
   }
 
@@ -58,7 +58,7 @@ class Heartbeats {
     const body = {
       brokerEpoch: epochOf(this.#image, brokerId),
       ...{ metadataOffset: 0, metadataVersion: METADATA_VERSION, wantUnfenced: true, wantShutdown: false },
-      ...{ offlineLogs: [], damagedLogs: [], droppedTails: [] },
+      ...{ offlineLogs: [], damagedLogs: [], droppedTails: [], topicDefaults: null },
       ...condition,
     }
     await this.#flows.brokerHeartbeat({

@@ -28,6 +28,7 @@ const HEARTBEAT = {
   unreachable: [],
   diskFull: false,
   listeners: null,
+  topicDefaults: null,
 }
 
 async function cluster3(): Promise<ControllerCluster> {

@@ -59,6 +59,7 @@ function lifecycleAt(
     heartbeatTimeoutMs: 2_000,
     controllerRequestTimeoutMs: 2_000,
     controlledShutdownTimeoutMs: 5_000,
+    topicDefaults: [] as BrokerSettings['topicDefaults'],
   }
   return new BrokerLifecycle({
     environment,
