@@ -45,6 +45,11 @@ export const READ_MUTANTS: readonly Mutant[] = [
       text: 'if (offset < mark.offset)',
       replacement: 'if (offset + 1 < mark.offset)',
     },
-    killer: { kind: 'simulation', expected: /CAUSAL/ },
+    killer: {
+      kind: 'tests',
+      files: ['test/scenarios/reads/causal.test.ts'],
+      expected: /an answer that arrives first -> it waits for its question/,
+      reason: 'whole clusters find it (CAUSAL), but rarely',
+    },
   },
 ]
