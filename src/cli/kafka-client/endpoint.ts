@@ -143,9 +143,6 @@ function resolveTls(given: TlsCredentials, java: Properties, names: EndpointName
       secureContext: createSecureContext({ ...secureContextOptions({ ...given, ca }), ...identity }),
       rejectUnauthorized: true,
       ...(given.servername ? { servername: given.servername } : {}),
-      ...(java.get('ssl.endpoint.identification.algorithm') === '' && {
-        checkServerIdentity: () => undefined,
-      }),
     }
   } catch (error) {
     throw new UsageError(
