@@ -47,7 +47,7 @@ describe('the form for ACLs', () => {
     [{ name: '*.eu' }, /No topic matches/],
     [{ name: 'orders payments' }, /No topic matches/],
     [{ role: 'custom' }, /Choose an operation/],
-    [{ host: '10.0.0.0/8' }, /one IP address/],
+    [{ host: '10.0.0.0/33' }, /10\.0\.0\.0\/33/],
     [{ name: Array.from({ length: ACLS_PER_CHANGE_MAX }, (_, i) => `t${i}`).join() }, /Use a prefix/],
   ])('bad input %# -> its problem', (change, problem) => {
     expect(expandDraft({ ...DRAFT, ...change })).toEqual({ problem: expect.stringMatching(problem) })
