@@ -44,7 +44,7 @@ await step('benchmarks', 'npm run --silent build:benchmarks && node dist-benchma
 // Node 20 has no zstd.
 await step(
   'native zstd',
-  'npx -y -p node@24 -c "node node_modules/vitest/vitest.mjs run test/platform/node-zstd.test.ts"',
+  'npx -y -p node@24 -c "node node_modules/vitest/vitest.mjs run test/platform/node-zstd.test.ts test/platform/node-compressors.test.ts"',
 )
 await step(
   "Kafka's clients",
