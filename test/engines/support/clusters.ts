@@ -17,7 +17,7 @@ export interface Vltava {
   readonly bootstrap: string
   readonly client: Client
   /** Kills a broker with SIGKILL and starts it again. */
-  crashBroker(id: number): Promise<void>
+  readonly crashBroker: (id: number) => Promise<void>
 }
 
 export async function startVltava(
