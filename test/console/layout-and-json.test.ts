@@ -79,7 +79,9 @@ describeInChromium('console: layout, JSON and the activity of a topic', (open) =
     const expectFit = async (where: string): Promise<void> => {
       expect.soft(await page.evaluate(OVERFLOWING), where).toEqual([])
       const fields = "[...document.querySelectorAll('input')].map((input) => input.value).join(' ')"
-      const shown = await page.locator('[data-label="Value"], dialog').allTextContents()
+      // The gzip level -1 is zlib's name for its default level, not "no limit".
+      const values = 'tr:not(:has-text("compression.gzip.level")) [data-label="Value"], dialog'
+      const shown = await page.locator(values).allTextContents()
       const text = `${shown.join(' ')} ${await page.evaluate<string>(fields)}`
       if (where.includes('settings')) expect.soft(text, where).not.toMatch(/9007199254740991|2147483647|-1\b/)
     }
