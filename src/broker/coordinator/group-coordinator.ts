@@ -250,11 +250,9 @@ export class GroupCoordinator {
     if (topic === null) return !this.#isStopped
     const partition = partitionForGroup(groupId, topic.partitions.length)
     const shard = this.#shardByOffsetsPartition.get(partition)
-    if (shard !== undefined || this.#isStopped) return shard?.isLoading ?? false
-    // An offsets partition whose log this leader is still creating counts as loading, because loading starts right afterwards.
-    const { registry } = this.#options
-    const key = partitionKey(topic.topicId, partition)
-    return registry.prioritizeLogCreation(key, 'write') || (registry.find(key)?.leader ?? null) !== null
+    if (shard !== undefined) return shard.isLoading
+    this.#options.registry.prioritizeLogCreation(partitionKey(topic.topicId, partition), 'write')
+    return this.#isAboutToLoad(partition)
   }
 
   /** The `__consumer_offsets` partitions that this broker leads. Throws while any of them is still loading. */
@@ -283,6 +281,12 @@ export class GroupCoordinator {
 
   #requireLoadedShard(partition: PartitionIndex): GroupShard {
     const shard = this.#shardByOffsetsPartition.get(partition)
+    // FindCoordinator already names this broker, and librdkafka hands NOT_COORDINATOR to the application.
+    if (shard === undefined && this.#isAboutToLoad(partition))
+      throw new VltavaError(
+        'COORDINATOR_LOAD_IN_PROGRESS',
+        `The coordinator is creating partition ${partition} of ${OFFSETS_TOPIC}; try again.`,
+      )
     if (shard === undefined || shard.hasEnded)
       throw new VltavaError(
         'NOT_COORDINATOR',
@@ -290,6 +294,15 @@ export class GroupCoordinator {
       )
     shard.requireLoaded()
     return shard
+  }
+
+  /** Whether an offsets partition that has no shard will get one: this leader is creating its log, or has just done so. */
+  #isAboutToLoad(partition: PartitionIndex): boolean {
+    const { registry } = this.#options
+    const topic = findOffsetsTopic(registry.appliedImage)
+    if (topic === null || this.#isStopped) return false
+    const key = partitionKey(topic.topicId, partition)
+    return registry.isAboutToLead(key) || (registry.find(key)?.leader ?? null) !== null
   }
 
   #scheduleOffsetExpiry(): void {

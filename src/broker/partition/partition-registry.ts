@@ -173,6 +173,11 @@ export class PartitionRegistry {
     return true
   }
 
+  /** Whether this broker will lead the partition as soon as it has created its log. */
+  isAboutToLead(key: PartitionKey): boolean {
+    return this.#stopping === null && this.#scheduler.has(key) && this.#isAssignedLeader(key)
+  }
+
   /**
    * Lets a request wait for the log of a partition that this broker is about to lead. Requests resume in call order.
    * @returns null if there is nothing to wait for; else resolves when the broker leads or no longer will, when the creation
@@ -183,7 +188,7 @@ export class PartitionRegistry {
     timeoutMs: number,
     priority: LogCreationPriority = 'write',
   ): Promise<void> | null {
-    if (this.#pendingPartitions.size === 0 || !this.#pendingPartitions.has(key) || !this.#isAboutToLead(key))
+    if (this.#pendingPartitions.size === 0 || !this.#pendingPartitions.has(key) || !this.isAboutToLead(key))
       return null
     this.#scheduler.prioritize(key, priority)
     const waiters = this.#pendingPartitions.get(key) ?? new ThresholdWaiters(this.#options.environment.clock)
@@ -309,7 +314,7 @@ export class PartitionRegistry {
   #scheduleReconcile(key: PartitionKey): Promise<void> {
     const done = this.#scheduler.schedule(key)
     if (!this.#scheduler.has(key)) this.#failedPartitions.delete(key)
-    if (!this.#isAboutToLead(key)) this.#pendingPartitions.get(key)?.close()
+    if (!this.isAboutToLead(key)) this.#pendingPartitions.get(key)?.close()
     return done
   }
 
@@ -434,10 +439,6 @@ export class PartitionRegistry {
 
   #isAssignedLeader(key: PartitionKey): boolean {
     return this.#assignment(key)?.image.leader === this.#options.nodeId
-  }
-
-  #isAboutToLead(key: PartitionKey): boolean {
-    return this.#stopping === null && this.#scheduler.has(key) && this.#isAssignedLeader(key)
   }
 
   /** The controller commits this broker's reports of truncated logs when it unfences the broker. */

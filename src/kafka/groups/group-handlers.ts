@@ -10,14 +10,15 @@ import {
 import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../../kafka-wire/apis/consumer-groups.ts'
 import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
 import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
-import type { KafkaRouter } from '../serving/call.ts'
+import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
+import type { KafkaCall, KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { ClassicGroupHandlers } from './classic-handlers.ts'
 import { ConsumerHeartbeats } from './consumer-heartbeats.ts'
 import { findCoordinator } from './find-coordinator.ts'
 import { deleteGroups, describeConsumerGroups, describeGroups, listGroups } from './group-admin.ts'
 import { commitOffsets, deleteOffsets, fetchOffsets } from './offsets.ts'
 
-/** How long a request waits for its group to load. That takes milliseconds, but librdkafka backs off up to 2 s on an error. */
+/** How long a request waits for its groups to load. That takes milliseconds, but librdkafka backs off up to 2 s on an error. */
 const GROUP_LOAD_WAIT_MS = 1_000
 const GROUP_LOAD_POLL_MS = 20
 
@@ -25,29 +26,54 @@ export function addGroupHandlers(router: KafkaRouter, broker: BrokerServices): v
   const classic = new ClassicGroupHandlers(broker)
   const heartbeats = new ConsumerHeartbeats(broker)
   const sleeper = new InterruptibleSleep(broker.environment.clock)
-  const whenLoaded = async <T>(
-    { groupId }: { readonly groupId: string },
-    result: () => Promise<T>,
-  ): Promise<T> => {
-    for (
-      let waitedMs = 0;
-      waitedMs < GROUP_LOAD_WAIT_MS && broker.groups.isLoading(groupId);
-      waitedMs += GROUP_LOAD_POLL_MS
-    )
-      await sleeper.sleep(GROUP_LOAD_POLL_MS)
-    return result()
-  }
+  const handleWhenLoaded = <A extends KafkaApi>(
+    api: A,
+    groupIdsOf: (call: KafkaCall<A>) => readonly string[],
+    handler: KafkaHandler<A>,
+  ): void =>
+    router.handle(api, async (call) => {
+      let waitedMs = 0
+      for (const groupId of groupIdsOf(call))
+        for (
+          ;
+          waitedMs < GROUP_LOAD_WAIT_MS && broker.groups.isLoading(groupId);
+          waitedMs += GROUP_LOAD_POLL_MS
+        )
+          await sleeper.sleep(GROUP_LOAD_POLL_MS)
+      return handler(call)
+    })
   router.handle(findCoordinatorApi, (call) => findCoordinator(broker, call))
-  router.handle(joinGroupApi, (call) => whenLoaded(call.request, () => classic.join(call)))
-  router.handle(syncGroupApi, (call) => whenLoaded(call.request, () => classic.sync(call)))
   router.handle(heartbeatApi, (call) => classic.heartbeat(call))
-  router.handle(leaveGroupApi, (call) => whenLoaded(call.request, () => classic.leave(call)))
-  router.handle(consumerGroupHeartbeatApi, (call) => whenLoaded(call.request, () => heartbeats.handle(call)))
-  router.handle(offsetCommitApi, (call) => whenLoaded(call.request, () => commitOffsets(broker, call)))
-  router.handle(offsetFetchApi, (call) => fetchOffsets(broker, call))
-  router.handle(offsetDeleteApi, (call) => deleteOffsets(broker, call))
   router.handle(listGroupsApi, (call) => listGroups(broker, call))
-  router.handle(describeGroupsApi, (call) => describeGroups(broker, call))
-  router.handle(consumerGroupDescribeApi, (call) => describeConsumerGroups(broker, call))
-  router.handle(deleteGroupsApi, (call) => deleteGroups(broker, call))
+  handleWhenLoaded(joinGroupApi, singleGroupId, (call) => classic.join(call))
+  handleWhenLoaded(syncGroupApi, singleGroupId, (call) => classic.sync(call))
+  handleWhenLoaded(leaveGroupApi, singleGroupId, (call) => classic.leave(call))
+  handleWhenLoaded(consumerGroupHeartbeatApi, singleGroupId, (call) => heartbeats.handle(call))
+  handleWhenLoaded(offsetCommitApi, singleGroupId, (call) => commitOffsets(broker, call))
+  handleWhenLoaded(offsetDeleteApi, singleGroupId, (call) => deleteOffsets(broker, call))
+  handleWhenLoaded(
+    offsetFetchApi,
+    ({ request, version }) =>
+      version < 8 ? [request.groupId] : request.groups.map(({ groupId }) => groupId),
+    (call) => fetchOffsets(broker, call),
+  )
+  handleWhenLoaded(
+    describeGroupsApi,
+    ({ request }) => request.groups,
+    (call) => describeGroups(broker, call),
+  )
+  handleWhenLoaded(
+    consumerGroupDescribeApi,
+    ({ request }) => request.groupIds,
+    (call) => describeConsumerGroups(broker, call),
+  )
+  handleWhenLoaded(
+    deleteGroupsApi,
+    ({ request }) => request.groupsNames,
+    (call) => deleteGroups(broker, call),
+  )
+}
+
+function singleGroupId({ request }: { readonly request: { readonly groupId: string } }): readonly string[] {
+  return [request.groupId]
 }
