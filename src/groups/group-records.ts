@@ -29,6 +29,10 @@ export interface MemberMetadata {
   readonly pattern?: string | undefined
 }
 
+export function isKafkaMember({ pattern }: MemberMetadata): boolean {
+  return pattern !== undefined
+}
+
 /** The member epoch in which each partition was assigned (KIP-1251). */
 export type MemberEpochByPartition = ReadonlyMap<PartitionKey, number>
 

@@ -9,7 +9,7 @@ import { ClassicGroup, unknownMemberError } from './classic-group.ts'
 import type { JoinRequest, MemberIdentity, RemovalResults, RequestId } from './classic-requests.ts'
 import { CommittedOffsets } from './committed-offsets.ts'
 import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
-import { type CommittedOffset, type NamedPartition, StoredGroup } from './group-records.ts'
+import { type CommittedOffset, isKafkaMember, type NamedPartition, StoredGroup } from './group-records.ts'
 import type { GroupView } from './group-view.ts'
 import { type Heartbeat, type HeartbeatResult, Membership } from './membership.ts'
 import { committedOffsetBytes, HEAP_BYTES_PER_GROUP } from './memory-sizes.ts'
@@ -256,6 +256,8 @@ export class Group {
     }
     const { current, metadata } = this.members.validateMember(member.memberId, member.memberEpoch)
     if (initial) return ({ name }) => metadata.topics.includes(name)
+    // Kafka checks ownership only for an older epoch (KIP-1251). Its clients would retry a refusal in the current one in vain.
+    if (isKafkaMember(metadata) && member.memberEpoch === current.epoch) return () => true
     return (_topic, key) => {
       const sinceEpoch = current.assigned.get(key) ?? current.revoking.get(key)
       return sinceEpoch !== undefined && sinceEpoch <= member.memberEpoch

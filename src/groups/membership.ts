@@ -10,6 +10,7 @@ import type { MemberIdentity } from './classic-requests.ts'
 import type { CoordinatorContext, TopicCatalog } from './context.ts'
 import {
   type CurrentAssignment,
+  isKafkaMember,
   type MemberMetadata,
   STATIC_LEAVE_EPOCH,
   type StoredGroup,
@@ -354,13 +355,14 @@ export class Membership {
   }
 
   #checkSubscription(
-    { metadata: { topics, pattern }, pattern: resolution }: Subscription,
+    { metadata, pattern: resolution }: Subscription,
     replaced: Member | undefined,
     { catalog }: CoordinatorContext,
   ): void {
+    const { topics } = metadata
     if (topics.every((name) => this.#subscribedTopics.has(name))) return
     // For a Kafka client, as in Kafka, a name that no topic can have is just a topic that does not exist.
-    if (pattern === undefined) for (const name of topics) checkExistingTopicName(name)
+    if (!isKafkaMember(metadata)) for (const name of topics) checkExistingTopicName(name)
     const all = new Set(topics)
     const peers = new Set(resolution?.peers)
     const others = this.#memberList.filter((member) => member !== replaced && !peers.has(member))
@@ -525,8 +527,8 @@ export class Membership {
 }
 
 /** Whether the session survives a disconnect: a static member may be restarting, and a Kafka client keeps consuming. */
-function survivesDisconnect({ instanceId, pattern }: MemberMetadata): boolean {
-  return instanceId !== null || pattern !== undefined
+function survivesDisconnect(metadata: MemberMetadata): boolean {
+  return metadata.instanceId !== null || isKafkaMember(metadata)
 }
 
 function emptyAssignment(epoch: number): CurrentAssignment {

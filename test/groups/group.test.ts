@@ -173,6 +173,15 @@ describe('positions', () => {
     expect([test.commit(as('a', 3), { 0: 7 }), test.offsets]).toEqual([[STALE], [6]])
   })
 
+  it.each([
+    ['a Kafka member in its current epoch -> stored', { pattern: '' }, 2, null, [5]],
+    ['a Kafka member in an older epoch -> refused', { pattern: '' }, 1, STALE, []],
+    ['a native member -> refused', {}, 2, STALE, []],
+  ])('TXN-15: a commit for the partition of another member, by %s', (_, metadata, epoch, code, offsets) => {
+    const test = pair(metadata)
+    expect([test.commit(as('b', epoch), { 0: 5 }), test.offsets]).toEqual([[code], offsets])
+  })
+
   it('TXN-15: a late commit -> the position goes back only on request', () => {
     const test = pair()
     for (const offset of [5, 4]) test.commit(as('a', 2), { 0: offset })

@@ -187,8 +187,9 @@ describe('KIP-848', () => {
     await kafka.beat848('a', 1, { topicPartitions: [{ topicId: group.orders.id, partitions: [0] }] })
     expect(await kafka.beat848('b', 2)).toMatchObject(assigned(1))
     expect([await kafka.commit('a', 2), await kafka.commit('a', 3), await kafka.commit('b', 2)]).toEqual([
-      0, 113, 113,
+      0, 113, 0,
     ])
+    expect(await kafka.commit('a', 1, { partitionIndex: 1 })).toBe(113)
     kafka.close()
     await group.virtual.pass(1_100)
     const next = await failOver(group)
