@@ -10,7 +10,7 @@ import {
   type TopicDefaultName,
 } from '../settings/topic-default-settings.ts'
 import { topicDefaultsOf } from '../settings/topic-defaults.ts'
-import { type ConfigChange, checkDistinctNames, describeChanges } from './decide-alter-configs.ts'
+import { type ConfigChange, changedConfigs, describeChanges } from './decide-alter-configs.ts'
 import { recordsForNewDefaults } from './decide-topic-defaults.ts'
 import {
   causeOf,
@@ -34,7 +34,9 @@ export function decideAlterBrokerConfigs(
   const { image } = context
   const brokerId = parseNodeId(image, request.name)
   const before = image.brokerConfigs.get(brokerId) ?? new Map<string, string>()
-  const after = changedConfigs(before, request.changes)
+  const after = changedConfigs(before, request.changes, (name, value) =>
+    checkedDynamicValue(checkedDynamicName(name), value),
+  )
   const detail = describeChanges(before, after, 'what counts without it')
   if (detail === '') return decisionOf(context, [])
   const defaults = request.changes
@@ -90,14 +92,4 @@ function parseNodeId(image: ClusterImage, name: string): NodeId | null {
   const known = [...new Set([...image.brokers.keys(), ...image.voters.map((voter) => voter.nodeId)])]
   const ids = known.toSorted((a, b) => a - b).join(', ')
   throw new VltavaError('INVALID_REQUEST', `Broker ${nodeId} is not known. Known brokers: [${ids}].`)
-}
-
-function changedConfigs(before: ConfigMap, changes: readonly ConfigChange[]): ConfigMap {
-  const after = new Map(before)
-  checkDistinctNames(changes.map(({ name }) => name))
-  for (const { name, value } of changes) {
-    if (value === null) after.delete(name)
-    else after.set(name, checkedDynamicValue(checkedDynamicName(name), value))
-  }
-  return after
 }

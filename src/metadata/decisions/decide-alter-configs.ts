@@ -50,7 +50,7 @@ export function decideAlterTopicConfigs(
   request: AlterTopicConfigs,
 ): Decision<MetadataChangeResponse> {
   const topic = topicNamed(context.image, checkExistingTopicName(request.topic))
-  const overrides = changedConfigs(topic.overrides, request.changes)
+  const overrides = changedConfigs(topic.overrides, request.changes, checkTopicConfigValue)
   if (topic.name === OFFSETS_TOPIC) checkOffsetsTopicConfigs(topic.overrides, overrides)
   const detail = describeChanges(topic.overrides, overrides, 'the default')
   const enabling = enableKafkaTopicsRecords(context, { configs: overrides })
@@ -78,17 +78,22 @@ function checkOffsetsTopicConfigs(before: ConfigMap, after: ConfigMap): void {
   }
 }
 
-function changedConfigs(before: ConfigMap, changes: readonly ConfigChange[]): ConfigMap {
+/** `checkValue` returns the canonical value, or throws. Deletions are not checked, so any name may be deleted. */
+export function changedConfigs(
+  before: ConfigMap,
+  changes: readonly ConfigChange[],
+  checkValue: (name: string, value: string) => string,
+): ConfigMap {
   checkDistinctNames(changes.map(({ name }) => name))
   const after = new Map(before)
   for (const { name, value } of changes) {
     if (value === null) after.delete(name)
-    else after.set(name, checkTopicConfigValue(name, value))
+    else after.set(name, checkValue(name, value))
   }
   return after
 }
 
-export function checkDistinctNames(names: readonly string[]): void {
+function checkDistinctNames(names: readonly string[]): void {
   if (names.length === 0) throw new VltavaError('INVALID_CONFIG', 'Name at least one setting to change.')
   const duplicate = names.find((name, i) => names.indexOf(name) !== i)
   if (duplicate !== undefined)

@@ -3,7 +3,7 @@ import { checkGroupId } from '../../model/group-names.ts'
 import { GROUPS_WITH_CONFIGS_MAX } from '../../model/limits.ts'
 import { checkGroupConfigValue, type GroupConfigBounds } from '../settings/group-configs.ts'
 import { toConfigList } from '../settings/topic-configs.ts'
-import { type ConfigChange, checkDistinctNames, describeChanges } from './decide-alter-configs.ts'
+import { type ConfigChange, changedConfigs, describeChanges } from './decide-alter-configs.ts'
 import {
   causeOf,
   type Decision,
@@ -26,12 +26,7 @@ export function decideAlterGroupConfigs(
 ): Decision<MetadataChangeResponse> {
   const { groupConfigs } = context.image
   const before = groupConfigs.get(checkGroupId(groupId)) ?? new Map<string, string>()
-  checkDistinctNames(changes.map(({ name }) => name))
-  const after = new Map(before)
-  for (const { name, value } of changes) {
-    if (value === null) after.delete(name)
-    else after.set(name, checkGroupConfigValue(name, value, bounds))
-  }
+  const after = changedConfigs(before, changes, (name, value) => checkGroupConfigValue(name, value, bounds))
   const detail = describeChanges(before, after, 'the default')
   if (detail === '') return decisionOf(context, [])
   if (before.size === 0 && groupConfigs.size >= GROUPS_WITH_CONFIGS_MAX)
