@@ -293,6 +293,19 @@ export const MIGRATE_KEYS_PER_PASS_MAX = 2 ** 18
 /** Topics, partitions or groups that are printed for one finding. */
 export const MIGRATE_NAMES_SHOWN_MAX = 10
 
+/** Fits the ids that Streams, Connect and Flink build from an application's name. */
+export const TRANSACTIONAL_ID_MAX_CHARACTERS = 512
+/** Transactional ids in one partition of __transaction_state. Flink uses a new id for each checkpoint and task. */
+export const TRANSACTIONAL_IDS_PER_PARTITION_MAX = 200_000
+/** Each state change stores all partitions of its transaction in one record. */
+export const PARTITIONS_PER_TRANSACTION_MAX = 10_000
+/** With the longest topic names, a transaction's state still fits into one batch. */
+export const TOPICS_PER_TRANSACTION_MAX = 2_000
+/** A producer with an open transaction cannot be evicted, so a partition refuses to open more. */
+export const OPEN_TRANSACTIONS_PER_PARTITION_MAX = 10_000
+/** An id that a client generated ends with its process, so it is kept only for the retries of its last commit. */
+export const AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS = 15 * 60_000
+
 assert(
   FETCH_RESPONSE_MAX_BYTES + HEADER_MAX_BYTES <= MESSAGE_MAX_BYTES,
   'a fetch response must fit into a message',

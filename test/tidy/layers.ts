@@ -2,7 +2,16 @@
 
 const FOUNDATION = ['base', 'schema', 'model'] as const
 const FORMATS = ['protocol', 'record'] as const
-const CORES = ['log', 'raft', 'replication', 'metadata', 'groups', 'history', 'access'] as const
+const CORES = [
+  'log',
+  'raft',
+  'replication',
+  'metadata',
+  'groups',
+  'transactions',
+  'history',
+  'access',
+] as const
 const ADAPTERS = ['storage', 'net', 'platform'] as const
 const SHELLS = ['broker', 'controller', 'client'] as const
 const BELOW_SHELLS = [...FOUNDATION, ...FORMATS, ...CORES, ...ADAPTERS, 'guard'] as const
@@ -22,6 +31,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['replication', ['base', 'model', 'log']],
   ['metadata', ['base', 'schema', 'model', 'access']],
   ['groups', ['base', 'schema', 'model', 'kafka-wire']],
+  ['transactions', ['base', 'model', 'kafka-wire']],
   ['history', ['base', 'model']],
   ['access', ['base', 'schema', 'model']],
   // The purity line: from here on, base/async may be imported as well.
@@ -62,11 +72,11 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
  * own files. A directory that is not listed has no subdirectories.
  */
 export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
-  ['model', ['.', 'listeners']],
+  ['model', ['.', 'listeners', 'transactions']],
   ['net', ['link', '.', 'relay', 'node', 'web']],
   ['platform', ['node', 'web']],
   ['controller', ['defaults', '.']],
-  ['protocol', ['.', 'groups', 'security', 'surveys', 'wire']],
+  ['protocol', ['.', 'transactions', 'groups', 'security', 'surveys', 'wire']],
   ['metadata', ['settings', '.', 'placement', 'decisions', 'security']],
   [
     'storage',
@@ -81,6 +91,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'reads',
       'consumer',
       'producer',
+      'transactions',
       'group',
       'session',
       'admin',
@@ -92,10 +103,22 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ],
   [
     'broker',
-    ['common', 'cluster', 'partition', 'following', 'requests', 'upkeep', 'fetch', 'coordinator', '.'],
+    [
+      'common',
+      'cluster',
+      'partition',
+      'following',
+      'requests',
+      'upkeep',
+      'fetch',
+      'coordinator-runtime',
+      'coordinator',
+      'transactions',
+      '.',
+    ],
   ],
   ['kafka-wire', ['codec', 'apis']],
-  ['kafka', ['serving', 'data', 'admin', 'groups', 'policies', 'listener']],
+  ['kafka', ['serving', 'data', 'admin', 'groups', 'transactions', 'policies', 'listener']],
   ['server', ['listeners', 'metrics', 'security', 'yaml', '.']],
   ['testing', ['network', 'process', 'recording', 'cluster', 'simulation', 'scenario', '.']],
   [

@@ -59,6 +59,11 @@ export const ACTIONS = {
   describeGroup: groupAction('describe'),
   deleteGroup: groupAction('delete'),
 
+  findTransactionCoordinator: transactionAction('describe', 'priority'),
+  /** Has priority, because a delayed commit holds back the readers of every partition in the transaction. */
+  writeTransaction: transactionAction('write', 'priority'),
+  describeTransaction: transactionAction('describe'),
+
   describeCluster: clusterAction('describe'),
   alterCluster: clusterAction('alter'),
   listConfigResources: clusterAction('describe-configs'),
@@ -91,6 +96,10 @@ function topicAction(operation: Operation, quota: QuotaClass = 'request'): Actio
 
 function groupAction(operation: Operation, quota: QuotaClass = 'request'): Action<string> {
   return { quota, check: (permissions, groupId) => permissions.check(operation, 'group', groupId) }
+}
+
+function transactionAction(operation: Operation, quota: QuotaClass = 'request'): Action<string> {
+  return { quota, check: (permissions, id) => permissions.check(operation, 'transactional-id', id) }
 }
 
 function clusterAction(operation: Operation, quota: QuotaClass = 'request'): Action {
