@@ -38,7 +38,12 @@ interface ErrorMapping {
 
 const ERROR_MAPPINGS = {
   produce: {
-    expectedRetriable: ['REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'],
+    expectedRetriable: [
+      'REQUEST_TIMED_OUT',
+      'NOT_ENOUGH_REPLICAS',
+      'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
+      'CONCURRENT_TRANSACTIONS',
+    ],
     fallbackRetriable: 'NOT_LEADER_OR_FOLLOWER',
     // NOT_ENOUGH_REPLICAS fits both errors below: it means that nothing was appended, and triggers no metadata refresh.
     overrides: { SERVER_BUSY: 'NOT_ENOUGH_REPLICAS', DISK_FULL: 'NOT_ENOUGH_REPLICAS' },
@@ -49,6 +54,10 @@ const ERROR_MAPPINGS = {
   },
   group: {
     expectedRetriable: ['COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'],
+    fallbackRetriable: 'COORDINATOR_NOT_AVAILABLE',
+  },
+  transaction: {
+    expectedRetriable: ['COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR', 'CONCURRENT_TRANSACTIONS'],
     fallbackRetriable: 'COORDINATOR_NOT_AVAILABLE',
   },
   admin: {

@@ -6,7 +6,8 @@ import { wireError } from '../../../src/protocol/error-schema.ts'
 
 describe("errors for Kafka's clients", () => {
   it.each([
-    ['produce', [6, 7, 19, 20]],
+    ['produce', [6, 7, 19, 20, 51]],
+    ['transaction', [14, 15, 16, 51]],
     ['read', [6, 74, 75, 78]],
     ['group', [14, 15, 16]],
     ['admin', [5, 6, 7, 41, 56, 100]],
