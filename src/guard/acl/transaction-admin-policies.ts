@@ -1,0 +1,49 @@
+import {
+  abortTransaction,
+  describeTransaction,
+  identifyTransactions,
+  listHangingTransactions,
+  listTransactions,
+} from '../../protocol/transactions/transaction-admin.ts'
+import { ACTIONS } from './actions.ts'
+import { authorizeEntriesByTopic, type Policy, policy, throwIfDenied } from './native-policy.ts'
+
+/** The handler filters a list before it applies the limit, or hidden entries would crowd out the others. */
+export interface AuthorizedListRequest {
+  readonly isVisible?: (name: string) => boolean
+}
+
+export const TRANSACTION_ADMIN_POLICIES: readonly Policy[] = [
+  policy(listTransactions, ACTIONS.anyone, ({ body, permissions, serve }) => {
+    const filter: AuthorizedListRequest = {
+      isVisible: (id) => permissions.may('describe', 'transactional-id', id),
+    }
+    return serve({ ...body, ...filter })
+  }),
+  policy(describeTransaction, ACTIONS.describeTransaction, async ({ body, check, permissions, serve }) => {
+    throwIfDenied(check(body.transactionalId))
+    const { transaction, partitions } = (await serve()).body
+    return {
+      body: { transaction, partitions: partitions.filter(({ topic }) => permissions.mayDescribe(topic)) },
+    }
+  }),
+  policy(abortTransaction, ACTIONS.writeTransaction, ({ body: { target }, check, permissions, serve }) => {
+    // A hanging transaction has no id. As for Kafka's WriteTxnMarkers, it takes `alter` on the cluster.
+    throwIfDenied(
+      target.type === 'id' ? check(target.transactionalId) : ACTIONS.alterCluster.check(permissions),
+    )
+    return serve()
+  }),
+  policy(listHangingTransactions, ACTIONS.anyone, ({ permissions, serve }) => {
+    const filter: AuthorizedListRequest = { isVisible: (topic) => permissions.mayDescribe(topic) }
+    return serve(filter)
+  }),
+  policy(identifyTransactions, ACTIONS.describeTopic, async ({ body, check, permissions, serve }) => {
+    const { allowed, merge } = authorizeEntriesByTopic(check, body.transactions)
+    const { transactionalIds } = (await serve({ ...body, transactions: allowed })).body
+    const visible = transactionalIds.map((id) =>
+      id !== null && permissions.may('describe', 'transactional-id', id) ? id : null,
+    )
+    return { body: { transactionalIds: merge(visible, () => null) } }
+  }),
+]
