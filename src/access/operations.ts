@@ -1,7 +1,7 @@
 // Operations as bit masks, and the operations that an ACL or a token scope allows.
 import { ACL_OPERATIONS, type AclOperation, type AclResource } from '../model/acls.ts'
-import { OFFSETS_TOPIC } from '../model/group-names.ts'
 import type { Scope } from '../model/login.ts'
+import { isCoordinatorTopic } from '../model/topic-name.ts'
 
 export type Operation = Exclude<AclOperation, 'all'>
 
@@ -41,9 +41,9 @@ export function impliedOperationBits(operation: AclOperation): number {
     : bits
 }
 
-/** Operations that a prefix or wildcard may grant: never Read on `__consumer_offsets` (SEC-22). */
+/** Operations that a prefix or wildcard may grant: never Read on a coordinator's topic (SEC-22). */
 export function patternGrantableOperationBits(resource: AclResource, name: string): number {
-  return resource === 'topic' && name === OFFSETS_TOPIC ? ~OPERATION_BITS.read : OPERATION_BITS.all
+  return resource === 'topic' && isCoordinatorTopic(name) ? ~OPERATION_BITS.read : OPERATION_BITS.all
 }
 
 /** The operations that an auth token's scopes allow, as a bit mask. `*` is literal, as scopes may contain user input. */

@@ -8,6 +8,10 @@ import { decideAlterTopicConfigs } from '../metadata/decisions/decide-alter-conf
 import { decideAlterGroupConfigs } from '../metadata/decisions/decide-alter-group-configs.ts'
 import { decideCordonBroker, decideUnregisterBroker } from '../metadata/decisions/decide-broker-removal.ts'
 import { decideChangeTopic } from '../metadata/decisions/decide-change-topic.ts'
+import {
+  decideOffsetsTopic,
+  decideTransactionsTopic,
+} from '../metadata/decisions/decide-coordinator-topic.ts'
 import { decideCreatePartitions } from '../metadata/decisions/decide-create-partitions.ts'
 import {
   type CreateTopic,
@@ -16,7 +20,6 @@ import {
 } from '../metadata/decisions/decide-create-topic.ts'
 import { decideDeleteTopic } from '../metadata/decisions/decide-delete-topic.ts'
 import { decideElectLeaders } from '../metadata/decisions/decide-elect-leader.ts'
-import { decideOffsetsTopic } from '../metadata/decisions/decide-offsets-topic.ts'
 import { decideReassign } from '../metadata/decisions/decide-reassign.ts'
 import { decideReplicaRole } from '../metadata/decisions/decide-replica-role.ts'
 import type { DecisionContext } from '../metadata/decisions/decision.ts'
@@ -36,6 +39,7 @@ import type { readMetadataLog } from '../protocol/metadata-log.ts'
 import type { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
 import type { changeReplicaRole } from '../protocol/replica-role.ts'
 import type { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
+import type { createTransactionsTopic } from '../protocol/transactions/create-transactions-topic.ts'
 import type { Controller, DecideCommand } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
 import { withoutCredentials } from './credential-secrecy.ts'
@@ -75,6 +79,16 @@ export class AdminHandlers {
   }: Call<typeof createOffsetsTopic>): Reply<typeof createOffsetsTopic> {
     const body = await this.#options.controller.run(
       (context) => decideOffsetsTopic(this.#placementContext(context), request),
+      request.timeoutMs,
+    )
+    return { body }
+  }
+
+  async createTransactionsTopic({
+    body: request,
+  }: Call<typeof createTransactionsTopic>): Reply<typeof createTransactionsTopic> {
+    const body = await this.#options.controller.run(
+      (context) => decideTransactionsTopic(this.#placementContext(context), request),
       request.timeoutMs,
     )
     return { body }

@@ -27,6 +27,7 @@ import { addVoter, describeQuorum, removeVoter, transferController } from '../pr
 import { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
 import { changeReplicaRole } from '../protocol/replica-role.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
+import { createTransactionsTopic } from '../protocol/transactions/create-transactions-topic.ts'
 import { makeDurableDirectory } from '../storage/files/file-io.ts'
 import { joinPath } from '../storage/files/file-system.ts'
 import { addAccessHandlers } from './access-flows.ts'
@@ -164,6 +165,7 @@ export class ControllerNode {
     router.handle(fetchSnapshot, (call) => brokers().fetchSnapshot(call))
     router.handle(createTopic, (call) => admin().createTopic(call))
     router.handle(createOffsetsTopic, (call) => admin().createOffsetsTopic(call))
+    router.handle(createTransactionsTopic, (call) => admin().createTransactionsTopic(call))
     router.handle(createPartitions, (call) => admin().createPartitions(call))
     router.handle(changeTopic, (call) => admin().changeTopic(call))
     router.handle(deleteTopic, (call) => admin().deleteTopic(call))

@@ -63,6 +63,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'kafka-topics-enabled':
     case 'acl-ranges-enabled':
     case 'topic-defaults-enabled':
+    case 'transactions-enabled':
       return
     case 'topic-created':
       applyTopicCreated(draft, record)

@@ -280,6 +280,8 @@ export const metadataRecordSchema = union({
     configs: configsSchema,
     cause: causeSchema,
   }),
+  /** Written when `__transaction_state` is created. Locks out older nodes, which would reject transaction markers. */
+  'transactions-enabled': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -3,9 +3,12 @@ import { OFFSETS_TOPIC } from './group-names.ts'
 import type { TopicName } from './ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 
+/** The internal topic that stores the state of each transactional id. */
+export const TRANSACTIONS_TOPIC: TopicName = '__transaction_state'
+
 const KAFKA_INTERNAL_TOPICS: readonly string[] = [
   OFFSETS_TOPIC,
-  '__transaction_state',
+  TRANSACTIONS_TOPIC,
   '__share_group_state',
   '__cluster_metadata',
 ]
@@ -13,6 +16,11 @@ const KAFKA_INTERNAL_TOPICS: readonly string[] = [
 /** Whether the name is reserved for a topic that only brokers create and write. */
 export function isInternalTopicName(name: string): boolean {
   return KAFKA_INTERNAL_TOPICS.includes(name) || name.startsWith('__vltava')
+}
+
+/** Whether this is one of the internal topics that exist in Vltava. Each stores the state of a coordinator. */
+export function isCoordinatorTopic(name: string): boolean {
+  return name === OFFSETS_TOPIC || name === TRANSACTIONS_TOPIC
 }
 
 /** Applies Kafka's rules, and also rejects the names of internal topics. */
@@ -32,7 +40,7 @@ export function topicNameValidationError(name: string): string | null {
   return isInternalTopicName(name) ? `Topic name ${shown} is reserved for an internal topic.` : null
 }
 
-/** Like `checkTopicName`, but also accepts `__consumer_offsets`. */
+/** Like `checkTopicName`, but also accepts the coordinators' topics. */
 export function checkExistingTopicName(name: string): TopicName {
-  return name === OFFSETS_TOPIC ? name : checkTopicName(name)
+  return isCoordinatorTopic(name) ? name : checkTopicName(name)
 }

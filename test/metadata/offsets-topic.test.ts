@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
 import { type ClusterImage, topicNamed } from '../../src/metadata/cluster-image.ts'
-import { decideOffsetsTopic } from '../../src/metadata/decisions/decide-offsets-topic.ts'
+import { decideOffsetsTopic } from '../../src/metadata/decisions/decide-coordinator-topic.ts'
 import { checkMetadataVersion, downgradeRecords } from '../../src/metadata/readable-records.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
 import { clusterOf, contextOf, decided } from './cluster-fixture.ts'

@@ -9,7 +9,6 @@ import { minIsrOf } from '../../metadata/eligible-replicas.ts'
 import { type ImageDelta, imageDeltaForBroker } from '../../metadata/image-delta.ts'
 import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import {
   type BrokerEpoch,
   type MetadataOffset,
@@ -21,6 +20,7 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
+import { isCoordinatorTopic } from '../../model/topic-name.ts'
 import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import {
@@ -389,7 +389,7 @@ export class PartitionRegistry {
       ...config,
       topicName: topic.name,
       minInsyncReplicas: minIsrOf(topic, image),
-      isInternal: topic.name === OFFSETS_TOPIC,
+      isInternal: isCoordinatorTopic(topic.name),
     }
     // Clear the outdated flag before the update, so that metadata that arrives meanwhile sets it again.
     this.#outdatedPartitions.delete(key)

@@ -3,8 +3,7 @@ import { metadataApi } from '../../kafka-wire/apis/metadata.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { NO_UUID } from '../../kafka-wire/codec/types.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
-import { isInternalTopicName, topicNameValidationError } from '../../model/topic-name.ts'
+import { isCoordinatorTopic, isInternalTopicName, topicNameValidationError } from '../../model/topic-name.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
@@ -65,7 +64,7 @@ function listsNodeAsLeader({ topics = [] }: Response, nodeId: number): boolean {
 export function errorIfMissing(broker: BrokerServices, name: string, mayCreate: boolean): number | null {
   if (broker.newestImage.topicIds.has(name)) return KAFKA_ERRORS.LEADER_NOT_AVAILABLE
   // Tools probe for Kafka's internal topics; report those as unknown, not invalid.
-  if (name === OFFSETS_TOPIC || (!mayCreate && isInternalTopicName(name)))
+  if (isCoordinatorTopic(name) || (!mayCreate && isInternalTopicName(name)))
     return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
   if (topicNameValidationError(name) !== null) return KAFKA_ERRORS.INVALID_TOPIC
   return mayCreate ? null : KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
@@ -84,7 +83,7 @@ function buildResponse(
   const topicMetadata = ({ name, topicId, partitions }: TopicImage): TopicMetadata => ({
     name,
     topicId,
-    isInternal: name === OFFSETS_TOPIC,
+    isInternal: isCoordinatorTopic(name),
     partitions: partitions.map((partition) => {
       const metadata = partitionMetadata(image, partition)
       if (partition.leader === null || reachable.has(partition.leader)) return metadata

@@ -6,7 +6,7 @@
 import { printableLine } from '../../base/printable.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
-import { checkExistingTopicName } from '../../model/topic-name.ts'
+import { checkExistingTopicName, isCoordinatorTopic } from '../../model/topic-name.ts'
 import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
 import { computeElr, type ElrState, minIsrOf } from '../eligible-replicas.ts'
 import type { Cause } from '../metadata-records.ts'
@@ -51,7 +51,7 @@ export function decideAlterTopicConfigs(
 ): Decision<MetadataChangeResponse> {
   const topic = topicNamed(context.image, checkExistingTopicName(request.topic))
   const overrides = changedConfigs(topic.overrides, request.changes, checkTopicConfigValue)
-  if (topic.name === OFFSETS_TOPIC) checkOffsetsTopicConfigs(topic.overrides, overrides)
+  if (isCoordinatorTopic(topic.name)) checkCoordinatorTopicConfigs(topic.name, topic.overrides, overrides)
   const detail = describeChanges(topic.overrides, overrides, 'the default')
   const enabling = enableKafkaTopicsRecords(context, { configs: overrides })
   if (detail === '' || request.validateOnly) return decisionOf(context, [])
@@ -65,15 +65,15 @@ export function decideAlterTopicConfigs(
 }
 
 /**
- * Rejects config changes to __consumer_offsets that could delete committed offsets, reject the group coordinator's batches, or
- * remove tombstones while a coordinator loads the partition.
+ * Rejects config changes to a coordinator's topic that could delete its state, reject its batches, or remove tombstones while
+ * it loads the partition.
  */
-function checkOffsetsTopicConfigs(before: ConfigMap, after: ConfigMap): void {
+function checkCoordinatorTopicConfigs(topic: string, before: ConfigMap, after: ConfigMap): void {
   for (const name of ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms']) {
     if (before.get(name) !== after.get(name))
       throw new VltavaError(
         'INVALID_CONFIG',
-        `${name} of ${OFFSETS_TOPIC} cannot be changed: groups depend on it.`,
+        `${name} of ${topic} cannot be changed: ${topic === OFFSETS_TOPIC ? 'groups' : 'transactions'} depend on it.`,
       )
   }
 }

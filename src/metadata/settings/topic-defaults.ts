@@ -1,7 +1,8 @@
 // Resolves the cluster-wide topic defaults. They come from the metadata alone, never from a node's own configuration, so that all
 // nodes agree on the configs of a topic (ADR 53).
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+
 import type { NodeId } from '../../model/ids.ts'
+import { isCoordinatorTopic } from '../../model/topic-name.ts'
 import type { ConfigMap } from './topic-configs.ts'
 import {
   DEFAULT_TARGETS,
@@ -34,13 +35,13 @@ export function topicDefaultsOf(image: {
   return { 'all-brokers': image.brokerConfigs.get(null) ?? NO_CONFIGS, node: image.staticTopicDefaults }
 }
 
-/** The defaults that apply to a topic. None applies to the offsets topic, where they could lose or refuse committed offsets. */
+/** The defaults that apply to a topic. None applies to a coordinator's topic, where they could lose or refuse its records. */
 export function defaultsForTopic(defaults: TopicDefaults, topicName: string): TopicDefaults {
   return takesDefaults(topicName) ? defaults : NO_TOPIC_DEFAULTS
 }
 
 function takesDefaults(topicName: string): boolean {
-  return topicName !== OFFSETS_TOPIC
+  return !isCoordinatorTopic(topicName)
 }
 
 /** The values that are set for a topic config, in order of precedence. */
