@@ -20,7 +20,7 @@ import {
 } from '../kafka-wire/codec/types.ts'
 import { VltavaError } from '../model/errors.ts'
 import { ASSIGNORS } from '../model/group-names.ts'
-import { type PartitionIndex, partitionKey } from '../model/ids.ts'
+import { partitionKey } from '../model/ids.ts'
 import type {
   ClassicGeneration,
   CommittedOffset,
@@ -95,13 +95,6 @@ const CLASSIC_VALUE = struct({
 export interface RecordBytes {
   readonly key: Uint8Array
   readonly value: Uint8Array | null
-}
-
-/** As in Kafka: abs(groupId.hashCode()) % partitions, where abs(Integer.MIN_VALUE) is 0. */
-export function partitionForGroup(groupId: string, partitions: number): PartitionIndex {
-  let hash = 0
-  for (let i = 0; i < groupId.length; i++) hash = (Math.imul(hash, 31) + groupId.charCodeAt(i)) | 0
-  return (Math.abs(hash) % 2 ** 31) % partitions
 }
 
 export function encodeRecord(record: GroupRecord): RecordBytes {

@@ -1,12 +1,8 @@
 // The expected bytes and partitions come from the classes of Kafka 4.4.0 (org.apache.kafka.coordinator.group.generated).
 import { expect, it } from 'vitest'
+import { partitionForCoordinatorKey } from '../../src/broker/coordinator-runtime/coordinator-topic.ts'
 import type { GroupRecord } from '../../src/groups/group-records.ts'
-import {
-  decodeRecord,
-  encodeRecord,
-  partitionForGroup,
-  type RecordBytes,
-} from '../../src/groups/record-format.ts'
+import { decodeRecord, encodeRecord, type RecordBytes } from '../../src/groups/record-format.ts'
 import { PROFILE } from './test-group.ts'
 
 const groupId = 'úl'
@@ -107,5 +103,5 @@ it('a later release: an unknown type -> skipped; an unknown version -> an error'
 
 it("the partition of a group -> Kafka's, also for the lowest hash", () => {
   const names = ['billing', 'orders-service', 'polygenelubricants', 'úl']
-  expect(names.map((name) => partitionForGroup(name, 50))).toEqual([9, 17, 0, 8])
+  expect(names.map((name) => partitionForCoordinatorKey(name, 50))).toEqual([9, 17, 0, 8])
 })

@@ -17,16 +17,19 @@ import type { NamedPartition } from '../../groups/group-records.ts'
 import type { GroupView, OffsetView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
-import { partitionForGroup } from '../../groups/record-format.ts'
 import { withGroupConfigs } from '../../metadata/settings/group-configs.ts'
-import { VltavaError } from '../../model/errors.ts'
-import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
-import { type PartitionIndex, partitionKey, type TopicName } from '../../model/ids.ts'
+import type { PartitionIndex, TopicName, TopicPartition } from '../../model/ids.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
+import {
+  CoordinatorFinder,
+  type CoordinatorFinderOptions,
+  type FoundCoordinator,
+} from '../coordinator-runtime/coordinator-finder.ts'
+import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import { GROUP_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinator-topic.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
-import { CoordinatorFinder, type CoordinatorFinderOptions, findOffsetsTopic } from './coordinator-finder.ts'
 import { GroupMemory } from './group-memory.ts'
 import { type GroupCounts, GroupShard, type ListedGroup } from './group-shard.ts'
 import { ImageCatalog } from './image-catalog.ts'
@@ -42,6 +45,7 @@ const HEARTBEATS_PER_SESSION_MIN = 3
 const WAKEUPS_PER_HEARTBEAT_INTERVAL = 20
 
 export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LeaderQueryOptions {
+  readonly settings: GroupSettings
   readonly registry: PartitionRegistry
   readonly clockCheck: Pick<ClockCheck, 'now'>
 }
@@ -49,24 +53,43 @@ export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, Leade
 /** Request methods can throw VltavaError synchronously or reject with it. */
 export class GroupCoordinator {
   readonly counts: GroupCounts = { commits: 0, rebalances: 0 }
-  readonly finder: CoordinatorFinder
+  readonly finder = {
+    find: (request: { readonly groupId: string; readonly create: boolean }): Promise<FoundCoordinator> =>
+      this.find(request.groupId, request),
+  }
   readonly memory: GroupMemory
   readonly #options: GroupCoordinatorOptions
-  readonly #shardByOffsetsPartition = new Map<PartitionIndex, GroupShard>()
+  readonly #finder: CoordinatorFinder
+  readonly #shards: CoordinatorShards<GroupShard>
   readonly #logEndLookup: LogEndLookup
   /** Each member's last commit that is waiting for a log end lookup. Later commits queue behind it. */
   readonly #lastWaitingCommitByMember = new Map<string, Promise<unknown>>()
   readonly #offsetRetentionTimer: WakeTimer
   #catalog: ImageCatalog
-  #isStopped = false
 
   constructor(options: GroupCoordinatorOptions) {
-    const { clock, process } = options.environment
+    const { environment, registry, settings } = options
+    const { clock, process } = environment
     this.#options = options
-    this.finder = new CoordinatorFinder(options)
-    this.memory = new GroupMemory(options.environment)
+    this.#finder = new CoordinatorFinder(GROUP_COORDINATOR_TOPIC, options)
+    this.#shards = new CoordinatorShards({
+      environment,
+      registry,
+      topic: GROUP_COORDINATOR_TOPIC,
+      createShard: (loader) =>
+        new GroupShard({
+          environment,
+          settings,
+          loader,
+          counts: this.counts,
+          memory: this.memory,
+          catalog: () => this.#catalog,
+          settingsFor: (groupId) => this.settingsFor(groupId),
+        }),
+    })
+    this.memory = new GroupMemory(environment)
     this.#logEndLookup = new LogEndLookup(options)
-    this.#catalog = new ImageCatalog(options.registry.appliedImage)
+    this.#catalog = new ImageCatalog(registry.appliedImage)
     this.#offsetRetentionTimer = new WakeTimer(clock, () => {
       this.#expireOffsets().catch((error: unknown) => process.fail('the expiry of groups stopped', error))
     })
@@ -74,50 +97,33 @@ export class GroupCoordinator {
 
   /** Call after the local partitions have taken their roles from a new metadata image. */
   onMetadataImageApplied(): void {
-    const { registry, environment, settings } = this.#options
-    const topic = findOffsetsTopic(registry.appliedImage)
-    if (topic === null || this.#isStopped) return
     const before = this.#catalog
-    this.#catalog = new ImageCatalog(registry.appliedImage)
-    const haveTopicsChanged = this.#catalog.differsFrom(before)
-    for (const { partition } of topic.partitions) {
-      const role = registry.find(partitionKey(topic.topicId, partition))?.leader ?? null
-      const existing = this.#shardByOffsetsPartition.get(partition)
-      if (existing?.role === role) {
-        if (haveTopicsChanged) existing.forEachGroup((group, ctx) => group.topicsChanged(ctx))
-        continue
-      }
-      existing?.stop()
-      this.#shardByOffsetsPartition.delete(partition)
-      if (role === null) continue
-      const shard = new GroupShard({
-        environment,
-        settings,
-        role,
-        counts: this.counts,
-        memory: this.memory,
-        catalog: () => this.#catalog,
-        settingsFor: (groupId) => this.settingsFor(groupId),
-      })
-      this.#shardByOffsetsPartition.set(partition, shard)
-      shard.load().catch((error: unknown) => environment.process.fail('loading groups stopped', error))
-    }
+    this.#catalog = new ImageCatalog(this.#options.registry.appliedImage)
+    this.#shards.onMetadataImageApplied()
+    if (this.#shards.size > 0 && this.#catalog.differsFrom(before))
+      for (const shard of this.#shards.active()) shard.forEachGroup((group, ctx) => group.topicsChanged(ctx))
     this.#scheduleOffsetExpiry()
   }
 
   stop(): void {
-    this.#isStopped = true
     this.#offsetRetentionTimer.cancel()
-    for (const shard of this.#shardByOffsetsPartition.values()) shard.stop()
-    this.#shardByOffsetsPartition.clear()
+    this.#shards.stop()
+  }
+
+  find(groupId: string, options: { readonly create: boolean }): Promise<FoundCoordinator> {
+    return this.#finder.find(groupId, options)
+  }
+
+  /** The partition of `__consumer_offsets` that stores the group. Creates the topic if needed. */
+  offsetsPartitionOf(groupId: string): Promise<TopicPartition> {
+    return this.#finder.partitionOf(groupId)
   }
 
   /** The loaded groups, for metrics, including changes that are not replicated yet. */
   *groupViews({ withMembersOnly = false } = {}): Iterable<GroupView> {
-    for (const { groups, hasEnded } of this.#shardByOffsetsPartition.values())
-      if (!hasEnded)
-        for (const group of groups)
-          if (!withMembersOnly || group.activeMembership.size > 0) yield group.view(this.#catalog)
+    for (const { groups } of this.#shards.active())
+      for (const group of groups)
+        if (!withMembersOnly || group.activeMembership.size > 0) yield group.view(this.#catalog)
   }
 
   /** This broker's settings, overridden by the configs of the group. */
@@ -140,32 +146,27 @@ export class GroupCoordinator {
   }
 
   heartbeat(groupId: string, request: Heartbeat, connection: MemberConnection): Promise<HeartbeatResult> {
-    return this.#shardFor(groupId).heartbeat(groupId, request, connection)
+    return this.#shards.forKey(groupId).heartbeat(groupId, request, connection)
   }
 
   leave(groupId: string, request: LeaveRequest): Promise<void> {
-    return this.#shardFor(groupId).leave(groupId, request)
+    return this.#shards.forKey(groupId).leave(groupId, request)
   }
 
   findMember(groupId: string, memberId: string): MemberState | undefined {
-    return this.#shardFor(groupId).find(groupId)?.members.find(memberId)
+    return this.#shards.forKey(groupId).find(groupId)?.members.find(memberId)
   }
 
   isMemberReconciled(groupId: string, memberId: string): boolean {
-    return (
-      this.#shardByOffsetsPartition
-        .get(this.#offsetsPartitionFor(groupId))
-        ?.find(groupId)
-        ?.members.isReconciled(memberId) ?? false
-    )
+    return this.#shards.find(groupId)?.find(groupId)?.members.isReconciled(memberId) ?? false
   }
 
   join(groupId: string, request: JoinRequest, connection: MemberConnection): Promise<JoinResult> {
-    return this.#shardFor(groupId).join(groupId, request, connection)
+    return this.#shards.forKey(groupId).join(groupId, request, connection)
   }
 
   sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
-    return this.#shardFor(groupId).sync(groupId, request)
+    return this.#shards.forKey(groupId).sync(groupId, request)
   }
 
   /** Resolves to whether the member must rejoin. */
@@ -174,20 +175,20 @@ export class GroupCoordinator {
     request: MemberGeneration,
     connection: MemberConnection,
   ): Promise<boolean> {
-    return this.#shardFor(groupId).classicHeartbeat(groupId, request, connection)
+    return this.#shards.forKey(groupId).classicHeartbeat(groupId, request, connection)
   }
 
   removeMembers(groupId: string, members: readonly MemberIdentity[]): Promise<RemovalResults> {
-    return this.#shardFor(groupId).removeMembers(groupId, members)
+    return this.#shards.forKey(groupId).removeMembers(groupId, members)
   }
 
   /** Like `commit`, but accepts offsets beyond the log end. */
   commitWithoutLogEndCheck(groupId: string, request: OffsetCommitRequest): Promise<CommitResults> {
-    return this.#shardFor(groupId).commit(groupId, request, new Map())
+    return this.#shards.forKey(groupId).commit(groupId, request, new Map())
   }
 
   commit(groupId: string, request: OffsetCommitRequest): Promise<CommitResults> {
-    const shard = this.#shardFor(groupId)
+    const shard = this.#shards.forKey(groupId)
     const key = memberKey(groupId, request.member?.memberId ?? '')
     const earlier = this.#lastWaitingCommitByMember.get(key)
     const ends = this.#logEndLookup.find(request.positions)
@@ -197,46 +198,48 @@ export class GroupCoordinator {
     return waiting.then((found) => {
       if (this.#lastWaitingCommitByMember.get(key) === waiting) this.#lastWaitingCommitByMember.delete(key)
       // Check leadership and membership again after awaiting the log end offsets (JEP-25).
-      return this.#shardFor(groupId).commit(groupId, request, found)
+      return this.#shards.forKey(groupId).commit(groupId, request, found)
     })
   }
 
   fetchOffsets(groupId: string, requested: PartitionSet | null): Promise<readonly OffsetView[]> {
-    return this.#shardFor(groupId).apply(groupId, ({ offsets }, ctx) =>
-      requested === null ? offsets.all() : offsets.select(requested, ctx),
-    )
+    return this.#shards
+      .forKey(groupId)
+      .apply(groupId, ({ offsets }, ctx) =>
+        requested === null ? offsets.all() : offsets.select(requested, ctx),
+      )
   }
 
   /** Deletes committed offsets, except those of topics that the group subscribes to. Resolves to the subscribed topics. */
   deleteOffsets(groupId: string, partitions: readonly NamedPartition[]): Promise<ReadonlySet<TopicName>> {
-    return this.#shardFor(groupId).applyToExistingGroup(groupId, (group, ctx) =>
-      group.deleteOffsets(partitions, ctx),
-    )
+    return this.#shards
+      .forKey(groupId)
+      .applyToExistingGroup(groupId, (group, ctx) => group.deleteOffsets(partitions, ctx))
   }
 
   /** Calls `read` now, even if the group does not exist; resolves once the group's state is replicated. */
   readGroup<T>(groupId: string, read: (group: Group, catalog: TopicCatalog) => T): Promise<T> {
-    return this.#shardFor(groupId).apply(groupId, (group, { catalog }) => read(group, catalog))
+    return this.#shards.forKey(groupId).apply(groupId, (group, { catalog }) => read(group, catalog))
   }
 
   async readAllGroups<T>(read: (group: Group) => T): Promise<T[]> {
-    const shards = this.loadedPartitions().map((partition) => this.#requireLoadedShard(partition))
+    const shards = this.loadedPartitions().map((partition) => this.#shards.forPartition(partition))
     return (await Promise.all(shards.map((shard) => shard.list(read)))).flat()
   }
 
   describe(groupId: string): Promise<GroupView & { readonly nowMs: number }> {
-    return this.#shardFor(groupId).apply(groupId, (group, { catalog, wallMs }) => ({
+    return this.#shards.forKey(groupId).apply(groupId, (group, { catalog, wallMs }) => ({
       ...group.requireExists().view(catalog),
       nowMs: wallMs,
     }))
   }
 
   delete(groupId: string): Promise<void> {
-    return this.#shardFor(groupId).applyToExistingGroup(groupId, (group, ctx) => group.delete(ctx))
+    return this.#shards.forKey(groupId).applyToExistingGroup(groupId, (group, ctx) => group.delete(ctx))
   }
 
   list(partition: PartitionIndex): Promise<readonly ListedGroup[]> {
-    return this.#requireLoadedShard(partition).list(({ groupId, kind, activeMembership }) => ({
+    return this.#shards.forPartition(partition).list(({ groupId, kind, activeMembership }) => ({
       groupId,
       kind,
       state: activeMembership.state,
@@ -246,68 +249,27 @@ export class GroupCoordinator {
 
   /** Whether the group's `__consumer_offsets` partition is loading or about to load, or that topic is not in the metadata yet. */
   isLoading(groupId: string): boolean {
-    const topic = findOffsetsTopic(this.#options.registry.appliedImage)
-    if (topic === null) return !this.#isStopped
-    const partition = partitionForGroup(groupId, topic.partitions.length)
-    const shard = this.#shardByOffsetsPartition.get(partition)
-    if (shard !== undefined) return shard.isLoading
-    this.#options.registry.prioritizeLogCreation(partitionKey(topic.topicId, partition), 'write')
-    return this.#isAboutToLoad(partition)
+    return this.#shards.isLoading(groupId)
+  }
+
+  /** Resolves once the group's shard is no longer loading, or after the timeout. */
+  waitWhileLoading(groupId: string, timeoutMs: number): Promise<void> {
+    return this.#shards.waitWhileLoading(groupId, timeoutMs)
   }
 
   /** The `__consumer_offsets` partitions that this broker leads. Throws while any of them is still loading. */
   loadedPartitions(): readonly PartitionIndex[] {
-    return [...this.#shardByOffsetsPartition].flatMap(([partition, { hasEnded }]) =>
-      hasEnded ? [] : [this.#requireLoadedShard(partition).role.partition],
-    )
+    return this.#shards.loadedPartitions()
   }
 
   /** Throws unless this broker coordinates the group and has loaded it. */
   requireCoordinator(groupId: string): void {
-    this.#shardFor(groupId)
-  }
-
-  /** Do not keep the returned shard across an await: this broker may lose the leadership of its offsets partition. */
-  #shardFor(groupId: string): GroupShard {
-    return this.#requireLoadedShard(this.#offsetsPartitionFor(checkGroupId(groupId)))
-  }
-
-  #offsetsPartitionFor(groupId: string): PartitionIndex {
-    return partitionForGroup(
-      groupId,
-      findOffsetsTopic(this.#options.registry.appliedImage)?.partitions.length ?? 1,
-    )
-  }
-
-  #requireLoadedShard(partition: PartitionIndex): GroupShard {
-    const shard = this.#shardByOffsetsPartition.get(partition)
-    // FindCoordinator already names this broker, and librdkafka hands NOT_COORDINATOR to the application.
-    if (shard === undefined && this.#isAboutToLoad(partition))
-      throw new VltavaError(
-        'COORDINATOR_LOAD_IN_PROGRESS',
-        `The coordinator is creating partition ${partition} of ${OFFSETS_TOPIC}; try again.`,
-      )
-    if (shard === undefined || shard.hasEnded)
-      throw new VltavaError(
-        'NOT_COORDINATOR',
-        `This broker does not lead partition ${partition} of ${OFFSETS_TOPIC}; find the coordinator again.`,
-      )
-    shard.requireLoaded()
-    return shard
-  }
-
-  /** Whether an offsets partition that has no shard will get one: this leader is creating its log, or has just done so. */
-  #isAboutToLoad(partition: PartitionIndex): boolean {
-    const { registry } = this.#options
-    const topic = findOffsetsTopic(registry.appliedImage)
-    if (topic === null || this.#isStopped) return false
-    const key = partitionKey(topic.topicId, partition)
-    return registry.isAboutToLead(key) || (registry.find(key)?.leader ?? null) !== null
+    this.#shards.forKey(groupId)
   }
 
   #scheduleOffsetExpiry(): void {
     const { environment, settings } = this.#options
-    if (this.#shardByOffsetsPartition.size > 0)
+    if (this.#shards.size > 0)
       this.#offsetRetentionTimer.arm(environment.clock.monotonicMs() + settings.retentionCheckIntervalMs)
   }
 
@@ -317,7 +279,7 @@ export class GroupCoordinator {
     const { wallMs, isTrusted } = await clockCheck.now()
     this.#scheduleOffsetExpiry()
     if (!isTrusted) return
-    for (const shard of this.#shardByOffsetsPartition.values())
+    for (const shard of this.#shards.active())
       shard.forEachGroup((group, ctx) => group.expireOffsets(wallMs - settings.retentionMs, ctx))
   }
 }

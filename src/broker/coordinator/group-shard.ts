@@ -1,7 +1,5 @@
 // The groups of one offsets topic partition, for one leader epoch. Passes each event to the pure `Group` and applies its effects.
-// The next leader epoch gets a new shard, loaded from the log.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type {
   JoinRequest,
@@ -20,22 +18,23 @@ import {
   type LogEndsByPartition,
   type OffsetCommitRequest,
 } from '../../groups/group.ts'
-import { StoredGroup } from '../../groups/group-records.ts'
+import { type GroupRecord, StoredGroup } from '../../groups/group-records.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../groups/membership.ts'
+import { encodeRecord } from '../../groups/record-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../model/limits.ts'
-import type { GroupSettings } from '../common/broker-environment.ts'
+import type { BrokerEnvironment, GroupSettings } from '../common/broker-environment.ts'
+import { GROUP_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinator-topic.ts'
+import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
+import { ShardWriter } from '../coordinator-runtime/shard-writer.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { GroupMemory } from './group-memory.ts'
-import { GroupWriter, type GroupWriterOptions } from './group-writer.ts'
-import { loadGroups } from './load-groups.ts'
+import { GroupReplay } from './group-replay.ts'
 import { type MemberConnection, MemberConnectionTracker } from './member-connection-tracker.ts'
 import { WaitingRequests } from './waiting-requests.ts'
 
-/** Loading the groups is retried, because a corrupt log may be repaired meanwhile. */
-const LOAD_RETRY_MS = 1_000
 /** Session deadlines are rounded up to a multiple of this, so that members that fail together cause one rebalance. */
 const SESSION_EXPIRY_GRANULARITY_MS = 25
 
@@ -49,7 +48,10 @@ export interface ListedGroup extends Pick<GroupView, 'groupId' | 'kind' | 'state
   readonly members: number
 }
 
-export interface GroupShardOptions extends GroupWriterOptions {
+export interface GroupShardOptions {
+  readonly environment: BrokerEnvironment
+  readonly settings: GroupSettings
+  readonly loader: ShardLoader
   readonly catalog: () => TopicCatalog
   readonly settingsFor: (groupId: string) => GroupSettings
   readonly counts: GroupCounts
@@ -62,32 +64,27 @@ export class GroupShard {
   readonly role: LeaderRole
   readonly #options: GroupShardOptions
   readonly #groups = new Map<string, Group>()
-  readonly #writer: GroupWriter
+  readonly #writer: ShardWriter<GroupRecord>
   readonly #memberConnections = new MemberConnectionTracker((groupId, memberId) =>
     this.#onMemberDisconnected(groupId, memberId),
   )
   readonly #waitingRequests = new WaitingRequests()
-  readonly #loadRetrySleeper: InterruptibleSleep
   readonly #expiryTimer: WakeTimer
-  #isLoaded = false
-  #loadError: VltavaError | null = null
 
   constructor(options: GroupShardOptions) {
-    const { clock } = options.environment
-    this.role = options.role
+    const { environment, loader, settings } = options
+    const { clock } = environment
+    this.role = loader.role
     this.#options = options
-    this.#writer = new GroupWriter(options)
-    this.#loadRetrySleeper = new InterruptibleSleep(clock)
+    this.#writer = new ShardWriter({
+      environment,
+      topic: GROUP_COORDINATOR_TOPIC,
+      role: loader.role,
+      commitTimeoutMs: settings.commitTimeoutMs,
+      encode: encodeRecord,
+    })
     // Process pending I/O first: after an event loop stall, heartbeats are still unread.
     this.#expiryTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#expireMembers()))
-  }
-
-  get isLoading(): boolean {
-    return !this.#isLoaded && this.#loadError === null
-  }
-
-  get hasEnded(): boolean {
-    return this.role.hasEnded || this.#loadRetrySleeper.isStopped
   }
 
   /** The groups of this shard, including changes that are not replicated yet. */
@@ -99,37 +96,22 @@ export class GroupShard {
     return this.#groups.get(groupId)
   }
 
-  async load(): Promise<void> {
-    const { environment } = this.#options
+  load(): Promise<void> {
+    const { environment, loader } = this.#options
     const { partition, leaderEpoch } = this.role
     const startMs = environment.clock.monotonicMs()
-    const groups = await this.#loadGroupsWithRetry()
-    if (groups === null || this.hasEnded) return
-    for (const [groupId, stored] of groups) {
-      const ctx = this.#newContext(groupId)
-      const group = new Group(groupId, stored, ctx)
-      this.#applyEffects(group, ctx)
-      this.#scheduleMemberExpiry(group.activeMembership.nextExpiryMs())
+    const install = ({ groups }: GroupReplay): void => {
+      for (const [groupId, stored] of groups) {
+        const ctx = this.#newContext(groupId)
+        const group = new Group(groupId, stored, ctx)
+        this.#applyEffects(group, ctx)
+        this.#scheduleMemberExpiry(group.activeMembership.nextExpiryMs())
+      }
+      const tookMs = Math.round(environment.clock.monotonicMs() - startMs)
+      if (groups.size > 0)
+        environment.log.info('groups-loaded', { partition, leaderEpoch, groups: groups.size, tookMs })
     }
-    this.#isLoaded = true
-    const tookMs = Math.round(environment.clock.monotonicMs() - startMs)
-    if (groups.size > 0)
-      environment.log.info('groups-loaded', { partition, leaderEpoch, groups: groups.size, tookMs })
-  }
-
-  requireLoaded(): void {
-    if (this.#isLoaded) return
-    const { role } = this
-    const location = `partition ${role.partition} of ${OFFSETS_TOPIC}`
-    if (this.#loadError !== null)
-      throw new VltavaError(
-        'COORDINATOR_NOT_AVAILABLE',
-        `The coordinator cannot read ${location}: ${this.#loadError.message}`,
-      )
-    const state = role.stateMachine.isHighWatermarkCurrent
-      ? 'try again'
-      : role.describeAwaitedReplicas(role.log.logEndOffset)
-    throw new VltavaError('COORDINATOR_LOAD_IN_PROGRESS', `The coordinator is loading ${location}; ${state}.`)
+    return loader.load(() => new GroupReplay(), install)
   }
 
   /** While the log is unwritable, existing members may still heartbeat; only joins are rejected. */
@@ -211,32 +193,16 @@ export class GroupShard {
   }
 
   forEachGroup(operation: Operation<void>): void {
-    if (!this.hasEnded) for (const groupId of this.#groups.keys()) this.#applyNow(groupId, operation)
+    if (!this.#options.loader.hasEnded)
+      for (const groupId of this.#groups.keys()) this.#applyNow(groupId, operation)
   }
 
   stop(): void {
-    this.#loadRetrySleeper.stop()
     this.#expiryTimer.cancel()
     this.#writer.stop()
     this.#memberConnections.detachAll()
     this.#waitingRequests.rejectAll()
     for (const group of this.#groups.values()) this.#options.memory.release(group)
-  }
-
-  async #loadGroupsWithRetry(): Promise<ReadonlyMap<string, StoredGroup> | null> {
-    const { environment, role } = this.#options
-    while (!this.hasEnded) {
-      try {
-        return await loadGroups(role, environment)
-      } catch (error) {
-        if (!(error instanceof VltavaError)) throw error
-        if (this.#loadError === null && !this.hasEnded)
-          environment.log.warn('groups-not-loaded', { partition: role.partition, error })
-        this.#loadError = error
-        await this.#loadRetrySleeper.sleep(LOAD_RETRY_MS)
-      }
-    }
-    return null
   }
 
   #admitMember(groupId: string, member: MemberIdentity): void {
@@ -306,12 +272,12 @@ export class GroupShard {
 
   #applyEffects(group: Group, { records, notified, removed, replies }: CoordinatorContext): void {
     const { groupId } = group
-    const { counts, environment, memory } = this.#options
+    const { counts, environment, loader, memory } = this.#options
     if (group.exists) this.#groups.set(groupId, group)
     else if (this.#groups.delete(groupId)) environment.log.info('group-deleted', { groupId })
     const haveMembersChanged = records.some(({ type }) => type !== 'offset')
     // `stop` has already released the memory of a stopped shard.
-    if (group.exists && !this.#loadRetrySleeper.isStopped) memory.update(group, haveMembersChanged)
+    if (group.exists && !loader.isStopped) memory.update(group, haveMembersChanged)
     else memory.release(group)
     this.#writer.write(groupId, records)
     this.#scheduleMemberExpiry(group.members.assignorRunDueMs)

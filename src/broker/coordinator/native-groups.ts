@@ -19,7 +19,7 @@ export function addGroupHandlers(
   lagTrends: LagTrends,
 ): void {
   const memberConnections = new WeakMap<Connection, MemberConnection>()
-  router.handle(findCoordinator, async ({ body }) => ({ body: await groups.finder.find(body) }))
+  router.handle(findCoordinator, async ({ body }) => ({ body: await groups.find(body.groupId, body) }))
   router.handle(groupHeartbeat, async ({ body, connection }) => {
     if (!memberConnections.has(connection)) memberConnections.set(connection, toMemberConnection(connection))
     const { groupId, memberId, memberEpoch, owned, ...fields } = body

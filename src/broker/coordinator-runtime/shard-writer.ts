@@ -1,52 +1,67 @@
-// Appends group records to one partition, in one leader epoch. In-memory state runs ahead of the log and is never rolled back: a
-// leader never truncates, and rejected appends are retried in order. Responses wait for `whenStored`, so no member sees state
+// Appends a shard's records to its partition, in one leader epoch. In-memory state runs ahead of the log and is never rolled back: a
+// leader never truncates, and rejected appends are retried in order. Responses wait for `whenStored`, so no client sees state
 // that a failover could lose.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
-import type { GroupRecord } from '../../groups/group-records.ts'
-import { encodeRecord } from '../../groups/record-format.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { Offset } from '../../model/ids.ts'
 import { GROUP_RECORDS_WAITING_MAX, MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
 import { BatchBuilder } from '../../record/batch-builder.ts'
 import { writeBaseOffsetAndEpoch } from '../../record/batch-format.ts'
-import type { BrokerEnvironment, GroupSettings } from '../common/broker-environment.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
+import type { CoordinatorTopic } from './coordinator-topic.ts'
 
 const APPEND_RETRY_MS = 100
+/** How long a lazy write waits for an append that it can share. */
+const LAZY_WRITE_DELAY_MS = 20
 
-/** Group records that are appended and replicated together. One is in flight while the next one fills. */
-interface BufferedGroupWrite {
-  readonly records: GroupRecord[]
+export interface EncodedRecord {
+  readonly key: Uint8Array
+  /** null for a tombstone. */
+  readonly value: Uint8Array | null
+}
+
+/** Records that are appended and replicated together. One is in flight while the next one fills. */
+interface BufferedWrite<R> {
+  readonly records: R[]
   readonly deadlineMs: number
+  /** Rejects at the deadline, unlike `committed`. */
   readonly stored: Deferred<void>
+  readonly committed: Deferred<boolean>
 }
 
-export interface GroupWriterOptions {
+export interface ShardWriterOptions<R> {
   readonly environment: BrokerEnvironment
-  readonly settings: GroupSettings
+  readonly topic: CoordinatorTopic
   readonly role: LeaderRole
+  readonly commitTimeoutMs: number
+  /** Called only at the append, so a record must not change after it was written. */
+  readonly encode: (record: R) => EncodedRecord
 }
 
-export class GroupWriter {
-  readonly #options: GroupWriterOptions
+export class ShardWriter<R> {
+  readonly #options: ShardWriterOptions<R>
   readonly #retrySleeper: InterruptibleSleep
   readonly #writeTimeoutTimer: WakeTimer
-  /** For each group with uncommitted records, the last write that includes some. */
-  readonly #lastWriteByGroup = new Map<string, BufferedGroupWrite>()
-  #pendingWrite: BufferedGroupWrite | null = null
-  #inFlightWrite: BufferedGroupWrite | null = null
+  readonly #lazyWriteTimer: WakeTimer
+  /** For each key with uncommitted records, the last write that includes some. */
+  readonly #lastWriteByKey = new Map<string, BufferedWrite<R>>()
+  /** Empty while there is a pending write. */
+  #lazyRecords: R[] = []
+  #pendingWrite: BufferedWrite<R> | null = null
+  #inFlightWrite: BufferedWrite<R> | null = null
   #writesBlockedReason: string | null = null
 
-  constructor(options: GroupWriterOptions) {
+  constructor(options: ShardWriterOptions<R>) {
     this.#options = options
     this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
     this.#writeTimeoutTimer = new WakeTimer(options.environment.clock, () => this.#failOverdueWrites())
+    this.#lazyWriteTimer = new WakeTimer(options.environment.clock, () => this.#newBufferedWrite())
   }
 
-  /** Throws COORDINATOR_NOT_AVAILABLE if new group records could not be committed now. */
+  /** Throws COORDINATOR_NOT_AVAILABLE if new records could not be committed now. */
   requireWritable(): void {
     const { role } = this.#options
     if (role.stateMachine.isBelowMinIsr)
@@ -61,38 +76,70 @@ export class GroupWriter {
       throw this.#unavailableError(`${waiting} records wait already; try again.`)
   }
 
-  write(groupId: string, records: readonly GroupRecord[]): void {
+  write(key: string, records: readonly R[]): void {
     if (records.length === 0) return
     const write = this.#pendingWrite ?? this.#newBufferedWrite()
     for (const record of records) write.records.push(record)
-    this.#lastWriteByGroup.set(groupId, write)
+    this.#lastWriteByKey.set(key, write)
   }
 
   /**
-   * Resolves when the records written so far for one group (null: all groups) are committed.
+   * Writes records whose loss in a failover is harmless. They keep their order and share the next append, or get their own after
+   * a short delay. `whenStored` and `whenCommitted` do not wait for them.
+   */
+  writeLazily(records: readonly R[]): void {
+    if (records.length === 0 || this.#hasEnded) return
+    const buffer = this.#pendingWrite?.records ?? this.#lazyRecords
+    for (const record of records) buffer.push(record)
+    if (this.#pendingWrite === null)
+      this.#lazyWriteTimer.arm(this.#options.environment.clock.monotonicMs() + LAZY_WRITE_DELAY_MS)
+  }
+
+  /**
+   * Resolves when the records written so far for one key (null: all keys) are committed.
    * @throws VltavaError NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE; the records may still be committed later
    */
-  whenStored(groupId: string | null): Promise<void> {
-    const round =
-      groupId === null ? (this.#pendingWrite ?? this.#inFlightWrite) : this.#lastWriteByGroup.get(groupId)
+  whenStored(key: string | null): Promise<void> {
+    const round = key === null ? (this.#pendingWrite ?? this.#inFlightWrite) : this.#lastWriteByKey.get(key)
     return round?.stored.promise ?? Promise.resolve()
   }
 
+  /** Like `whenStored`, but without a timeout. Resolves to false if the leadership ends first. */
+  whenCommitted(key: string): Promise<boolean> {
+    if (this.#hasEnded) return Promise.resolve(false)
+    return this.#lastWriteByKey.get(key)?.committed.promise ?? Promise.resolve(true)
+  }
+
   stop(): void {
+    this.#lazyWriteTimer.cancel()
     this.#retrySleeper.stop()
     this.#writeTimeoutTimer.cancel()
     const error = new VltavaError(
       'NOT_COORDINATOR',
       'The coordinator was replaced meanwhile; ask the new one.',
     )
-    for (const write of [this.#inFlightWrite, this.#pendingWrite]) write?.stored.reject(error)
+    for (const write of [this.#inFlightWrite, this.#pendingWrite]) {
+      write?.stored.reject(error)
+      write?.committed.resolve(false)
+    }
   }
 
-  #newBufferedWrite(): BufferedGroupWrite {
-    const { environment, settings } = this.#options
-    const deadlineMs = environment.clock.monotonicMs() + settings.commitTimeoutMs
-    const write: BufferedGroupWrite = { records: [], deadlineMs, stored: deferred() }
-    // Avoid an unhandled rejection: no request awaits the records written when a member or offset expires.
+  get #hasEnded(): boolean {
+    return this.#options.role.hasEnded || this.#retrySleeper.isStopped
+  }
+
+  #newBufferedWrite(): BufferedWrite<R> {
+    const { environment, commitTimeoutMs } = this.#options
+    const deadlineMs = environment.clock.monotonicMs() + commitTimeoutMs
+    const write: BufferedWrite<R> = {
+      records: this.#lazyRecords,
+      deadlineMs,
+      stored: deferred(),
+      committed: deferred(),
+    }
+    this.#lazyRecords = []
+    this.#lazyWriteTimer.cancel()
+    // Avoid an unhandled rejection: no request awaits the records written when something expires.
     write.stored.promise.catch(() => {})
     this.#pendingWrite = write
     this.#writeTimeoutTimer.arm(deadlineMs)
@@ -104,31 +151,33 @@ export class GroupWriter {
   #scheduleAppend(): void {
     const { clock, process } = this.#options.environment
     clock.afterPendingIo(() => {
-      this.#commitPendingWrite().catch((error: unknown) => process.fail('storing groups stopped', error))
+      this.#commitPendingWrite().catch((error: unknown) =>
+        process.fail(`storing ${this.#options.topic.contents} stopped`, error),
+      )
     })
   }
 
   async #commitPendingWrite(): Promise<void> {
-    const { environment, role } = this.#options
+    const { role } = this.#options
     const write = this.#pendingWrite!
     this.#inFlightWrite = write
     this.#pendingWrite = null
-    for (const batch of toBatches(write.records, environment)) {
+    for (const batch of toBatches(write.records, this.#options)) {
       const endOffset = await this.#append(batch)
-      if (endOffset === null || !(await whenCommitted(role, endOffset))) return this.stop()
+      if (endOffset === null || !(await whenOffsetCommitted(role, endOffset))) return this.stop()
     }
     this.#inFlightWrite = null
     this.#writesBlockedReason = null
-    for (const [groupId, last] of this.#lastWriteByGroup)
-      if (last === write) this.#lastWriteByGroup.delete(groupId)
+    for (const [key, last] of this.#lastWriteByKey) if (last === write) this.#lastWriteByKey.delete(key)
     write.stored.resolve()
+    write.committed.resolve(true)
     if (this.#pendingWrite !== null) this.#scheduleAppend()
   }
 
   /** Resolves to the batch's end offset, or to null once the leadership has ended. */
   async #append(batch: Uint8Array): Promise<Offset | null> {
     const { role } = this.#options
-    while (!role.hasEnded && !this.#retrySleeper.isStopped) {
+    while (!this.#hasEnded) {
       try {
         const { written, endOffset } = role.append(batch, -1)
         // Wait for the write: on a full disk it is rolled back, and the high watermark would never reach `endOffset`.
@@ -158,16 +207,16 @@ export class GroupWriter {
   }
 
   #unavailableError(reason: string): VltavaError {
-    const { partition } = this.#options.role
+    const { role, topic } = this.#options
     return new VltavaError(
       'COORDINATOR_NOT_AVAILABLE',
-      `Partition ${partition} of ${OFFSETS_TOPIC} cannot store changes of groups: ${reason}`,
+      `Partition ${role.partition} of ${topic.name} cannot store changes of ${topic.contents}: ${reason}`,
     )
   }
 }
 
 /** Resolves to false if the leadership ended before the high watermark reached the offset. */
-export function whenCommitted(role: LeaderRole, endOffset: Offset): Promise<boolean> {
+export function whenOffsetCommitted(role: LeaderRole, endOffset: Offset): Promise<boolean> {
   if (role.hasEnded) return Promise.resolve(false)
   return new Promise((resolve) => {
     role.pendingAcks.add({ endOffset, settle: (error) => resolve(error === null) })
@@ -175,15 +224,15 @@ export function whenCommitted(role: LeaderRole, endOffset: Offset): Promise<bool
   })
 }
 
-function* toBatches(
-  records: readonly GroupRecord[],
-  { cpu, clock }: BrokerEnvironment,
+function* toBatches<R>(
+  records: readonly R[],
+  { environment: { cpu, clock }, encode }: ShardWriterOptions<R>,
 ): Generator<Uint8Array> {
   const timestampMs = Math.max(0, Math.floor(clock.wallMs()))
   const options = { cpu, maxBytes: MAX_MESSAGE_BYTES_DEFAULT, expectedBytes: 128 * (records.length + 1) }
   let builder = new BatchBuilder(options)
   for (const record of records) {
-    const { key, value } = encodeRecord(record)
+    const { key, value } = encode(record)
     while (!builder.tryAppend({ key, value, timestampMs })) {
       yield builder.build()
       builder = new BatchBuilder(options)

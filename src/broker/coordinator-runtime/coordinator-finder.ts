@@ -1,0 +1,99 @@
+// Implements FindCoordinator, and creates the coordinator's topic on first use.
+
+import type { TopicImage } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, MetadataOffset, NodeId, TopicPartition } from '../../model/ids.ts'
+import type { ControllerChannel } from '../cluster/controller-channel.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import {
+  type CoordinatorTopic,
+  findCoordinatorTopic,
+  partitionForCoordinatorKey,
+} from './coordinator-topic.ts'
+
+/** The timeout for creating the topic, and again for seeing it in the local metadata. */
+const CREATE_TOPIC_TIMEOUT_MS = 2_000
+
+export interface CoordinatorFinderOptions {
+  readonly settings: { readonly topicPartitions: number; readonly topicReplicationFactor: number }
+  readonly registry: Pick<PartitionRegistry, 'appliedImage' | 'areStartupLogsOpen'>
+  readonly controllerChannel: Pick<ControllerChannel, 'request'>
+  readonly whenApplied: (metadataOffset: MetadataOffset, timeoutMs: number) => Promise<void>
+}
+
+export interface FoundCoordinator extends TopicPartition {
+  readonly brokerId: NodeId
+  readonly leaderEpoch: LeaderEpoch
+}
+
+export class CoordinatorFinder {
+  readonly #topic: CoordinatorTopic
+  readonly #options: CoordinatorFinderOptions
+  #topicCreation: Promise<void> | null = null
+
+  constructor(topic: CoordinatorTopic, options: CoordinatorFinderOptions) {
+    this.#topic = topic
+    this.#options = options
+  }
+
+  async find(key: string, { create }: { readonly create: boolean }): Promise<FoundCoordinator> {
+    const { topicId, name, partitions } = await this.#requireTopic(key, create)
+    const { partition, leader, leaderEpoch, replicas } =
+      partitions[partitionForCoordinatorKey(key, partitions.length)]!
+    if (leader !== null) return { brokerId: leader, topicId, partition, leaderEpoch }
+    throw new VltavaError(
+      'COORDINATOR_NOT_AVAILABLE',
+      `Partition ${partition} of ${name} stores ${this.#topic.keyNoun} ${key} and has no leader. Start its brokers: ${replicas.join(', ')}.`,
+    )
+  }
+
+  /** The partition that stores the key, whether or not it has a leader. Creates the topic if needed. */
+  async partitionOf(key: string): Promise<TopicPartition> {
+    const { topicId, partitions } = await this.#requireTopic(key, true)
+    return { topicId, partition: partitionForCoordinatorKey(key, partitions.length) }
+  }
+
+  async #requireTopic(key: string, create: boolean): Promise<TopicImage> {
+    const { registry } = this.#options
+    const { name, checkKey, keyNotFoundCode, keyNoun } = this.#topic
+    checkKey(key)
+    if (!registry.areStartupLogsOpen) throw new VltavaError('BROKER_FENCED')
+    if (findCoordinatorTopic(registry.appliedImage, this.#topic) === null) {
+      if (!create) throw new VltavaError(keyNotFoundCode, `There is no ${keyNoun} ${JSON.stringify(key)}.`)
+      this.#topicCreation ??= this.#createTopic().finally(() => {
+        this.#topicCreation = null
+      })
+      await this.#topicCreation
+    }
+    const topic = findCoordinatorTopic(registry.appliedImage, this.#topic)
+    if (topic === null)
+      throw new VltavaError('COORDINATOR_NOT_AVAILABLE', `${name} is being made; try again.`)
+    return topic
+  }
+
+  async #createTopic(): Promise<void> {
+    const { controllerChannel, settings, whenApplied } = this.#options
+    const { name, createApi, upgradeAdvice, settingsPrefix } = this.#topic
+    const { topicPartitions: partitions, topicReplicationFactor } = settings
+    const timeoutMs = CREATE_TOPIC_TIMEOUT_MS
+    const request = {
+      partitions,
+      replicationFactor: topicReplicationFactor === 0 ? null : topicReplicationFactor,
+      timeoutMs,
+    }
+    try {
+      const { metadataOffset } = await controllerChannel.request(createApi, request, { timeoutMs })
+      await whenApplied(metadataOffset, timeoutMs)
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      const { code, message, retriable } = error
+      if (code === 'UNSUPPORTED_VERSION') throw new VltavaError(code, `${upgradeAdvice} ${message}`)
+      const detail = `${name} cannot be made: ${message}`
+      if (retriable) throw new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
+      throw new VltavaError(
+        code,
+        `${detail} See ${settingsPrefix}.replication.factor and ${settingsPrefix}.num.partitions.`,
+      )
+    }
+  }
+}

@@ -1,0 +1,166 @@
+// Keeps one shard for each partition of a coordinator's topic that this broker leads, and routes keys to them. A shard lives for
+// one leader epoch; the next epoch gets a new shard, loaded from the log.
+
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TopicImage } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type PartitionIndex, partitionKey } from '../../model/ids.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import {
+  type CoordinatorTopic,
+  findCoordinatorTopic,
+  partitionForCoordinatorKey,
+} from './coordinator-topic.ts'
+import { ShardLoader } from './shard-loader.ts'
+
+export interface Shard {
+  /** Called once. Must call `load` of the shard's loader. */
+  load(): Promise<void>
+  stop(): void
+}
+
+export interface CoordinatorShardsOptions<S extends Shard> {
+  readonly environment: BrokerEnvironment
+  readonly registry: PartitionRegistry
+  readonly topic: CoordinatorTopic
+  readonly createShard: (loader: ShardLoader) => S
+}
+
+/** Do not keep a shard across an await: this broker may lose the leadership of its partition. */
+export class CoordinatorShards<S extends Shard> {
+  readonly #options: CoordinatorShardsOptions<S>
+  readonly #byPartition = new Map<PartitionIndex, { readonly shard: S; readonly loader: ShardLoader }>()
+  readonly #loadWaiters: InterruptibleSleep
+
+  constructor(options: CoordinatorShardsOptions<S>) {
+    this.#options = options
+    this.#loadWaiters = new InterruptibleSleep(options.environment.clock)
+  }
+
+  get size(): number {
+    return this.#byPartition.size
+  }
+
+  /** Call after the local partitions have taken their roles from a new metadata image. */
+  onMetadataImageApplied(): void {
+    const topic = this.#topicImage()
+    if (topic === null || this.#isStopped) return
+    for (const { partition } of topic.partitions) {
+      const role = this.#options.registry.find(partitionKey(topic.topicId, partition))?.leader ?? null
+      if (this.#byPartition.get(partition)?.loader.role === role) continue
+      this.#stopShard(partition)
+      if (role !== null) this.#startShard(role)
+    }
+    this.#loadWaiters.wake()
+  }
+
+  stop(): void {
+    this.#loadWaiters.stop()
+    for (const partition of this.#byPartition.keys()) this.#stopShard(partition)
+  }
+
+  /** The shards whose leadership lasts, including those that are still loading. */
+  *active(): Iterable<S> {
+    for (const { shard, loader } of this.#byPartition.values()) if (!loader.hasEnded) yield shard
+  }
+
+  /** The partitions that this broker leads. Throws while any of them is still loading. */
+  loadedPartitions(): readonly PartitionIndex[] {
+    const led = [...this.#byPartition].filter(([, { loader }]) => !loader.hasEnded)
+    for (const [, { loader }] of led) loader.requireLoaded()
+    return led.map(([partition]) => partition)
+  }
+
+  partitionFor(key: string): PartitionIndex {
+    return partitionForCoordinatorKey(key, this.#topicImage()?.partitions.length ?? 1)
+  }
+
+  /** The key's shard, in whatever state it is. */
+  find(key: string): S | undefined {
+    return this.#byPartition.get(this.partitionFor(key))?.shard
+  }
+
+  /** Throws unless the key is valid, and this broker coordinates it and has loaded its shard. */
+  forKey(key: string): S {
+    return this.forPartition(this.partitionFor(this.#options.topic.checkKey(key)))
+  }
+
+  /** @throws VltavaError NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE */
+  forPartition(partition: PartitionIndex): S {
+    const { name } = this.#options.topic
+    const found = this.#byPartition.get(partition)
+    // FindCoordinator already names this broker, and librdkafka hands NOT_COORDINATOR to the application.
+    if (found === undefined && this.#isAboutToLoad(partition))
+      throw new VltavaError(
+        'COORDINATOR_LOAD_IN_PROGRESS',
+        `The coordinator is creating partition ${partition} of ${name}; try again.`,
+      )
+    if (found === undefined || found.loader.hasEnded)
+      throw new VltavaError(
+        'NOT_COORDINATOR',
+        `This broker does not lead partition ${partition} of ${name}; find the coordinator again.`,
+      )
+    found.loader.requireLoaded()
+    return found.shard
+  }
+
+  /** Whether the shard of a key or partition is loading or about to load, or the topic is not in the metadata yet. */
+  isLoading(target: string | PartitionIndex): boolean {
+    const topic = this.#topicImage()
+    if (topic === null) return !this.#isStopped
+    const partition = typeof target === 'string' ? this.partitionFor(target) : target
+    const found = this.#byPartition.get(partition)
+    if (found !== undefined) return found.loader.isLoading
+    this.#options.registry.prioritizeLogCreation(partitionKey(topic.topicId, partition), 'write')
+    return this.#isAboutToLoad(partition)
+  }
+
+  /** Resolves once `isLoading` is false, or after the timeout. `forKey` or `forPartition` then tells the outcome. */
+  async waitWhileLoading(target: string | PartitionIndex, timeoutMs: number): Promise<void> {
+    const { clock } = this.#options.environment
+    const deadlineMs = clock.monotonicMs() + timeoutMs
+    while (this.isLoading(target) && clock.monotonicMs() < deadlineMs)
+      await this.#loadWaiters.sleep(Math.ceil(deadlineMs - clock.monotonicMs()))
+  }
+
+  get #isStopped(): boolean {
+    return this.#loadWaiters.isStopped
+  }
+
+  #topicImage(): TopicImage | null {
+    return findCoordinatorTopic(this.#options.registry.appliedImage, this.#options.topic)
+  }
+
+  #startShard(role: LeaderRole): void {
+    const { environment, topic, createShard } = this.#options
+    const loader = new ShardLoader({
+      environment,
+      topic,
+      role,
+      onAttemptEnded: () => this.#loadWaiters.wake(),
+    })
+    const shard = createShard(loader)
+    this.#byPartition.set(role.partition, { shard, loader })
+    shard
+      .load()
+      .catch((error: unknown) => environment.process.fail(`loading ${topic.contents} stopped`, error))
+  }
+
+  #stopShard(partition: PartitionIndex): void {
+    const found = this.#byPartition.get(partition)
+    found?.loader.stop()
+    found?.shard.stop()
+    this.#byPartition.delete(partition)
+  }
+
+  /** Whether a partition that has no shard will get one: this leader is creating its log, or has just done so. */
+  #isAboutToLoad(partition: PartitionIndex): boolean {
+    const { registry } = this.#options
+    const topic = this.#topicImage()
+    if (topic === null || this.#isStopped) return false
+    const key = partitionKey(topic.topicId, partition)
+    return registry.isAboutToLead(key) || (registry.find(key)?.leader ?? null) !== null
+  }
+}

@@ -1,0 +1,58 @@
+// A coordinator keeps its state in a compacted internal topic. The leader of a partition coordinates the keys that hash to it.
+
+import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { PartitionIndex, TopicName } from '../../model/ids.ts'
+import { checkTransactionalId, TRANSACTIONS_TOPIC } from '../../model/transactions/transaction.ts'
+import { createOffsetsTopic } from '../../protocol/groups/group-admin.ts'
+import { createTransactionsTopic } from '../../protocol/transactions/create-transactions-topic.ts'
+
+export interface CoordinatorTopic {
+  readonly name: TopicName
+  readonly createApi: typeof createOffsetsTopic
+  /** Returns the key, or throws if it is invalid. */
+  readonly checkKey: (key: string) => string
+  readonly keyNotFoundCode: ErrorName
+  /** This and the following fields are for messages. */
+  readonly contents: 'groups' | 'transactions'
+  readonly keyNoun: string
+  readonly settingsPrefix: string
+  readonly upgradeAdvice: string
+}
+
+export const GROUP_COORDINATOR_TOPIC: CoordinatorTopic = {
+  name: OFFSETS_TOPIC,
+  createApi: createOffsetsTopic,
+  checkKey: checkGroupId,
+  keyNotFoundCode: 'GROUP_ID_NOT_FOUND',
+  contents: 'groups',
+  keyNoun: 'group',
+  settingsPrefix: 'offsets.topic',
+  upgradeAdvice: 'Groups need a release newer than 0.1.0 on all nodes.',
+}
+
+export const TRANSACTION_COORDINATOR_TOPIC: CoordinatorTopic = {
+  name: TRANSACTIONS_TOPIC,
+  createApi: createTransactionsTopic,
+  checkKey: checkTransactionalId,
+  keyNotFoundCode: 'TRANSACTIONAL_ID_NOT_FOUND',
+  contents: 'transactions',
+  keyNoun: 'transactional id',
+  settingsPrefix: 'transaction.state.log',
+  upgradeAdvice: 'Transactions need a release newer than 0.2.0 on all nodes.',
+}
+
+export function findCoordinatorTopic(
+  { topics, topicIds }: ClusterImage,
+  { name }: CoordinatorTopic,
+): TopicImage | null {
+  return topics.get(topicIds.get(name) ?? '') ?? null
+}
+
+/** As in Kafka: abs(key.hashCode()) % partitions, where abs(Integer.MIN_VALUE) is 0. */
+export function partitionForCoordinatorKey(key: string, partitions: number): PartitionIndex {
+  let hash = 0
+  for (let i = 0; i < key.length; i++) hash = (Math.imul(hash, 31) + key.charCodeAt(i)) | 0
+  return (Math.abs(hash) % 2 ** 31) % partitions
+}

@@ -1,0 +1,133 @@
+// Replays one partition of a coordinator's topic at the start of a leader epoch.
+
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import { nextOffsetOf } from '../../record/batch-format.ts'
+import { forEachBatch } from '../../record/batch-reader.ts'
+import { validateBatch } from '../../record/batch-validation.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { CoordinatorTopic } from './coordinator-topic.ts'
+import { whenOffsetCommitted } from './shard-writer.ts'
+
+/** Loading is retried, because a corrupt log may be repaired meanwhile. */
+const LOAD_RETRY_MS = 1_000
+/** Replaying this much takes a few milliseconds; the event loop runs between reads. */
+const LOG_READ_MAX_BYTES = 512 * 1024
+
+/** Rebuilds a shard's state. Throws VltavaError for an unreadable record: skipping it could bring back an older value. */
+export interface Replay {
+  /** Gets each batch in log order, including the empty ones that compaction leaves. */
+  addBatch(batch: Uint8Array): void
+  /** Called after each read from the log. Views of its batches must be dropped, or they would pin the read's buffer. */
+  flush(): void
+}
+
+export interface ShardLoaderOptions {
+  readonly environment: BrokerEnvironment
+  readonly topic: CoordinatorTopic
+  readonly role: LeaderRole
+  readonly onAttemptEnded: () => void
+}
+
+export class ShardLoader {
+  readonly role: LeaderRole
+  readonly #options: ShardLoaderOptions
+  readonly #retrySleeper: InterruptibleSleep
+  #isLoaded = false
+  #loadError: VltavaError | null = null
+
+  constructor(options: ShardLoaderOptions) {
+    this.role = options.role
+    this.#options = options
+    this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
+  }
+
+  /** Whether the first attempt is under way. */
+  get isLoading(): boolean {
+    return !this.#isLoaded && this.#loadError === null
+  }
+
+  get isStopped(): boolean {
+    return this.#retrySleeper.isStopped
+  }
+
+  /** Whether the shard's leadership has ended. Check this after every `await`. */
+  get hasEnded(): boolean {
+    return this.role.hasEnded || this.isStopped
+  }
+
+  /** Calls `install` with a complete replay, unless the leadership ends first. The shard gets requests only afterwards. */
+  async load<R extends Replay>(newReplay: () => R, install: (replay: R) => void): Promise<void> {
+    const replay = await this.#replayWithRetry(newReplay)
+    if (replay === null || this.hasEnded) return
+    install(replay)
+    this.#isLoaded = true
+    this.#options.onAttemptEnded()
+  }
+
+  requireLoaded(): void {
+    if (this.#isLoaded) return
+    const { role, topic } = this.#options
+    const location = `partition ${role.partition} of ${topic.name}`
+    if (this.#loadError !== null)
+      throw new VltavaError(
+        'COORDINATOR_NOT_AVAILABLE',
+        `The coordinator cannot read ${location}: ${this.#loadError.message}`,
+      )
+    const state = role.stateMachine.isHighWatermarkCurrent
+      ? 'try again'
+      : role.describeAwaitedReplicas(role.log.logEndOffset)
+    throw new VltavaError('COORDINATOR_LOAD_IN_PROGRESS', `The coordinator is loading ${location}; ${state}.`)
+  }
+
+  stop(): void {
+    this.#retrySleeper.stop()
+  }
+
+  async #replayWithRetry<R extends Replay>(newReplay: () => R): Promise<R | null> {
+    const { environment, topic, role, onAttemptEnded } = this.#options
+    while (!this.hasEnded) {
+      try {
+        const replay = newReplay()
+        return (await this.#replayLog(replay)) ? replay : null
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        if (this.#loadError === null && !this.hasEnded)
+          environment.log.warn(`${topic.contents}-not-loaded`, { partition: role.partition, error })
+        this.#loadError = error
+        onAttemptEnded()
+        await this.#retrySleeper.sleep(LOAD_RETRY_MS)
+      }
+    }
+    return null
+  }
+
+  /**
+   * Also waits until the replayed records are committed, since a later leader might otherwise lack them (REP-46).
+   * @returns false if the leadership ended
+   */
+  async #replayLog(replay: Replay): Promise<boolean> {
+    const { role } = this
+    const { cpu, clock } = this.#options.environment
+    const endOffset = role.log.logEndOffset
+    let offset = role.log.logStartOffset
+    while (offset < endOffset && !role.hasEnded) {
+      const range = { offset, endOffset, maxBytes: LOG_READ_MAX_BYTES, atLeastOneBatch: true }
+      const { batches: parts } = await role.read({ ...range, isolation: 'logEndOffset' })
+      if (parts.length === 0)
+        throw new VltavaError('STORAGE_ERROR', `The log has no batch at offset ${offset}.`)
+      for (const bytes of parts) {
+        forEachBatch(bytes, (position, sizeBytes) => {
+          validateBatch(bytes, position, { cpu, maxBytes: BATCH_ABSOLUTE_MAX_BYTES, origin: 'log' })
+          replay.addBatch(bytes.subarray(position, position + sizeBytes))
+          offset = nextOffsetOf(bytes, position)
+        })
+      }
+      replay.flush()
+      await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
+    }
+    return whenOffsetCommitted(role, endOffset)
+  }
+}
