@@ -23,7 +23,7 @@ export async function findCoordinator(
         )
       if (request.keyType !== GROUP_KEY_TYPE)
         throw new VltavaError('INVALID_REQUEST', 'Vltava has no share groups. Use a consumer group.')
-      const { brokerId } = await broker.groups.finder.find({ groupId, create: true })
+      const { brokerId } = await broker.groups.find(groupId, { create: true })
       const address = kafkaBroker(broker, connection, brokerId)
       if (address !== null) return address
       const { name } = connection.listener

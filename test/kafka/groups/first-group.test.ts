@@ -23,13 +23,13 @@ async function connectDuringCreation(latencyMultiplier: number) {
   }
   slowDown(20)
   const brokers = nodes.map(({ server }) => server!.broker!)
-  const { finder } = brokers[0]!.groups
-  finder.find({ groupId, create: true }).catch((error: unknown) => expect.unreachable(String(error)))
+  const { groups } = brokers[0]!
+  groups.find(groupId, { create: true }).catch((error: unknown) => expect.unreachable(String(error)))
   await virtual.until(() => brokers.every(({ registry }) => registry.pendingLogCount === 1))
   // A broker publishes the metadata ahead of its logs only if they are slow to create.
   slowDown(200)
   await virtual.until(() => brokers.every(({ image }) => image.topicIds.has(OFFSETS_TOPIC)))
-  const { brokerId } = await finder.find({ groupId, create: false })
+  const { brokerId } = await groups.find(groupId, { create: false })
   slowDown(latencyMultiplier)
   const connect = (isCoordinator: boolean) =>
     new KafkaGroup(
