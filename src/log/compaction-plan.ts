@@ -59,6 +59,31 @@ export function planCompaction<S extends CleanableSegment>(input: CompactionPlan
   return { segments, dirtySegments, cleanBytes, dirtyBytes, dirtyRatio, isDue }
 }
 
+/** What a log that is not due by its dirty records has to do, so that expired tombstones and markers go. */
+interface RemovalWork {
+  /** The first dirty offset, or the log start offset if that is higher. */
+  readonly cleanedBelow: Offset
+  /** Whether the last compaction of dirty records was at least delete.retention.ms ago. */
+  readonly isQuiet: boolean
+  /** Whether the log has expired tombstones or markers that no replica needs. */
+  readonly canRemove: boolean
+  /** Another replica waits for this one to compact up to this offset. */
+  readonly requestedBelow: Offset
+}
+
+/**
+ * Plans a compaction for the sake of tombstones and markers alone. A busy log needs none: its next compaction does the work.
+ * @returns the offset up to which it takes dirty records; null if none is due. It takes no more than was requested, or replicas
+ * that roll at different offsets would keep overtaking each other, whatever min.cleanable.dirty.ratio says.
+ */
+export function planRemoval(plan: CompactionPlan<CleanableSegment>, work: RemovalWork): Offset | null {
+  const { cleanedBelow, requestedBelow } = work
+  const endOffset = plan.segments.at(-1)?.endOffset ?? -1
+  if (!work.isQuiet || endOffset < cleanedBelow) return null
+  if (Math.min(requestedBelow, endOffset) > cleanedBelow) return requestedBelow
+  return work.canRemove ? cleanedBelow : null
+}
+
 function cleanableSegments<S extends CleanableSegment>({
   segments,
   highWatermark,

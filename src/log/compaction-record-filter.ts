@@ -19,14 +19,14 @@ interface CompactionRecordFilterOptions {
   readonly keys: KeyMap
   /** The key map covers only offsets below this; all later records are kept. */
   readonly keyMapEndOffset: Offset
-  /** Tombstones below this offset may be removed. */
-  readonly expiredTombstonesEndOffset: Offset
+  /** Tombstones and transaction markers below this offset may be removed. */
+  readonly removableBelow: Offset
 }
 
 export class CompactionRecordFilter {
   readonly #options: CompactionRecordFilterOptions
   #sawUnreadableBatch = false
-  #removedCount = 0
+  #firstExpiringOffset: Offset | null = null
 
   constructor(options: CompactionRecordFilterOptions) {
     this.#options = options
@@ -40,23 +40,26 @@ export class CompactionRecordFilter {
     this.#sawUnreadableBatch = true
   }
 
-  get removedCount(): number {
-    return this.#removedCount
+  /** The first tombstone or marker that was kept for a later compaction to remove. */
+  get firstExpiringOffset(): Offset | null {
+    return this.#firstExpiringOffset
   }
 
   /** Call for each record in offset order, from the log start offset on. */
   keeps(record: RecordCursor): boolean {
-    const isKept = this.#shouldKeep(record)
-    if (!isKept) this.#removedCount++
-    return isKept
-  }
-
-  #shouldKeep(record: RecordCursor): boolean {
-    const { keys, keyMapEndOffset, expiredTombstonesEndOffset } = this.#options
+    const { keys, keyMapEndOffset } = this.#options
     if (!hasCompactableKey(record) || record.offset >= keyMapEndOffset) return true
     if (keys.latestOffset(keySlice(record)) > record.offset) return false
     const isTombstone = record.valueBytes < 0
-    return !isTombstone || this.#sawUnreadableBatch || record.offset >= expiredTombstonesEndOffset
+    return !isTombstone || this.#sawUnreadableBatch || this.keepsExpiring(record.offset)
+  }
+
+  /** Whether it is too early to remove the tombstone or marker at this offset. Call in offset order. */
+  keepsExpiring(offset: Offset): boolean {
+    const { removableBelow, keyMapEndOffset } = this.#options
+    if (offset < removableBelow) return false
+    if (offset < keyMapEndOffset) this.#firstExpiringOffset ??= offset
+    return true
   }
 }
 
@@ -70,8 +73,8 @@ export function keySlice({ bytes, keyPosition, keyBytes }: RecordCursor): KeySli
 }
 
 /**
- * The offset below which tombstones may be removed: a compaction that ended at least delete.retention.ms ago has removed the
- * records that they delete, and consumers have had that long to read them.
+ * The offset below which tombstones and markers have expired: a compaction that ended at least delete.retention.ms ago has left
+ * no record that needs them, and consumers have had that long to read them.
  * @param cleanings oldest first.
  * @param at `nowMs` is null while the wall clock is not trusted; no tombstone is removed then.
  */

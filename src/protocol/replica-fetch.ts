@@ -140,3 +140,30 @@ export const highWatermarkNotification = defineApi({
   response: noResponse,
   errors: [],
 })
+
+/** A replica sends this to the others before it removes tombstones or transaction markers (ADR 58). */
+export const compactionProgress = defineApi({
+  key: 71,
+  name: 'compaction-progress',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Returns how far the replicas of this broker are compacted, and asks those that are behind to catch up.',
+  request: struct({
+    partitions: list(
+      struct({
+        ...partitionFields,
+        leaderEpoch: leaderEpochSchema,
+        /** The sender has expired tombstones or markers below this offset. */
+        wantedBelow: offsetSchema,
+      }),
+      PARTITIONS_PER_REQUEST_MAX,
+    ),
+  }),
+  response: struct({
+    /** In request order, the offset below which the replica needs no tombstone or marker; 0 in another leader epoch. */
+    cleanedBelow: list(offsetSchema, PARTITIONS_PER_REQUEST_MAX),
+  }),
+  errors: [],
+})

@@ -37,6 +37,8 @@ export type FetchResponse<B> =
       readonly highWatermark: Offset
       readonly logStartOffset: Offset
     }
+  /** The leader has removed tombstones or markers that this log needs, so it must be copied again (ADR 58). */
+  | { readonly kind: 'outdated'; readonly logStartOffset: Offset }
   | (DivergingEpoch & { readonly logStartOffset: Offset })
   | {
       readonly kind: 'error'
@@ -151,6 +153,8 @@ export class PartitionFollower {
         return this.#onRecords(response)
       case 'diverging':
         return this.#onDiverging(response)
+      case 'outdated':
+        return this.#restartAt(response.logStartOffset)
       case 'error':
         return this.#onError(response)
       default:

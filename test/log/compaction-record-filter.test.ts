@@ -42,7 +42,7 @@ function survivors({ records, mapEndOffset, tombstoneHorizon: goBelow, unreadabl
   const survival = new CompactionRecordFilter({
     keys,
     keyMapEndOffset: end,
-    expiredTombstonesEndOffset: goBelow ?? 0,
+    removableBelow: goBelow ?? 0,
   })
   if (unreadable) survival.markUnreadableBatch()
   const kept: number[] = []

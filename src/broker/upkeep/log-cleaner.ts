@@ -1,14 +1,15 @@
 // Compacts the logs of compacted topics one at a time, the largest dirty ratio first. Each replica compacts independently, below
-// its own high watermark. The work is done in small steps that yield to the rest of the broker.
+// its own last stable offset. The work is done in small steps that yield to the rest of the broker.
 import { AssertionError } from '../../base/assert.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { PartitionKey } from '../../model/ids.ts'
+import type { Offset, PartitionKey } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment, CleanerSettings } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ClockCheck } from './clock-check.ts'
+import type { CompactionPeers } from './compaction-peers.ts'
 
 /** The backoff for a log whose compaction failed, because of corruption or a full disk. */
 const FAILED_COMPACTION_BACKOFF_MS = 10 * 60_000
@@ -20,6 +21,14 @@ export interface LogCleanerOptions {
   readonly settings: CleanerSettings
   readonly registry: { readonly hostedPartitions: Iterable<CompactablePartition> }
   readonly clockCheck: Pick<ClockCheck, 'now'>
+  /** Without it, no tombstone or marker is removed. */
+  readonly peers?: Pick<CompactionPeers, 'poll' | 'clear' | 'cleanedByAllBelow'>
+}
+
+interface DueCompaction {
+  readonly partition: CompactablePartition
+  readonly dirtyRatio: number
+  readonly dirtyEndOffset: Offset
 }
 
 export class LogCleaner {
@@ -66,18 +75,24 @@ export class LogCleaner {
   }
 
   async #run(): Promise<void> {
-    const { settings } = this.#options
+    const { settings, environment, peers } = this.#options
+    let polledAtMs = Number.NEGATIVE_INFINITY
     while (!this.#sleeper.isStopped && this.#compactedPartitions().length > 0) {
       const time = await this.#options.clockCheck.now()
+      if (environment.clock.monotonicMs() - polledAtMs >= settings.backoffMs && !this.#sleeper.isStopped) {
+        await peers?.poll(time.isTrusted ? time.wallMs : null)
+        polledAtMs = environment.clock.monotonicMs()
+      }
       const next = await this.#findDirtiestPartition(time)
       if (next === null) await this.#sleeper.sleep(settings.backoffMs)
       else await this.#compact(next, time)
     }
+    peers?.clear()
   }
 
-  async #findDirtiestPartition(time: RetentionClockReading): Promise<CompactablePartition | null> {
+  async #findDirtiestPartition(time: RetentionClockReading): Promise<DueCompaction | null> {
     const { clock } = this.#options.environment
-    let dirtiest: { readonly partition: CompactablePartition; readonly dirtyRatio: number } | null = null
+    let dirtiest: DueCompaction | null = null
     // Remove all expired backoffs here, not only those of hosted partitions, so that entries of deleted topics do not leak.
     for (const [key, notBeforeMs] of this.#backoffUntilMsByPartition)
       if (notBeforeMs <= clock.monotonicMs()) this.#backoffUntilMsByPartition.delete(key)
@@ -86,19 +101,21 @@ export class LogCleaner {
       if (this.#backoffUntilMsByPartition.has(partition.key)) continue
       const { log, highWatermark } = partition
       try {
-        const { isDue, dirtyRatio } = await log.compaction.plan({
+        const { isDue, dirtyRatio, dirtyEndOffset } = await log.compaction.plan({
           highWatermark,
+          cleanedByAllBelow: this.#options.peers?.cleanedByAllBelow(partition.key) ?? 0,
           nowMs: time.isTrusted ? time.wallMs : null,
         })
-        if (isDue && dirtyRatio > (dirtiest?.dirtyRatio ?? -1)) dirtiest = { partition, dirtyRatio }
+        if (isDue && dirtyRatio > (dirtiest?.dirtyRatio ?? -1))
+          dirtiest = { partition, dirtyRatio, dirtyEndOffset }
       } catch (error) {
         this.#onCompactionFailed(partition, error)
       }
     }
-    return dirtiest?.partition ?? null
+    return dirtiest
   }
 
-  async #compact(partition: CompactablePartition, time: RetentionClockReading): Promise<void> {
+  async #compact({ partition, dirtyEndOffset }: DueCompaction, time: RetentionClockReading): Promise<void> {
     const { environment, settings } = this.#options
     const { clock, log, random } = environment
     const { topicId, partition: index } = partition.log
@@ -107,6 +124,8 @@ export class LogCleaner {
     try {
       const outcome = await partition.log.compaction.run({
         highWatermark: partition.highWatermark,
+        cleanedByAllBelow: this.#options.peers?.cleanedByAllBelow(partition.key) ?? 0,
+        dirtyEndOffset,
         // Extrapolate from the wall time checked at the start: a compaction may take hours, in which the wall clock may jump.
         nowMs: () => wallTimeAt(time, clock.monotonicMs()),
         keyMapBytes: this.#keyMapBytes,

@@ -5,6 +5,7 @@ import { type ControllerAddress, knownControllers } from '../cluster/controller-
 import { VoterClockReader } from '../cluster/voter-clock-reader.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 import { ClockCheck } from './clock-check.ts'
+import { CompactionPeers } from './compaction-peers.ts'
 import { LogCleaner } from './log-cleaner.ts'
 import { ReplicaRepairer, type ReplicaRepairerOptions } from './replica-repairer.ts'
 import { RetentionCheck } from './retention-check.ts'
@@ -16,6 +17,7 @@ export interface LogMaintenanceOptions extends ReplicaRepairerOptions {
 
 export class LogMaintenance {
   readonly clockCheck: ClockCheck
+  readonly compactionPeers: CompactionPeers
   readonly #repairer: ReplicaRepairer
   readonly #scrub: LogScrub
   readonly #retention: RetentionCheck
@@ -38,7 +40,9 @@ export class LogMaintenance {
     const clockCheck = new ClockCheck({ environment, registry, voterClockReader: this.#voterClockReader })
     this.clockCheck = clockCheck
     this.#retention = new RetentionCheck({ environment, settings, registry, clockCheck })
-    this.#cleaner = new LogCleaner({ environment, settings: settings.cleaner, registry, clockCheck })
+    const peers = new CompactionPeers(options)
+    this.compactionPeers = peers
+    this.#cleaner = new LogCleaner({ environment, settings: settings.cleaner, registry, clockCheck, peers })
   }
 
   get compactionMemory(): MemoryUse {

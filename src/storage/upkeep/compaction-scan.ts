@@ -92,7 +92,7 @@ export async function scanSegment(
 
 /**
  * Fills the map with the latest offset of each key.
- * @param options `cleanedBelow`: batches that end at or below it are skipped.
+ * @param options `cleanedBelow`: batches that end at or below it are skipped. `endOffset`: so are those from it on.
  * @returns the exclusive offset up to which the map is complete: the end of the segments, or less if the map is full.
  */
 export async function buildKeyOffsetMap(
@@ -100,24 +100,26 @@ export async function buildKeyOffsetMap(
   options: {
     readonly segments: readonly { readonly segment: LogSegment; readonly endOffset: Offset }[]
     readonly cleanedBelow: Offset
+    readonly endOffset: Offset
     readonly scan: CompactionScanContext
   },
 ): Promise<Offset> {
   let mapEndOffset = options.cleanedBelow
   for (const { segment, endOffset } of options.segments) {
-    let isFull = false
+    if (mapEndOffset >= options.endOffset) break
+    let isDone = false
     await scanSegment(segment, {
       scan: options.scan,
       visit(batch, { nextOffset }, { isReadable, decompressed }) {
         if (nextOffset <= options.cleanedBelow) return true
         const fullAt = isReadable ? addKeysToMap(keys, new RecordCursor(batch, decompressed)) : null
-        isFull = fullAt !== null
-        mapEndOffset = fullAt ?? nextOffset
-        return !isFull
+        isDone = fullAt !== null || nextOffset >= options.endOffset
+        mapEndOffset = Math.max(mapEndOffset, fullAt ?? nextOffset)
+        return !isDone
       },
       afterChunk: async () => {},
     })
-    if (isFull) return mapEndOffset
+    if (isDone) return mapEndOffset
     mapEndOffset = endOffset
   }
   return mapEndOffset

@@ -4,11 +4,13 @@
 // start on, and merges small segments. Each new segment replaces the old ones before the next is written, so the log always has
 // the latest record of each key. Only sealed segments below the high watermark are compacted. Appends continue meanwhile: the
 // swap runs in the LogWriter's queue, exclusively of appends and truncations, and only if the old segments still exist.
+import { type CompactionLevel, removedBelowForAppend } from '../../log/compaction-mixing.ts'
 import {
   type CleanableSegment,
   type CompactionPlan,
   groupSegments,
   planCompaction,
+  planRemoval,
 } from '../../log/compaction-plan.ts'
 import { CompactionRecordFilter, expiredTombstonesEndOffset } from '../../log/compaction-record-filter.ts'
 import { KeyMap } from '../../log/key-map.ts'
@@ -34,6 +36,10 @@ interface LogCompactionOptions extends Pick<LogComponents, 'localLog' | 'tailCac
 export interface CompactionRunOptions extends Pick<CompactionScanContext, 'pause'> {
   /** Records at or beyond the high watermark are not compacted. */
   readonly highWatermark: Offset
+  /** The offset that all other replicas have compacted up to. Without it, no tombstone or marker is removed. */
+  readonly cleanedByAllBelow?: Offset
+  /** Dirty records from this offset on stay dirty. Default: no limit. */
+  readonly dirtyEndOffset?: Offset
   /** The wall time; null while the clock is not trusted, so that no record counts as old. */
   readonly nowMs: () => number | null
   /** Memory for the KeyMap, 1 MiB or more. Keys that do not fit are left for the next run. */
@@ -54,6 +60,19 @@ interface SealedSegment extends CleanableSegment {
   readonly segment: LogSegment
 }
 
+interface LogCompactionPlan extends CompactionPlan<SealedSegment> {
+  readonly dirtyEndOffset: Offset
+  /** Tombstones and markers below this offset have expired, and no replica needs them. */
+  readonly removableBelow: Offset
+}
+
+/** What a fetch response says about the leader's log. */
+export interface LeaderCompaction {
+  readonly compactedBelow: Offset
+  /** Default 0. */
+  readonly removedBelow?: Offset
+}
+
 /** Aborts a compaction whose segments were truncated, deleted, repaired, closed or found corrupt meanwhile. */
 class CompactionAbortedError extends Error {
   override readonly name = 'CompactionAbortedError'
@@ -65,6 +84,8 @@ export class LogCompaction {
   #isRunning = false
   /** A change to the corrupt ranges after this count was taken aborts the compaction, because a repair can move batches. */
   #corruptRangeChangesAtStart = 0
+  #resetsAtStart = 0
+  #requestedBelow: Offset = 0
 
   constructor(options: LogCompactionOptions) {
     this.#options = options
@@ -73,6 +94,26 @@ export class LogCompaction {
   /** Compaction may have removed records below this offset, here or on the leader that this log was replicated from. */
   get compactedBelow(): Offset {
     return this.#options.compactionState.compactedBelow
+  }
+
+  /** Tombstones and markers below this offset may be missing. */
+  get removedBelow(): Offset {
+    return this.#options.compactionState.removedBelow
+  }
+
+  get level(): CompactionLevel {
+    return this.#options.compactionState.level
+  }
+
+  /** Other replicas may remove tombstones and markers below this offset. It stops at corruption, whose repair may add records. */
+  get reportedCleanedBelow(): Offset {
+    const [corrupt] = this.#options.corruptionTracker.corruptRanges
+    return Math.min(this.#firstDirtyOffset, corrupt?.offset ?? Number.POSITIVE_INFINITY)
+  }
+
+  get #firstDirtyOffset(): Offset {
+    const { compactionState, corruptionTracker } = this.#options
+    return Math.max(compactionState.cleanedBelow, corruptionTracker.firstReadableOffset)
   }
 
   get isEnabled(): boolean {
@@ -86,15 +127,58 @@ export class LogCompaction {
     await writer.runBetweenWrites(() => compactionState.raiseCompactedBelow(offset))
   }
 
+  /** Whether a follower must call `recordLeaderCompaction` before it appends the leader's batches. */
+  mustRecordLeaderCompaction({ compactedBelow, removedBelow = 0 }: LeaderCompaction): boolean {
+    return (
+      compactedBelow > this.compactedBelow || this.#removedBelowForAppend(removedBelow) !== this.removedBelow
+    )
+  }
+
+  /** The change is durable once this resolves. */
+  async recordLeaderCompaction({ compactedBelow, removedBelow = 0 }: LeaderCompaction): Promise<void> {
+    const { writer, compactionState } = this.#options
+    await writer.runBetweenWrites(() =>
+      compactionState.update({ compactedBelow, removedBelow: this.#removedBelowForAppend(removedBelow) }),
+    )
+  }
+
+  #removedBelowForAppend(leaderRemovedBelow: Offset): Offset {
+    const follower = { removedBelow: this.removedBelow, logEndOffset: this.#options.writer.endOffset }
+    return removedBelowForAppend(follower, leaderRemovedBelow)
+  }
+
+  /** The offset below which tombstones and markers have expired; null if the log has none there. */
+  awaitsRemovalBelow(nowMs: number | null): Offset | null {
+    if (!this.isEnabled) return null
+    const expiredBelow = this.#expiredBelow(nowMs)
+    return this.#hasExpiringBelow(expiredBelow) ? expiredBelow : null
+  }
+
+  /** Notes that another replica waits for this one to compact up to the offset. It repeats the request while it waits. */
+  requestCleaningBelow(offset: Offset): void {
+    this.#requestedBelow = Math.max(this.#requestedBelow, offset)
+  }
+
+  #expiredBelow(nowMs: number | null): Offset {
+    const { cleanings, cleanedBelow } = this.#options.compactionState
+    const { deleteRetentionMs } = this.#options.writer.settings
+    return Math.min(cleanedBelow, expiredTombstonesEndOffset(cleanings, { nowMs, deleteRetentionMs }))
+  }
+
+  #hasExpiringBelow(offset: Offset): boolean {
+    const { compactionState, corruptionTracker } = this.#options
+    const first = compactionState.firstExpiringOffset
+    return first !== null && Math.max(first, corruptionTracker.firstReadableOffset) < offset
+  }
+
   /**
    * Plans the next compaction. The plan ends before the first corrupt segment, which can be neither copied nor skipped: a later
    * tombstone may be all that hides an older record in it.
    * @throws if a segment cannot be read.
    */
-  async plan(at: {
-    readonly highWatermark: Offset
-    readonly nowMs: number | null
-  }): Promise<CompactionPlan<SealedSegment>> {
+  async plan(
+    at: Pick<CompactionRunOptions, 'highWatermark' | 'cleanedByAllBelow'> & { readonly nowMs: number | null },
+  ): Promise<LogCompactionPlan> {
     const { localLog, compactionState, writer, corruptionTracker } = this.#options
     const sealed: SealedSegment[] = []
     for (const segment of localLog.all.slice(0, -1)) {
@@ -107,12 +191,22 @@ export class LogCompaction {
     }
     // Segments may have been removed during the awaits above.
     const present = new Set(localLog.all)
-    return planCompaction({
+    const plan = planCompaction({
       ...at,
       segments: sealed.filter(({ segment }) => present.has(segment)),
       cleanedBelow: compactionState.cleanedBelow,
       settings: writer.settings,
     })
+    const expiredBelow = this.#expiredBelow(at.nowMs)
+    const removableBelow = Math.min(expiredBelow, at.cleanedByAllBelow ?? 0)
+    if (plan.isDue) return { ...plan, removableBelow, dirtyEndOffset: Number.POSITIVE_INFINITY }
+    const dirtyEndOffset = planRemoval(plan, {
+      cleanedBelow: this.#firstDirtyOffset,
+      isQuiet: compactionState.cleanings.every(({ below }) => below <= expiredBelow),
+      canRemove: this.#hasExpiringBelow(removableBelow),
+      requestedBelow: this.#requestedBelow,
+    })
+    return { ...plan, removableBelow, isDue: dirtyEndOffset !== null, dirtyEndOffset: dirtyEndOffset ?? 0 }
   }
 
   /**
@@ -124,10 +218,11 @@ export class LogCompaction {
     if (this.#isRunning) return null
     this.#isRunning = true
     this.#corruptRangeChangesAtStart = this.#options.corruptionTracker.corruptRangeChangeCount
-    let plan: CompactionPlan<SealedSegment> | null = null
+    this.#resetsAtStart = this.#options.compactionState.resetCount
+    let plan: LogCompactionPlan | null = null
     try {
-      plan = await this.plan({ highWatermark: run.highWatermark, nowMs: run.nowMs() })
-      return plan.dirtyBytes === 0 ? null : await this.#compact(plan, run)
+      plan = await this.plan({ ...run, nowMs: run.nowMs() })
+      return plan.dirtyBytes === 0 && !plan.isDue ? null : await this.#compact(plan, run)
     } catch (error) {
       // Reading a segment that was removed meanwhile fails with a file system error.
       const isRemoved = plan?.segments.some(({ segment }) => !this.#isSealedInLog(segment)) ?? false
@@ -148,7 +243,7 @@ export class LogCompaction {
     if (corrupt !== undefined) await corruptionTracker.verifySegment(corrupt)
   }
 
-  async #compact(plan: CompactionPlan<SealedSegment>, run: CompactionRunOptions): Promise<CompactionOutcome> {
+  async #compact(plan: LogCompactionPlan, run: CompactionRunOptions): Promise<CompactionOutcome | null> {
     const { compactionState, writer } = this.#options
     const scan = this.#createScanContext(run)
     const { deleteRetentionMs, segmentBytes } = writer.settings
@@ -161,22 +256,21 @@ export class LogCompaction {
     const keyMapEndOffset = await buildKeyOffsetMap(keys, {
       segments: plan.dirtySegments,
       cleanedBelow: compactionState.cleanedBelow,
+      endOffset: run.dirtyEndOffset ?? Number.POSITIVE_INFINITY,
       scan,
     })
-    const horizon = expiredTombstonesEndOffset(compactionState.cleanings, {
-      nowMs: run.nowMs(),
-      deleteRetentionMs,
-    })
-    const filter = new CompactionRecordFilter({
-      keys,
-      keyMapEndOffset,
-      // Remove tombstones only below `cleanedBelow`: only there have earlier compactions removed the records that they delete.
-      expiredTombstonesEndOffset: Math.min(horizon, compactionState.cleanedBelow),
-    })
+    const { removableBelow } = plan
+    const filter = new CompactionRecordFilter({ keys, keyMapEndOffset, removableBelow })
     const mapped = plan.segments.filter(({ baseOffset }) => baseOffset < keyMapEndOffset)
-    const last = mapped.at(-1)!
+    const last = mapped.at(-1)
+    if (last === undefined) return null
     const groups = groupSegments(mapped, { segmentBytes, offsetsMax: RELATIVE_OFFSET_MAX })
-    await this.#runBetweenWrites(run, () => compactionState.raiseCompactedBelow(last.endOffset))
+    await this.#runBetweenWrites(run, () =>
+      compactionState.update({
+        compactedBelow: last.endOffset,
+        removedBelow: Math.max(this.removedBelow, removableBelow),
+      }),
+    )
     const outcome = { bytesBefore: 0, bytesAfter: 0, keys: keys.count, cleanedBelow: keyMapEndOffset }
     for (const group of groups) {
       const sizes = await this.#rewriteSegmentGroup(group, filter, { scan, run })
@@ -185,7 +279,7 @@ export class LogCompaction {
     }
     await this.#runBetweenWrites(run, () =>
       compactionState.recordFinishedCompaction(
-        { below: keyMapEndOffset, atMs: run.nowMs() },
+        { below: keyMapEndOffset, atMs: run.nowMs(), firstExpiringOffset: filter.firstExpiringOffset },
         deleteRetentionMs,
       ),
     )
@@ -210,16 +304,11 @@ export class LogCompaction {
     })
     let isSwapped = false
     try {
-      const { removedCount } = filter
       const cleaned = await rewrite.write()
       const sizes = { bytesBefore, bytesAfter: cleaned.sizeBytes }
-      // Keep the old segment if it is the only one and no record was removed. Equal size alone does not show that: fewer records
+      // Keep the old segment if it is the only one and no batch was changed. Equal size alone does not show that: fewer records
       // may compress to as many bytes.
-      if (
-        oldSegments.length === 1 &&
-        filter.removedCount === removedCount &&
-        cleaned.sizeBytes === bytesBefore
-      )
+      if (oldSegments.length === 1 && !rewrite.hasChangedBatches && cleaned.sizeBytes === bytesBefore)
         return sizes
       const deleteOldFiles = await this.#runBetweenWrites(run, async () => {
         this.#abortIfSegmentsChanged(oldSegments, run)
@@ -236,19 +325,21 @@ export class LogCompaction {
     }
   }
 
-  /** Changes files while no write is in flight. Throws CompactionAbortedError if the log is closed. */
+  /** Changes files while no write is in flight. Throws CompactionAbortedError if the log was closed, emptied or repaired. */
   async #runBetweenWrites<T>(run: CompactionRunOptions, change: () => Promise<T>): Promise<T> {
     return await this.#options.writer.runBetweenWrites(async () => {
       if (run.isStopped() || !this.#options.localLog.active.isActive)
         throw new CompactionAbortedError('the log is closed')
       this.#options.failure.throwIfFailed()
+      this.#abortIfSegmentsChanged([], run)
       return await change()
     })
   }
 
   #abortIfSegmentsChanged(oldSegments: readonly LogSegment[], run: CompactionRunOptions): void {
     const isSame =
-      this.#options.corruptionTracker.corruptRangeChangeCount === this.#corruptRangeChangesAtStart
+      this.#options.corruptionTracker.corruptRangeChangeCount === this.#corruptRangeChangesAtStart &&
+      this.#options.compactionState.resetCount === this.#resetsAtStart
     if (run.isStopped() || !isSame || !oldSegments.every((segment) => this.#isSealedInLog(segment))) {
       throw new CompactionAbortedError('its segments are gone')
     }

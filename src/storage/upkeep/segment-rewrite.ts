@@ -35,10 +35,15 @@ export class SegmentRewrite {
   readonly #options: SegmentRewriteOptions
   readonly #files: SegmentFilePaths
   #handle: PooledFile | null = null
+  #hasChangedBatches = false
 
   constructor(options: SegmentRewriteOptions) {
     this.#options = options
     this.#files = segmentFiles(options.context.directory, options.oldSegments[0]!.baseOffset)
+  }
+
+  get hasChangedBatches(): boolean {
+    return this.#hasChangedBatches
   }
 
   /** Writes and fsyncs the `.cleaned` file. */
@@ -80,11 +85,12 @@ export class SegmentRewrite {
     const { cpu } = context
     await scanSegment(segment, {
       scan: scanContext,
-      visit(batch, scanned, { isReadable, decompressed }) {
+      visit: (batch, scanned, { isReadable, decompressed }) => {
         if (!isReadable) filter.markUnreadableBatch()
         const kept = isReadable
           ? filterRecords(batch, { cpu, decompressed, keeps: (record) => filter.keeps(record) })
           : batch
+        this.#hasChangedBatches ||= kept !== batch
         // Copy an unchanged batch, because the scan reuses its buffer.
         if (kept !== null && !isEmptyBatch(kept, 0))
           batches.keep(kept === batch ? new Uint8Array(batch) : kept)

@@ -88,7 +88,7 @@ describe('compaction of compressed batches', () => {
 
   it('the marks of release 0.1.0, which left them out -> the whole log is dirty', () => {
     const marks = { compactedBelow: 9, cleanedBelow: 9, cleanings: [[9, 1_000]] }
-    expect(decodeCompaction(marks)).toEqual({ compactedBelow: 9, cleanedBelow: 0, cleanings: [] })
+    expect(decodeCompaction(marks)).toMatchObject({ compactedBelow: 9, cleanedBelow: 0, cleanings: [] })
     expect(decodeCompaction({ ...marks, readsCompressed: true })).toMatchObject({ cleanedBelow: 9 })
   })
 })

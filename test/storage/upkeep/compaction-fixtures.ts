@@ -54,6 +54,7 @@ export function compact(
 ): Promise<CompactionOutcome | null> {
   return log.compaction.run({
     highWatermark: log.logEndOffset,
+    cleanedByAllBelow: log.logEndOffset,
     nowMs: () => 10_000,
     keyMapBytes: 1024 * 1024,
     seed: [1, 2],

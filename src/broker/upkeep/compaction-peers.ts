@@ -1,0 +1,163 @@
+// Finds out how far the other replicas have compacted, because a tombstone or a marker may go only once all of them have passed it
+// (ADR 58). Only partitions with expired tombstones or markers are polled. Nothing is stored: each poll replaces the last one.
+import { AssertionError } from '../../base/assert.ts'
+import { isBrokerUnfenced, partitionOf } from '../../metadata/cluster-image.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import {
+  type LeaderEpoch,
+  type NodeId,
+  type Offset,
+  type PartitionKey,
+  partitionKey,
+} from '../../model/ids.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import { compactionProgress } from '../../protocol/replica-fetch.ts'
+import type { BrokerEnvironment, BrokerIdentity, ConnectPeer } from '../common/broker-environment.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+
+const REQUEST_TIMEOUT_MS = 5_000
+
+type Request = RequestOf<typeof compactionProgress>
+
+interface CompactionPeersOptions {
+  readonly environment: Pick<BrokerEnvironment, 'log'>
+  readonly identity: Pick<BrokerIdentity, 'nodeId'>
+  readonly connectPeer: ConnectPeer
+  readonly registry: Pick<PartitionRegistry, 'hostedPartitions' | 'appliedImage' | 'find'>
+}
+
+/** A broker whose replicas keep this one from removing expired tombstones or markers. */
+export interface RemovalBlocker {
+  readonly brokerId: NodeId
+  /** `behind` is routine: the broker responds, but has not compacted that far yet. */
+  readonly reason: 'unavailable' | 'behind'
+  readonly partitions: number
+}
+
+interface PartitionPoll {
+  readonly request: Request['partitions'][number]
+  cleanedByAllBelow: Offset
+}
+
+export class CompactionPeers {
+  readonly #options: CompactionPeersOptions
+  #lastPolls: ReadonlyMap<PartitionKey, PartitionPoll> = new Map()
+  #blockers: readonly RemovalBlocker[] = []
+
+  constructor(options: CompactionPeersOptions) {
+    this.#options = options
+  }
+
+  get blockers(): readonly RemovalBlocker[] {
+    return this.#blockers
+  }
+
+  /** The offset below which all replicas had compacted at the last poll; 0 if that is unknown. */
+  cleanedByAllBelow(key: PartitionKey): Offset {
+    const poll = this.#lastPolls.get(key)
+    if (poll === undefined) return 0
+    // A change of the replicas raises the leader epoch.
+    const isCurrent = confirmedEpoch(this.#options.registry.find(key)) === poll.request.leaderEpoch
+    return isCurrent ? poll.cleanedByAllBelow : 0
+  }
+
+  /** @param nowMs the wall time; null while it is not trusted. */
+  async poll(nowMs: number | null): Promise<void> {
+    const { registry, identity } = this.#options
+    const polls = new Map<PartitionKey, PartitionPoll>()
+    const pollsByBroker = new Map<NodeId, PartitionPoll[]>()
+    for (const hosted of registry.hostedPartitions) {
+      const wantedBelow = hosted.log.compaction.awaitsRemovalBelow(nowMs)
+      if (wantedBelow === null) continue
+      const image = partitionOf(registry.appliedImage, hosted)
+      if (image === null || image.leaderEpoch !== confirmedEpoch(hosted)) continue
+      const { topicId, partition, key } = hosted
+      const request = { topicId, partition, leaderEpoch: image.leaderEpoch, wantedBelow }
+      const poll = { request, cleanedByAllBelow: wantedBelow }
+      polls.set(key, poll)
+      for (const brokerId of image.replicas) {
+        if (brokerId === identity.nodeId) continue
+        if (!pollsByBroker.has(brokerId)) pollsByBroker.set(brokerId, [])
+        pollsByBroker.get(brokerId)!.push(poll)
+      }
+    }
+    const blockers = await Promise.all([...pollsByBroker].map(([id, shared]) => this.#pollBroker(id, shared)))
+    this.#blockers = blockers.filter(({ partitions }) => partitions > 0)
+    this.#lastPolls = polls
+  }
+
+  /** Call when polling ends. */
+  clear(): void {
+    this.#blockers = []
+    this.#lastPolls = new Map()
+  }
+
+  handle({ partitions }: Request): ResponseOf<typeof compactionProgress> {
+    const cleanedBelow = partitions.map(({ topicId, partition, leaderEpoch, wantedBelow }) => {
+      const hosted = this.#options.registry.find(partitionKey(topicId, partition))
+      if (hosted === null || confirmedEpoch(hosted) !== leaderEpoch) return 0
+      hosted.log.compaction.requestCleaningBelow(wantedBelow)
+      return hosted.log.compaction.reportedCleanedBelow
+    })
+    return { cleanedBelow }
+  }
+
+  async #pollBroker(brokerId: NodeId, polls: readonly PartitionPoll[]): Promise<RemovalBlocker> {
+    let reason: RemovalBlocker['reason'] = 'behind'
+    let offsets: readonly Offset[] = []
+    try {
+      offsets = await this.#requestProgress(brokerId, polls)
+    } catch (thrown) {
+      if (thrown instanceof AssertionError) throw thrown
+      reason = 'unavailable'
+      this.#logUnavailable(brokerId, polls.length, toVltavaError(thrown))
+    }
+    let partitions = 0
+    for (const [i, poll] of polls.entries()) {
+      const cleanedBelow = offsets[i] ?? 0
+      poll.cleanedByAllBelow = Math.min(poll.cleanedByAllBelow, cleanedBelow)
+      if (cleanedBelow < poll.request.wantedBelow) partitions++
+    }
+    return { brokerId, reason, partitions }
+  }
+
+  async #requestProgress(brokerId: NodeId, polls: readonly PartitionPoll[]): Promise<readonly Offset[]> {
+    const { registry, connectPeer } = this.#options
+    const broker = registry.appliedImage.brokers.get(brokerId)
+    if (broker === undefined || !isBrokerUnfenced(broker))
+      throw new VltavaError('BROKER_FENCED', `Broker ${brokerId} is down.`)
+    const connection = await connectPeer(brokerId, broker.url)
+    let offsets: readonly Offset[] = []
+    for (let start = 0; start < polls.length; start += PARTITIONS_PER_REQUEST_MAX) {
+      const partitions = polls.slice(start, start + PARTITIONS_PER_REQUEST_MAX).map(({ request }) => request)
+      const { body } = await connection.request(
+        compactionProgress,
+        { partitions },
+        { timeoutMs: REQUEST_TIMEOUT_MS },
+      )
+      offsets = offsets.concat(body.cleanedBelow)
+    }
+    return offsets
+  }
+
+  #logUnavailable(brokerId: NodeId, partitions: number, { code }: VltavaError): void {
+    if (this.#blockers.some((known) => known.brokerId === brokerId && known.reason === 'unavailable')) return
+    const remedy = code === 'UNSUPPORTED_VERSION' ? 'is upgraded' : 'returns, or its replicas are reassigned'
+    this.#options.environment.log.warn('compaction-held-back', {
+      brokerId,
+      partitions,
+      code,
+      next: `expired tombstones and transaction markers stay until broker ${brokerId} ${remedy}`,
+    })
+  }
+}
+
+/** The leader epoch in which the log is known to be a prefix of the leader's. Without one, its offsets may mean other records. */
+function confirmedEpoch(hosted: Partition | null): LeaderEpoch | null {
+  if (hosted === null) return null
+  const { leader, follower } = hosted
+  if (leader !== null) return leader.leaderEpoch
+  return follower?.stateMachine.matchesLeader === true ? follower.leaderEpoch : null
+}
