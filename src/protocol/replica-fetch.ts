@@ -77,6 +77,8 @@ export const replicaFetch = defineApi({
         batchesBytes: integer(0, FETCH_RESPONSE_MAX_BYTES),
         /** Compaction may have removed records below this offset. The follower stores it durably before it appends. */
         compactedBelow: offsetSchema,
+        /** Tombstones and markers below this offset may be missing. A follower that may need them copies the log again. */
+        removedBelow: withOmittedFallback(offsetSchema, 0),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

@@ -1,6 +1,6 @@
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../model/id-schemas.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../model/limits.ts'
-import { integer, struct } from '../schema/schema.ts'
+import { integer, struct, withFallback } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
@@ -28,6 +28,10 @@ export const replicaRead = defineApi({
     batchesBytes: integer(0, FETCH_RESPONSE_MAX_BYTES),
     /** Compaction may have removed records below this offset. */
     compactedBelow: offsetSchema,
+    /** No record needs a tombstone or a marker below this offset. */
+    cleanedBelow: withFallback(offsetSchema, 0),
+    /** Tombstones and markers below this offset may be missing. */
+    removedBelow: withFallback(offsetSchema, 0),
   }),
   payload: { response: 'the record batches' },
   errors: [

@@ -220,7 +220,9 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
 function readResult(position: FollowerPosition, role: LeaderRole, read: ReadResult): PartitionData {
   // Respond at once if the follower must advance its log start offset, because DeleteRecords waits for that.
   const mustDelete = position.request.logStartOffset < read.bounds.logStartOffset
-  return dataResult(read, role.log.compaction.compactedBelow, mustDelete || position.isFirstFetchInEpoch)
+  const { compactedBelow, removedBelow } = role.log.compaction
+  const data = dataResult(read, compactedBelow, mustDelete || position.isFirstFetchInEpoch)
+  return position.request.fetchOffset < removedBelow ? { ...data, removedBelow } : data
 }
 
 function whenRead(

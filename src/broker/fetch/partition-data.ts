@@ -12,6 +12,8 @@ type ErrorOrDivergence = Pick<PartitionResponse, 'error' | 'diverging'>
 export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly batchesBytes: number
   readonly compactedBelow: Offset
+  /** Set only for a follower that fetches below it. */
+  readonly removedBelow?: Offset
   /** Whether the fetch must complete now, even with fewer than `minBytes`. */
   readonly mustCompleteNow: boolean
 }
@@ -50,9 +52,9 @@ export function errorResult(
 }
 
 export function toPartitionResponse(data: PartitionData): PartitionResponse {
-  const { error, diverging, batchesBytes, compactedBelow } = data
+  const { error, diverging, batchesBytes, compactedBelow, removedBelow = 0 } = data
   const { highWatermark, logStartOffset } = data.bounds
-  return { error, diverging, highWatermark, logStartOffset, batchesBytes, compactedBelow }
+  return { error, diverging, highWatermark, logStartOffset, batchesBytes, compactedBelow, removedBelow }
 }
 
 export function totalBytes(batches: readonly Uint8Array[]): number {

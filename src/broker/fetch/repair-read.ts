@@ -32,15 +32,22 @@ async function readRange(
     if (offset >= log.logEndOffset) {
       throw new VltavaError('OFFSET_OUT_OF_RANGE', `The log of this replica ends at ${log.logEndOffset}.`)
     }
+    const cleanedBefore = log.compaction.level.cleanedBelow
     const read = { offset, isolation: 'logEndOffset', atLeastOneBatch: true } as const
     const inRange = await replica.read({ ...read, endOffset, maxBytes })
     // If no batch fits in the requested range, read one batch past its end: compaction may have replaced several batches with one
     // empty batch that extends beyond the corrupt range.
     const { batches } = inRange.batches.length > 0 ? inRange : await replica.read({ ...read, maxBytes: 1 })
-    // Read `compactedBelow` after the batches, because a compaction may have finished meanwhile.
-    const { compactedBelow } = log.compaction
-    return { body: { error: null, batchesBytes: totalBytes(batches), compactedBelow }, payload: batches }
+    // A compaction or a repair may have finished meanwhile, so report what holds both before and after the read.
+    const { compactedBelow, removedBelow, level } = log.compaction
+    const offsets = {
+      compactedBelow,
+      removedBelow,
+      cleanedBelow: Math.min(cleanedBefore, level.cleanedBelow),
+    }
+    return { body: { error: null, batchesBytes: totalBytes(batches), ...offsets }, payload: batches }
   } catch (thrown) {
-    return { body: { error: toPartitionError(thrown), batchesBytes: 0, compactedBelow: 0 }, payload: [] }
+    const offsets = { compactedBelow: 0, removedBelow: 0, cleanedBelow: 0 }
+    return { body: { error: toPartitionError(thrown), batchesBytes: 0, ...offsets }, payload: [] }
   }
 }

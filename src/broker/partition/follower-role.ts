@@ -15,6 +15,7 @@ import type {
   PartitionFollower,
 } from '../../replication/partition-follower.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
+import type { LeaderCompaction } from '../../storage/upkeep/log-compaction.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
 import { ReadableFollower, type ReadableFollowerOptions } from './readable-replica.ts'
@@ -30,9 +31,8 @@ const BACKOFF_MAX_MS = 400
 const DISK_FULL_RETRY_MS = 1_000
 const TRUNCATION_RETRY_MS = 1_000
 
-export interface LeaderBatches {
+export interface LeaderBatches extends LeaderCompaction {
   readonly bytes: Uint8Array
-  readonly compactedBelow: Offset
 }
 
 export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'clock'> {
@@ -181,10 +181,10 @@ export class FollowerRole implements TopicPartition, WriteListener {
   /** Whether the batches start at the log end, and the log needs no other change before or after their append. */
   #isPlainAppend(batches: readonly LeaderBatches[]): boolean {
     if (batches.length !== 1 || this.#frozenHighWatermark !== null) return false
-    const { bytes, compactedBelow } = batches[0]!
+    const { bytes } = batches[0]!
     const { log } = this
     return (
-      compactedBelow <= log.compaction.compactedBelow &&
+      !log.compaction.mustRecordLeaderCompaction(batches[0]!) &&
       bytes.length >= HEADER_BYTES &&
       baseOffsetOf(bytes, 0) === log.logEndOffset
     )
@@ -281,9 +281,9 @@ export class FollowerRole implements TopicPartition, WriteListener {
   /** Before appending from a compacted log, durably record that offsets may have gaps. */
   #recordLeaderCompaction(batches: readonly LeaderBatches[]): Promise<void> | null {
     const { compaction } = this.log
-    const compactedBelow = Math.max(...batches.map((batch) => batch.compactedBelow))
-    if (compactedBelow <= compaction.compactedBelow) return null
-    return compaction.raiseCompactedBelow(compactedBelow).then(
+    // All parts come from one response.
+    if (!compaction.mustRecordLeaderCompaction(batches[0]!)) return null
+    return compaction.recordLeaderCompaction(batches[0]!).then(
       async () => {
         if (this.#hasEnded) this.stateMachine.appendRejected()
         else await this.#appendNow(batches)

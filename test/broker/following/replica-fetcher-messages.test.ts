@@ -57,7 +57,7 @@ async function following() {
   })
   const respond = async (batch: Uint8Array): Promise<void> => {
     const about = partitions.map(({ topicId, partition }) => ({ topicId, partition }))
-    const offsets = { highWatermark: 2, logStartOffset: 0, compactedBelow: 0 }
+    const offsets = { highWatermark: 2, logStartOffset: 0, compactedBelow: 0, removedBelow: 0 }
     const results = about.map(() => ({
       error: null,
       diverging: null,
