@@ -479,12 +479,12 @@ function toFetchResponse(
   response: ResponseOf<typeof replicaFetch>['partitions'][number],
   batches: Uint8Array,
 ): FetchResponse<LeaderBatches> {
-  const { error, diverging, highWatermark, logStartOffset, compactedBelow } = response
+  const { error, diverging, highWatermark, logStartOffset, compactedBelow, removedBelow } = response
   if (error !== null) {
     const code = errorNameForCode(error.code)
     return { kind: 'error', code, logStartOffset: code === 'OFFSET_OUT_OF_RANGE' ? logStartOffset : null }
   }
   if (diverging !== null) return { kind: 'diverging', ...diverging, logStartOffset }
-  const received = batches.length === 0 ? [] : [{ bytes: batches, compactedBelow }]
+  const received = batches.length === 0 ? [] : [{ bytes: batches, compactedBelow, removedBelow }]
   return { kind: 'records', batches: received, highWatermark, logStartOffset }
 }

@@ -2,6 +2,7 @@
 // result to the log: append, truncate, or restart at a new offset.
 import { AssertionError } from '../../base/assert.ts'
 import type { LogFields } from '../../base/log.ts'
+import { hasMissedRemovals } from '../../log/compaction-mixing.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
@@ -119,7 +120,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   ): Promise<void> | null {
     if (this.#hasEnded) return null
     const highWatermarkBefore = this.stateMachine.highWatermark
-    const action = this.stateMachine.onFetchResponse(request, response)
+    const action = this.stateMachine.onFetchResponse(request, this.#checkRemovals(response))
     if (action.kind === 'idle') {
       this.#failureCount = 0
       this.replica.markReplicationProgress()
@@ -176,6 +177,20 @@ export class FollowerRole implements TopicPartition, WriteListener {
   tick(): void {
     if (!this.isIdle) this.replica.onConsumerRead()
     this.replica.wakeConsumersIfChanged()
+  }
+
+  /** Withholds the leader's batches from a log that needs tombstones or markers which they may lack. */
+  #checkRemovals(response: FetchResponse<LeaderBatches>): FetchResponse<LeaderBatches> {
+    if (response.kind !== 'records') return response
+    const removedBelow = response.batches[0]?.removedBelow ?? 0
+    if (removedBelow === 0) return response
+    const { logStartOffset, logEndOffset, compaction } = this.log
+    if (logStartOffset >= logEndOffset) return response
+    const own = { logEndOffset, removedBelow: compaction.removedBelow }
+    if (!hasMissedRemovals(own, { removedBelow, highWatermark: response.highWatermark })) return response
+    const { topicId, partition } = this
+    this.#environment.log.warn('log-missed-tombstones', { topicId, partition, logEndOffset, removedBelow })
+    return { kind: 'outdated', logStartOffset: response.logStartOffset }
   }
 
   /** Whether the batches start at the log end, and the log needs no other change before or after their append. */

@@ -118,6 +118,7 @@ export class ReplicaRepairer {
       timeoutMs: REQUEST_TIMEOUT_MS,
     })
     if (body.error !== null) throw fromWireError(body.error)
-    return { bytes: payload, compactedBelow: body.compactedBelow }
+    const { compactedBelow, cleanedBelow, removedBelow } = body
+    return { bytes: payload, compactedBelow, cleanedBelow, removedBelow }
   }
 }

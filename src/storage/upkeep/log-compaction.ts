@@ -120,13 +120,6 @@ export class LogCompaction {
     return this.#options.writer.settings.cleanupCompacts
   }
 
-  /** A follower calls this before it appends batches that the leader has compacted. The change is durable once this resolves. */
-  async raiseCompactedBelow(offset: Offset): Promise<void> {
-    if (offset <= this.compactedBelow) return
-    const { writer, compactionState } = this.#options
-    await writer.runBetweenWrites(() => compactionState.raiseCompactedBelow(offset))
-  }
-
   /** Whether a follower must call `recordLeaderCompaction` before it appends the leader's batches. */
   mustRecordLeaderCompaction({ compactedBelow, removedBelow = 0 }: LeaderCompaction): boolean {
     return (
