@@ -305,6 +305,12 @@ export const TOPICS_PER_TRANSACTION_MAX = 2_000
 export const OPEN_TRANSACTIONS_PER_PARTITION_MAX = 10_000
 /** An id that a client generated ends with its process, so it is kept only for the retries of its last commit. */
 export const AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS = 15 * 60_000
+/** Producer epochs for which a broker remembers the newest connection, to refuse a late EndTxn. The least recently used is dropped. */
+export const KAFKA_TRACKED_PRODUCER_EPOCHS_MAX = 20_000
+/** Markers, or partitions to verify, in one request between brokers. With the longest ids and errors it still fits into a header. */
+export const PEER_REQUEST_ITEMS_MAX = 256
+/** Such requests in flight to one broker, of each kind. The rest of the connection's limit is left to replication. */
+export const PEER_REQUESTS_IN_FLIGHT_MAX = 64
 
 assert(
   FETCH_RESPONSE_MAX_BYTES + HEADER_MAX_BYTES <= MESSAGE_MAX_BYTES,

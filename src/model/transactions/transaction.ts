@@ -1,9 +1,7 @@
 import { VltavaError } from '../errors.ts'
-import type { TopicName } from '../ids.ts'
 import { TRANSACTIONAL_ID_MAX_CHARACTERS } from '../limits.ts'
 
-/** The internal topic that stores the state of each transactional id. */
-export const TRANSACTIONS_TOPIC: TopicName = '__transaction_state'
+export { TRANSACTIONS_TOPIC } from '../topic-name.ts'
 
 /** In the order of Kafka's state ids, which are stored. */
 export const TRANSACTION_STATES = [
