@@ -1,6 +1,7 @@
 import type { SecurityServices } from '../guard/guard.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import type { NodeId } from '../model/ids.ts'
+import type { Connection } from '../net/connection.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts'
 import type { describeConfigs } from '../protocol/configs.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
@@ -14,6 +15,8 @@ import type { DescribeReplicasHandler } from './requests/describe-replicas-flow.
 import type { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import type { ProduceHandler } from './requests/produce-flow.ts'
 import type { ProducerIdAllocator } from './requests/producer-id-flow.ts'
+import type { MarkerWriter } from './transactions/marker-writer.ts'
+import type { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
 
 /** The broker's request handlers and state, independent of the wire protocol. The native and Kafka listeners share them. */
 export interface BrokerServices {
@@ -28,6 +31,8 @@ export interface BrokerServices {
   readonly directory: LogDirectory
   readonly guard: SecurityServices
   readonly groups: GroupCoordinator
+  readonly transactions: TransactionCoordinator
+  readonly markers: MarkerWriter
   readonly metadataDelay: FailoverMetadataDelay
   readonly produce: ProduceHandler
   readonly producerIds: ProducerIdAllocator
@@ -36,6 +41,8 @@ export interface BrokerServices {
   readonly describeReplicas: DescribeReplicasHandler
   readonly deleteRecords: DeleteRecordsHandler
   describeConfigs(request: RequestOf<typeof describeConfigs>): ResponseOf<typeof describeConfigs>
+  /** Returns the shared connection to a broker, possibly this one. */
+  readonly connect: (brokerId: NodeId) => Promise<Connection>
   /** Forwards a request to the active controller. The request must be within the limits of its schema. */
   forward<A extends AnyApi>(api: A, request: RequestOf<A>): Promise<ResponseOf<A>>
 }

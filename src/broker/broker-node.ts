@@ -1,6 +1,6 @@
 // The broker role of a node: constructs its components and registers a handler for each API. `requests/` and `fetch/` serve
 // clients and followers, `partition/` hosts the replicas, `following/` fetches from leaders, `cluster/` talks to the controller
-// and other brokers, `upkeep/` maintains the logs, and `coordinator/` serves consumer groups.
+// and other brokers, `upkeep/` maintains the logs, `coordinator/` serves consumer groups, and `transactions/` transactions.
 
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
@@ -50,6 +50,7 @@ import type {
 import { GroupCoordinator } from './coordinator/group-coordinator.ts'
 import { LagTrends } from './coordinator/lag-trends.ts'
 import { addGroupHandlers } from './coordinator/native-groups.ts'
+import { TransactionVerifier } from './coordinator-runtime/transaction-verifier.ts'
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
 import { PointRead } from './fetch/point-read.ts'
@@ -72,6 +73,9 @@ import { LagMeter } from './requests/lag-meter.ts'
 import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import { ProduceHandler } from './requests/produce-flow.ts'
 import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
+import { MarkerWriter } from './transactions/marker-writer.ts'
+import { addTransactionHandlers } from './transactions/native-transactions.ts'
+import { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
 import { LogMaintenance } from './upkeep/log-maintenance.ts'
 
 export interface BrokerNodeOptions {
@@ -101,6 +105,7 @@ export class BrokerNode {
   readonly counters = new BrokerCounters()
   readonly responseBudget: ResponseMemoryBudget
   readonly groups: GroupCoordinator
+  readonly transactions: TransactionCoordinator
   readonly services: BrokerServices
   readonly #options: BrokerNodeOptions
   readonly #heartbeatSleeper: InterruptibleSleep
@@ -237,15 +242,11 @@ export class BrokerNode {
       },
     })
     this.#metadataFollower = metadataFollower
-    this.groups = new GroupCoordinator({
-      environment,
-      connectPeer,
-      settings: settings.groups,
-      registry,
-      controllerChannel,
-      clockCheck: this.#maintenance.clockCheck,
-      whenApplied,
-    })
+    const newestImage = (): ClusterImage => metadataFollower.image
+    const verifier = new TransactionVerifier({ newestImage, connect })
+    const { clockCheck } = this.#maintenance
+    const coordinatorOptions = { environment, registry, controllerChannel, clockCheck, whenApplied, verifier }
+    this.groups = new GroupCoordinator({ ...coordinatorOptions, settings: settings.groups, connectPeer })
     this.lagTrends = new LagTrends({
       environment,
       registry,
@@ -267,6 +268,15 @@ export class BrokerNode {
         cleanShutdown: this.#wasCleanShutdown,
       },
     })
+    const producerIds = new ProducerIdAllocator({ lifecycle: this.#lifecycle, controllerChannel, settings })
+    this.transactions = new TransactionCoordinator({
+      ...coordinatorOptions,
+      settings: settings.transactions,
+      newestImage,
+      connect,
+      brokerEpoch,
+      producerIds,
+    })
 
     this.services = {
       nodeId,
@@ -281,7 +291,10 @@ export class BrokerNode {
       get newestImage() {
         return metadataFollower.image
       },
+      connect,
       groups: this.groups,
+      transactions: this.transactions,
+      markers: new MarkerWriter({ environment, registry, newestImage, groups: this.groups }),
       metadataDelay: new FailoverMetadataDelay({
         clock,
         disconnectedLeaders: () => this.fetchers.connectionLostAtMsByLeader,
@@ -289,8 +302,8 @@ export class BrokerNode {
         waitForNextImage: (timeoutMs) =>
           this.#metadataOffsetWaiters.waitUntilReached(this.image.metadataOffset + 1, timeoutMs),
       }),
-      produce: new ProduceHandler({ environment, registry, counters }),
-      producerIds: new ProducerIdAllocator({ lifecycle: this.#lifecycle, controllerChannel, settings }),
+      produce: new ProduceHandler({ environment, registry, counters, verifier }),
+      producerIds,
       fetch: new ConsumerFetch({ ...fetchOptions, readBuffers: directory.readBuffers }),
       listOffsets: new ListOffsetsHandler({ registry }),
       describeReplicas: new DescribeReplicasHandler({ registry }),
@@ -402,6 +415,7 @@ export class BrokerNode {
       })
     }
     addGroupHandlers(router, this.groups, this.lagTrends)
+    addTransactionHandlers(router, this.transactions, services.markers)
     router.handle(produce, async ({ body, payload }) => ({
       body: await services.produce.handle(body, payload),
     }))
@@ -456,6 +470,7 @@ export class BrokerNode {
     await this.#lifecycle.controlledShutdown()
     this.#stopped = true
     this.groups.stop()
+    this.transactions.stop()
     this.#lagCheck.stop()
     this.lagTrends.stop()
     this.#peerProber.stop()
@@ -503,6 +518,7 @@ export class BrokerNode {
 
   #onPartitionRolesChanged(): void {
     this.groups.onMetadataImageApplied()
+    this.transactions.onMetadataImageApplied()
     if (this.registry.damagedLogs.length > 0) this.#maintenance.startRepair()
     this.#maintenance.partitionsChanged()
     if (!this.isReady) this.#lifecycle.heartbeatNow()

@@ -27,6 +27,10 @@ export const MEMORY_BYTES_PER_ITEM = {
   waitingPartition: 512,
   /** An hour of the traffic of one topic. */
   trafficHistory: 2.5 * KIB,
+  /** A transactional id at its coordinator, excluding its name. */
+  transactionalId: 512,
+  /** One partition of an open transaction. */
+  transactionPartition: 512,
 } as const
 
 /** In-memory size of a controller's metadata log, as a multiple of the encoded bytes between two snapshots. */
@@ -65,6 +69,7 @@ export const MEMORY_BUDGETS = {
   },
   groups: { relativeTo: 'spare', divisor: 8, maxBytes: NO_MAXIMUM },
   group_members: { relativeTo: 'spare', divisor: 8, maxBytes: NO_MAXIMUM },
+  transactions: { relativeTo: 'spare', divisor: 16, maxBytes: NO_MAXIMUM },
   fetch_sessions: {
     relativeTo: 'spare',
     divisor: 8,

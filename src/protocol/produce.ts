@@ -7,8 +7,22 @@ import {
   partitionIndexSchema,
   topicIdSchema,
 } from '../model/id-schemas.ts'
-import { BATCH_ABSOLUTE_MAX_BYTES, PARTITIONS_PER_REQUEST_MAX, REPLICAS_MAX } from '../model/limits.ts'
-import { boolean, integer, list, struct, withFallback, withOmittedFallback } from '../schema/schema.ts'
+import {
+  BATCH_ABSOLUTE_MAX_BYTES,
+  PARTITIONS_PER_REQUEST_MAX,
+  REPLICAS_MAX,
+  TRANSACTIONAL_ID_MAX_CHARACTERS,
+} from '../model/limits.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  struct,
+  text,
+  withFallback,
+  withOmittedFallback,
+} from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
@@ -41,6 +55,8 @@ export const produce = defineApi({
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
+    /** Required with transactional batches. The leader adds each partition to the transaction of this id. */
+    transactionalId: withOmittedFallback(nullable(text(TRANSACTIONAL_ID_MAX_CHARACTERS)), null),
   }),
   response: struct({
     /** In the order of the request. */
@@ -101,6 +117,11 @@ export const produce = defineApi({
     'SERVER_BUSY',
     'BROKER_FENCED',
     'INVALID_REQUEST',
+    'INVALID_PRODUCER_ID_MAPPING',
+    'INVALID_TXN_STATE',
+    'TRANSACTION_ABORTABLE',
+    'CONCURRENT_TRANSACTIONS',
+    'POLICY_VIOLATION',
   ],
 })
 

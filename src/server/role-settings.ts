@@ -22,6 +22,7 @@ export function brokerSettings(current: CurrentSettings): BrokerSettings {
     scrub: current.forComponent('scrub'),
     cleaner: current.forComponent('cleaner'),
     groups: current.forComponent('groups'),
+    transactions: current.forComponent('transactions'),
   })
 }
 

@@ -11,6 +11,7 @@ import { fromWireError, type WireError } from '../../src/protocol/error-schema.t
 import { NO_SESSION } from '../protocol/no-session.ts'
 import { batchOf, TOPIC_ID } from '../storage/fixtures.ts'
 import { type HostedPartition, hostedPartition } from './hosted-partition.ts'
+import { NO_TRANSACTIONS } from './no-transactions.ts'
 
 interface Answer {
   readonly partitions: readonly { readonly error: WireError | null }[]
@@ -44,10 +45,10 @@ async function agree({ partition: { follower } }: HostedPartition): Promise<void
 
 const REQUESTS: Readonly<Record<string, Ask>> = {
   async produce(hosted, epoch) {
-    const flow = new ProduceHandler({ ...hosted, counters: new BrokerCounters() })
+    const flow = new ProduceHandler({ verifier: NO_TRANSACTIONS, ...hosted, counters: new BrokerCounters() })
     const batch = batchOf({ text: 'new' })
     const partitions = [{ ...target(epoch), batchesBytes: batch.length, pipelined: false }]
-    const answer = flow.handle({ acks: 1, timeoutMs: 1_000, partitions }, batch)
+    const answer = flow.handle({ transactionalId: null, acks: 1, timeoutMs: 1_000, partitions }, batch)
     // One of a newer epoch waits for metadata, in vain.
     hosted.clock.advance(1_000)
     return await answer

@@ -22,7 +22,7 @@ import { FakeChannel } from './fake-channel.ts'
 import { settle } from './settle.ts'
 
 const fetchBody = { ...NO_SESSION, maxWaitMs: 0, minBytes: 0, maxBytes: 1, partitions: [] }
-const produceBody = { acks: -1 as const, timeoutMs: 0, partitions: [] }
+const produceBody = { transactionalId: null, acks: -1 as const, timeoutMs: 0, partitions: [] }
 const EMPTY_ANSWER = [[], null, []]
 
 describe('connection', () => {

@@ -39,10 +39,12 @@ export interface BrokerSettings extends ComponentSettings<'broker'> {
   readonly scrub: LogScrubSettings
   readonly cleaner: CleanerSettings
   readonly groups: GroupSettings
+  readonly transactions: TransactionSettings
 }
 
 export type CleanerSettings = ComponentSettings<'cleaner'>
 export type GroupSettings = ComponentSettings<'groups'>
+export type TransactionSettings = ComponentSettings<'transactions'>
 
 /** Returns an authenticated connection to a node, possibly this one. Reuses an open connection. */
 export type ConnectPeer = (nodeId: NodeId, url: string | null) => Promise<Connection>

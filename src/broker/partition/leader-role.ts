@@ -2,8 +2,10 @@
 // completes produce requests, wakes fetches and proposes ISR changes.
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
+import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
 import { stampLogAppendTime } from '../../record/batch-format.ts'
 import { type ValidBatchListener, validateBatches } from '../../record/batch-validation.ts'
+import { buildMarker } from '../../record/transaction-marker.ts'
 import type { DivergingEpoch, FetchPosition, ReadError } from '../../replication/fetch-check.ts'
 import type { IsrProposal, IsrResponse } from '../../replication/isr.ts'
 import type {
@@ -29,6 +31,7 @@ import {
   replicaBounds,
 } from './replica-read.ts'
 import { type TopicLimits, timestampBoundsOf, usesLogAppendTime } from './topic-limits.ts'
+import { VerificationGuards } from './verification-guards.ts'
 
 export interface LeaderRoleOptions {
   readonly environment: BrokerEnvironment
@@ -53,6 +56,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly pendingDeletions: PendingDeletions
   /** The acks=1 requests that wait for the leader's fsync. Created lazily, because most partitions never have one. */
   #pendingFlushes: PendingAcks | null = null
+  #verificationGuards: VerificationGuards | null = null
   readonly #options: LeaderRoleOptions
   #limits: TopicLimits
   /** The last seen committed ISR. Each change creates a new array, so `===` detects it. */
@@ -109,6 +113,11 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return this.#limits
   }
 
+  get verificationGuards(): VerificationGuards {
+    this.#verificationGuards ??= new VerificationGuards()
+    return this.#verificationGuards
+  }
+
   configure(limits: TopicLimits): void {
     this.#limits = limits
     this.apply(this.stateMachine.minInsyncReplicasChanged(limits.minInsyncReplicas))
@@ -123,9 +132,23 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
    * Validates and appends record batches: all of them, or none if it throws.
    * @throws VltavaError as `validate` and `appendValidated`, all definite.
    */
-  append(batches: Uint8Array, acks: -1 | 0 | 1, isPipelined = false): LeaderAppendResult {
+  append(
+    batches: Uint8Array,
+    acks: -1 | 0 | 1,
+    isPipelined = false,
+    transactionVersion: TransactionVersion = 1,
+  ): LeaderAppendResult {
     this.validate(batches, acks)
-    return this.appendValidated(batches, acks, isPipelined)
+    return this.appendValidated(batches, acks, isPipelined, transactionVersion)
+  }
+
+  /** @throws VltavaError as `appendValidated`, and TRANSACTION_COORDINATOR_FENCED */
+  appendMarker(marker: TransactionMarker, version: TransactionVersion): LeaderAppendResult {
+    const { cpu, clock } = this.#options.environment
+    const batch = buildMarker(marker, Math.max(0, Math.floor(clock.wallMs())), cpu)
+    const appended = this.appendValidated(batch, -1, false, version)
+    this.#verificationGuards?.onMarker(marker, version)
+    return appended
   }
 
   /** @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE, NOT_ENOUGH_REPLICAS */
@@ -154,7 +177,12 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
    * Appends batches that `validate` has accepted, perhaps in an earlier event loop iteration.
    * @throws VltavaError NOT_ENOUGH_REPLICAS, SERVER_BUSY, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, STORAGE_ERROR
    */
-  appendValidated(batches: Uint8Array, acks: -1 | 0 | 1, isPipelined: boolean): LeaderAppendResult {
+  appendValidated(
+    batches: Uint8Array,
+    acks: -1 | 0 | 1,
+    isPipelined: boolean,
+    transactionVersion: TransactionVersion = 1,
+  ): LeaderAppendResult {
     this.#requireEnoughReplicas(acks)
     const { cpu, clock } = this.#options.environment
     if (usesLogAppendTime(this.#limits)) stampLogAppendTime(batches, Math.floor(clock.wallMs()), cpu)
@@ -163,6 +191,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     const awaitsFlush = acks === -1 || (acks === 1 && this.stateMachine.commitsOnOwnFlush)
     return this.log.appendAsLeader(batches, this.leaderEpoch, {
       isPipelined,
+      transactionVersion,
       mode: awaitsFlush ? modeForAll : 'ack-on-write',
     })
   }

@@ -17,9 +17,17 @@ import type { PendingAck } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { TransactionVerification } from '../partition/verification-guards.ts'
 import { type WriteListener, WriteWatcher } from '../partition/write-watcher.ts'
 import { BatchRecompressor, type Recompression, recompressionFor } from './batch-recompressor.ts'
 import { DecompressionScheduler } from './decompression-scheduler.ts'
+import {
+  guardAppend,
+  isTransactionalAppend,
+  type ProduceOptions,
+  requireStillGuarded,
+  type TransactionalAppend,
+} from './transactional-append.ts'
 
 type Request = RequestOf<typeof produce>
 /** Only Kafka's protocol has a field for `recordErrors`. */
@@ -27,7 +35,6 @@ type PartitionResponse = ResponseOf<typeof produce>['partitions'][number] & {
   readonly recordErrors?: readonly RecordError[]
 }
 type Response = { readonly partitions: readonly PartitionResponse[] }
-type AckOptions = Pick<Request, 'acks' | 'timeoutMs'>
 
 /**
  * How long a batch may wait for this broker to learn its leader epoch. The broker's metadata is usually only milliseconds behind
@@ -62,6 +69,7 @@ export interface ProduceHandlerOptions {
   readonly environment: BrokerEnvironment
   readonly registry: PartitionRegistry
   readonly counters: BrokerCounters
+  readonly verifier: TransactionVerification
 }
 
 /** What all produce requests of a broker share. */
@@ -101,8 +109,8 @@ export class ProduceHandler {
   }
 
   /** The results are in the order of `appends`. */
-  append(appends: readonly PartitionAppend[], ackOptions: AckOptions): Promise<Response> {
-    return new ProduceOperation(this.#context, ackOptions).run(appends)
+  append(appends: readonly PartitionAppend[], options: ProduceOptions): Promise<Response> {
+    return new ProduceOperation(this.#context, options).run(appends)
   }
 }
 
@@ -110,6 +118,7 @@ export class ProduceHandler {
 class ProduceOperation {
   readonly acks: Request['acks']
   readonly #options: ProduceContext
+  readonly #request: ProduceOptions
   readonly #timeoutMs: number
   /** The timeout runs from the arrival of the request, so it includes the wait for the leader epoch. */
   readonly #deadlineMs: number
@@ -122,7 +131,9 @@ class ProduceOperation {
   #lastWriteNotified: Promise<void> | null = null
   #timer: Timer | null = null
 
-  constructor(options: ProduceContext, { acks, timeoutMs }: AckOptions) {
+  constructor(options: ProduceContext, request: ProduceOptions) {
+    const { acks, timeoutMs } = request
+    this.#request = request
     this.acks = acks
     this.#options = options
     this.#timeoutMs = timeoutMs
@@ -181,11 +192,34 @@ class ProduceOperation {
     }
     const counters = this.#options.counters.topic(target.topicId)
     counters.produceRequests++
-    const append = { target, index, partition, counters }
+    const append = { target, index, partition, counters, transaction: null }
     const waitMs = Math.min(this.#timeoutMs, LEADER_EPOCH_WAIT_MAX_MS)
     const epochKnown = partition.whenEpochKnown(target.currentLeaderEpoch, waitMs)
-    if (epochKnown === null) this.#appendInTurn(append)
-    else epochKnown.then(this.#appendInTurn.bind(this, append)).catch(this.#result.reject)
+    if (epochKnown === null) this.#appendOnceVerified(append)
+    else epochKnown.then(this.#appendOnceVerified.bind(this, append)).catch(this.#result.reject)
+  }
+
+  /** The batches of a transaction wait for the same verification, so they resume in order (TX-03). */
+  #appendOnceVerified(append: HostedAppend): void {
+    const { batches } = append.target
+    if (!isTransactionalAppend(batches)) {
+      this.#appendInTurn(append)
+      return
+    }
+    try {
+      const transaction = guardAppend(
+        requireWritableLeader(append),
+        batches,
+        this.#request,
+        this.#options.verifier,
+      )
+      const { verification } = transaction.guard
+      const resume = (): void => this.#appendInTurn({ ...append, transaction })
+      if (verification === null) resume()
+      else verification.then(resume).catch((thrown: unknown) => this.#reject(append, thrown))
+    } catch (thrown) {
+      this.#reject(append, thrown)
+    }
   }
 
   #appendInTurn(append: HostedAppend): void {
@@ -237,7 +271,7 @@ class ProduceOperation {
     const { batches } = target
     const role = requireWritableLeader(append)
     if (target.expectsMore === true) role.log.coalesceAppends()
-    const appended = role.append(batches, this.acks, target.pipelined)
+    const appended = role.append(batches, this.acks, target.pipelined, append.transaction?.version)
     this.#onAppended(append, role, appended)
   }
 
@@ -246,7 +280,7 @@ class ProduceOperation {
     const { target } = append
     const role = requireWritableLeader(append)
     if (target.expectsMore === true) role.log.coalesceAppends()
-    const appended = role.appendValidated(converted, this.acks, target.pipelined)
+    const appended = role.appendValidated(converted, this.acks, target.pipelined, append.transaction?.version)
     this.#options.recompressor.holdGrowth(converted.length - target.batches.length, appended.written)
     this.#onAppended(append, role, appended)
   }
@@ -294,13 +328,15 @@ interface HostedAppend {
   readonly index: number
   readonly partition: Partition
   readonly counters: TopicCounters
+  readonly transaction: TransactionalAppend | null
 }
 
-function requireWritableLeader({ partition, target }: HostedAppend): LeaderRole {
+function requireWritableLeader({ partition, target, transaction }: HostedAppend): LeaderRole {
   const role = partition.requireLeader()
   if (role.isInternal)
     throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
   role.checkEpoch(target.currentLeaderEpoch)
+  if (transaction !== null) requireStillGuarded(transaction)
   return role
 }
 

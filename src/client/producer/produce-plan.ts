@@ -51,6 +51,7 @@ export function buildProduceRequest(
   timeoutMs: number,
 ): RequestOf<typeof produce> {
   return {
+    transactionalId: null,
     acks: acks === 'all' ? -1 : acks,
     timeoutMs: brokerTimeoutMs(timeoutMs),
     partitions: batches.map(({ topicId, attempt, leaderEpoch, bytes }) => ({

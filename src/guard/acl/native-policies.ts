@@ -36,6 +36,11 @@ import { describePermissions } from '../../protocol/security/permissions.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
 import { surveyTraffic } from '../../protocol/surveys/traffic.ts'
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
+import {
+  endTransaction,
+  findTransactionCoordinator,
+  initTransactions,
+} from '../../protocol/transactions/transactions.ts'
 import { ACTIONS, type QuotaClass } from './actions.ts'
 import {
   authorizeEntriesByTopic,
@@ -58,7 +63,9 @@ export interface AuthorizedLagRequest {
 }
 
 const RECORD_POLICIES: readonly Policy[] = [
-  policy(produce, ACTIONS.produce, async ({ body, payload, check, serve }) => {
+  policy(produce, ACTIONS.produce, async ({ body, payload, check, permissions, serve }) => {
+    if (body.transactionalId !== null)
+      throwIfDenied(ACTIONS.writeTransaction.check(permissions, body.transactionalId))
     const { denials, allowed, merge } = authorizeEntriesByTopic(check, body.partitions)
     if (allowed.length === denials.length) return await serve()
     let end = 0
@@ -178,6 +185,16 @@ const GROUP_POLICIES: readonly Policy[] = [
   }),
 ]
 
+const TRANSACTION_POLICIES: readonly Policy[] = [
+  authorizeRequest(
+    findTransactionCoordinator,
+    ACTIONS.findTransactionCoordinator,
+    ({ transactionalId }) => transactionalId,
+  ),
+  authorizeRequest(initTransactions, ACTIONS.writeTransaction, ({ transactionalId }) => transactionalId),
+  authorizeRequest(endTransaction, ACTIONS.writeTransaction, ({ transactionalId }) => transactionalId),
+]
+
 const CLUSTER_POLICIES: readonly Policy[] = [
   ...policiesWithoutTarget(ACTIONS.authenticate, [hello, authenticate, logIn]),
   ...policiesWithoutTarget(ACTIONS.anyone, [createToken, describePermissions]),
@@ -233,9 +250,14 @@ const STATS_POLICIES: readonly Policy[] = [
 ]
 
 export const NATIVE_POLICIES: ReadonlyMap<AnyApi, Policy> = new Map(
-  [...RECORD_POLICIES, ...TOPIC_POLICIES, ...GROUP_POLICIES, ...STATS_POLICIES, ...CLUSTER_POLICIES].map(
-    (each) => [each.api, each],
-  ),
+  [
+    ...RECORD_POLICIES,
+    ...TOPIC_POLICIES,
+    ...GROUP_POLICIES,
+    ...TRANSACTION_POLICIES,
+    ...STATS_POLICIES,
+    ...CLUSTER_POLICIES,
+  ].map((each) => [each.api, each]),
 )
 
 export function nativeQuotaClass(api: AnyApi): QuotaClass {

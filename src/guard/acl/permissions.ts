@@ -11,6 +11,7 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { ANONYMOUS_PRINCIPAL, type Login } from '../../model/login.ts'
+import { isCoordinatorTopic } from '../../model/topic-name.ts'
 import { type WireError, wireError } from '../../protocol/error-schema.ts'
 import type { AuditEvent, AuditLog } from '../common/audit-log.ts'
 
@@ -95,10 +96,9 @@ export class Permissions {
    */
   maySeeLeaders(topic: string): boolean {
     if (this.mayDescribe(topic)) return true
-    return (
-      topic === OFFSETS_TOPIC &&
-      (this.may('describe', 'cluster') || this.mayOnAnyResource('describe', 'group'))
-    )
+    if (!isCoordinatorTopic(topic)) return false
+    const coordinated = topic === OFFSETS_TOPIC ? 'group' : 'transactional-id'
+    return this.may('describe', 'cluster') || this.mayOnAnyResource('describe', coordinated)
   }
 
   /** Returns null if allowed, else an error that does not reveal whether the resource exists (SEC-37). */

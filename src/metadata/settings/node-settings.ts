@@ -19,6 +19,7 @@ import {
   TOPIC_DEFAULT_NODE_SETTINGS,
   type TopicDefaultName,
 } from './topic-default-settings.ts'
+import { TRANSACTION_SETTINGS } from './transaction-settings.ts'
 
 interface SettingBase {
   readonly doc: string
@@ -395,6 +396,7 @@ export const NODE_SETTINGS = {
     'The longest session timeout that a member of a classic group may request.',
   ),
   ...GROUP_SETTINGS,
+  ...TRANSACTION_SETTINGS,
   'log.tail.cache.bytes': readOnlySetting(
     'storage.tailCacheBytes',
     { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 64 * 1024 * MIB },

@@ -39,6 +39,9 @@ import { describePermissions } from '../security/permissions.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
 import { surveyTraffic } from '../surveys/traffic.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'
+import { createTransactionsTopic } from '../transactions/create-transactions-topic.ts'
+import { verifyTransactions, writeMarkers } from '../transactions/peer-apis.ts'
+import { endTransaction, findTransactionCoordinator, initTransactions } from '../transactions/transactions.ts'
 
 export const APIS: readonly AnyApi[] = [
   produce,
@@ -111,6 +114,12 @@ export const APIS: readonly AnyApi[] = [
   alterQuotas,
   logIn,
   createToken,
+  findTransactionCoordinator,
+  initTransactions,
+  endTransaction,
+  verifyTransactions,
+  writeMarkers,
+  createTransactionsTopic,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))

@@ -37,6 +37,7 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
         },
   connections: ({ capacity }) => capacity?.slots.memory,
   groups: ({ broker }) => broker?.groups.memory.groupsMemoryUse,
+  transactions: ({ broker }) => broker?.transactions.memory,
   group_members: ({ broker }) => broker?.groups.memory.membersMemoryUse,
   fetch_sessions: ({ broker }) => broker?.services.fetch.sessions.memory,
   waiting_fetches: ({ broker }) => broker?.services.fetch.waitingFetches.memory,

@@ -325,7 +325,11 @@ describe('the internal topic', () => {
     const partitions = [{ ...target, batchesBytes: batch.length, pipelined: false }]
     const timeoutMs = 1_000
     const { body } = await virtual.done(
-      wire.connection.request(produce, { acks: -1, timeoutMs, partitions }, { timeoutMs, payload: [batch] }),
+      wire.connection.request(
+        produce,
+        { transactionalId: null, acks: -1, timeoutMs, partitions },
+        { timeoutMs, payload: [batch] },
+      ),
     )
     expect(body.partitions[0]!.error?.detail).toContain('internal')
     const trimmed = await wire.ask(deleteRecords, {

@@ -8,6 +8,7 @@ import type { LogObserver } from '../../../src/storage/append/log-settings.ts'
 import { GatedDisk, settled } from '../../storage/append/gated-disk.ts'
 import { batchOf, TOPIC_ID } from '../../storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
+import { NO_TRANSACTIONS } from '../no-transactions.ts'
 
 const SYNC = { kind: 'sync' } as const
 const ALONE = { minInsyncReplicas: 1 }
@@ -23,7 +24,12 @@ async function produceTwo(isr: readonly NodeId[], limits: Partial<TopicLimits>) 
     onFlushed: partition.flushed.bind(partition),
   })
   await hosted.update({}, limits)
-  const handler = new ProduceHandler({ environment, registry, counters: new BrokerCounters() })
+  const handler = new ProduceHandler({
+    verifier: NO_TRANSACTIONS,
+    environment,
+    registry,
+    counters: new BrokerCounters(),
+  })
   const target = { topicId: TOPIC_ID, partition: 0, currentLeaderEpoch: 3, pipelined: false }
   const acknowledged: unknown[] = []
   gated.hold(SYNC)

@@ -18,6 +18,7 @@ import { settled } from '../../storage/append/gated-disk.ts'
 import { type BatchSpec, batchOf, TOPIC_ID } from '../../storage/fixtures.ts'
 import { batchesOf } from '../../storage/upkeep/compaction-fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
+import { NO_TRANSACTIONS } from '../no-transactions.ts'
 
 const MIB = 1024 * 1024
 const cpu = createNodeCpu()
@@ -55,7 +56,12 @@ async function leading(configs: Partial<TopicLimits>) {
       },
     },
   } satisfies typeof hosted.environment
-  const handler = new ProduceHandler({ environment, registry: hosted.registry, counters })
+  const handler = new ProduceHandler({
+    verifier: NO_TRANSACTIONS,
+    environment,
+    registry: hosted.registry,
+    counters,
+  })
   /** Resolves with the base offset, or the code and message of the error. */
   const send = async (batches: Uint8Array): Promise<number | string> => {
     const target = { topicId: TOPIC_ID, partition: 0, currentLeaderEpoch: -1, pipelined: false, batches }

@@ -10,6 +10,7 @@ import { BAD_BATCHES, sampleBatch } from '../../compression/samples.ts'
 import { settled } from '../../storage/append/gated-disk.ts'
 import { type BatchSpec, batchOf, TOPIC_ID, textsOf } from '../../storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
+import { NO_TRANSACTIONS } from '../no-transactions.ts'
 
 /** A broker in epoch 3 with the records 0 to 4, and how a client sends to it with acks 1. */
 async function serving(
@@ -18,7 +19,12 @@ async function serving(
 ) {
   const hosted = await hostedPartition(leader, { isr })
   const { environment, registry, clock } = hosted
-  const flow = new ProduceHandler({ environment, registry, counters: new BrokerCounters() })
+  const flow = new ProduceHandler({
+    verifier: NO_TRANSACTIONS,
+    environment,
+    registry,
+    counters: new BrokerCounters(),
+  })
   const send = (batch: string | BatchSpec | Uint8Array, currentLeaderEpoch: number, timeoutMs = 10_000) => {
     const payload =
       batch instanceof Uint8Array ? batch : batchOf(typeof batch === 'string' ? { text: batch } : batch)
@@ -29,7 +35,7 @@ async function serving(
       batchesBytes: payload.length,
       pipelined: false,
     }
-    return flow.handle({ acks, timeoutMs, partitions: [target] }, payload)
+    return flow.handle({ transactionalId: null, acks, timeoutMs, partitions: [target] }, payload)
   }
   return { ...hosted, clock, send, flow }
 }

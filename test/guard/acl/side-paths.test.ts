@@ -143,7 +143,7 @@ describe('side paths', () => {
     }))
     const { body } = await ann.native.request(
       produce,
-      { acks: -1, ...PATIENT, partitions },
+      { transactionalId: null, acks: -1, ...PATIENT, partitions },
       { ...PATIENT, payload },
     )
     expect(body.partitions.map(({ error }) => error?.code)).toEqual([29, undefined])

@@ -45,7 +45,7 @@ class Caller {
   }
 
   produce(sizes: readonly number[], acks: 0 | 1 = 1, timeoutMs = 30_000): this {
-    const body = encodeBody(produce.request, { acks, timeoutMs, partitions: [] })
+    const body = encodeBody(produce.request, { transactionalId: null, acks, timeoutMs, partitions: [] })
     for (const size of sizes) this.channel.deliver({ kind: acks === 0 ? 2 : 0, body }, new Uint8Array(size))
     return this
   }

@@ -42,6 +42,7 @@ const failureOf = (action: () => unknown): VltavaError => {
 describe('codec', () => {
   it('request and response bodies -> come back equal', () => {
     const request = {
+      transactionalId: null,
       acks: -1 as const,
       timeoutMs: 30_000,
       partitions: [

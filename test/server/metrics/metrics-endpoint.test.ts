@@ -10,6 +10,7 @@ import { METRIC_DEFINITIONS, MetricsEndpoint } from '../../../src/server/metrics
 import { createNodeEnvironment } from '../../../src/server/node-environment.ts'
 import { NodeServer } from '../../../src/server/node-server.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
+import { NO_TRANSACTIONS } from '../../broker/no-transactions.ts'
 
 const directories: string[] = []
 
@@ -111,6 +112,7 @@ describe('GET /metrics', () => {
       const { registry, counters } = server.broker!
       const [hosted] = registry.hostedPartitions
       const flow = new ProduceHandler({
+        verifier: NO_TRANSACTIONS,
         environment: createNodeEnvironment(new RecordingLog()),
         registry,
         counters,
@@ -124,7 +126,10 @@ describe('GET /metrics', () => {
         batchesBytes: garbage.length,
         pipelined: false,
       }
-      const answer = await flow.handle({ acks: -1, timeoutMs: 1_000, partitions: [target] }, garbage)
+      const answer = await flow.handle(
+        { transactionalId: null, acks: -1, timeoutMs: 1_000, partitions: [target] },
+        garbage,
+      )
       expect(answer.partitions[0]!.error).not.toBeNull()
       const samples = await scrape(server)
       expect(samples.get('kafka_server_brokertopicmetrics_failedproducerequests_total{topic="small"}')).toBe(

@@ -1,0 +1,126 @@
+// Carries out stored decisions: sends a marker to each partition's current leader until that has committed it.
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
+import type { RequestChannel } from '../../net/connection.ts'
+import type { WireError } from '../../protocol/error-schema.ts'
+import { writeMarkers } from '../../protocol/transactions/peer-apis.ts'
+import type { TransactionMetadata, TransactionPartition } from '../../transactions/transaction-metadata.ts'
+import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
+import type { MarkerRequest } from './marker-writer.ts'
+
+const RETRY_MIN_MS = 10
+const RETRY_MAX_MS = 1_000
+/** Short, so that a hung leader is left soon. It doubles after each timeout, or a slow partition would never be fast enough. */
+const TIMEOUT_MIN_MS = 1_000
+const TIMEOUT_MAX_MS = 16_000
+const RESPONSE_GRACE_MS = 500
+/** Longer than an ordinary failover. */
+const WARN_AFTER_MS = 10_000
+
+export interface MarkerSenderOptions {
+  readonly environment: BrokerEnvironment
+  /** It includes the coordinator's election, and so the creation of every topic in its transactions. */
+  readonly newestImage: () => ClusterImage
+  readonly connect: (brokerId: NodeId) => Promise<RequestChannel>
+  readonly brokerEpoch: () => BrokerEpoch | null
+}
+
+type Leadership = Pick<ShardLoader, 'hasEnded' | 'role'>
+
+interface MarkerAttempt extends MarkerRequest {
+  readonly timeoutMs: number
+}
+
+export class MarkerSender {
+  readonly #options: MarkerSenderOptions
+  readonly #batcher = new PeerRequestBatcher<MarkerAttempt>((brokerId, markers) =>
+    this.#request(brokerId, markers),
+  )
+  readonly #retrySleeper: InterruptibleSleep
+  readonly #warnings: RateLimitedLog
+  #nextSequence = 0
+
+  constructor(options: MarkerSenderOptions) {
+    this.#options = options
+    this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
+    this.#warnings = new RateLimitedLog(options.environment)
+  }
+
+  /** Resolves when every partition has its marker, or when the coordinator's leadership has ended. */
+  async send(prepared: TransactionMetadata, leadership: Leadership): Promise<void> {
+    await Promise.all(
+      prepared.partitions.map((target) => this.#sendUntilCommitted(prepared, target, leadership)),
+    )
+  }
+
+  /** Call when leaders may have changed, or a coordinator's leadership has ended. */
+  retryNow(): void {
+    this.#retrySleeper.wake()
+  }
+
+  async #sendUntilCommitted(
+    { transactionalId, producerId, producerEpoch, state, version }: TransactionMetadata,
+    target: TransactionPartition,
+    leadership: Leadership,
+  ): Promise<void> {
+    const { environment, newestImage } = this.#options
+    const { topic, topicId, partition } = target
+    const { partition: coordinatorPartition, leaderEpoch: coordinatorEpoch } = leadership.role
+    const commit = state === 'prepare-commit'
+    const warnAtMs = environment.clock.monotonicMs() + WARN_AFTER_MS
+    let timeoutMs = TIMEOUT_MIN_MS
+    for (let retryMs = RETRY_MIN_MS; !leadership.hasEnded; retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)) {
+      const current = partitionOf(newestImage(), target)
+      // The topic was deleted. A new topic with its name has another id (TX-27).
+      if (!current) return
+      const { leader, leaderEpoch } = current
+      try {
+        if (leader === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
+        return await this.#batcher.send(leader, {
+          topicId,
+          partition,
+          leaderEpoch,
+          producerId,
+          producerEpoch,
+          commit,
+          version,
+          coordinatorPartition,
+          coordinatorEpoch,
+          timeoutMs,
+        })
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        // The partition is already in a later transaction of this producer, so this one has ended there.
+        if (error.code === 'INVALID_PRODUCER_EPOCH' || leadership.hasEnded) return
+        if (environment.clock.monotonicMs() >= warnAtMs)
+          this.#warnings.warn('transaction-marker-delayed', {
+            transactionalId,
+            topic,
+            partition,
+            reason: error.message,
+          })
+        if (partitionOf(newestImage(), target)?.leaderEpoch !== leaderEpoch) retryMs = RETRY_MIN_MS
+        else if (error.code === 'REQUEST_TIMED_OUT') timeoutMs = Math.min(2 * timeoutMs, TIMEOUT_MAX_MS)
+      }
+      await this.#retrySleeper.sleep(retryMs)
+    }
+  }
+
+  async #request(
+    brokerId: NodeId,
+    markers: readonly MarkerAttempt[],
+  ): Promise<readonly (WireError | null)[]> {
+    const connection = await this.#options.connect(brokerId)
+    const brokerEpoch = this.#options.brokerEpoch()
+    if (brokerEpoch === null) throw new VltavaError('BROKER_FENCED')
+    const timeoutMs = Math.max(...markers.map((marker) => marker.timeoutMs))
+    const request = { brokerEpoch, sequence: this.#nextSequence++, timeoutMs, markers }
+    return (await connection.request(writeMarkers, request, { timeoutMs: timeoutMs + RESPONSE_GRACE_MS }))
+      .body.errors
+  }
+}

@@ -1,0 +1,107 @@
+// Appends transaction markers to the partitions that this broker leads.
+//
+// A version 1 marker does not name its transaction, so a delayed copy would end the producer's next one (TX-05). The next one
+// begins only after another copy was committed. That copy came from a newer coordinator, went to a newer leader, or was in a
+// later request; the delayed one is refused in each case.
+import { settledWithin } from '../../base/async/settled-within.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import { type WireError, wireError } from '../../protocol/error-schema.ts'
+import type { writeMarkers } from '../../protocol/transactions/peer-apis.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import { toPartitionError } from '../common/partition-error.ts'
+import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
+import {
+  findCoordinatorTopic,
+  TRANSACTION_COORDINATOR_TOPIC,
+} from '../coordinator-runtime/coordinator-topic.ts'
+import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+
+type Request = RequestOf<typeof writeMarkers>
+export type MarkerRequest = Request['markers'][number]
+
+export interface MarkerWriterOptions {
+  readonly environment: BrokerEnvironment
+  readonly registry: PartitionRegistry
+  readonly newestImage: () => ClusterImage
+  readonly groups: Pick<GroupCoordinator, 'writeMarker'>
+}
+
+export class MarkerWriter {
+  readonly #options: MarkerWriterOptions
+  readonly #latestRequestBySender = new Map<NodeId, Pick<Request, 'brokerEpoch' | 'sequence'>>()
+
+  constructor(options: MarkerWriterOptions) {
+    this.#options = options
+  }
+
+  async handle(request: Request, senderId: NodeId): Promise<ResponseOf<typeof writeMarkers>> {
+    this.#requireInOrder(request, senderId)
+    const outcomes = new Map<MarkerRequest, unknown>()
+    const writes = request.markers.map(async (marker) => {
+      try {
+        this.#requireCoordinator(marker)
+        this.#requireLeader(marker).checkEpoch(marker.leaderEpoch)
+        await this.write(marker, marker, marker.version)
+        outcomes.set(marker, null)
+      } catch (thrown) {
+        outcomes.set(marker, thrown)
+      }
+    })
+    await settledWithin(this.#options.environment.clock, writes, request.timeoutMs)
+    return { errors: request.markers.map((marker) => toMarkerError(outcomes.get(marker))) }
+  }
+
+  /** Resolves once the marker is committed. It has no timeout, but rejects when the leadership ends. */
+  async write(target: TopicPartition, marker: TransactionMarker, version: TransactionVersion): Promise<void> {
+    const { groups, newestImage } = this.#options
+    const role = this.#requireLeader(target)
+    if (role.isInternal) {
+      if (target.topicId !== newestImage().topicIds.get(OFFSETS_TOPIC))
+        throw new VltavaError('INVALID_TOPIC', 'The topic is internal, and takes no transactions.')
+      return await groups.writeMarker(target.partition, marker, version)
+    }
+    const { written, endOffset } = role.appendMarker(marker, version)
+    await written
+    if (!(await whenOffsetCommitted(role, endOffset))) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+  }
+
+  #requireLeader({ topicId, partition }: TopicPartition): LeaderRole {
+    const { registry } = this.#options
+    return registry.require(registry.keyOf(topicId, partition), 'write').requireLeader()
+  }
+
+  /**
+   * Also refuses a coordinator that is newer than this broker's metadata. Otherwise this broker could go on to verify a late batch
+   * with the deposed coordinator, for which the transaction is still open.
+   */
+  #requireCoordinator({ coordinatorPartition, coordinatorEpoch }: MarkerRequest): void {
+    const topic = findCoordinatorTopic(this.#options.newestImage(), TRANSACTION_COORDINATOR_TOPIC)
+    const knownEpoch = topic?.partitions[coordinatorPartition]?.leaderEpoch ?? -1
+    if (coordinatorEpoch < knownEpoch) throw new VltavaError('TRANSACTION_COORDINATOR_FENCED')
+    if (coordinatorEpoch > knownEpoch)
+      throw new VltavaError(
+        'UNKNOWN_LEADER_EPOCH',
+        'The leader has not learned of this coordinator from the controller yet.',
+      )
+  }
+
+  #requireInOrder({ brokerEpoch, sequence }: Request, senderId: NodeId): void {
+    const latest = this.#latestRequestBySender.get(senderId)
+    if (latest !== undefined && (brokerEpoch - latest.brokerEpoch || sequence - latest.sequence) <= 0)
+      throw new VltavaError('OPERATION_NOT_ATTEMPTED', 'A later request has overtaken these markers.')
+    this.#latestRequestBySender.set(senderId, { brokerEpoch, sequence })
+  }
+}
+
+function toMarkerError(outcome: unknown): WireError | null {
+  if (outcome === undefined)
+    return wireError('REQUEST_TIMED_OUT', 'The in-sync replicas did not store the marker in time.')
+  return outcome === null ? null : toPartitionError(outcome)
+}

@@ -1,0 +1,52 @@
+import type { Router } from '../../net/router.ts'
+import type { WireError } from '../../protocol/error-schema.ts'
+import { verifyTransactions, writeMarkers } from '../../protocol/transactions/peer-apis.ts'
+import {
+  endTransaction,
+  findTransactionCoordinator,
+  initTransactions,
+} from '../../protocol/transactions/transactions.ts'
+import { toPartitionError } from '../common/partition-error.ts'
+import type { VerifyRequest } from '../coordinator-runtime/transaction-verifier.ts'
+import type { MarkerWriter } from './marker-writer.ts'
+import type { TransactionCoordinator } from './transaction-coordinator.ts'
+
+export function addTransactionHandlers(
+  router: Pick<Router, 'handle'>,
+  coordinator: TransactionCoordinator,
+  markers: MarkerWriter,
+): void {
+  router.handle(findTransactionCoordinator, async ({ body }) => ({
+    body: await coordinator.find(body.transactionalId, body),
+  }))
+  router.handle(initTransactions, async ({ body }) => ({ body: await coordinator.initProducer(body) }))
+  router.handle(endTransaction, async ({ body }) => {
+    const next = await coordinator.end({ ...body, version: 2 })
+    // A read after the response then sees the outcome. The next transaction would have to wait for the markers anyway.
+    await coordinator.waitForMarkers(body.transactionalId)
+    return { body: next }
+  })
+  router.handle(verifyTransactions, async ({ body }) => {
+    const errors = groupAdditions(body.partitions).map(async (entries): Promise<(WireError | null)[]> => {
+      const error = await coordinator.verify(entries[0]!, entries).then(() => null, toPartitionError)
+      return entries.map(() => error)
+    })
+    return { body: { errors: (await Promise.all(errors)).flat() } }
+  })
+  router.handle(writeMarkers, async ({ body, connection }) => ({
+    body: await markers.handle(body, connection.identity!.nodeId),
+  }))
+}
+
+/** Groups adjacent entries that add to the same transaction, because each addition stores all of its partitions again. */
+function groupAdditions(entries: readonly VerifyRequest[]): VerifyRequest[][] {
+  const fields = ['transactionalId', 'producerId', 'producerEpoch', 'version', 'coordinatorEpoch'] as const
+  const groups: VerifyRequest[][] = []
+  for (const entry of entries) {
+    const last = groups.at(-1)
+    if (last && entry.version === 2 && fields.every((field) => last[0]![field] === entry[field]))
+      last.push(entry)
+    else groups.push([entry])
+  }
+  return groups
+}

@@ -1,0 +1,253 @@
+// The transaction coordinator (docs/adr/0056-the-stored-decision-ends-a-transaction.md). It has one shard per partition of
+// __transaction_state that this broker leads. It is protocol-neutral: native-transactions.ts and kafka/transactions translate.
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { PartitionIndex, TopicPartition } from '../../model/ids.ts'
+import { type ProducerIdAndEpoch, TRANSACTIONS_TOPIC } from '../../model/transactions/transaction.ts'
+import {
+  currentProducer,
+  type TransactionMetadata,
+  type TransactionPartition,
+  type TransactionView,
+} from '../../transactions/transaction-metadata.ts'
+import {
+  type AddPartitionsRequest,
+  abortByCoordinator,
+  addPartitions,
+  checkPartitions,
+  type EndRequest,
+  endTransaction,
+  type InitRequest,
+  initProducer,
+} from '../../transactions/transitions.ts'
+import type { TransactionSettings } from '../common/broker-environment.ts'
+import {
+  CoordinatorFinder,
+  type CoordinatorFinderOptions,
+  type FoundCoordinator,
+} from '../coordinator-runtime/coordinator-finder.ts'
+import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import { TRANSACTION_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinator-topic.ts'
+import type { VerifyRequest } from '../coordinator-runtime/transaction-verifier.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { ProducerIdAllocator } from '../requests/producer-id-flow.ts'
+import type { ClockCheck } from '../upkeep/clock-check.ts'
+import { MarkerSender, type MarkerSenderOptions } from './marker-sender.ts'
+import { TransactionMemory } from './transaction-memory.ts'
+import { type TransactionCounts, type TransactionOperation, TransactionShard } from './transaction-shard.ts'
+
+/**
+ * How long a request waits for a loading shard, or for the markers of the previous transaction. An error would cost the client
+ * a backoff, and kafkajs does not retry some requests at all.
+ */
+const HOLD_MAX_MS = 2_000
+
+export interface TransactionCoordinatorOptions extends CoordinatorFinderOptions, MarkerSenderOptions {
+  readonly settings: TransactionSettings
+  readonly registry: PartitionRegistry
+  readonly producerIds: Pick<ProducerIdAllocator, 'handle'>
+  readonly clockCheck: Pick<ClockCheck, 'now'>
+}
+
+export class TransactionCoordinator {
+  readonly counts: TransactionCounts = { commits: 0, aborts: 0, timeouts: 0 }
+  readonly memory: TransactionMemory
+  readonly #options: TransactionCoordinatorOptions
+  readonly #finder: CoordinatorFinder
+  readonly #shards: CoordinatorShards<TransactionShard>
+  readonly #markers: MarkerSender
+  readonly #expiryTimer: WakeTimer
+
+  constructor(options: TransactionCoordinatorOptions) {
+    const { environment, registry, settings } = options
+    this.#options = options
+    this.memory = new TransactionMemory(environment)
+    this.#finder = new CoordinatorFinder(TRANSACTION_COORDINATOR_TOPIC, options)
+    this.#markers = new MarkerSender(options)
+    this.#shards = new CoordinatorShards({
+      environment,
+      registry,
+      topic: TRANSACTION_COORDINATOR_TOPIC,
+      createShard: (loader) =>
+        new TransactionShard({
+          environment,
+          settings,
+          loader,
+          markers: this.#markers,
+          memory: this.memory,
+          counts: this.counts,
+          allocateProducerId: () => this.#allocateProducerId(),
+        }),
+    })
+    this.#expiryTimer = new WakeTimer(environment.clock, () => {
+      this.#expireIds().catch((error: unknown) =>
+        environment.process.fail('the expiry of transactional ids stopped', error),
+      )
+    })
+  }
+
+  get idCount(): number {
+    return [...this.#shards.active()].reduce((sum, { idCount }) => sum + idCount, 0)
+  }
+
+  /** Call after the local partitions have taken their roles from a new metadata image. */
+  onMetadataImageApplied(): void {
+    this.#shards.onMetadataImageApplied()
+    this.#markers.retryNow()
+    this.#scheduleExpiry()
+  }
+
+  stop(): void {
+    this.#shards.stop()
+    this.#markers.retryNow()
+    this.#expiryTimer.cancel()
+  }
+
+  find(transactionalId: string, options: { readonly create: boolean }): Promise<FoundCoordinator> {
+    return this.#finder.find(transactionalId, options)
+  }
+
+  async initProducer(request: InitRequest): Promise<ProducerIdAndEpoch> {
+    const { transactionalId, transactionTimeoutMs } = request
+    const { timeoutMaxMs } = this.#options.settings
+    if (transactionTimeoutMs < 1 || transactionTimeoutMs > timeoutMaxMs)
+      throw new VltavaError(
+        'INVALID_TRANSACTION_TIMEOUT',
+        `The transaction timeout must be 1 to ${timeoutMaxMs} ms, got ${transactionTimeoutMs}. Change it, or raise transaction.max.timeout.ms on the brokers.`,
+      )
+    return currentProducer(
+      await this.#apply({ transactionalId, transition: (stored, ctx) => initProducer(stored, request, ctx) }),
+    )
+  }
+
+  async addPartitions(request: AddPartitionsRequest<TopicPartition>): Promise<void> {
+    await this.#apply(this.#partitionsOperation(request, addPartitions))
+  }
+
+  /** Serves a leader that is about to append a transaction's first batch to these partitions. */
+  async verify(request: VerifyRequest, partitions: readonly TopicPartition[]): Promise<void> {
+    const transition = request.version === 2 ? addPartitions : checkPartitions
+    await this.#apply(
+      this.#partitionsOperation({ ...request, partitions }, transition),
+      request.coordinatorEpoch,
+    )
+  }
+
+  /** Resolves to the id and epoch of the next transaction, once the decision is stored. The markers follow. */
+  async end(request: EndRequest): Promise<ProducerIdAndEpoch> {
+    const { transactionalId } = request
+    return currentProducer(
+      await this.#apply({
+        transactionalId,
+        transition: (stored, ctx) => endTransaction(stored, request, ctx),
+      }),
+    )
+  }
+
+  /** Waits briefly until consumers can see the outcome of the id's last transaction. Never rejects. */
+  async waitForMarkers(transactionalId: string): Promise<void> {
+    await this.#shards.find(transactionalId)?.waitForMarkers(transactionalId, this.#holdDeadlineMs())
+  }
+
+  /** Aborts the ongoing transaction, as its timeout would. Resolves to false if there is none: a decision is never changed. */
+  async abort(transactionalId: string): Promise<boolean> {
+    let wasOngoing = false
+    await this.#apply({
+      transactionalId,
+      transition: (stored, { wallMs }) => {
+        if (stored === undefined) throw notFoundError(transactionalId)
+        wasOngoing = stored.state === 'ongoing'
+        return { kind: 'respond', next: wasOngoing ? abortByCoordinator(stored, wallMs) : stored }
+      },
+    })
+    await this.waitForMarkers(transactionalId)
+    return wasOngoing
+  }
+
+  async describe(transactionalId: string): Promise<TransactionView> {
+    await this.#shards.waitWhileLoading(transactionalId, HOLD_MAX_MS)
+    const found = await this.#shards.forKey(transactionalId).describe(transactionalId)
+    if (found === undefined) throw notFoundError(transactionalId)
+    return found
+  }
+
+  async list(partition: PartitionIndex): Promise<readonly TransactionView[]> {
+    await this.#shards.waitWhileLoading(partition, HOLD_MAX_MS)
+    return await this.#shards.forPartition(partition).list()
+  }
+
+  /** The partitions of `__transaction_state` that this broker leads. Throws while any of them is still loading. */
+  loadedPartitions(): readonly PartitionIndex[] {
+    return this.#shards.loadedPartitions()
+  }
+
+  /** The ongoing and prepared transactions, including changes that are not replicated yet. */
+  *openTransactions(): Iterable<TransactionView> {
+    for (const shard of this.#shards.active()) yield* shard.openTransactions
+  }
+
+  async #apply(operation: TransactionOperation, minCoordinatorEpoch = 0): Promise<TransactionMetadata> {
+    const holdUntilMs = this.#holdDeadlineMs()
+    await this.#shards.waitWhileLoading(operation.transactionalId, HOLD_MAX_MS)
+    const shard = this.#shards.forKey(operation.transactionalId)
+    if (shard.coordinatorEpoch < minCoordinatorEpoch) throw new VltavaError('NOT_COORDINATOR')
+    return await shard.apply(operation, holdUntilMs)
+  }
+
+  #partitionsOperation(
+    request: AddPartitionsRequest<TopicPartition>,
+    transition: typeof addPartitions,
+  ): TransactionOperation {
+    const named = { ...request, partitions: request.partitions.map((each) => this.#withTopicName(each)) }
+    return {
+      transactionalId: request.transactionalId,
+      transition: (stored, ctx) => transition(stored, named, ctx),
+      maySkipWrite: true,
+    }
+  }
+
+  /** A partition must be in this broker's metadata when it is added, so that its later absence means that it was deleted. */
+  #withTopicName({ topicId, partition }: TopicPartition): TransactionPartition {
+    const topic = this.#options.registry.appliedImage.topics.get(topicId)
+    if (topic?.partitions[partition] === undefined) throw new VltavaError('UNKNOWN_TOPIC_ID')
+    if (topic.name === TRANSACTIONS_TOPIC)
+      throw new VltavaError('INVALID_TOPIC', `A transaction cannot write to ${TRANSACTIONS_TOPIC}.`)
+    return { topic: topic.name, topicId: topic.topicId, partition }
+  }
+
+  #holdDeadlineMs(): number {
+    return this.#options.environment.clock.monotonicMs() + HOLD_MAX_MS
+  }
+
+  async #allocateProducerId(): Promise<number> {
+    try {
+      return (await this.#options.producerIds.handle()).producerId
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      throw new VltavaError(
+        'COORDINATOR_NOT_AVAILABLE',
+        `The coordinator got no producer id from the controller: ${error.message}`,
+      )
+    }
+  }
+
+  #scheduleExpiry(): void {
+    const { environment, settings } = this.#options
+    if (this.#shards.size > 0)
+      this.#expiryTimer.arm(environment.clock.monotonicMs() + settings.expirationCheckIntervalMs)
+  }
+
+  /** Deletes idle ids, unless the wall clock is untrusted and may have jumped forward. */
+  async #expireIds(): Promise<void> {
+    const { wallMs, isTrusted } = await this.#options.clockCheck.now()
+    this.#scheduleExpiry()
+    if (isTrusted) await Promise.all([...this.#shards.active()].map((shard) => shard.expireIds(wallMs)))
+  }
+}
+
+function notFoundError(transactionalId: string): VltavaError {
+  return new VltavaError(
+    'TRANSACTIONAL_ID_NOT_FOUND',
+    `There is no transactional id ${JSON.stringify(transactionalId)}.`,
+  )
+}
