@@ -26,7 +26,12 @@ import { measureLag } from '../protocol/groups/measure-lag.ts'
 import { listOffsets } from '../protocol/list-offsets.ts'
 import { initProducerId, produce } from '../protocol/produce.ts'
 import { addVoter, describeQuorum, removeVoter } from '../protocol/quorum-admin.ts'
-import { flushNotification, highWatermarkNotification, replicaFetch } from '../protocol/replica-fetch.ts'
+import {
+  compactionProgress,
+  flushNotification,
+  highWatermarkNotification,
+  replicaFetch,
+} from '../protocol/replica-fetch.ts'
 import { replicaRead } from '../protocol/replica-read.ts'
 import { describePermissions } from '../protocol/security/permissions.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
@@ -76,6 +81,7 @@ import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
 import { MarkerWriter } from './transactions/marker-writer.ts'
 import { addTransactionHandlers } from './transactions/native-transactions.ts'
 import { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
+import type { RemovalBlocker } from './upkeep/compaction-peers.ts'
 import { LogMaintenance } from './upkeep/log-maintenance.ts'
 
 export interface BrokerNodeOptions {
@@ -342,6 +348,10 @@ export class BrokerNode {
     return this.#maintenance.compactionMemory
   }
 
+  get compactionBlockers(): readonly RemovalBlocker[] {
+    return this.#maintenance.compactionPeers.blockers
+  }
+
   get fetchSessions(): { readonly count: number; readonly partitions: number; readonly parked: number } {
     const all = [this.services.fetch.sessions, this.#followerFetchHandler.sessions]
     const sum = (count: 'count' | 'partitions' | 'parked'): number =>
@@ -448,6 +458,9 @@ export class BrokerNode {
       this.#followerFetchHandler.handle(call.body, call.connection, call.response),
     )
     router.handle(replicaRead, (call) => handleRepairRead(call, registry, this.responseBudget))
+    router.handle(compactionProgress, ({ body }) => ({
+      body: this.#maintenance.compactionPeers.handle(body),
+    }))
     router.handle(flushNotification, ({ connection, body }) => {
       this.#followerFetchHandler.handleFlushNotification(body, connection.identity!.nodeId)
       return null

@@ -355,6 +355,7 @@ describe('router', () => {
         'fetch-metadata': peer,
         'fetch-snapshot': peer,
         'replica-read': peer,
+        'compaction-progress': peer,
         'quorum-probe': peer,
         'find-controller': peer,
         'raft-message': peer,

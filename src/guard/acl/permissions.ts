@@ -91,8 +91,8 @@ export class Permissions {
   }
 
   /**
-   * Whether the caller may see the topic's partition leaders. For the offsets topic, `describe` on the cluster or on any group is
-   * enough, because native clients locate group coordinators through its leaders.
+   * Whether the caller may see the topic's partition leaders. For a coordinator's topic, `describe` on the cluster or on any group
+   * or transactional id is enough, because native clients locate coordinators through its leaders.
    */
   maySeeLeaders(topic: string): boolean {
     if (this.mayDescribe(topic)) return true

@@ -21,7 +21,12 @@ import { findController, quorumProbe, raftMessage } from '../quorum.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../reassign.ts'
 import { closeRelay, openRelay, relayMessage } from '../relay.ts'
-import { flushNotification, highWatermarkNotification, replicaFetch } from '../replica-fetch.ts'
+import {
+  compactionProgress,
+  flushNotification,
+  highWatermarkNotification,
+  replicaFetch,
+} from '../replica-fetch.ts'
 import { replicaRead } from '../replica-read.ts'
 import { changeReplicaRole } from '../replica-role.ts'
 import {
@@ -82,6 +87,7 @@ export const APIS: readonly AnyApi[] = [
   closeRelay,
   unregisterBroker,
   replicaRead,
+  compactionProgress,
   describeQuorum,
   addVoter,
   removeVoter,
