@@ -230,7 +230,8 @@ async function commitOffsets(
     leaderEpoch: -1,
     rewind: true,
   }))
-  const commit = coordinatorRequest(commitPositions, { groupId, member: null, initial: false, positions })
+  const request = { groupId, member: null, initial: false, positions, transaction: null }
+  const commit = coordinatorRequest(commitPositions, request)
   await new Coordinator(context, groupId, { create: true }).send(async (connection, timeoutMs) => {
     const response = await context.calls.abort.change(() => commit(connection, timeoutMs))
     const errors = response.positions.flatMap(({ error }) => error ?? [])

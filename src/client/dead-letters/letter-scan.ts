@@ -177,7 +177,11 @@ async function fetchCommittedOffsets(
   { topicId, partitions }: TopicView,
   groupId: string,
 ): Promise<CommittedOffsets> {
-  const request = { groupId, topics: [{ topicId, partitions: partitions.map(({ partition }) => partition) }] }
+  const request = {
+    groupId,
+    topics: [{ topicId, partitions: partitions.map(({ partition }) => partition) }],
+    requireStable: false,
+  }
   const coordinator = new Coordinator(context, groupId, { create: false })
   try {
     const { body } = await abort.step(() =>

@@ -71,7 +71,7 @@ export class ReplayLock {
     const coordinator = isOwn ? this.#coordinator : new Coordinator(this.#context, groupId, { create: true })
     try {
       await coordinator.send(async (connection, timeoutMs) => {
-        const request = { groupId, member, initial: false, positions }
+        const request = { groupId, member, initial: false, positions, transaction: null }
         const { body } = await connection.request(commitPositions, request, { timeoutMs })
         for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
       }, this.#context.calls.deadlineMs())
