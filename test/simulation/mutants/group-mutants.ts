@@ -30,7 +30,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'the coordinator answers before its records are replicated',
     item: 'TXN-15',
     edit: {
-      file: 'src/broker/coordinator/group-writer.ts',
+      file: 'src/broker/coordinator-runtime/shard-writer.ts',
       text: 'round?.stored.promise ?? Promise.resolve()',
       replacement: 'Promise.resolve(round).then(() => {})',
     },
@@ -53,7 +53,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     name: 'a new coordinator loads the first of several records with one key',
     item: 'TXN-15',
     edit: {
-      file: 'src/broker/coordinator/load-groups.ts',
+      file: 'src/broker/coordinator-runtime/latest-value-replay.ts',
       text: 'this.#latestByKeyHash.set(slot, {',
       replacement: 'if (waiting === undefined) this.#latestByKeyHash.set(slot, {',
     },
