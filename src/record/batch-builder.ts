@@ -4,7 +4,13 @@ import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
-import { HEADER_BYTES, updateCrc, writeBatchSize, writeHeaderFields } from './batch-format.ts'
+import {
+  HEADER_BYTES,
+  TRANSACTIONAL_BIT,
+  updateCrc,
+  writeBatchSize,
+  writeHeaderFields,
+} from './batch-format.ts'
 import type { ProducerHeaderFields } from './batch-sequence.ts'
 import {
   VARINT_MAX_BYTES,
@@ -143,7 +149,7 @@ export class BatchBuilder {
     writeHeaderFields(batch, 0, {
       baseOffset: fields.baseOffset ?? 0,
       leaderEpoch: fields.leaderEpoch ?? -1,
-      attributes: 0,
+      attributes: fields.isTransactional ? TRANSACTIONAL_BIT : 0,
       lastOffsetDelta: this.#recordsCount - 1,
       baseTimestampMs: this.#baseTimestampMs,
       maxTimestampMs: this.#maxTimestampMs,

@@ -13,7 +13,7 @@
 //   35          8    max timestamp           ms since 1970
 //   43          8    producer id             -1: not idempotent
 //   51          2    producer epoch          -1: not idempotent
-//   53          4    base sequence           -1: not idempotent
+//   53          4    base sequence           -1: not idempotent, or written by a coordinator
 //   57          4    records count
 //   61               records, as one compressed block unless the compression is none
 //
@@ -45,7 +45,7 @@ const RECORDS_COUNT_POSITION = 57
 
 const COMPRESSION_MASK = 0x07
 const LOG_APPEND_TIME_BIT = 0x08
-const TRANSACTIONAL_BIT = 0x10
+export const TRANSACTIONAL_BIT = 0x10
 const CONTROL_BIT = 0x20
 const DELETE_HORIZON_BIT = 0x40
 export const RESERVED_ATTRIBUTES_MASK = 0xff80
@@ -231,11 +231,13 @@ export function writeBaseOffsetAndEpoch(
   writeInt32(bytes, position + LEADER_EPOCH_POSITION, leaderEpoch)
 }
 
-/** The caller must recompute the CRC. */
+/** Leaves the transactional bit as it is unless `isTransactional` is given. The caller must recompute the CRC. */
 export function writeProducerFields(
   bytes: Uint8Array,
   position: number,
-  producer: Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'>,
+  producer: Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'> & {
+    readonly isTransactional?: boolean | undefined
+  },
 ): void {
   const { producerId, producerEpoch, baseSequence } = producer
   assert(Number.isSafeInteger(producerId) && producerId >= -1, 'a producer id is a safe integer from -1')
@@ -244,6 +246,9 @@ export function writeProducerFields(
   writeInt64(bytes, position + PRODUCER_ID_POSITION, producerId)
   writeInt16(bytes, position + PRODUCER_EPOCH_POSITION, producerEpoch)
   writeInt32(bytes, position + BASE_SEQUENCE_POSITION, baseSequence)
+  if (producer.isTransactional === undefined) return
+  const others = attributesOf(bytes, position) & ~TRANSACTIONAL_BIT
+  writeAttributes(bytes, position, producer.isTransactional ? others | TRANSACTIONAL_BIT : others)
 }
 
 /** The caller must recompute the CRC. */
@@ -254,6 +259,11 @@ export function writeAttributes(bytes: Uint8Array, position: number, attributes:
 /** @param sizeBytes the size of the whole batch, header included. */
 export function writeBatchSize(bytes: Uint8Array, position: number, sizeBytes: number): void {
   writeInt32(bytes, position + BATCH_LENGTH_POSITION, sizeBytes - LOG_OVERHEAD_BYTES)
+}
+
+/** The caller must recompute the CRC. */
+export function writeLastOffsetDelta(bytes: Uint8Array, position: number, lastOffsetDelta: number): void {
+  writeInt32(bytes, position + LAST_OFFSET_DELTA_POSITION, lastOffsetDelta)
 }
 
 /** The caller must recompute the CRC. */

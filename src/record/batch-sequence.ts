@@ -7,12 +7,17 @@ import {
   producerIdOf,
 } from './batch-format.ts'
 
-export type ProducerHeaderFields = Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'>
+export type ProducerHeaderFields = Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'> & {
+  readonly isTransactional?: boolean | undefined
+}
 
 export interface BatchSequence extends ProducerHeaderFields {
   /** The number of records that the producer sent in the batch. Compaction does not change it. */
   readonly count: number
 }
+
+/** The base sequence of a marker, and of the offsets that a group coordinator writes for a transaction. */
+export const NO_SEQUENCE = -1
 
 /** A producer epoch is an int16. */
 export const PRODUCER_EPOCH_MAX = 2 ** 15 - 1

@@ -31,6 +31,7 @@ import {
   writeMaxTimestamp,
 } from './batch-format.ts'
 import { checkFraming } from './batch-reader.ts'
+import { NO_SEQUENCE } from './batch-sequence.ts'
 import { isEmptyBatch } from './empty-batch.ts'
 import { RecordCursor } from './record-cursor.ts'
 import { checkRecordRules, type RecordRules, withMalformedRecord } from './record-rules.ts'
@@ -42,8 +43,8 @@ export interface BatchValidationOptions {
   /** The size limit, header included: the topic's max.message.bytes, or the absolute limit for replicated batches. */
   readonly maxBytes: number
   /**
-   * `producer`: from a client, which must leave the base offset 0 and may set no attribute but the compression. `log`: from a
-   * replica's log, with offset and leader epoch assigned.
+   * `producer`: from a client, which must leave the base offset 0 and may set no attribute but the compression and the
+   * transactional bit. `log`: from a replica's log, with offset and leader epoch assigned.
    */
   readonly origin: BatchOrigin
 }
@@ -79,7 +80,7 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
   checkAttributes(bytes, position)
   checkRecordCounts(bytes, position, origin)
   checkTimestamps(bytes, position, origin)
-  checkProducerFields(bytes, position)
+  checkProducerFields(bytes, position, origin)
   if (origin === 'producer') checkLeaderFieldsUnset(bytes, position)
   else checkLeaderFields(bytes, position)
   return sizeBytes
@@ -217,13 +218,17 @@ function checkTimestamps(bytes: Uint8Array, position: number, origin: BatchOrigi
   }
 }
 
-function checkProducerFields(bytes: Uint8Array, position: number): void {
+function checkProducerFields(bytes: Uint8Array, position: number, origin: BatchOrigin): void {
   const producerId = producerIdOf(bytes, position)
   // Without a producer id the epoch and sequence are ignored: kafkajs sends 0, the Java client -1.
-  if (producerId === -1) return
+  if (producerId === -1) {
+    if (!isTransactional(bytes, position)) return
+    throw batchError('INVALID_RECORD', position, 'is part of a transaction, but has no producer id')
+  }
   const producerEpoch = producerEpochOf(bytes, position)
   const baseSequence = baseSequenceOf(bytes, position)
-  if (producerId >= 0 && producerEpoch >= 0 && baseSequence >= 0) return
+  const sequenceMin = origin === 'log' && isTransactional(bytes, position) ? NO_SEQUENCE : 0
+  if (producerId >= 0 && producerEpoch >= 0 && baseSequence >= sequenceMin) return
   throw batchError(
     'INVALID_RECORD',
     position,
@@ -239,10 +244,6 @@ function checkLeaderFieldsUnset(bytes: Uint8Array, position: number): void {
   }
   if (isControl(bytes, position)) {
     throw batchError('INVALID_RECORD', position, 'is a control batch; producers may not write those')
-  }
-  // Without transaction support, the records of an aborted transaction would be visible.
-  if (isTransactional(bytes, position)) {
-    throw batchError('INVALID_RECORD', position, 'is part of a transaction; transactions are not supported')
   }
   if (isLogAppendTime(bytes, position) || hasDeleteHorizon(bytes, position)) {
     throw batchError(

@@ -177,7 +177,6 @@ describe('validateBatch', () => {
   it.each<[string, Partial<BatchFields>, string]>([
     ['SEC-15: a base offset', { baseOffset: 1 }, 'base offset 1; a producer leaves it 0'],
     ['a control batch', { attributes: 0x20 }, 'is a control batch'],
-    ['a transactional batch', { attributes: 0x10 }, 'is part of a transaction'],
     ['log append time', { attributes: 0x08 }, 'sets the log append time or delete horizon'],
     ['a delete horizon', { attributes: 0x40 }, 'sets the log append time or delete horizon'],
   ])('%s from a producer -> INVALID_RECORD; from a log -> accepted', (_what, fields, text) => {
