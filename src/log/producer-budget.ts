@@ -28,6 +28,11 @@ export class ProducerBudget {
     return this.#usedBytes
   }
 
+  /** Whether the limit is exceeded by state that cannot be evicted. */
+  get isExhausted(): boolean {
+    return this.#usedBytes > this.limitBytes
+  }
+
   /** Call after a log's producer state has changed in size. May evict producers from any log, including this one. */
   onStateResized(state: EvictableProducerState): void {
     this.#recordStateSize(state, state.sizeBytes)
@@ -59,7 +64,6 @@ export class ProducerBudget {
         return hasEvicted
       })
     }
-    const isExhausted = this.#usedBytes > this.limitBytes
-    this.#evictAboveBytes = isExhausted ? this.#usedBytes * (1 + EVICTION_MIN_FRACTION) : this.limitBytes
+    this.#evictAboveBytes = this.isExhausted ? this.#usedBytes * (1 + EVICTION_MIN_FRACTION) : this.limitBytes
   }
 }

@@ -2,41 +2,63 @@
 // this state from the batches that it writes, so a new leader recognises a retry that the old one has appended (ADR 27).
 import { VltavaError } from '../model/errors.ts'
 import type { Offset } from '../model/ids.ts'
-import { BATCHES_IN_FLIGHT_MAX, PRODUCERS_PER_PARTITION_MAX } from '../model/limits.ts'
+import { PRODUCERS_PER_PARTITION_MAX } from '../model/limits.ts'
+import type { TransactionVersion } from '../model/transactions/transaction.ts'
 import {
   baseOffsetOf,
   baseTimestampOf,
   batchSizeOf,
-  isLogAppendTime,
-  leaderEpochOf,
-  logAppendTimeOf,
-  maxTimestampOf,
+  isTransactional,
+  producerIdOf,
 } from '../record/batch-format.ts'
-import { type BatchSequence, sequenceAfter, sequenceOf } from '../record/batch-sequence.ts'
+import { type BatchSequence, NO_SEQUENCE, sequenceOf } from '../record/batch-sequence.ts'
+import { readMarker } from '../record/transaction-marker.ts'
 import { type EvictedIdRange, EvictedProducers } from './evicted-producers.ts'
 import type { EvictableProducerState, ProducerBudget } from './producer-budget.ts'
+import {
+  type AppliedBatch,
+  entryTruncatedTo,
+  entryWithBatch,
+  entryWithoutSequence,
+  producerTimestampOf,
+} from './producer-entry.ts'
 import {
   type BatchMetadata,
   type ProducerEntries,
   type ProducerEntry,
   ProducerTable,
 } from './producer-table.ts'
+import { checkDataBatch, checkMarker } from './transaction-checks.ts'
+import { type TransactionSnapshot, TransactionState } from './transaction-state.ts'
 
 export interface ProducerStateSnapshot {
   readonly entries: ProducerEntries
   readonly evicted: readonly EvictedIdRange[]
+  readonly transactions?: TransactionSnapshot | undefined
+}
+
+interface SequenceContext {
+  readonly entry: ProducerEntry | undefined
+  readonly isPipelined: boolean
+  readonly version: TransactionVersion
 }
 
 export const NO_PRODUCERS: ProducerStateSnapshot = { entries: new Map(), evicted: [] }
 
 /** The fraction of producers evicted at once; evicting singly would rebuild the table each time. */
 const EVICTED_PRODUCERS_FRACTION = 1 / 8
+/** Estimate for an object with five numbers, plus its slot in a Map. */
+const OPEN_TRANSACTION_MEMORY_BYTES = 128
 
 export class ProducerState implements EvictableProducerState {
   #producersAsOfLastWrite = new ProducerTable()
   #evictedProducers = new EvictedProducers()
   /** By producer id, the state including appends that are queued for the disk and may still fail. */
-  readonly #producersWithQueuedAppends = new Map<number, ProducerEntry>()
+  readonly #producersWithQueuedAppends = new Map<
+    number,
+    { readonly offset: Offset; readonly entry: ProducerEntry }
+  >()
+  #transactions: TransactionState | null = null
   #memoryBudget: ProducerBudget | null
 
   constructor(memoryBudget: ProducerBudget | null = null) {
@@ -48,19 +70,37 @@ export class ProducerState implements EvictableProducerState {
     return this.#producersAsOfLastWrite
   }
 
+  /** null until the first transactional batch, so that other logs pay nothing for it. */
+  get transactions(): TransactionState | null {
+    return this.#transactions
+  }
+
+  useTransactions(): TransactionState {
+    this.#transactions ??= new TransactionState()
+    return this.#transactions
+  }
+
   get isEmpty(): boolean {
-    return this.#producersAsOfLastWrite.size === 0 && this.#evictedProducers.isEmpty
+    return (
+      this.#producersAsOfLastWrite.size === 0 && this.#evictedProducers.isEmpty && this.#transactions === null
+    )
   }
 
   get sizeBytes(): number {
-    return this.#producersAsOfLastWrite.sizeBytes + this.#evictedProducers.sizeBytes
+    const openBytes = (this.#transactions?.open.size ?? 0) * OPEN_TRANSACTION_MEMORY_BYTES
+    return openBytes + this.#producersAsOfLastWrite.sizeBytes + this.#evictedProducers.sizeBytes
   }
 
   snapshot(): ProducerStateSnapshot {
-    return { entries: this.#producersAsOfLastWrite.copy(), evicted: this.#evictedProducers.ranges }
+    return {
+      entries: this.#producersAsOfLastWrite.copy(),
+      evicted: this.#evictedProducers.ranges,
+      transactions: this.#transactions?.snapshot(),
+    }
   }
 
-  restore({ entries, evicted }: ProducerStateSnapshot): void {
+  restore({ entries, evicted, transactions }: ProducerStateSnapshot): void {
+    this.#transactions = transactions === undefined ? null : new TransactionState(transactions)
     this.#producersAsOfLastWrite = new ProducerTable(entries)
     this.#evictedProducers = new EvictedProducers(evicted)
     this.#memoryBudget?.onStateResized(this)
@@ -79,19 +119,46 @@ export class ProducerState implements EvictableProducerState {
    * @param isPipelined whether an earlier batch was in flight when the producer sent this one. If the producer is unknown, that
    * batch was rejected, and this one must not overtake it.
    * @returns the original if the batch is a duplicate; null if it should be appended.
-   * @throws VltavaError INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID, INVALID_RECORD
+   * @throws VltavaError INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID, INVALID_RECORD, and the
+   * errors of transaction-checks.ts
    */
-  check(bytes: Uint8Array, isPipelined: boolean): BatchMetadata | null {
+  check(bytes: Uint8Array, isPipelined: boolean, version: TransactionVersion = 1): BatchMetadata | null {
     const sequence = sequenceOfOnlyBatch(bytes)
     if (sequence === null) return null
     const { producerId, producerEpoch, baseSequence } = sequence
     const entry = this.#latestEntry(producerId)
-    if (entry === undefined) {
-      this.#rejectIfEvicted(bytes, producerId)
-      if (isPipelined) throw outOfOrderError(sequence, 'the batch before it was not appended')
+    const transactions = this.#transactions
+    const marker = readMarker(bytes, 0)
+    if (marker !== null) {
+      checkMarker(marker, { entry, open: transactions?.openOf(producerId) }, version)
       return null
     }
-    if (producerEpoch < entry.epoch) throw fencedError(sequence, entry.epoch)
+    if (entry !== undefined && producerEpoch < entry.epoch)
+      throw fencedError(sequence, entry.epoch, isTransactional(bytes, 0))
+    const hasSequence = baseSequence !== NO_SEQUENCE
+    const original = hasSequence
+      ? this.#checkSequence(bytes, sequence, { entry, isPipelined, version })
+      : null
+    if (original === null && transactions !== null) {
+      const isOverBudget = hasSequence && this.#memoryBudget?.isExhausted === true
+      checkDataBatch(transactions, { producerId, isTransactional: isTransactional(bytes, 0) }, isOverBudget)
+    }
+    return original
+  }
+
+  #checkSequence(
+    bytes: Uint8Array,
+    sequence: BatchSequence,
+    { entry, isPipelined, version }: SequenceContext,
+  ): BatchMetadata | null {
+    const { producerId, producerEpoch, baseSequence } = sequence
+    if (entry === undefined || (entry.nextSequence === NO_SEQUENCE && producerEpoch === entry.epoch)) {
+      this.#rejectIfEvicted(bytes, producerId)
+      if (isPipelined) throw outOfOrderError(sequence, 'the batch before it was not appended')
+      if (version === 2 && baseSequence !== 0 && isTransactional(bytes, 0))
+        throw outOfOrderError(sequence, 'a transaction begins at 0')
+      return null
+    }
     if (producerEpoch > entry.epoch) {
       if (baseSequence !== 0) throw outOfOrderError(sequence, 'a new epoch begins at 0')
       return null
@@ -114,19 +181,20 @@ export class ProducerState implements EvictableProducerState {
   }
 
   /** Records the sequence numbers of an accepted append that is still waiting to be written. */
-  onAppendQueued(bytes: Uint8Array, nowMs: number): void {
-    forEachIdempotentBatch(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
-      const update = { producerEpoch, nowMs, maxTimestampMs }
-      this.#producersWithQueuedAppends.set(
-        producerId,
-        entryWithBatchAdded(this.#latestEntry(producerId), batch, update),
-      )
-    })
+  onAppendQueued(bytes: Uint8Array, nowMs: number, wallMs = 0): void {
+    for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at)) {
+      const producerId = producerIdOf(bytes, at)
+      if (producerId < 0) continue
+      if (isTransactional(bytes, at)) this.useTransactions().onBatchQueued(bytes, at, wallMs)
+      const entry = entryWithBatch(this.#latestEntry(producerId), { bytes, at, nowMs, wallMs })
+      this.#producersWithQueuedAppends.set(producerId, { offset: baseOffsetOf(bytes, at), entry })
+    }
   }
 
   /** Call when all queued appends have failed; other batches will get their offsets. */
   discardQueuedAppends(): void {
     this.#producersWithQueuedAppends.clear()
+    this.#transactions?.discardQueuedAppends()
   }
 
   /**
@@ -135,21 +203,39 @@ export class ProducerState implements EvictableProducerState {
    */
   onBatchesWritten(bytes: Uint8Array, nowMs: number, wallMs = 0): void {
     const bytesBefore = this.sizeBytes
-    forEachIdempotentBatch(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
-      const update = { producerEpoch, nowMs, maxTimestampMs: maxTimestampMs < 0 ? wallMs : maxTimestampMs }
-      this.#producersAsOfLastWrite.set(
-        producerId,
-        entryWithBatchAdded(this.#producersAsOfLastWrite.get(producerId), batch, update),
-      )
-      if (this.#producersWithQueuedAppends.get(producerId)?.batches.at(-1)?.baseOffset === batch.baseOffset)
+    for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at)) {
+      const producerId = producerIdOf(bytes, at)
+      if (producerId < 0) continue
+      if (isTransactional(bytes, at)) this.useTransactions().onBatchWritten(bytes, at, wallMs)
+      if (this.#producersWithQueuedAppends.get(producerId)?.offset === baseOffsetOf(bytes, at))
         this.#producersWithQueuedAppends.delete(producerId)
-      if (this.#producersAsOfLastWrite.size > PRODUCERS_PER_PARTITION_MAX) this.evict()
-    })
+      this.#applyToEntry(producerId, { bytes, at, nowMs, wallMs })
+    }
     if (this.sizeBytes !== bytesBefore) this.#memoryBudget?.onStateResized(this)
   }
 
+  /** Applies one batch out of order. That cannot work for transactions, which are rebuilt if they have missed it. */
+  onBatchRepaired(bytes: Uint8Array, nowMs: number, wallMs: number): void {
+    const producerId = producerIdOf(bytes, 0)
+    if (producerId < 0) return
+    this.#applyToEntry(producerId, { bytes, at: 0, nowMs, wallMs })
+    this.#memoryBudget?.onStateResized(this)
+  }
+
+  /** Call when transactions were reopened or entries forgotten: a producer with an open transaction always has an entry. */
+  addEntriesOfOpenTransactions(nowMs: number): void {
+    if (this.#transactions === null) return
+    const table = this.#producersAsOfLastWrite
+    for (const { producerId, producerEpoch } of this.#transactions.open.values())
+      if (table.get(producerId) === undefined)
+        table.set(producerId, entryWithoutSequence(producerEpoch, nowMs))
+    this.#memoryBudget?.onStateResized(this)
+  }
+
+  /** Like `expire`, never removes a producer with an open transaction (TX-23). */
   evict(): boolean {
-    const { size } = this.#producersAsOfLastWrite
+    const open = this.#transactions?.open
+    const size = this.#producersAsOfLastWrite.size - (open?.size ?? 0)
     if (size <= 1) return false
     const count = Math.ceil(size * EVICTED_PRODUCERS_FRACTION)
     let left = count
@@ -157,34 +243,25 @@ export class ProducerState implements EvictableProducerState {
       if (left-- === 0) return false
       this.#evictedProducers.add(producerId, entry)
       return true
-    })
+    }, open)
     if (this.#memoryBudget !== null) this.#memoryBudget.evictedProducerCount += count
     return true
   }
 
-  /** Whether this stored batch is among the last five of its producer. */
+  /** Whether this stored batch is among the last five of its producer, or its last marker. */
   hasRecentBatch(batch: Uint8Array): boolean {
     const sequence = sequenceOf(batch, 0)
     if (sequence === null) return false
     const baseOffset = baseOffsetOf(batch, 0)
-    return (
-      this.#producersAsOfLastWrite
-        .get(sequence.producerId)
-        ?.batches.some((kept) => kept.baseOffset === baseOffset) ?? false
-    )
+    const entry = this.#producersAsOfLastWrite.get(sequence.producerId)
+    if (entry === undefined) return false
+    return entry.markerOffset === baseOffset || entry.batches.some((kept) => kept.baseOffset === baseOffset)
   }
 
-  /**
-   * Undoes the batches at or beyond `endOffset`; each producer continues at its first truncated sequence. Older batches need not
-   * be re-read, because a producer never retries a batch that five others have followed.
-   */
+  /** Undoes the batches at or beyond `endOffset`. */
   truncateTo(endOffset: Offset): void {
-    this.#mapEntries((entry) => {
-      const firstTruncated = entry.batches.findIndex(({ baseOffset }) => baseOffset >= endOffset)
-      if (firstTruncated < 0) return entry
-      const nextSequence = entry.batches[firstTruncated]!.baseSequence
-      return { ...entry, nextSequence, batches: entry.batches.slice(0, firstTruncated) }
-    })
+    this.#transactions?.truncateTo(endOffset)
+    this.#mapEntries((entry) => entryTruncatedTo(entry, endOffset))
   }
 
   /** Forgets the batches that start in a range, and each producer whose last batch does. Returns whether anything changed. */
@@ -199,9 +276,18 @@ export class ProducerState implements EvictableProducerState {
   }
 
   expire(beforeMs: number): void {
-    this.#producersAsOfLastWrite.removeOldest((_producerId, { seenAtMs }) => seenAtMs < beforeMs)
+    this.#producersAsOfLastWrite.removeOldest(
+      (_producerId, { seenAtMs }) => seenAtMs < beforeMs,
+      this.#transactions?.open,
+    )
     this.#evictedProducers.expire(beforeMs)
     this.#memoryBudget?.onStateResized(this)
+  }
+
+  #applyToEntry(producerId: number, batch: AppliedBatch): void {
+    const table = this.#producersAsOfLastWrite
+    table.set(producerId, entryWithBatch(table.get(producerId), batch))
+    if (table.size > PRODUCERS_PER_PARTITION_MAX) this.evict()
   }
 
   /** Transforms each producer's entry in order; null removes it. Returns whether any entry changed. */
@@ -220,13 +306,17 @@ export class ProducerState implements EvictableProducerState {
   }
 
   #rejectIfEvicted(batch: Uint8Array, producerId: number): void {
+    // An evicted producer had no open transaction, so it has no transactional batch left to retry.
+    if (isTransactional(batch, 0)) return
     // Compaction may have lowered the stored batch's max timestamp, so also compare the retry's first timestamp.
     const timestampMs = Math.min(baseTimestampOf(batch, 0), producerTimestampOf(batch, 0))
     if (this.#evictedProducers.mayBeRetry(producerId, timestampMs)) throw evictedProducerError(producerId)
   }
 
   #latestEntry(producerId: number): ProducerEntry | undefined {
-    return this.#producersWithQueuedAppends.get(producerId) ?? this.#producersAsOfLastWrite.get(producerId)
+    return (
+      this.#producersWithQueuedAppends.get(producerId)?.entry ?? this.#producersAsOfLastWrite.get(producerId)
+    )
   }
 }
 
@@ -237,78 +327,17 @@ function findOriginal(
   return entry.batches.find((batch) => batch.baseSequence === baseSequence && batch.count === count)
 }
 
-/**
- * The largest timestamp in the header that is by the producer's clock. A retry is recognised by it after an eviction, so it must
- * not be the append time, which is new for each attempt.
- */
-function producerTimestampOf(bytes: Uint8Array, position: number): number {
-  return isLogAppendTime(bytes, position) ? baseTimestampOf(bytes, position) : maxTimestampOf(bytes, position)
-}
-
-/** Returns the producer's entry with the batch added. Batches arrive in offset order, except those restored by a log repair. */
-function entryWithBatchAdded(
-  entry: ProducerEntry | undefined,
-  batch: BatchMetadata,
-  update: { readonly producerEpoch: number; readonly nowMs: number; readonly maxTimestampMs: number },
-): ProducerEntry {
-  const epoch = update.producerEpoch
-  const seenAtMs = Math.floor(update.nowMs)
-  const maxTimestampMs = Math.max(entry?.maxTimestampMs ?? 0, update.maxTimestampMs)
-  const { baseOffset } = batch
-  const known = entry?.epoch === epoch ? entry.batches : []
-  const batches = lastBatchesWith(known, batch)
-  if (entry === undefined || baseOffset > (entry.batches.at(-1)?.baseOffset ?? -1)) {
-    return {
-      epoch,
-      nextSequence: sequenceAfter(batch.baseSequence, batch.count),
-      batches,
-      seenAtMs,
-      maxTimestampMs,
-    }
-  }
-  return { ...entry, batches: entry.epoch === epoch ? batches : entry.batches, seenAtMs, maxTimestampMs }
-}
-
-function lastBatchesWith(known: readonly BatchMetadata[], batch: BatchMetadata): readonly BatchMetadata[] {
-  const { baseOffset } = batch
-  if (known.length === 0 || known[known.length - 1]!.baseOffset < baseOffset) {
-    const batches = known.slice(1 - BATCHES_IN_FLIGHT_MAX)
-    batches.push(batch)
-    return batches
-  }
-  const before = known.filter((other) => other.baseOffset < baseOffset)
-  const after = known.filter((other) => other.baseOffset > baseOffset)
-  return [...before, batch, ...after].slice(-BATCHES_IN_FLIGHT_MAX)
-}
-
-function forEachIdempotentBatch(
-  bytes: Uint8Array,
-  visit: (sequence: BatchSequence, batch: BatchMetadata, maxTimestampMs: number) => void,
-): void {
-  for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at)) {
-    const sequence = sequenceOf(bytes, at)
-    if (sequence === null) continue
-    const { baseSequence, count } = sequence
-    const batch = {
-      baseSequence,
-      count,
-      baseOffset: baseOffsetOf(bytes, at),
-      leaderEpoch: leaderEpochOf(bytes, at),
-      logAppendTimeMs: logAppendTimeOf(bytes, at),
-    }
-    visit(sequence, batch, producerTimestampOf(bytes, at))
-  }
-}
-
 /** Requires an idempotent batch to be alone: a produce response has one offset, so it cannot report a partial duplicate. */
 function sequenceOfOnlyBatch(bytes: Uint8Array): BatchSequence | null {
   if (batchSizeOf(bytes, 0) === bytes.length) return sequenceOf(bytes, 0)
-  forEachIdempotentBatch(bytes, ({ producerId }) => {
+  for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at)) {
+    const producerId = producerIdOf(bytes, at)
+    if (producerId < 0) continue
     throw new VltavaError(
       'INVALID_RECORD',
       `A batch of producer ${producerId} is not the only one for its partition. Send each in a request of its own.`,
     )
-  })
+  }
   return null
 }
 
@@ -322,10 +351,17 @@ function outOfOrderError(
   )
 }
 
-function fencedError({ producerId, producerEpoch }: BatchSequence, newerEpoch: number): VltavaError {
+function fencedError(
+  { producerId, producerEpoch }: BatchSequence,
+  newerEpoch: number,
+  isInTransaction: boolean,
+): VltavaError {
+  const remedy = isInTransaction
+    ? 'Its transaction has ended or timed out, or another producer has taken the transactional id.'
+    : 'Take a new producer id.'
   return new VltavaError(
     'INVALID_PRODUCER_EPOCH',
-    `The batch of producer ${producerId} has epoch ${producerEpoch}, but the log has epoch ${newerEpoch} already. Take a new producer id.`,
+    `The batch of producer ${producerId} has epoch ${producerEpoch}, but the log has epoch ${newerEpoch} already. ${remedy}`,
   )
 }
 

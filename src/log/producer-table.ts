@@ -18,13 +18,17 @@ export interface BatchMetadata {
 
 export interface ProducerEntry {
   readonly epoch: number
-  /** The expected base sequence of the next batch in this epoch. */
+  /** The expected base sequence of the next batch in this epoch; NO_SEQUENCE if the log has seen no sequence of the producer. */
   readonly nextSequence: number
   /** The last batches of the epoch, in offset order. Empty if a truncation removed them all. */
   readonly batches: readonly BatchMetadata[]
   /** When this replica applied the last batch, in whole monotonic milliseconds. Record timestamps are not trusted for expiry. */
   readonly seenAtMs: number
   readonly maxTimestampMs: number
+  /** The highest one of the producer's markers, or -1. Absent, like `markerOffset`, until a coordinator writes for it. */
+  readonly coordinatorEpoch?: number | undefined
+  /** The offset of the producer's last marker, or -1. After that marker is truncated, an upper bound. */
+  readonly markerOffset?: Offset | undefined
 }
 
 /** Producer ids with their entries, the least recently seen first. */
@@ -121,19 +125,24 @@ export class ProducerTable implements ProducerEntries {
     this.#lastRowCache = { producerId, entry }
   }
 
-  /** Removes the least recently seen entries while the predicate returns true, and frees their memory. */
-  removeOldest(removes: (producerId: number, entry: ProducerEntry) => boolean): void {
+  /** Removes the least recently seen entries while the predicate returns true, and frees their memory. Skips pinned ones. */
+  removeOldest(
+    removes: (producerId: number, entry: ProducerEntry) => boolean,
+    pinned?: { has(producerId: number): boolean },
+  ): void {
     this.#encodeLastRow()
     const sizeBefore = this.#producerCount
     for (
       let at = this.#nextLiveRowPosition(0);
       at < this.#rowsEndPosition;
-      at = this.#nextLiveRowPosition(at)
+      at = this.#nextLiveRowPosition(at + this.#rows[at]!)
     ) {
-      if (!removes(this.#readProducerId(at), this.#readEntry(at))) break
+      const producerId = this.#readProducerId(at)
+      if (pinned?.has(producerId)) continue
+      if (!removes(producerId, this.#readEntry(at))) break
+      if (this.#lastRowCache?.producerId === producerId) this.#lastRowCache = null
       this.#markRowDeleted(at)
     }
-    if (this.#producerCount === 0) this.#lastRowCache = null
     if (this.#producerCount < sizeBefore) this.#rebuild(0)
   }
 
@@ -213,10 +222,13 @@ export class ProducerTable implements ProducerEntries {
 
   #readEntry(at: number): ProducerEntry {
     this.#readProducerId(at)
-    const epoch = this.#readNextVarlong()
+    const signedEpoch = this.#readNextVarlong()
+    const epoch = signedEpoch < 0 ? ~signedEpoch : signedEpoch
     const nextSequence = this.#readNextVarlong()
     const seenAtMs = this.#readNextVarlong()
     const maxTimestampMs = this.#readNextVarlong()
+    const coordinatorEpoch = signedEpoch < 0 ? this.#readNextVarlong() : undefined
+    const markerOffset = signedEpoch < 0 ? this.#readNextVarlong() : undefined
     const batches: BatchMetadata[] = []
     while (this.#cursor.position < at + this.#rows[at]!) {
       const baseSequence = this.#readNextVarlong()
@@ -229,7 +241,7 @@ export class ProducerTable implements ProducerEntries {
         logAppendTimeMs: signedCount < 0 ? this.#readNextVarlong() : undefined,
       })
     }
-    return { epoch, nextSequence, batches, seenAtMs, maxTimestampMs }
+    return { epoch, nextSequence, batches, seenAtMs, maxTimestampMs, coordinatorEpoch, markerOffset }
   }
 
   #readNextVarlong(): number {
@@ -239,11 +251,16 @@ export class ProducerTable implements ProducerEntries {
 }
 
 /**
- * With five batches, the maximum, a row has 30 varints of at most 8 bytes, so its length fits its one-byte length field. A negated
- * count marks a batch with an append time, so other batches pay nothing for that field.
+ * With five batches, the maximum, a row has 14 varints of at most 8 bytes and 18 of at most 5, so its length fits one byte. A
+ * negated count marks a batch with an append time, and an inverted epoch a producer with a coordinator, so that others pay nothing
+ * for those fields.
  */
 function valuesToEncodeInRow(producerId: number, entry: ProducerEntry): readonly number[] {
   const values = [producerId, entry.epoch, entry.nextSequence, entry.seenAtMs, entry.maxTimestampMs]
+  if (entry.markerOffset !== undefined) {
+    values[1] = ~entry.epoch
+    values.push(entry.coordinatorEpoch ?? -1, entry.markerOffset)
+  }
   for (const { baseSequence, count, baseOffset, leaderEpoch, logAppendTimeMs } of entry.batches) {
     if (logAppendTimeMs === undefined) values.push(baseSequence, count, baseOffset, leaderEpoch)
     else values.push(baseSequence, -count, baseOffset, leaderEpoch, logAppendTimeMs)

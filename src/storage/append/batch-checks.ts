@@ -8,11 +8,13 @@ import {
   baseOffsetOf,
   batchSizeOf,
   HEADER_BYTES,
+  isControl,
   lastOffsetDeltaOf,
   leaderEpochOf,
   nextOffsetOf,
   writeBaseOffsetAndEpoch,
 } from '../../record/batch-format.ts'
+import { MARKER_BYTES } from '../../record/transaction-marker.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import type { Append } from './append-queue.ts'
 
@@ -89,6 +91,14 @@ export function checkContiguous(
     endOffset: offset,
     newEpochs: newEpochs ?? NO_EPOCHS,
   }
+}
+
+/** The bytes need not be whole batches. */
+export function hasOnlyMarkers(bytes: Uint8Array): boolean {
+  if (bytes.length % MARKER_BYTES !== 0) return false
+  for (let at = 0; at < bytes.length; at += MARKER_BYTES)
+    if (!isControl(bytes, at) || batchSizeOf(bytes, at) !== MARKER_BYTES) return false
+  return true
 }
 
 const NO_EPOCHS: readonly EpochEntry[] = Object.freeze([])

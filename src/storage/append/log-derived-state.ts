@@ -27,8 +27,10 @@ export interface SnapshotId {
 
 export interface LogDerivedState {
   readonly isEmpty: boolean
-  /** Applies whole batches, in offset order except after a repair. */
+  /** Applies whole batches, in offset order. */
   apply(batches: Uint8Array): void
+  /** Applies one batch out of order, perhaps for the second time. */
+  applyRepaired(batch: Uint8Array): void
   /** Undoes the batches at or beyond `endOffset`. No replay follows: older batches may have been deleted by retention. */
   truncateTo(endOffset: Offset): void
   /** Whether rebuilding this state from the log needs the batch's header, which compaction must then keep. */
@@ -111,11 +113,16 @@ export class LogDerivedStateManager {
 
   /** Applies repaired batches, which the replay at startup skipped if they were corrupt then. */
   async applyRepairedBatches(batches: readonly Uint8Array[]): Promise<void> {
-    for (const batch of batches) this.#state.apply(batch)
-    if (!batches.some((batch) => this.#state.dependsOn(batch))) return
+    for (const batch of batches) this.#state.applyRepaired(batch)
+    if (batches.some((batch) => this.#state.dependsOn(batch))) await this.saveNow()
+  }
+
+  /** Saves a change that replaying the log would not reproduce. Returns true only if it is durable. */
+  async saveNow(): Promise<boolean> {
     this.markSnapshotStale()
     this.#saveSnapshot()
     await this.#pendingSnapshotWrites
+    return !this.#isSnapshotStale && this.#snapshotSavesInFlight === 0
   }
 
   /** Saves a snapshot at a segment roll, unless a save is in flight: tiny segments must not queue up copies of the state. */

@@ -1,8 +1,10 @@
-// The idempotent producer state of one log: connects ProducerState to snapshots and replay (LogDerivedState).
+// The producer state of one log: connects ProducerState to snapshots and replay (LogDerivedState).
 import type { Clock } from '../../base/clock.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
 import { NO_PRODUCERS, ProducerState } from '../../log/producer-state.ts'
+import type { TransactionScan } from '../../log/transaction-state.ts'
 import type { Offset } from '../../model/ids.ts'
+import { isTransactional } from '../../record/batch-format.ts'
 import {
   type LogDerivedState,
   LogDerivedStateManager,
@@ -10,33 +12,58 @@ import {
   type SnapshotId,
 } from './log-derived-state.ts'
 import { decodeProducers, encodeProducers } from './producer-snapshot.ts'
+import type { TransactionsFlag } from './transactions-flag.ts'
+
+/** The work for transactions that needs to read the log (upkeep/log-transactions.ts). */
+export interface TransactionUpkeep {
+  onIndexFileDue(): void
+  onCleared(): void
+  maintain(): Promise<void>
+}
 
 export class LogProducers implements LogDerivedState {
   readonly state: ProducerState
   readonly snapshotManager: LogDerivedStateManager
+  readonly transactionsFlag: TransactionsFlag
+  /** Set by the log, which is created after this object. */
+  transactionUpkeep: TransactionUpkeep | null = null
   readonly #clock: Clock
 
-  constructor(budget: ProducerBudget, options: LogDerivedStateOptions) {
+  constructor(budget: ProducerBudget, options: LogDerivedStateOptions, transactionsFlag: TransactionsFlag) {
+    this.transactionsFlag = transactionsFlag
     this.state = new ProducerState(budget)
     this.snapshotManager = new LogDerivedStateManager(this, options)
     this.#clock = options.clock
   }
 
   onAppendQueued(batches: Uint8Array): void {
-    this.state.onAppendQueued(batches, this.#clock.monotonicMs())
+    const wallMs = isTransactional(batches, 0) ? this.#clock.wallMs() : 0
+    this.state.onAppendQueued(batches, this.#clock.monotonicMs(), wallMs)
   }
 
   /** Forgets batches that may never have been committed, so that a retry of one is not treated as a duplicate. */
   forgetUncommitted(fromOffset: Offset, endOffset: Offset): void {
     if (this.state.forgetBatchesInRange(fromOffset, endOffset)) this.snapshotManager.markSnapshotStale()
+    if (fromOffset < endOffset && this.state.transactions?.markUnconfirmedBelow(endOffset))
+      this.snapshotManager.markSnapshotStale()
+    this.state.addEntriesOfOpenTransactions(this.#clock.monotonicMs())
   }
 
-  checkpoint(expirationMs: number): Promise<void> {
+  finishTransactionRebuild(scan: TransactionScan): void {
+    this.state.useTransactions().finishRebuild(scan)
+    this.state.addEntriesOfOpenTransactions(this.#clock.monotonicMs())
+    this.snapshotManager.markSnapshotStale()
+  }
+
+  async checkpoint(expirationMs: number): Promise<void> {
+    if (this.state.transactions !== null) await this.transactionUpkeep?.maintain()
     this.state.expire(this.#clock.monotonicMs() - expirationMs)
-    return this.snapshotManager.checkpoint()
+    await this.snapshotManager.checkpoint()
   }
 
   close(options: { readonly save: boolean }): Promise<void> {
+    // A replay would reset the age of the open transactions.
+    if (this.state.transactions?.open.size) this.snapshotManager.markSnapshotStale()
     const closed = this.snapshotManager.close(options)
     this.state.release()
     return closed
@@ -48,10 +75,16 @@ export class LogProducers implements LogDerivedState {
 
   apply(batches: Uint8Array): void {
     this.state.onBatchesWritten(batches, this.#clock.monotonicMs(), this.#clock.wallMs())
+    if (this.state.transactions?.aborted.isFileDue) this.transactionUpkeep?.onIndexFileDue()
+  }
+
+  applyRepaired(batch: Uint8Array): void {
+    this.state.onBatchRepaired(batch, this.#clock.monotonicMs(), this.#clock.wallMs())
   }
 
   truncateTo(endOffset: Offset): void {
     this.state.truncateTo(endOffset)
+    this.state.addEntriesOfOpenTransactions(this.#clock.monotonicMs())
   }
 
   dependsOn(batch: Uint8Array): boolean {
@@ -72,5 +105,6 @@ export class LogProducers implements LogDerivedState {
 
   clear(): void {
     this.state.restore(NO_PRODUCERS)
+    this.transactionUpkeep?.onCleared()
   }
 }

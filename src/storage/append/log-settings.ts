@@ -63,5 +63,6 @@ export interface LogObserver {
   onFlushed?(flushedOffset: Offset): void
   /** The log start offset has advanced durably. */
   onLogStartAdvanced?(startOffset: Offset): void
+  /** Also called when the transactions were rebuilt, as after a repair, which may advance the last stable offset. */
   onCorruptionChanged?(): void
 }

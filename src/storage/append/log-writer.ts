@@ -19,12 +19,14 @@ import type { Journal } from '../journal/journal.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import type { TailCache } from '../segment/tail-cache.ts'
 import { type Append, type AppendMode, AppendQueue, type CoalescedAppends } from './append-queue.ts'
+import { hasOnlyMarkers } from './batch-checks.ts'
 import type { Flusher } from './flusher.ts'
 import { JournalAppender } from './journal-appender.ts'
 import type { LeaderEpochsFile } from './leader-epochs-file.ts'
 import type { LogDerivedStateManager } from './log-derived-state.ts'
 import type { LogObserver, LogSettings } from './log-settings.ts'
 import { SegmentRoller } from './segment-roller.ts'
+import type { TransactionsFlag } from './transactions-flag.ts'
 
 /** The parts of one log that its writer shares with truncation and maintenance. */
 export interface LogComponents {
@@ -44,6 +46,7 @@ interface LogWriterOptions extends LogComponents {
   readonly clock: Clock
   readonly diskSpace: DiskSpaceLimit
   readonly observer: LogObserver
+  readonly transactionsFlag: TransactionsFlag
   readonly onQueuedAppendsRejected: () => void
 }
 
@@ -101,10 +104,11 @@ export class LogWriter {
   }
 
   /** Throws SERVER_BUSY if the append queue is full, DISK_FULL, or STORAGE_ERROR if the directory has failed. */
-  reserveAppendSpace(bytes: number): void {
+  reserveAppendSpace(batches: Uint8Array): void {
     this.#options.failure.throwIfFailed()
-    this.#requireQueueCapacity(bytes)
-    this.#options.diskSpace.reserve(bytes)
+    this.#requireQueueCapacity(batches.length)
+    // Markers may use the reserved disk space: retention cannot free any beyond an open transaction.
+    if (!hasOnlyMarkers(batches)) this.#options.diskSpace.reserve(batches.length)
   }
 
   #requireQueueCapacity(bytes: number): void {
@@ -130,6 +134,7 @@ export class LogWriter {
       (this.#isDraining && !(this.#isTaskConcurrent && this.#queue.isEmpty)) ||
       newEpochs.length > 0 ||
       !this.#options.epochs.isSaved ||
+      this.#options.transactionsFlag.mustSetBefore(bytes) ||
       this.#roller.mustRollBefore(bytes.length, endOffset, this.#settings)
     if (!mustQueue && this.journalAppender.accepts(bytes.length, isAckedOnWrite)) {
       const journaled = this.#appendToJournal(append)
@@ -231,10 +236,11 @@ export class LogWriter {
 
   /** New leader epochs are made durable before their batches are written (KIP-101). */
   async #writeCoalescedAppends(group: CoalescedAppends): Promise<void> {
-    const { failure, epochs, diskSpace, localLog } = this.#options
+    const { failure, epochs, diskSpace, localLog, transactionsFlag } = this.#options
     const { appends, sizeBytes, baseOffset, endOffset } = group
     try {
       failure.throwIfFailed()
+      if (appends.some(({ bytes }) => transactionsFlag.mustSetBefore(bytes))) await transactionsFlag.set()
       for (const { newEpochs } of appends) if (newEpochs.length > 0) await epochs.assign(newEpochs)
       if (!epochs.isSaved) await epochs.save()
       if (this.#roller.mustRollBefore(sizeBytes, endOffset, this.#settings))

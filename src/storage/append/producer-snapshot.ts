@@ -1,27 +1,36 @@
-// The format of the `producer-state` file: the idempotent producers of a log as of one offset.
+// The format of the `producer-state` file: the producers and transactions of a log as of one offset.
 import type { EvictedIdRange } from '../../log/evicted-producers.ts'
 import type { ProducerStateSnapshot } from '../../log/producer-state.ts'
 import { type BatchMetadata, ProducerTable } from '../../log/producer-table.ts'
 import { BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
 import { isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 import { decodeSnapshotId, type SnapshotId } from './log-derived-state.ts'
+import { decodeRows, decodeTransactions, encodeRows, encodeTransactions } from './transaction-snapshot.ts'
 
 export const PRODUCER_STATE_FILE = 'producer-state'
 export const PRODUCER_STATE_VERSION = 1
+
+/** For the producers that a coordinator has written for. The next sequence is repeated here, because it may be -1. */
+const COORDINATED_COLUMNS = ['producerId', 'nextSequence', 'coordinatorEpoch', 'markerOffset'] as const
 
 type ProducerSnapshot = SnapshotId & ProducerStateSnapshot
 
 /** Stores idle durations rather than monotonic times, which mean nothing to the next process. */
 export function encodeProducers(
-  { endOffset, leaderEpoch, entries, evicted }: ProducerSnapshot,
+  { endOffset, leaderEpoch, entries, evicted, transactions }: ProducerSnapshot,
   nowMs: number,
 ): unknown {
   const producers: NumberQuad[][] = []
   const maxTimestamps: number[] = []
   const appendTimes: OffsetAndTime[] = []
-  for (const [producerId, { epoch, nextSequence, seenAtMs, batches, maxTimestampMs }] of entries) {
+  const coordinated: Record<(typeof COORDINATED_COLUMNS)[number], number>[] = []
+  for (const [producerId, entry] of entries) {
+    const { epoch, nextSequence, seenAtMs, batches, maxTimestampMs } = entry
+    const { coordinatorEpoch = -1, markerOffset } = entry
+    if (markerOffset !== undefined)
+      coordinated.push({ producerId, nextSequence, coordinatorEpoch, markerOffset })
     producers.push([
-      [producerId, epoch, nextSequence, Math.floor(nowMs - seenAtMs)],
+      [producerId, epoch, Math.max(0, nextSequence), Math.floor(nowMs - seenAtMs)],
       ...batches.map(encodeBatchRow),
     ])
     maxTimestamps.push(maxTimestampMs)
@@ -36,6 +45,8 @@ export function encodeProducers(
     ...(producers.length > 0 && { maxTimestamps }),
     ...(appendTimes.length > 0 && { appendTimes }),
     ...(evicted.length > 0 && { evicted: evicted.map((range) => encodeEvictedIdRange(range, nowMs)) }),
+    ...(coordinated.length > 0 && { coordinated: encodeRows(coordinated, COORDINATED_COLUMNS) }),
+    ...(transactions !== undefined && { transactions: encodeTransactions(transactions) }),
   }
 }
 
@@ -44,7 +55,10 @@ export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): Produ
   const id = decodeSnapshotId(data)
   if (id === null || !isObject(data)) return null
   const { producers, maxTimestamps = [], appendTimes = [], evicted = [] } = data
-  if (!Array.isArray(producers)) return null
+  const { coordinated: coordinatedRows = [], transactions: storedTransactions } = data
+  const coordinated = decodeRows(coordinatedRows, COORDINATED_COLUMNS)
+  const transactions = storedTransactions === undefined ? undefined : decodeTransactions(storedTransactions)
+  if (!Array.isArray(producers) || coordinated === null || transactions === null) return null
   if (
     !Array.isArray(maxTimestamps) ||
     !maxTimestamps.every(isNonNegativeInteger) ||
@@ -53,6 +67,7 @@ export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): Produ
   )
     return null
   const appendTimeByOffset = new Map(appendTimes)
+  const coordinatedById = new Map(coordinated.map(({ producerId, ...fields }) => [producerId, fields]))
   const wholeNowMs = Math.floor(nowMs)
   const entries = new ProducerTable()
   for (const [i, rows] of (producers as unknown[]).entries()) {
@@ -65,9 +80,15 @@ export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): Produ
       batches: rows.slice(1).map((row) => decodeBatchRow(row, appendTimeByOffset)),
       seenAtMs: wholeNowMs - idleMs,
       maxTimestampMs: maxTimestamps[i] ?? wallMs,
+      ...coordinatedById.get(producerId),
     })
   }
-  return { ...id, entries, evicted: evicted.map((row) => decodeEvictedIdRange(row, wholeNowMs)) }
+  return {
+    ...id,
+    entries,
+    transactions,
+    evicted: evicted.map((row) => decodeEvictedIdRange(row, wholeNowMs)),
+  }
 }
 
 type NumberQuad = readonly [number, number, number, number]

@@ -6,6 +6,7 @@ import type { Offset } from '../../model/ids.ts'
 import { decodeEpochs, encodeEpochs, LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import { LogProducers } from '../append/log-producers.ts'
 import { PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
+import { TRANSACTIONS_FLAG_FILE, TransactionsFlag } from '../append/transactions-flag.ts'
 import { AtomicFile } from '../files/atomic-file.ts'
 import { joinPath } from '../files/file-system.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
@@ -71,6 +72,7 @@ class LogLoader {
     const log = await this.#recover(localLog, compactionState, names)
     try {
       await replayState(log.producers.snapshotManager, log, localLog)
+      await log.transactions.onLoaded(names)
       return log
     } catch (error) {
       await log.close({ flush: false })
@@ -118,13 +120,15 @@ class LogLoader {
       if (recovered.isCorruptToEndOfFile) await localLog.rollCorruptActiveSegment()
       const { recoveryTruncation } = recovered
       const { hasProducers = true } = this.#options
-      const producers = new LogProducers(this.#environment.producerBudget, {
+      const snapshotOptions = {
         segments: localLog,
         epochs: epochs.view,
         clock: this.#environment.clock,
         file: hasProducers ? this.#atomicFile(PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION) : null,
         hasSnapshotFile: names.includes(PRODUCER_STATE_FILE),
-      })
+      }
+      const flag = new TransactionsFlag(localLog.context, names.includes(TRANSACTIONS_FLAG_FILE))
+      const producers = new LogProducers(this.#environment.producerBudget, snapshotOptions, flag)
       const loaded = {
         localLog,
         epochs,

@@ -3,7 +3,7 @@
 //
 //   - segments: LocalLog
 //   - appends: LogWriter, JournalAppender, Flusher, TailCache
-//   - derived state: LogDerivedStateManager, LogProducers
+//   - derived state: LogDerivedStateManager, LogProducers, LogTransactions
 //   - reads: LogReader
 //   - deletions: LogStartTrimmer at the start of the log, LogTruncation at its end
 //   - maintenance: LogCompaction, SegmentRetentionStats, LogCorruptionTracker, LogRepair
@@ -20,6 +20,7 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
+import type { TransactionVersion } from '../../model/transactions/transaction.ts'
 import { logAppendTimeOf } from '../../record/batch-format.ts'
 import type { Append, AppendMode, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
 import { assignOffsetsAndEpoch, checkContiguous } from '../append/batch-checks.ts'
@@ -42,6 +43,7 @@ import { LogCompaction } from '../upkeep/log-compaction.ts'
 import { LogCorruptionTracker, type PersistedCorruptionState } from '../upkeep/log-corruption-tracker.ts'
 import { LogRepair } from '../upkeep/log-repair.ts'
 import { type LogStartCheckpoint, LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
+import { LogTransactions } from '../upkeep/log-transactions.ts'
 import { SegmentRetentionStats } from '../upkeep/segment-retention-stats.ts'
 import { LogReader, logClosedError } from './log-reader.ts'
 import { LogTruncation } from './log-truncation.ts'
@@ -69,6 +71,8 @@ export interface PartitionLogOptions extends TopicPartition {
 interface LeaderAppendOptions {
   /** As for `ProducerState.check`. */
   readonly isPipelined?: boolean
+  /** Selects the rules for a marker's epoch and for the first sequence of a transaction. Default 1. */
+  readonly transactionVersion?: TransactionVersion | undefined
   readonly mode?: AppendMode
 }
 
@@ -90,6 +94,7 @@ export class PartitionLog {
   readonly partition: PartitionIndex
   readonly recoveryTruncation: RecoveryTruncation | null
   readonly producers: LogProducers
+  readonly transactions: LogTransactions
   readonly compaction: LogCompaction
   readonly retentionStats: SegmentRetentionStats
   /** Tracks the corrupt ranges of this log, and whether its last records may be lost. */
@@ -118,15 +123,8 @@ export class PartitionLog {
     const derived = producers.snapshotManager
     const tailCache = new TailCache(tailCacheBudget)
     const flusher = new Flusher({ localLog, journal, failure, clock, observer })
-    const writer = createWriter(environment, options, {
-      localLog,
-      epochs,
-      derived,
-      tailCache,
-      flusher,
-      failure,
-      producers,
-    })
+    const writerComponents = { localLog, epochs, derived, tailCache, flusher, failure, producers }
+    const writer = createWriter(environment, options, writerComponents)
     const checkpoint = options.logStart
     const trimmer = new LogStartTrimmer({ localLog, epochs, derived, writer, checkpoint, startOffset })
     const corruptionTracker = new LogCorruptionTracker({
@@ -136,7 +134,10 @@ export class PartitionLog {
       observer,
       corruptionAtStartup,
     })
+    this.transactions = new LogTransactions(this, { localLog, writer, observer, clock })
+    producers.transactionUpkeep = this.transactions
     const components = {
+      transactions: this.transactions,
       topicId,
       partition,
       localLog,
@@ -247,9 +248,9 @@ export class PartitionLog {
   appendAsLeader(
     batches: Uint8Array,
     leaderEpoch: LeaderEpoch,
-    { isPipelined = false, mode = 'ack-on-write' }: LeaderAppendOptions = {},
+    { isPipelined = false, mode = 'ack-on-write', transactionVersion }: LeaderAppendOptions = {},
   ): LeaderAppendResult {
-    const original = this.producers.state.check(batches, isPipelined)
+    const original = this.producers.state.check(batches, isPipelined, transactionVersion)
     if (original !== null) return this.#duplicateResult(original)
     this.#checkAppend(batches)
     const { endOffsetWithQueued, latestEpochWithQueued } = this.#writer
@@ -343,7 +344,7 @@ export class PartitionLog {
    */
   truncateTo(offset: Offset): Promise<void> {
     assert(offset >= this.logStartOffset, `a truncation to ${offset}, below the log start`)
-    return this.#truncation.truncateTo(offset)
+    return this.#thenMaintainTransactions(this.#truncation.truncateTo(offset))
   }
 
   /**
@@ -351,7 +352,7 @@ export class PartitionLog {
    * @param options `keepsStart`: keep the current log start offset, which lies inside the batch to be fetched at `offset`.
    */
   truncateFullyAndStartAt(offset: Offset, { keepsStart = false } = {}): Promise<void> {
-    return this.#truncation.truncateFully(offset, { keepsStart })
+    return this.#thenMaintainTransactions(this.#truncation.truncateFully(offset, { keepsStart }))
   }
 
   /**
@@ -359,12 +360,14 @@ export class PartitionLog {
    * @param offset the caller must keep it at or below the high watermark.
    */
   deleteRecordsBefore(offset: Offset): Promise<void> {
-    return this.#runBetweenWrites(() => this.#advanceLogStart(offset))
+    return this.#thenMaintainTransactions(this.#runBetweenWrites(() => this.#advanceLogStart(offset)))
   }
 
   /** Like `deleteRecordsBefore`, but deletes whole segments only, so the log may start below `offset`. */
   deleteSegmentsBefore(offset: Offset): Promise<void> {
-    return this.#runBetweenWrites(() => this.#advanceLogStart(this.#localLog.floor(offset)?.baseOffset ?? 0))
+    return this.#thenMaintainTransactions(
+      this.#runBetweenWrites(() => this.#advanceLogStart(this.#localLog.floor(offset)?.baseOffset ?? 0)),
+    )
   }
 
   rollIfOld(): Promise<void> {
@@ -414,6 +417,7 @@ export class PartitionLog {
         // The next log with this name must not get the entries. A fence can fail only by failing the directory.
         await this.#writer.journalAppender.fence().catch(() => {})
         this.#removeFailureListener()
+        await this.transactions.close()
         await this.producers.close({ save: options.flush })
         await this.health.close()
         await this.#localLog.close()
@@ -447,7 +451,7 @@ export class PartitionLog {
     assert(batches.length > 0, 'an append has at least one batch')
     assert(!this.#truncation.isRunning, 'an append during a truncation')
     if (this.#isClosed) throw logClosedError(this)
-    this.#writer.reserveAppendSpace(batches.length)
+    this.#writer.reserveAppendSpace(batches)
   }
 
   #append(append: Append, mode: AppendMode): Promise<void> {
@@ -464,10 +468,16 @@ export class PartitionLog {
     } finally {
       const { startOffset } = this.#logStartTrimmer
       if (startOffset > before) {
+        this.transactions.onLogStartAdvanced(startOffset)
         this.health.onLogStartAdvanced(startOffset)
         this.#observer.onLogStartAdvanced?.(startOffset)
       }
     }
+  }
+
+  /** Removing batches can require a rebuild of the transactions, or remove the corrupt range that one waits for. */
+  #thenMaintainTransactions(removal: Promise<void>): Promise<void> {
+    return this.transactions.isUsed ? removal.then(() => this.transactions.maintain()) : removal
   }
 
   /** Changes the segments while no write is in flight. Does nothing once the log is closed. */
@@ -503,6 +513,7 @@ function createWriter(
     settings: options.settings,
     diskSpace: options.diskSpace ?? NO_SPACE_LIMIT,
     observer: options.observer ?? {},
+    transactionsFlag: producers.transactionsFlag,
     onQueuedAppendsRejected: () => producers.state.discardQueuedAppends(),
   })
 }

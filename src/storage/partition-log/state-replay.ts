@@ -12,7 +12,7 @@ const REPLAY_READ_BYTES = 1024 * 1024
 
 /**
  * How far back a log without a snapshot is replayed. Current releases write a snapshot before a log is this long. A log from
- * release 0.1.0 can hold terabytes, but no idempotent batches.
+ * release 0.1.0 can hold terabytes, but no idempotent batches. A log with transactions is replayed whole.
  */
 const REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
 
@@ -23,11 +23,16 @@ export async function replayState(
   segments: LogSegments,
 ): Promise<void> {
   const { logStartOffset, logEndOffset: endOffset } = log
-  let offset =
-    (await derived.load(logStartOffset)) ?? Math.max(logStartOffset, await findReplayStart(segments))
+  const { state, transactionsFlag } = log.producers
+  const replayStart = (await derived.load(logStartOffset)) ?? (transactionsFlag.isSet ? logStartOffset : null)
+  let offset = replayStart ?? Math.max(logStartOffset, await findReplayStart(segments))
+  let firstSkippedOffset = replayStart === null && offset > logStartOffset ? logStartOffset : null
   while (offset < endOffset) {
     const parts = await readValidBatches(log, offset)
     if (parts.length === 0) {
+      firstSkippedOffset ??= offset
+      if (transactionsFlag.isSet || state.transactions !== null)
+        state.useTransactions().invalidateFrom(offset)
       const corrupt = log.health.corruptRanges.find(
         (range) => range.offset <= offset && offset < range.endOffset,
       )
@@ -37,8 +42,12 @@ export async function replayState(
       forEachBatch(bytes, (position) => {
         offset = nextOffsetOf(bytes, position)
       })
+      // The flag file was lost, so the skipped batches may be transactional after all.
+      if (firstSkippedOffset !== null && transactionsFlag.mustSetBefore(bytes))
+        state.useTransactions().invalidateFrom(firstSkippedOffset)
       derived.apply(bytes, offset)
     }
+    await log.transactions.writeDueIndexFiles()
   }
 }
 

@@ -15,6 +15,7 @@ import type { LogSegment } from '../segment/log-segment.ts'
 import type { CompactionState } from './compaction-state.ts'
 import type { CorruptRange } from './corrupt-ranges.ts'
 import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
+import type { LogTransactions } from './log-transactions.ts'
 
 const COPY_CHUNK_BYTES = 1024 * 1024
 /** A larger corrupt range is repaired by copying the segment. A single batch is always below this limit. */
@@ -22,6 +23,7 @@ const IN_PLACE_REPAIR_MAX_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 
 interface LogRepairOptions extends Pick<LogComponents, 'localLog' | 'derived'> {
   readonly compactionState: CompactionState
+  readonly transactions: LogTransactions
   readonly writer: LogWriter
   readonly corruptionTracker: LogCorruptionTracker
 }
@@ -81,6 +83,7 @@ export class LogRepair {
     if (!corruptionTracker.isCorrupt(range)) return true
     if (!isRepaired) await this.#repairByCopy(segment, plan)
     await corruptionTracker.verifySegment(segment)
+    await this.#options.transactions.maintain()
     return !corruptionTracker.isCorrupt(range)
   }
 
@@ -198,13 +201,15 @@ export class LogRepair {
 
   /** @throws VltavaError CORRUPT_MESSAGE if the fetched batches are invalid. */
   async #fetchReplacement({ range, source }: RepairPlan, offset: Offset): Promise<ReplacementBatches> {
-    const { compactionState, derived, writer, corruptionTracker } = this.#options
+    const { compactionState, derived, writer, corruptionTracker, transactions } = this.#options
     // Replicas serve nothing below the log start offset, so fetch from there; they return the whole batch that contains it.
     const fetched = await source(
       Math.max(offset, Math.min(corruptionTracker.firstReadableOffset, range.endOffset - 1)),
     )
     const batches = this.#validateReplacement(range, { bytes: fetched.bytes, offset })
     if (corruptionTracker.isCorrupt(range)) await derived.applyRepairedBatches(batches.batchBuffers)
+    if (corruptionTracker.isCorrupt(range) && offset < compactionState.compactedBelow)
+      await transactions.beforeRepairOfCompacted(batches.batchBuffers)
     // Persist `compactedBelow` before writing batches from which compaction has removed records.
     const compactedBelow = Math.min(fetched.compactedBelow, batches.endOffset)
     if (compactedBelow > compactionState.compactedBelow) {

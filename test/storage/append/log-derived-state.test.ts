@@ -20,6 +20,7 @@ describe('the snapshots of derived state', () => {
       const state: LogDerivedState = {
         isEmpty: false,
         apply() {},
+        applyRepaired() {},
         truncateTo() {},
         dependsOn: () => false,
         snapshot: (id) => () => {

@@ -1,0 +1,108 @@
+// The formats of a log's transactions on disk: the `transactions` field of the `producer-state` file, and the `.txnindex` files.
+// Each list is stored as rows of integers, in the order of the columns below.
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import type { AbortedTransaction } from '../../log/aborted-index.ts'
+import type { TransactionSnapshot } from '../../log/transaction-state.ts'
+import type { Offset } from '../../model/ids.ts'
+import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
+import { joinPath } from '../files/file-system.ts'
+import { formatBaseOffset } from '../segment/segment-files.ts'
+
+const RANGE_COLUMNS = ['producerId', 'producerEpoch', 'firstOffset', 'lastOffset', 'startedAtMs'] as const
+const ABORT_COLUMNS = ['producerId', 'firstOffset', 'lastOffset'] as const
+const FILE_COLUMNS = ['firstOffset', 'baseOffset', 'endOffset', 'checksum'] as const
+const REBUILD_COLUMNS = ['fromOffset', 'validBelow'] as const
+
+export function encodeTransactions(snapshot: TransactionSnapshot): unknown {
+  const { open, ended, aborted, pendingRebuild, unconfirmedBelow, lastMarkerOffset } = snapshot
+  return {
+    open: encodeRows(open, RANGE_COLUMNS),
+    ended: encodeRows(ended, RANGE_COLUMNS),
+    aborted: encodeAborts(aborted.recent),
+    indexFiles: encodeRows(aborted.files, FILE_COLUMNS),
+    rebuild: encodeRows(pendingRebuild === null ? [] : [pendingRebuild], REBUILD_COLUMNS),
+    unconfirmedBelow,
+    lastMarkerOffset,
+  }
+}
+
+/** Like the other decoders here, returns null if the data is malformed. */
+export function decodeTransactions(data: unknown): TransactionSnapshot | null {
+  if (!isObject(data)) return null
+  const {
+    open: openRows,
+    ended: endedRows,
+    aborted,
+    indexFiles,
+    rebuild,
+    unconfirmedBelow,
+    lastMarkerOffset,
+  } = data
+  if (!isStoredInteger(unconfirmedBelow) || !isStoredInteger(lastMarkerOffset)) return null
+  const open = decodeRows(openRows, RANGE_COLUMNS)
+  const ended = decodeRows(endedRows, RANGE_COLUMNS)
+  const recent = decodeAborts(aborted)
+  const files = decodeRows(indexFiles, FILE_COLUMNS)
+  const rebuilds = decodeRows(rebuild, REBUILD_COLUMNS)
+  if (!(open && ended && recent && files && rebuilds)) return null
+  return {
+    open,
+    ended,
+    aborted: { recent, files },
+    pendingRebuild: rebuilds[0] ?? null,
+    unconfirmedBelow,
+    lastMarkerOffset,
+  }
+}
+
+export function encodeAborts(entries: readonly AbortedTransaction[]): unknown {
+  return encodeRows(entries, ABORT_COLUMNS)
+}
+
+export function decodeAborts(data: unknown): AbortedTransaction[] | null {
+  return decodeRows(data, ABORT_COLUMNS)
+}
+
+export function checksumOfAborts(entries: readonly AbortedTransaction[], cpu: ChecksumsAndCodecs): number {
+  return cpu.crc32c(cpu.encodeUtf8(JSON.stringify(encodeAborts(entries))))
+}
+
+export function abortedIndexFile(
+  { fileSystem, cpu, directory }: FileDependencies & { readonly directory: string },
+  baseOffset: Offset,
+): AtomicFile {
+  const path = joinPath(directory, `${formatBaseOffset(baseOffset)}.txnindex`)
+  return new AtomicFile({ fileSystem, cpu, path, format: 'aborted-transactions', version: 1 })
+}
+
+/** Also for the temporary file of an interrupted write. */
+export function baseOffsetOfAbortedIndexFile(name: string): Offset | null {
+  return /^\d{20}\.txnindex(\.tmp)?$/.test(name) ? Number.parseInt(name, 10) : null
+}
+
+export function encodeRows<K extends string>(
+  rows: readonly Record<NoInfer<K>, number>[],
+  columns: readonly K[],
+): unknown {
+  return rows.map((row) => columns.map((column) => row[column]))
+}
+
+export function decodeRows<K extends string>(
+  data: unknown,
+  columns: readonly K[],
+): Record<K, number>[] | null {
+  if (!Array.isArray(data)) return null
+  const rows: Record<K, number>[] = []
+  for (const values of data as unknown[]) {
+    if (!Array.isArray(values) || values.length !== columns.length) return null
+    if (!values.every(isStoredInteger)) return null
+    const row = {} as Record<K, number>
+    for (const [i, column] of columns.entries()) row[column] = values[i]!
+    rows.push(row)
+  }
+  return rows
+}
+
+function isStoredInteger(value: unknown): value is number {
+  return value === -1 || isNonNegativeInteger(value)
+}
