@@ -2,6 +2,7 @@
 // written in place: a crash midway leaves the range corrupt, as it was before. Otherwise the segment is sealed and copied with
 // the valid batches to a new file, which is renamed over the old one.
 import { AssertionError } from '../../base/assert.ts'
+import { type CompactionLevel, repairConflict } from '../../log/compaction-mixing.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
@@ -28,7 +29,8 @@ interface LogRepairOptions extends Pick<LogComponents, 'localLog' | 'derived'> {
   readonly corruptionTracker: LogCorruptionTracker
 }
 
-export interface RepairBatches {
+/** The offsets of `CompactionLevel` default to 0. */
+export interface RepairBatches extends Partial<CompactionLevel> {
   /** Batches from the other replica; those beyond the corrupt range are ignored. */
   readonly bytes: Uint8Array
   /** Compaction may have removed records below this offset on that replica. */
@@ -207,16 +209,19 @@ export class LogRepair {
       Math.max(offset, Math.min(corruptionTracker.firstReadableOffset, range.endOffset - 1)),
     )
     const batches = this.#validateReplacement(range, { bytes: fetched.bytes, offset })
+    const level = { cleanedBelow: 0, removedBelow: 0, ...fetched }
+    const replaced = {
+      offset: Math.max(offset, corruptionTracker.firstReadableOffset),
+      endOffset: batches.endOffset,
+    }
+    const conflict = repairConflict(replaced, { local: compactionState.level, source: level })
+    if (conflict !== null) throw noReplacementError(offset, conflict)
     if (corruptionTracker.isCorrupt(range)) await derived.applyRepairedBatches(batches.batchBuffers)
     if (corruptionTracker.isCorrupt(range) && offset < compactionState.compactedBelow)
       await transactions.beforeRepairOfCompacted(batches.batchBuffers)
-    // Persist `compactedBelow` before writing batches from which compaction has removed records.
-    const compactedBelow = Math.min(fetched.compactedBelow, batches.endOffset)
-    if (compactedBelow > compactionState.compactedBelow) {
-      await writer.runBetweenWrites(async () => {
-        if (corruptionTracker.isCorrupt(range)) await compactionState.raiseCompactedBelow(compactedBelow)
-      })
-    }
+    await writer.runBetweenWrites(async () => {
+      if (corruptionTracker.isCorrupt(range)) await compactionState.recordRepair(replaced, level)
+    })
     return batches
   }
 
