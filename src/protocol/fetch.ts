@@ -17,6 +17,7 @@ import {
   list,
   nullable,
   oneOf,
+  optional,
   struct,
   union,
   withFallback,
@@ -25,6 +26,7 @@ import {
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 import { sessionRequestFields, sessionResponseFields } from './fetch-session.ts'
+import { isolationSchema, openTransactionSchema } from './transactions/isolation.ts'
 
 export const fetch = defineApi({
   key: 1,
@@ -50,6 +52,8 @@ export const fetch = defineApi({
         lastFetchedEpoch: withFallback(leaderEpochOrNoneSchema, -1),
         /** Whether a follower or observer may serve the fetch, up to its own high watermark. */
         fromReplica: withOmittedFallback(boolean(), false),
+        /** With read_committed, the default, empty batches replace aborted ones. They always replace transaction markers. */
+        isolation: isolationSchema,
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
@@ -60,6 +64,7 @@ export const fetch = defineApi({
     partitions: list(
       struct({
         error: errorOrNoneSchema,
+        /** Where reading ends for now: the high watermark, or with read_committed the last stable offset. */
         highWatermark: offsetSchema,
         logStartOffset: offsetSchema,
         /** Bytes of the batches of this partition in the payload. The first batch may begin below fetchOffset. */
@@ -69,6 +74,10 @@ export const fetch = defineApi({
          * its end offset. No records are returned then.
          */
         diverging: nullable(struct({ epoch: leaderEpochOrNoneSchema, endOffset: offsetSchema })),
+        /** With read_committed: the high watermark, if it is above the last stable offset. */
+        unstableEndOffset: optional(offsetSchema),
+        /** With read_committed: the transaction that holds the last stable offset back. */
+        openTransaction: optional(openTransactionSchema),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
@@ -123,7 +132,7 @@ export const read = defineApi({
       place: logPositionSchema,
       /** Relative to the end of the log. */
       last: struct({
-        /** Number of offsets before the high watermark. */
+        /** Number of offsets before the end, not counting markers and, with read_committed, aborted records. */
         count: offsetSchema,
       }),
       /** At the first record with this timestamp or a later one. */
@@ -136,6 +145,8 @@ export const read = defineApi({
     limit: integer(0, READ_RECORDS_MAX),
     /** Maximum bytes of batches. A larger first batch is still returned, on its own. */
     maxBytes: integer(1, BATCH_ABSOLUTE_MAX_BYTES),
+    /** With read_committed, the default, the last stable offset takes the place of the high watermark, also for `after`. */
+    isolation: isolationSchema,
   }),
   response: struct({
     /**

@@ -6,14 +6,18 @@ import {
   topicIdSchema,
 } from '../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
-import { integer, list, nullable, struct, union } from '../schema/schema.ts'
+import { integer, list, nullable, optional, struct, union } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
+import { isolationSchema } from './transactions/isolation.ts'
 
 /** The log start offset, the high watermark, or the first record at or after a time. */
 export const offsetSpecSchema = union({
   earliest: struct({}),
-  latest: struct({}),
+  latest: struct({
+    /** Go back this many offsets, not counting markers and, with read_committed, aborted records. */
+    minus: optional(offsetSchema),
+  }),
   timestamp: struct({ timestampMs: integer(0, Number.MAX_SAFE_INTEGER) }),
 })
 
@@ -35,6 +39,8 @@ export const listOffsets = defineApi({
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
+    /** With read_committed, the default, the last stable offset takes the place of the high watermark, also in the response. */
+    isolation: isolationSchema,
   }),
   response: struct({
     /** In the order of the request. */
@@ -47,6 +53,8 @@ export const listOffsets = defineApi({
         logStartOffset: offsetSchema,
         highWatermark: offsetSchema,
         logEndOffset: offsetSchema,
+        /** Every transaction with a record below it has ended. Sent only if it is below `highWatermark`. */
+        lastStableOffset: optional(offsetSchema),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

@@ -171,6 +171,21 @@ export function withOmittedFallback<T>(
   return { ...inner, fallback: { value, isOmitted: true } }
 }
 
+interface OptionalSchema<T> extends Schema<T | undefined> {
+  readonly isOptional: true
+}
+
+/** A field that writers may leave out, and that readers then see as undefined. Before a field that is sent, it is written as nil. */
+export function optional<T>(inner: Schema<T>): OptionalSchema<T> {
+  return {
+    encode: (value) => (value === undefined ? null : inner.encode(value)),
+    decode: (wire, path) => (wire === null ? undefined : inner.decode(wire, path)),
+    describe: () => nullable(inner).describe(),
+    fallback: { value: undefined, isOmitted: true },
+    isOptional: true,
+  }
+}
+
 /** An enum, encoded as the index of the name. Only append to `names`. */
 export function oneOf<const N extends readonly string[]>(names: N): Schema<N[number]> {
   return {
@@ -196,7 +211,11 @@ export function wire(): Schema<Wire> {
   }
 }
 
-type StructValue<F> = { readonly [K in keyof F]: F[K] extends Schema<infer T> ? T : never }
+type FieldValues<F> = { readonly [K in keyof F]: F[K] extends Schema<infer T> ? T : never }
+type OptionalNames<F> = { [K in keyof F]: F[K] extends { readonly isOptional: true } ? K : never }[keyof F]
+type StructValue<F> = [OptionalNames<F>] extends [never]
+  ? FieldValues<F>
+  : FieldValues<Omit<F, OptionalNames<F>>> & Partial<FieldValues<Pick<F, OptionalNames<F>>>>
 
 // biome-ignore lint/suspicious/noExplicitAny: only any is assignable both from and to every Schema<T> here.
 type AnySchema = Schema<any>

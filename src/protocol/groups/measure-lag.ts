@@ -1,7 +1,16 @@
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import { boolean, integer, list, nullable, struct, withOmittedFallback } from '../../schema/schema.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  optional,
+  struct,
+  withOmittedFallback,
+} from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
+import { openTransactionSchema } from '../transactions/isolation.ts'
 
 export const measureLag = defineApi({
   key: 91,
@@ -24,7 +33,7 @@ export const measureLag = defineApi({
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
-    /** Whether to skip the time lag. The leader then reads no records, and `lagMs` may be null. */
+    /** Whether to skip the time lag. `lagMs` may then be null. */
     skipsAges: withOmittedFallback(boolean(), false),
   }),
   response: struct({
@@ -34,13 +43,15 @@ export const measureLag = defineApi({
         struct({
           logStartOffset: offsetSchema,
           highWatermark: offsetSchema,
-          /** The number of offsets up to the high watermark. */
+          /** The number of offsets up to the high watermark, less the markers and aborted records near the end of the log. */
           lag: offsetSchema,
           /**
            * The first unprocessed record's age; 0 without lag. null if the read timed out or the timestamp is missing or in the
            * future.
            */
           lagMs: nullable(integer(0, Number.MAX_SAFE_INTEGER)),
+          /** Set if a read_committed consumer at the offset gets no record until this transaction ends. */
+          openTransaction: optional(openTransactionSchema),
         }),
       ),
       PARTITIONS_PER_REQUEST_MAX,
