@@ -4,6 +4,7 @@ import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { withFreezeAwareDeadline } from '../../base/async/process-freeze-detector.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { Connection, ReceivedMessage, RequestOptions } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
 import type { Api } from '../../protocol/api.ts'
@@ -41,6 +42,8 @@ export interface ClusterRequestsOptions extends Pick<ClientEnvironment, 'clock' 
 
 /** The offsets of one partition, as its leader reports them. */
 export interface PartitionOffsets extends LogBounds {
+  /** Where read_committed consumers stop: the first offset of the oldest open transaction, or else the high watermark. */
+  readonly lastStableOffset: Offset
   /** The current leader epoch. */
   readonly leaderEpoch: LeaderEpoch
   /** The offset after the leader's last record, committed or not. */
@@ -179,7 +182,11 @@ export class ClusterRequests {
   }
 
   /** Queries the partition leaders once. Rejects only with ABORTED: each partition gets offsets or an error. */
-  async offsets(snapshot: TopicSnapshot, queries: OffsetQueries): Promise<OffsetResults> {
+  async offsets(
+    snapshot: TopicSnapshot,
+    queries: OffsetQueries,
+    isolation?: IsolationLevel,
+  ): Promise<OffsetResults> {
     const { view, topic } = snapshot
     const results = new Map<PartitionIndex, PartitionOffsets | VltavaError>()
     const byLeader = new Map<BrokerView, PartitionIndex[]>()
@@ -197,7 +204,12 @@ export class ClusterRequests {
     }
     await Promise.all(
       [...byLeader].map(async ([leader, partitions]) => {
-        const responses = await this.#queryOffsetsFromBroker(leader, { snapshot, queries, partitions })
+        const responses = await this.#queryOffsetsFromBroker(leader, {
+          snapshot,
+          queries,
+          partitions,
+          isolation,
+        })
         for (const [i, partition] of partitions.entries()) {
           const response = responses[i]!
           const epoch = response instanceof VltavaError ? undefined : response.leaderEpoch
@@ -214,13 +226,15 @@ export class ClusterRequests {
     topic: string,
     args: {
       readonly queriesFor: (topic: TopicView) => OffsetQueries
+      /** Default read_committed, with which `highWatermark` is the last stable offset. */
+      readonly isolation?: IsolationLevel
       readonly deadlineMs: number
     },
   ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
     return await withFreezeAwareDeadline(this.#options.clock, args.deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         const snapshot = await this.topic(topic, endMs())
-        const results = await this.offsets(snapshot, args.queriesFor(snapshot.topic))
+        const results = await this.offsets(snapshot, args.queriesFor(snapshot.topic), args.isolation)
         const errors = [...results.values()].filter((result) => result instanceof VltavaError)
         if (errors.length === 0) return results as ReadonlyMap<PartitionIndex, PartitionOffsets>
         const nonRetriable = errors.find((error) => retryAction(error) === 'fail')
@@ -319,11 +333,12 @@ export class ClusterRequests {
     args: {
       readonly snapshot: TopicSnapshot
       readonly queries: OffsetQueries
+      readonly isolation: IsolationLevel | undefined
       readonly partitions: readonly PartitionIndex[]
     },
   ): Promise<readonly (PartitionOffsets | VltavaError)[]> {
     const { settings } = this.#options
-    const { snapshot, queries, partitions } = args
+    const { snapshot, queries, partitions, isolation } = args
     const { topicId, partitions: views } = snapshot.topic
     const body = {
       partitions: partitions.map((partition) => ({
@@ -332,6 +347,7 @@ export class ClusterRequests {
         currentLeaderEpoch: views[partition]!.leaderEpoch,
         spec: queries.get(partition)!,
       })),
+      isolation,
     }
     try {
       const connection = await this.dial(leader)
@@ -342,7 +358,9 @@ export class ClusterRequests {
         throw new VltavaError('PROTOCOL_VIOLATION', detail)
       }
       return response.partitions.map((result) =>
-        result.error === null ? result : fromWireError(result.error),
+        result.error === null
+          ? { ...result, lastStableOffset: result.lastStableOffset ?? result.highWatermark }
+          : fromWireError(result.error),
       )
     } catch (thrown) {
       const error = toVltavaError(thrown)

@@ -10,9 +10,9 @@ import { isNonNegativeInteger, showValue } from '../common/options.ts'
 /**
  * Where to start consuming a partition:
  * - `'beginning'`: the log start offset.
- * - `'end'`: the current high watermark.
+ * - `'end'`: the current high watermark, or with read_committed the last stable offset.
  * - A number: that offset.
- * - `{ last }`: that many records before the high watermark, or as many as there are.
+ * - `{ last }`: that many records before the end, or as many as there are.
  * - A `Date`, or `{ timestampMs }` in milliseconds since 1970: the first record at or after this time, or the end if there is
  *   none.
  * - `{ offset, leaderEpoch }`: that offset, with the leader epoch of the record before or at it, as found in records, receipts
@@ -156,7 +156,8 @@ export function noSuchPartitionError(
 export function toOffsetSpec(position: StartPosition): OffsetSpec | null {
   if (typeof position === 'number') return null
   if (position === 'beginning') return { type: 'earliest' }
-  if (position === 'end' || 'last' in position) return { type: 'latest' }
+  if (position === 'end') return { type: 'latest' }
+  if ('last' in position) return { type: 'latest', minus: position.last }
   if (isDate(position)) return { type: 'timestamp', timestampMs: position.getTime() }
   if ('timestampMs' in position) return { type: 'timestamp', timestampMs: position.timestampMs }
   if ('offset' in position) return null
@@ -168,8 +169,10 @@ export function resolveStartOffset(position: StartPosition, bounds: LogBounds): 
   if (typeof position === 'object' && 'offset' in position) return position.offset
   if (position === 'beginning') return bounds.offset ?? bounds.logStartOffset
   if (position === 'end') return bounds.offset ?? bounds.highWatermark
-  if ('last' in position) return Math.max(bounds.logStartOffset, bounds.highWatermark - position.last)
-  return bounds.offset ?? bounds.highWatermark
+  const offset = bounds.offset ?? bounds.highWatermark
+  if (!('last' in position)) return offset
+  // A broker from before transactions ignores `minus` and returns the high watermark.
+  return Math.max(bounds.logStartOffset, Math.min(offset, bounds.highWatermark - position.last))
 }
 
 export function parseSeekTarget(to: unknown): EpochPosition {

@@ -10,6 +10,7 @@ import {
   isNonNegativeInteger,
   type Option,
 } from '../common/options.ts'
+import { ISOLATION_OPTION } from '../reads/isolation-option.ts'
 
 /**
  * Passed to `onProblem`. Either a partition has been unreadable for longer than `problemAfterMs` (the consumer keeps retrying),
@@ -53,6 +54,12 @@ export const BASIC_CONSUMER_OPTIONS = {
     allowed: START_POSITION_HINT,
     check: isStartPositions,
   }),
+  /**
+   * Which records of transactions to deliver. Kafka's `isolation.level`.
+   * - `'read_committed'` (default): only those of committed transactions. Reading waits at the first record of an open one.
+   * - `'read_uncommitted'`: also those of open and aborted transactions.
+   */
+  isolation: ISOLATION_OPTION,
   /**
    * What to do when the position is outside the log (retention deleted the records, or the log was truncated):
    * - `'none'` (default): fail the partition with OFFSET_OUT_OF_RANGE.

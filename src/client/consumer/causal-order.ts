@@ -222,13 +222,18 @@ export class CausalOrder {
   }
 }
 
-/** Whether the awaited partition is advancing toward the dependency. A backlog or slow handler must not cause a timeout. */
+/**
+ * Whether the awaited partition is advancing toward the dependency. A backlog or slow handler must not cause a timeout, nor an
+ * open transaction, which has its own.
+ */
 function isMakingProgress(
   target: PartitionState,
   { dependency, lastSeenAwaitedOffset }: CausalDependencyWait,
 ): boolean {
   if (target.isThrottled) return true
-  if (target.isPaused || dependency.offset > (target.fetch.highWatermark ?? 0)) return false
+  if (target.isPaused) return false
+  if (dependency.offset > (target.fetch.highWatermark ?? 0))
+    return dependency.offset <= target.fetch.unstableEndOffset && target.lastError === null
   return (
     target.batches.length > 0 ||
     target.blockedOn !== null ||

@@ -1,5 +1,6 @@
 // Implements the `after` option: a partition is fetched only once a replica has the records named by that consistency token.
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 import { EMPTY_READ_RANGE, isTokenError, REPLICA_WAIT_MAX_MS, readReplica } from '../reads/replica-read.ts'
@@ -13,6 +14,7 @@ const RESPONSE_TIMEOUT_MARGIN_MS = 5_000
 export interface ConsistencyTokenWaiterOptions {
   readonly context: ClientContext
   readonly tokenPositions: TokenPositions
+  readonly isolation: IsolationLevel
   /** Called if a replica did not confirm that it has the token's records; a retry or the leader may still confirm it. */
   readonly onFailed: (pending: PendingPartitionRequest, error: VltavaError) => void
   /** The consistency token can never be satisfied. `state` is null if the token does not match the topic as a whole. */
@@ -45,7 +47,7 @@ export class ConsistencyTokenWaiter {
   }
 
   awaitReplicaCatchUp(pending: PendingPartitionRequest, broker: BrokerView, topic: TopicView): void {
-    const { context, tokenPositions } = this.#options
+    const { context, tokenPositions, isolation } = this.#options
     const { partition } = pending.state
     const times = {
       maxWaitMs: REPLICA_WAIT_MAX_MS,
@@ -56,7 +58,7 @@ export class ConsistencyTokenWaiter {
       topic,
       partition,
       tokenPositions,
-      range: EMPTY_READ_RANGE,
+      range: { ...EMPTY_READ_RANGE, isolation },
       ...times,
     }).then(
       () => this.#handleResponse(pending, null),

@@ -1,6 +1,12 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
-import { baseOffsetOf, lastOffsetDeltaOf, maxTimestampOf, recordsCountOf } from '../../record/batch-format.ts'
+import {
+  baseOffsetOf,
+  lastOffsetDeltaOf,
+  maxTimestampOf,
+  nextOffsetOf,
+  recordsCountOf,
+} from '../../record/batch-format.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor, type BatchSlice } from './batch-cursor.ts'
 
@@ -33,12 +39,12 @@ export class ConsumerBatch {
     return this.#slice.partition
   }
 
-  /** The offset of the first record; `nextOffset` if compaction has removed all of them. */
+  /** The offset of the first record; `nextOffset` if the batch has none. */
   get firstOffset(): Offset {
     return this.#hasNoOffsetGaps ? this.#firstUnreadOffset : (this.records[0]?.offset ?? this.nextOffset)
   }
 
-  /** The offset after the last record, where the next batch begins. */
+  /** Where the next batch begins: after the last record, and possibly after transaction markers and aborted records. */
   get nextOffset(): Offset {
     return this.#slice.nextOffset
   }
@@ -48,7 +54,7 @@ export class ConsumerBatch {
     return this.#slice.leaderEpoch
   }
 
-  /** The high watermark when the batch was fetched; `highWatermark - nextOffset` more offsets were committed then. */
+  /** The end of the partition when the batch was fetched: its high watermark, or with read_committed its last stable offset. */
   get highWatermark(): Offset {
     return this.#slice.highWatermark
   }
@@ -60,7 +66,10 @@ export class ConsumerBatch {
 
   /** The number of records in the batch. */
   get recordsCount(): number {
-    return this.#hasNoOffsetGaps ? this.nextOffset - this.#firstUnreadOffset : this.records.length
+    const { bytes, firstOffset, nextOffset } = this.#slice
+    if (this.#hasNoOffsetGaps) return nextOffset - this.#firstUnreadOffset
+    const isWhole = firstOffset <= baseOffsetOf(bytes, 0) && nextOffset === nextOffsetOf(bytes, 0)
+    return isWhole ? recordsCountOf(bytes, 0) : this.records.length
   }
 
   /**

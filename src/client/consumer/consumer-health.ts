@@ -1,5 +1,6 @@
 import type { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
+import type { BlockingTransaction } from '../common/blocking-transaction.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
@@ -9,7 +10,7 @@ export interface PartitionHealth {
   readonly partition: PartitionIndex
   /** The offset of the next record to deliver; null until it is known. */
   readonly position: Offset | null
-  /** From the latest fetch response; null before the first one. */
+  /** From the latest fetch response; null before the first one. With read_committed it is the last stable offset. */
   readonly highWatermark: Offset | null
   /** High watermark minus position; null while either is unknown. */
   readonly lagRecords: number | null
@@ -27,6 +28,11 @@ export interface PartitionHealth {
   readonly replicaLagMs: number | null
   /** With the consumer option `causal`: the record that must be delivered before this partition's next record. */
   readonly waitsFor: { readonly partition: PartitionIndex; readonly offset: Offset } | null
+  /**
+   * The open transaction that must end before the next record is delivered, or null. Its `transactionalId` is looked up once it
+   * has been open for a second. The consumer still counts as `progressing`.
+   */
+  readonly blockedBy: BlockingTransaction | null
   /** The latest error; null once a later request has succeeded. */
   readonly lastError: VltavaError | null
 }
@@ -98,6 +104,13 @@ export function partitionHealth(state: PartitionState, nowMs: number): Partition
       partition: blockedOn.dependency.partition,
       offset: blockedOn.dependency.offset - 1,
     },
+    blockedBy: blockingTransaction(state, nowMs),
     lastError,
   }
+}
+
+function blockingTransaction({ fetch, position }: PartitionState, nowMs: number): BlockingTransaction | null {
+  if (fetch.openTransaction === null || position.offset < fetch.openTransaction.firstOffset) return null
+  const { transactionalId, producerId, firstOffset, startedAtMs } = fetch.openTransaction
+  return { transactionalId, producerId, firstOffset, ageMs: Math.round(nowMs - startedAtMs) }
 }

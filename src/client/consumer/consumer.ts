@@ -118,7 +118,8 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
 
   /**
    * Reads batch by batch, as they were produced. A batch counts against `maxBufferedBytes` until the next one is requested.
-   * Exiting the loop does not close the consumer.
+   * Exiting the loop does not close the consumer. If only transaction markers or aborted records remain before the end of a
+   * partition, the loop gets a batch without records.
    * @throws VltavaError as the record loop does.
    */
   batches(): AsyncIterableIterator<ConsumerBatch> {
@@ -165,8 +166,8 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   }
 
   /**
-   * Each partition's current high watermark. A loop that reaches these offsets has read every record that the leaders knew to be
-   * committed at the time of the call. The loop may also receive records of partitions added later.
+   * Each partition's current high watermark, or with read_committed its last stable offset. A loop that reaches these offsets has
+   * read every record that was readable at the time of the call. The loop may also receive records of partitions added later.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; after `requestTimeoutMs`, LEADER_NOT_AVAILABLE or another leader error;
    * ABORTED, CLOSED
    */
@@ -174,8 +175,9 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     if (this.#isClosed) throw closedError('consumer')
     const { metadata } = this.#context
     const calls = this.#context.calls.withAbort(this.#callAbort(options, 'endOffsets'))
-    const { topic, from, partitions: chosen, requestTimeoutMs } = this.#options
+    const { topic, from, partitions: chosen, requestTimeoutMs, isolation } = this.#options
     const offsets = await calls.allOffsets(topic, {
+      isolation,
       deadlineMs: calls.deadlineMs(requestTimeoutMs),
       queriesFor: (found) => {
         metadata.refreshIfPartitionsAdded(found)

@@ -3,6 +3,7 @@
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { Connection } from '../../net/connection.ts'
 import { LARGE_TRANSFER_BYTES, MIN_PROGRESS_BYTES } from '../../net/link/transfer-monitor.ts'
 import type { RequestOf } from '../../protocol/api.ts'
@@ -35,6 +36,7 @@ interface FetchSessionHandlerOptions {
   readonly connection: Connection
   /** The fetch session id; null to fetch without a session, so that every fetch lists all partitions. */
   readonly sessionId: number | null
+  readonly isolation?: IsolationLevel
 }
 
 export class FetchSessionHandler {
@@ -48,6 +50,7 @@ export class FetchSessionHandler {
   /** For each topic, a lower bound of the byte limits of its pending requests. */
   readonly #lowestLimitByTopic = new Map<TopicId, number>()
   readonly #sessionId: number | null
+  readonly #isolation: IsolationLevel | undefined
   /** The earliest monotonic time for the next fetch, unless it adds partitions to the fetch session. */
   nextFetchNotBeforeMs = 0
   /** Whether the last fetch of the open session waited its full `maxWaitMs` and returned nothing. */
@@ -56,10 +59,11 @@ export class FetchSessionHandler {
   expectsLargeResponse = true
   #lastLargestPartitionBytes = 0
 
-  constructor({ brokerId, connection, sessionId }: FetchSessionHandlerOptions) {
+  constructor({ brokerId, connection, sessionId, isolation }: FetchSessionHandlerOptions) {
     this.brokerId = brokerId
     this.connection = connection
     this.#sessionId = sessionId
+    this.#isolation = isolation
     this.#sessionReader = new FetchSessionReader({
       id: sessionId ?? 0,
       isSameFetchState: (a, b) => a.request === b.request && a.body.maxBytes === b.body.maxBytes,
@@ -117,6 +121,7 @@ export class FetchSessionHandler {
       maxBytes: maxPartitionBytes,
       lastFetchedEpoch: position.lastFetchedEpoch,
       fromReplica: request.fromReplica,
+      isolation: this.#isolation,
     }
     this.#forget(key)
     this.#pendingFetches.set(key, { state, request, body })

@@ -48,7 +48,7 @@ export interface FetchedBatch {
   readonly firstOffset: Offset
   readonly nextOffset: Offset
   readonly leaderEpoch: LeaderEpoch
-  /** Control batches and empty batches are not delivered; they only advance the position. */
+  /** Control batches and empty batches have no records to deliver; they only advance the position. */
   readonly isControlOrEmpty: boolean
   readonly responseBuffer: RefCountedResponseBuffer
 }

@@ -169,7 +169,8 @@ export class Fetcher {
     const found = this.#sessions.get(brokerId)
     if (found?.connection === connection) return found
     if (found !== undefined) this.#dropSession(found)
-    const session = new FetchSessionHandler({ brokerId, connection, sessionId: this.#sessionId })
+    const { isolation } = this.#options.options
+    const session = new FetchSessionHandler({ brokerId, connection, sessionId: this.#sessionId, isolation })
     this.#sessions.set(brokerId, session)
     return session
   }

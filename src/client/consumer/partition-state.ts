@@ -70,6 +70,16 @@ interface ConsecutiveFetchErrors {
   readonly reportedAtMs: number
 }
 
+/** Its times are monotonic. */
+interface TrackedTransaction {
+  transactionalId: string | null
+  readonly producerId: number
+  readonly firstOffset: Offset
+  readonly startedAtMs: number
+  /** When to look up the transactional id next. */
+  lookupAtMs: number
+}
+
 class PartitionFetchStatus {
   /** Only the response to this request is accepted; null if none is in flight. */
   inFlightRequest: PartitionRequest | null = null
@@ -77,7 +87,11 @@ class PartitionFetchStatus {
   errorStreak: ConsecutiveFetchErrors | null = null
   /** When the leader first returned OFFSET_OUT_OF_RANGE; null after a success or a seek. */
   outOfRangeSinceMs: number | null = null
+  /** With read_committed, this is the last stable offset. */
   highWatermark: Offset | null = null
+  /** The real high watermark while a transaction holds back the records below it; otherwise 0. */
+  unstableEndOffset: Offset = 0
+  openTransaction: TrackedTransaction | null = null
   readonly #onRequestEnded: () => void
 
   constructor(onRequestEnded: () => void) {

@@ -2,6 +2,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
+import { isEmptyBatch } from '../../record/empty-batch.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TokenPosition } from '../common/token.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'
@@ -99,7 +100,7 @@ export class Reader {
       try {
         const { slice, records } = this.#decodeBatch(current)
         if (slice.nextOffset > slice.firstOffset) this.#advancePosition(current, slice.nextOffset)
-        if (records?.length !== 0)
+        if (records?.length !== 0 || slice.nextOffset === slice.highWatermark)
           return new ConsumerBatch(slice, this.#options.context.environment.cpu, records)
       } catch (thrown) {
         this.#failPartition(current, thrown)
@@ -166,7 +167,7 @@ export class Reader {
         )
       // Wake the fetcher: with causal ordering it skips partitions that wait for a dependency or still have buffered batches.
       if (causal !== null && (taken === null || hasUnblocked)) this.#fetcher.wake()
-      if (taken === null || !taken.batch.isControlOrEmpty) return taken
+      if (taken === null || !taken.batch.isControlOrEmpty || isEmptyBatchAtEnd(taken)) return taken
       subscription.advance(taken, taken.batch.nextOffset)
       if (subscription.returnBatchToBuffer(taken)) this.#fetcher.wake()
     }
@@ -185,7 +186,8 @@ export class Reader {
   #decompress({ topic, dequeued: { state, batch } }: CurrentBatch): BatchSlice {
     const { bytes, firstOffset, nextOffset, leaderEpoch } = batch
     const { partition } = state
-    const highWatermark = state.fetch.highWatermark ?? nextOffset
+    // A follower that took over since the batch was fetched may have reported a lower one.
+    const highWatermark = Math.max(state.fetch.highWatermark ?? 0, nextOffset)
     const decompressed = decompressRecords(bytes, this.#options.context.environment.cpu)
     if (decompressed !== undefined) topic.subscription.retainDecompressed(decompressed.length)
     return {
@@ -232,6 +234,11 @@ export class Reader {
     }
     return null
   }
+}
+
+/** Such a batch is delivered, because a loop may be waiting for one that reaches the end of the partition. */
+function isEmptyBatchAtEnd({ state, batch }: DequeuedBatch): boolean {
+  return isEmptyBatch(batch.bytes, 0) && batch.nextOffset >= (state.fetch.highWatermark ?? 0)
 }
 
 function cursorOver(records: readonly ConsumerRecord[]): RecordSource {

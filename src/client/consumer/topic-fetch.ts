@@ -14,6 +14,7 @@ import type { FetchOptions } from './consumer-options.ts'
 import { type BrokerFetchPlan, type FetchPlan, planFetches } from './fetch-plan.ts'
 import { isRequestStillValid, type PendingPartitionRequest } from './fetch-session-handler.ts'
 import { type RefCountedResponseBuffer, readFetchedBatches } from './fetched-batches.ts'
+import { OpenTransactionTracker } from './open-transaction-tracker.ts'
 import { PartitionErrorHandler, retriableIfCorrupt } from './partition-error-handler.ts'
 import type { PartitionState } from './partition-state.ts'
 import { ReplicaLagPoller } from './replica-lag-poller.ts'
@@ -59,6 +60,7 @@ export class TopicFetch {
     { readonly offset: Offset; readonly sinceMs: number }
   >()
   #replicaLagPoller: ReplicaLagPoller | null = null
+  #transactionTracker: OpenTransactionTracker | null = null
   #topicView: TopicView | null = null
   #hasFailed = false
 
@@ -76,6 +78,7 @@ export class TopicFetch {
     this.#consistencyTokenWaiter = new ConsistencyTokenWaiter({
       context,
       tokenPositions,
+      isolation: options.isolation,
       onFailed: (pending, error) => this.requestFailed(pending, error),
       onRejected: (state, error) =>
         state === null ? this.#fail(error) : this.#errorHandler.handleLeaderError(state, error),
@@ -186,6 +189,16 @@ export class TopicFetch {
     if (fromReplica && batches.length > 0 && state.replicaSelector.recordServingFollower(brokerId))
       log.debug('consume-from-replica', { topic: this.name, partition: state.partition, brokerId })
     state.fetch.recordSuccess(response.highWatermark)
+    state.fetch.unstableEndOffset = response.unstableEndOffset ?? 0
+    if (response.openTransaction === undefined) state.fetch.openTransaction = null
+    else {
+      this.#transactionTracker ??= new OpenTransactionTracker(
+        this.#options.context,
+        this.topicId!,
+        this.subscription,
+      )
+      this.#transactionTracker.track(state, response.openTransaction)
+    }
     return true
   }
 
@@ -227,6 +240,7 @@ export class TopicFetch {
 
   close(): void {
     this.#replicaLagPoller?.close()
+    this.#transactionTracker?.close()
     this.#options.context.metadata.release(this.name)
   }
 
@@ -248,13 +262,13 @@ export class TopicFetch {
   }
 
   #lookUpOffsets(brokerId: NodeId, states: readonly PartitionState[]): void {
-    const { context, onProgress } = this.#options
+    const { context, options, onProgress } = this.#options
     const requests = states.map((state) => this.beginPartitionRequest(state, brokerId))
     const queries = new Map(
       states.map(({ partition, position }) => [partition, toOffsetSpec(position.pendingStartPosition!)!]),
     )
     context.calls
-      .offsets({ view: context.metadata.view, topic: this.#topicView! }, queries)
+      .offsets({ view: context.metadata.view, topic: this.#topicView! }, queries, options.isolation)
       .then((results) => {
         for (const { state } of requests.filter(isRequestStillValid)) {
           state.fetch.endRequest()

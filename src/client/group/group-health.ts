@@ -116,7 +116,7 @@ function unprocessedRecordAgeSeconds(
   const next = state.batches.find(({ isControlOrEmpty }) => !isControlOrEmpty)
   const timestampMs =
     oldestUnfinished?.timestampMs ?? (next === undefined ? newestTimestampMs : maxTimestampOf(next.bytes, 0))
-  return timestampMs === null ? null : Math.max(0, wallMs - timestampMs) / 1_000
+  return timestampMs === null || timestampMs < 0 ? null : Math.max(0, wallMs - timestampMs) / 1_000
 }
 
 function findApplicationStall(

@@ -3,7 +3,7 @@ import { deferred } from '../../base/async/deferred.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
-import { compressionOf } from '../../record/batch-format.ts'
+import { compressionOf, isControl } from '../../record/batch-format.ts'
 import { closedError } from '../common/options.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
@@ -44,7 +44,8 @@ export class ReaderConsumer implements BatchSource {
         fetcher.sendRequests(true)
         await progress
       } else if (!batch.state.isPaused) {
-        const decompressed = batch.isControlOrEmpty ? null : await this.#decompress(batch)
+        // Empty batches are passed on, because the stream may be waiting for one to reach its end offset.
+        const decompressed = isControl(batch.bytes, 0) ? null : await this.#decompress(batch)
         advance(batch)
         if (decompressed !== null) yield decompressed
       }

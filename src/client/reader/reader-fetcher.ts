@@ -190,8 +190,8 @@ export class ReaderFetcher {
       spec: toOffsetSpec(request.state.position.pendingStartPosition!)!,
     }))
     const connection = await this.#context.connections.dial(leader)
-    const timeoutMs = this.#options.requestTimeoutMs
-    const { body } = await connection.request(listOffsets, { partitions }, { timeoutMs })
+    const { requestTimeoutMs: timeoutMs, isolation } = this.#options
+    const { body } = await connection.request(listOffsets, { partitions, isolation }, { timeoutMs })
     if (body.partitions.length !== requests.length) throw new VltavaError('PROTOCOL_VIOLATION')
     for (const [i, request] of requests.entries()) {
       const result = body.partitions[i]!
@@ -210,11 +210,18 @@ export class ReaderFetcher {
   async #fetch(leader: BrokerView, requests: readonly PartitionRequest[]): Promise<void> {
     const { connections, environment } = this.#context
     const { clock } = environment
-    const { maxWaitMs, requestTimeoutMs, maxBytes: limitBytes } = this.#options
+    const { maxWaitMs, requestTimeoutMs, maxBytes: limitBytes, isolation } = this.#options
     const maxBytes = this.#maxBytes
     const partitions = requests.map((request) => {
       const { offset: fetchOffset, leaderEpoch: lastFetchedEpoch } = request.state.position
-      return { ...this.#identify(request), fetchOffset, lastFetchedEpoch, maxBytes, fromReplica: false }
+      return {
+        ...this.#identify(request),
+        fetchOffset,
+        lastFetchedEpoch,
+        maxBytes,
+        fromReplica: false,
+        isolation,
+      }
     })
     const connection = await connections.dial(leader)
     const sentAtMs = clock.monotonicMs()

@@ -22,7 +22,7 @@ export interface ReadResult {
    * as far as the token size limit allows.
    */
   readonly token: string
-  /** The replica's high watermark. More records are available while `nextOffset` is below it. */
+  /** The replica's high watermark, or with read_committed its last stable offset. Read on while `nextOffset` is below it. */
   readonly highWatermark: Offset
   /** The broker that served the read. */
   readonly brokerId: NodeId

@@ -117,7 +117,8 @@ export class ReadCall {
     const leftMs = Math.max(1, (this.#deadlineMs - nowMs) / (isLastResort ? 1 : 2))
     const maxWaitMs = Math.ceil(Math.max(0, Math.min(waitEndMs - nowMs, REPLICA_WAIT_MAX_MS, leftMs / 2)))
     const timeoutMs = Math.ceil(Math.min(leftMs, maxWaitMs + this.#timeoutMarginMs))
-    const range = { from: toWireStart(options.from), limit, maxBytes: options.maxBytes }
+    const { from, maxBytes, isolation } = options
+    const range = { from: toWireStart(from), limit, maxBytes, isolation }
     try {
       if (broker === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
       const request = { broker, topic, partition, tokenPositions, range, maxWaitMs, timeoutMs }

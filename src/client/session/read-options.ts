@@ -17,6 +17,7 @@ import {
   resolveOptions,
 } from '../common/options.ts'
 import { tokenOption } from '../common/token.ts'
+import { ISOLATION_OPTION } from '../reads/isolation-option.ts'
 import { readFromOption } from '../reads/replica-choice.ts'
 import type { ReadRange } from '../reads/replica-read.ts'
 
@@ -44,6 +45,11 @@ const READ_OPTIONS = {
   limit: integerOption({ min: 1, max: READ_RECORDS_MAX, fallback: 1_000 }),
   /** Maximum decompressed bytes; a larger first batch is returned alone. 1,024 to 8,388,608, default 1,048,576. */
   maxBytes: integerOption({ min: 1024, max: BATCH_ABSOLUTE_MAX_BYTES, fallback: 1024 * 1024 }),
+  /**
+   * With `'read_committed'`, the default, the read omits aborted records and ends before the first open transaction. With
+   * `'read_uncommitted'` it returns their records too.
+   */
+  isolation: ISOLATION_OPTION,
   /** A consistency token: the replica responds only once it has the token's records for this partition. Default: none. */
   after: tokenOption(),
   /** The replica to read. If it lags, the leader is read instead; with a broker id the read fails. Default `'leader'`. */
