@@ -3,6 +3,8 @@ import { printable } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
 import type { StartPosition as ClientPosition } from '../client/cluster/start-position.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
+import { ISOLATION_LEVELS, type IsolationLevel } from '../model/transactions/transaction.ts'
+import type { OffsetsByPartition } from './records/consume-limit.ts'
 import { GroupReader, type GroupReaderOptions } from './records/group-reader.ts'
 import {
   noEscaping,
@@ -42,6 +44,7 @@ interface ConsumeOptions extends CommonOptions {
   readonly partition?: string
   readonly group?: string
   readonly readFrom: string
+  readonly isolation?: string
   readonly after?: string
   readonly causal?: boolean
   readonly exitAtEnd?: boolean
@@ -69,6 +72,10 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
       '--read-from <replica>',
       'the replica to read from: leader, any (another in-sync replica or an observer), or a broker id',
       'leader',
+    )
+    .option(
+      '--isolation <level>',
+      'read_committed skips aborted records and waits for open transactions; read_uncommitted prints their records too (default: read_committed)',
     )
     .option(
       '--after <token>',
@@ -104,7 +111,12 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
     .action((topics: readonly string[], options: ConsumeOptions) =>
       run(() => consume(topics, options, terminal)),
     )
-  withOptionAliases(command, { '--offset': '--from', '-g': '--group', '--max-messages': '--max-records' })
+  withOptionAliases(command, {
+    '--offset': '--from',
+    '-g': '--group',
+    '--max-messages': '--max-records',
+    '--isolation-level': '--isolation',
+  })
 }
 
 interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'> {
@@ -113,6 +125,12 @@ interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'> {
 
 function toClientPosition(start: StartPosition): ClientPosition {
   return typeof start === 'object' && 'offset' in start ? start.offset : start
+}
+
+function parseIsolation(text = 'read_committed'): IsolationLevel {
+  const level = ISOLATION_LEVELS.find((name) => name === text)
+  if (level !== undefined) return level
+  throw new UsageError(`--isolation must be ${ISOLATION_LEVELS.join(' or ')}, got ${JSON.stringify(text)}`)
 }
 
 function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): ParsedOptions {
@@ -128,6 +146,7 @@ function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): Parse
     from: toClientPosition(parseFrom(from ?? 'beginning', wallMs())),
     partition: partition === undefined ? null : parseId(partition, '--partition'),
     readFrom: parseReadFrom(options.readFrom),
+    isolation: parseIsolation(options.isolation),
     after: parseTokenOption(options.after, '--after'),
     causal: options.causal === true,
     exitAtEnd: options.exitAtEnd === true,
@@ -143,9 +162,11 @@ async function consume(
 ): Promise<number> {
   const parsed = parseConsumeOptions(options, terminal)
   return withClient(options, terminal, async (client) => {
-    const { after, partition } = parsed
+    const { after, partition, isolation } = parsed
     if (after !== undefined && parsed.exitAtEnd)
-      await Promise.all(topics.map((topic) => whenTokenOffsetsCommitted(client, { topic, after, partition })))
+      await Promise.all(
+        topics.map((topic) => whenTokenOffsetsCommitted(client, { topic, after, partition, isolation })),
+      )
     const { group } = options
     if (group !== undefined) {
       const isCommitted = await new GroupReader(client, { ...parsed, group, topics }, terminal).run()
@@ -157,6 +178,7 @@ async function consume(
         from: parsed.from,
         exitAtEnd: parsed.exitAtEnd,
         remainingRecords: { left: parsed.maxRecords },
+        highWatermarks: (topic) => highWatermarksOf(client, topic),
         print: (records) => write(terminal.stdout, parsed.render(records)),
         isOutputClosed: () => terminal.isOutputClosed(),
       })
@@ -165,6 +187,11 @@ async function consume(
     }
     return exitCodeOf(terminal)
   })
+}
+
+async function highWatermarksOf(client: Client, topic: string): Promise<OffsetsByPartition> {
+  const consumer = client.consumer({ topic, isolation: 'read_uncommitted' })
+  return await consumer.endOffsets().finally(() => consumer.close())
 }
 
 function exitCodeOf(terminal: Terminal): number {
@@ -180,6 +207,7 @@ function openConsumer(
     topic,
     from: parsed.from,
     readFrom: parsed.readFrom,
+    isolation: parsed.isolation,
     after: parsed.after,
     causal: parsed.causal,
     signal: terminal.interrupted,

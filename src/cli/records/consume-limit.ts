@@ -8,27 +8,36 @@ export interface RemainingRecordCount {
   left: number
 }
 
+export interface ConsumeRange {
+  /** The offset at which to stop in each partition; null to read indefinitely. */
+  readonly endOffsets: OffsetsByPartition | null
+  /** The start offset of each partition; a missing partition starts at 0. */
+  readonly startOffsets: OffsetsByPartition
+  /** Applies to the partitions with a start offset. Default: no limit. */
+  readonly recordsPerPartitionMax?: number
+}
+
 /** Applies --max-records and --exit-at-end to the batches of one topic. */
 export class ConsumeLimit {
   readonly #endOffsets: OffsetsByPartition | null
-  readonly #unfinishedPartitions: Set<number>
+  /** How many more records each may give. */
+  readonly #unfinishedPartitions = new Map<number, number>()
   readonly #remainingRecords: RemainingRecordCount
 
-  constructor(limit: {
-    /** The offset at which to stop in each partition; null to read indefinitely. */
-    readonly endOffsets: OffsetsByPartition | null
-    /** The start offset of each partition; a missing partition starts at 0. */
-    readonly startOffsets: OffsetsByPartition
-    readonly remainingRecords: RemainingRecordCount
-  }) {
-    const { endOffsets, startOffsets, remainingRecords } = limit
+  constructor(limit: ConsumeRange & { readonly remainingRecords: RemainingRecordCount }) {
+    const {
+      endOffsets,
+      startOffsets,
+      remainingRecords,
+      recordsPerPartitionMax = Number.POSITIVE_INFINITY,
+    } = limit
     this.#endOffsets = endOffsets
     this.#remainingRecords = remainingRecords
-    const isBehind = ([partition, end]: readonly [number, number]): boolean =>
-      (startOffsets.get(partition) ?? 0) < end
-    this.#unfinishedPartitions = new Set(
-      [...(endOffsets ?? [])].filter(isBehind).map(([partition]) => partition),
-    )
+    for (const [partition, end] of endOffsets ?? []) {
+      const start = startOffsets.get(partition)
+      const recordsMax = start === undefined ? Number.POSITIVE_INFINITY : recordsPerPartitionMax
+      if ((start ?? 0) < end && recordsMax > 0) this.#unfinishedPartitions.set(partition, recordsMax)
+    }
   }
 
   get isReached(): boolean {
@@ -42,10 +51,13 @@ export class ConsumeLimit {
     const { partition, nextOffset } = batch
     const end = this.#endOffsets === null ? Number.POSITIVE_INFINITY : (this.#endOffsets.get(partition) ?? 0)
     const inRange = nextOffset > end ? batch.records.filter(({ offset }) => offset < end) : batch.records
-    const { left } = this.#remainingRecords
+    const leftInPartition =
+      this.#endOffsets === null ? Number.POSITIVE_INFINITY : (this.#unfinishedPartitions.get(partition) ?? 0)
+    const left = Math.min(this.#remainingRecords.left, leftInPartition)
     const records = inRange.length > left ? inRange.slice(0, left) : inRange
     this.#remainingRecords.left -= records.length
-    if (nextOffset >= end) this.#unfinishedPartitions.delete(partition)
+    if (nextOffset >= end || records.length >= leftInPartition) this.#unfinishedPartitions.delete(partition)
+    else this.#unfinishedPartitions.set(partition, leftInPartition - records.length)
     return records
   }
 }

@@ -9,6 +9,7 @@ import type { GroupConsumer } from '../../client/group/group-consumer.ts'
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { printToStderr, type Terminal } from '../terminal/terminal.ts'
 
@@ -20,6 +21,7 @@ export interface GroupReaderOptions {
   readonly topics: readonly string[]
   readonly from: StartPosition
   readonly readFrom: ReadFrom
+  readonly isolation?: IsolationLevel
   readonly after?: string | undefined
   readonly causal?: boolean
   readonly exitAtEnd: boolean
@@ -45,12 +47,13 @@ export class GroupReader {
     this.#client = client
     this.#options = options
     this.#terminal = terminal
-    const { group, topics, from, readFrom, after, causal } = options
+    const { group, topics, from, readFrom, isolation, after, causal } = options
     this.#consumer = client.consumer({
       group,
       topics,
       from,
       readFrom,
+      isolation,
       after,
       causal,
       signal: this.#stopAtEndAbort.signal,

@@ -4,6 +4,7 @@ import type { Receipt } from '../../client/common/records.ts'
 import { parseToken } from '../../client/common/token.ts'
 import { TokenPositions } from '../../client/reads/token-positions.ts'
 import { toVltavaError } from '../../model/errors.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
 export function parseTokenOption(token: string | undefined, option: string): string | undefined {
@@ -33,18 +34,26 @@ export class ConsistencyTokenBuilder {
   }
 }
 
-/** With acks=1, a token's records may still be above the high watermark, where `--exit-at-end` would stop. */
+/** With acks=1 or an open transaction, a token's records may still be beyond the offset where `--exit-at-end` would stop. */
 export async function whenTokenOffsetsCommitted(
   client: Client,
   {
     topic,
     after,
     partition: only,
-  }: { readonly topic: string; readonly after: string; readonly partition: number | null },
+    isolation,
+  }: {
+    readonly topic: string
+    readonly after: string
+    readonly partition: number | null
+    readonly isolation?: IsolationLevel | undefined
+  },
 ): Promise<void> {
   const { id } = await client.admin.describeTopic(topic)
   const marks = parseToken(after).filter(
     (mark) => mark.topic.topicId === id && (only === null || mark.partition === only),
   )
-  await Promise.all(marks.map(({ partition }) => client.read({ topic, partition, after, from: 'end' })))
+  await Promise.all(
+    marks.map(({ partition }) => client.read({ topic, partition, after, isolation, from: 'end' })),
+  )
 }

@@ -4,14 +4,21 @@ import type { StartPosition } from '../../client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { ConsumeLimit, type OffsetsByPartition, type RemainingRecordCount } from './consume-limit.ts'
+import {
+  ConsumeLimit,
+  type ConsumeRange,
+  type OffsetsByPartition,
+  type RemainingRecordCount,
+} from './consume-limit.ts'
 
-export type TopicConsumer = Pick<Consumer, 'positions' | 'endOffsets' | 'batches'>
+export type TopicConsumer = Pick<Consumer, 'topic' | 'positions' | 'endOffsets' | 'batches'>
 
 export interface ReadOptions {
   readonly from: StartPosition
   readonly exitAtEnd: boolean
   readonly remainingRecords: RemainingRecordCount
+  /** The highest valid start offsets. Default: the consumer's end offsets. */
+  readonly highWatermarks?: (topic: string) => Promise<OffsetsByPartition>
   readonly print: (records: readonly ConsumerRecord[]) => Promise<void>
   readonly isOutputClosed: () => boolean
 }
@@ -29,7 +36,7 @@ export async function readTopics(consumers: readonly TopicConsumer[], options: R
 async function readTopic(consumer: TopicConsumer, options: ReadOptions): Promise<void> {
   const { remainingRecords, print, isOutputClosed } = options
   const range = options.exitAtEnd
-    ? await resolveRange(consumer, options.from)
+    ? await resolveRange(consumer, options)
     : { startOffsets: new Map(), endOffsets: null }
   const limit = new ConsumeLimit({ ...range, remainingRecords })
   if (limit.isReached) return
@@ -42,22 +49,19 @@ async function readTopic(consumer: TopicConsumer, options: ReadOptions): Promise
 /** The end offsets are fixed up front, or reading a busy topic would never finish. */
 async function resolveRange(
   consumer: TopicConsumer,
-  start: StartPosition,
-): Promise<{ readonly startOffsets: OffsetsByPartition; readonly endOffsets: OffsetsByPartition }> {
+  { from, highWatermarks }: ReadOptions,
+): Promise<ConsumeRange> {
   // Fetch the start offsets before the end offsets, or with `--from end` on a busy topic they could lie beyond them.
   const startOffsets = await consumer.positions()
   const endOffsets = await consumer.endOffsets()
-  checkStartOffsets(startOffsets, endOffsets)
-  const countMax = offsetsToReadFromEnd(start)
-  const capped = [...endOffsets].map(([partition, end]): readonly [number, number] => {
-    const position = startOffsets.get(partition)
-    return [partition, position === undefined ? end : Math.min(end, position + countMax)]
-  })
-  return { startOffsets, endOffsets: new Map(capped) }
+  // A start between the last stable offset and the high watermark is valid, although there is nothing to print.
+  if ([...startOffsets].some(([partition, start]) => start > (endOffsets.get(partition) ?? start)))
+    checkStartOffsets(startOffsets, (await highWatermarks?.(consumer.topic)) ?? endOffsets)
+  return { startOffsets, endOffsets, recordsPerPartitionMax: recordsToReadFromEnd(from) }
 }
 
-/** How many offsets to read per partition: N for `--from -N`, 0 for `--from end`, otherwise Infinity. */
-function offsetsToReadFromEnd(start: StartPosition): number {
+/** How many records to read per partition: N for `--from -N`, 0 for `--from end`, otherwise Infinity. */
+function recordsToReadFromEnd(start: StartPosition): number {
   if (start === 'end') return 0
   return typeof start === 'object' && 'last' in start ? start.last : Number.POSITIVE_INFINITY
 }

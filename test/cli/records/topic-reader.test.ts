@@ -15,6 +15,7 @@ function busyTopic(start: StartPosition): TopicConsumer {
   const grown = (): number => (end += 11)
   let position = -1
   return {
+    topic: 't',
     positions: () => {
       const found = grown()
       position =
@@ -64,6 +65,7 @@ describe('reading several topics', () => {
   it('the count is used up while another topic has no leader -> ends at once', async () => {
     const never = new Promise<never>(() => {})
     const withoutLeader: TopicConsumer = {
+      topic: 'u',
       positions: () => never,
       endOffsets: () => never,
       batches: () => {
