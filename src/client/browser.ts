@@ -165,11 +165,18 @@ export type { ReadFrom } from './reads/replica-choice.ts'
 export type { ReadResult } from './session/one-shot-reader.ts'
 export type { ReadOptions } from './session/read-options.ts'
 export type { Session, SessionOptions } from './session/session.ts'
+export type {
+  OffsetToCommit,
+  Transaction,
+  TransactionCallback,
+  WorkerTransaction,
+} from './transactions/transaction.ts'
+export type { TransactionOptions } from './transactions/transaction-options.ts'
 export { bytes, type Codec } from './typed/codec.ts'
 export type { TopicCreateOptions } from './typed/create-options.ts'
 export { msgpack } from './typed/msgpack-codec.ts'
 export type { TypedRecord } from './typed/record-decoder.ts'
-export type { OutgoingRecord, SendOptions } from './typed/record-encoder.ts'
+export type { OutgoingRecord, SendAllOptions, SendOptions } from './typed/record-encoder.ts'
 export type { RecordStream, RecordsOptions } from './typed/record-stream.ts'
 export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/standard-schema.ts'
 export { json, text } from './typed/text-codecs.ts'

@@ -22,6 +22,9 @@ import type { TokenPositions } from './reads/token-positions.ts'
 import { OneShotReader, type ReadResult } from './session/one-shot-reader.ts'
 import type { ReadOptions } from './session/read-options.ts'
 import { Session, type SessionOptions } from './session/session.ts'
+import type { TransactionCallback } from './transactions/transaction.ts'
+import type { TransactionOptions } from './transactions/transaction-options.ts'
+import { TransactionPool } from './transactions/transaction-pool.ts'
 import { Topic, type TopicClient, type TopicOptions } from './typed/topic.ts'
 import type { WithTombstones } from './typed/topic-codecs.ts'
 import { Tracing, type TracingOptions } from './typed/tracing.ts'
@@ -49,10 +52,11 @@ export class Client {
   readonly #consumers = new Set<Consumer>()
   readonly #groupConsumers = new Set<GroupConsumer>()
   readonly #oneShotReader: OneShotReader
+  readonly #transactions: TransactionPool
   readonly #topicClient: TopicClient
   /** The producer of sessions and typed topics. */
   #sharedProducer: Producer | null = null
-  /** Stays true until group consumers have closed, because their last handlers may still use the client. */
+  /** Stays true until group consumers and transactions have ended, because their callbacks may still use the client. */
   #isOpen = true
   #closing: Promise<void> | null = null
 
@@ -60,6 +64,7 @@ export class Client {
   constructor(init: ClientInit, tracing: TracingOptions = { setting: false }) {
     this.#context = createClientContext(init)
     this.#oneShotReader = new OneShotReader(this.#context)
+    this.#transactions = new TransactionPool(this.#context)
     this.admin = new Admin(this.#context)
     this.deadLetters = new DeadLetters({
       context: this.#context,
@@ -102,6 +107,18 @@ export class Client {
   }
 
   /**
+   * Runs the callback in a transaction, which commits when the callback returns and aborts when it throws or a send fails. The
+   * callback runs once: the transaction is not retried.
+   * @returns what the callback returns, once the transaction has committed
+   * @throws VltavaError TRANSACTION_OUTCOME_UNKNOWN if the commit was not confirmed. After any other error, nothing was committed:
+   * what the callback threw; TRANSACTION_ABORTED or CONCURRENT_TRANSACTIONS, after which another try may succeed; PRODUCER_FENCED,
+   * INVALID_TRANSACTION_TIMEOUT, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, UNSUPPORTED_VERSION, ABORTED, CLOSED, or a send's error.
+   */
+  transaction<T>(callback: TransactionCallback<T>, options: TransactionOptions = {}): Promise<T> {
+    return this.#transactions.run(callback, options)
+  }
+
+  /**
    * Creates a consumer of several topics. With `group`, it shares their partitions with the other members and commits offsets.
    * @throws VltavaError INVALID_ARGUMENT for an invalid option; INVALID_TOPIC, INVALID_GROUP_ID, CLOSED
    */
@@ -134,6 +151,7 @@ export class Client {
     this.#checkOpen()
     const session = new Session(
       {
+        transactions: this.#transactions,
         producer: this.#topicClient.sharedProducer,
         read: (input, tokenPositions) => this.#oneShotReader.read(input, tokenPositions),
         consumer: (input, tokenPositions) => this.#createConsumer(input, tokenPositions),
@@ -160,8 +178,9 @@ export class Client {
   }
 
   /**
-   * Closes the consumers, flushes and closes the producers, then closes the connections. Repeated calls wait for the first.
-   * @param options `timeoutMs`: how long producers may take to flush. 0 to 86,400,000 ms, default 30,000.
+   * Closes the consumers, waits for running transactions, flushes and closes the producers, then closes the connections. Repeated
+   * calls wait for the first.
+   * @param options `timeoutMs`: how long transactions and producers may take together. 0 to 86,400,000 ms, default 30,000.
    * @throws VltavaError INVALID_ARGUMENT for an invalid option, before anything is closed
    */
   async close(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
@@ -195,10 +214,15 @@ export class Client {
 
   async #close(timeoutMs: number): Promise<void> {
     if (this.#groupConsumers.size > 0) await Promise.all([...this.#groupConsumers].map((one) => one.close()))
+    const { clock } = this.#context.environment
+    const deadlineMs = clock.monotonicMs() + timeoutMs
+    const closingTransactions = this.#transactions.close(timeoutMs)
+    if (this.#transactions.isBusy) await closingTransactions
+    const flushMs = Math.max(0, Math.round(deadlineMs - clock.monotonicMs()))
     this.#isOpen = false
     this.#oneShotReader.close()
     const closing = [...this.#consumers].map((consumer) => consumer.close())
-    for (const producer of this.#producers) closing.push(producer.close({ timeoutMs }))
+    for (const producer of this.#producers) closing.push(producer.close({ timeoutMs: flushMs }))
     await Promise.all(closing)
     await closeClientContext(this.#context)
   }

@@ -1,4 +1,4 @@
-// Finds the coordinator of one group and sends requests to it.
+// Finds the coordinator of one group or transactional id, and sends requests to it.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { withFreezeAwareDeadline } from '../../base/async/process-freeze-detector.ts'
@@ -8,6 +8,7 @@ import type { Connection } from '../../net/connection.ts'
 import { isSlowNetworkTimeout } from '../../net/request-table.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { findCoordinator } from '../../protocol/groups/membership.ts'
+import { findTransactionCoordinator } from '../../protocol/transactions/transactions.ts'
 import type { BrokerRequest } from './any-broker.ts'
 import type { ClientContext } from './client-context.ts'
 import type { MetadataChange } from './cluster-view.ts'
@@ -21,10 +22,17 @@ const BACKOFF_GROWTH_STEPS_MAX = 3
 
 type CoordinatorInfo = ResponseOf<typeof findCoordinator>
 
+interface CoordinatorOptions {
+  /** Whether to create a missing internal topic, instead of failing with GROUP_ID_NOT_FOUND or TRANSACTIONAL_ID_NOT_FOUND. */
+  readonly create: boolean
+  /** Default `'group'`. */
+  readonly type?: 'group' | 'transaction'
+}
+
 export class Coordinator {
   readonly #context: ClientContext
-  readonly #groupId: string
-  readonly #mayCreateOffsetsTopic: boolean
+  readonly #key: string
+  readonly #options: CoordinatorOptions
   readonly #backoffSleeper: InterruptibleSleep
   readonly #inFlightRejectCallbacks = new Set<(error: VltavaError) => void>()
   #currentCoordinator: CoordinatorInfo | null = null
@@ -32,11 +40,11 @@ export class Coordinator {
   /** Brokers that recently failed as coordinator; find-coordinator tries them last. */
   #failedBrokers: ReadonlySet<NodeId> = new Set()
 
-  /** @param options `create`: whether to create a missing `__consumer_offsets` instead of failing with GROUP_ID_NOT_FOUND */
-  constructor(context: ClientContext, groupId: string, options: { readonly create: boolean }) {
+  /** @param key the group id or transactional id */
+  constructor(context: ClientContext, key: string, options: CoordinatorOptions) {
     this.#context = context
-    this.#groupId = groupId
-    this.#mayCreateOffsetsTopic = options.create
+    this.#key = key
+    this.#options = options
     this.#backoffSleeper = new InterruptibleSleep(context.environment.clock)
   }
 
@@ -86,6 +94,8 @@ export class Coordinator {
       const staysCoordinator =
         error.code === 'CONNECTION_LOST' ||
         error.code === 'COORDINATOR_LOAD_IN_PROGRESS' ||
+        error.code === 'CONCURRENT_TRANSACTIONS' ||
+        error.code === 'UNSTABLE_OFFSET_COMMIT' ||
         isSlowNetworkTimeout(error)
       if (error.retriable && !staysCoordinator && this.#currentCoordinator === found) {
         this.#needsLookup = true
@@ -119,12 +129,22 @@ export class Coordinator {
     this.#backoffSleeper.stop()
   }
 
+  get #subject(): string {
+    return `${this.#options.type === 'transaction' ? 'transactional id' : 'group'} "${this.#key}"`
+  }
+
   async #findCoordinator(timeoutMs: number): Promise<CoordinatorInfo> {
     const { anyBroker, calls } = this.#context
-    const body = { groupId: this.#groupId, create: this.#mayCreateOffsetsTopic }
+    const { create, type } = this.#options
     const { body: response } = await anyBroker.send({
       request: (connection, remainingMs) =>
-        connection.request(findCoordinator, body, { timeoutMs: remainingMs }),
+        type === 'transaction'
+          ? connection.request(
+              findTransactionCoordinator,
+              { transactionalId: this.#key, create },
+              { timeoutMs: remainingMs },
+            )
+          : connection.request(findCoordinator, { groupId: this.#key, create }, { timeoutMs: remainingMs }),
       attemptTimeoutMs: timeoutMs,
       deadlineMs: calls.deadlineMs(timeoutMs),
       tryLast: this.#failedBrokers,
@@ -139,7 +159,7 @@ export class Coordinator {
     this.#needsLookup = false
     if (known?.topicId === found.topicId && known.leaderEpoch >= found.leaderEpoch) return known
     this.#currentCoordinator = found
-    const detail = `Broker ${found.brokerId} has taken over group "${this.#groupId}".`
+    const detail = `Broker ${found.brokerId} has taken over ${this.#subject}.`
     for (const reject of this.#inFlightRejectCallbacks) reject(new VltavaError('NOT_COORDINATOR', detail))
     this.#backoffSleeper.wake()
     return found
@@ -154,7 +174,7 @@ export class Coordinator {
       return await calls.dial(broker)
     // The broker's address may have changed.
     metadata.requestRefresh(brokerId)
-    const detail = `Broker ${brokerId} coordinates group "${this.#groupId}", and cannot be reached.`
+    const detail = `Broker ${brokerId} coordinates ${this.#subject}, and cannot be reached.`
     throw new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
   }
 }

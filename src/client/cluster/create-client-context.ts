@@ -21,6 +21,7 @@ export function createClientContext(init: ClientInit): ClientContext {
     onMetadataChange: (change) => {
       context.metadata.applyMetadataChange(change)
       for (const member of context.groupMemberListeners.values()) member.applyMetadataChange(change)
+      for (const coordinator of context.transactionCoordinators) coordinator.applyMetadataChange(change)
     },
     onGroupChanged: (memberId) => context.groupMemberListeners.get(memberId)?.heartbeatNow(),
   })
@@ -37,6 +38,7 @@ export function createClientContext(init: ClientInit): ClientContext {
     fetchSessionIds: new FetchSessionIds(),
     abortListeners: new SharedAbortListeners(),
     groupMemberListeners: new Map(),
+    transactionCoordinators: new Set(),
   }
   return context
 }

@@ -10,6 +10,7 @@ export type RetryAction = 'fail' | 'retry' | 'refresh'
 
 /** Retriable errors that do not indicate a leader change, so a metadata refresh would not help. */
 const RETRY_ON_SAME_BROKER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'CONCURRENT_TRANSACTIONS',
   'NOT_ENOUGH_REPLICAS',
   'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
   'OFFSET_NOT_AVAILABLE',

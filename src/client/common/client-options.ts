@@ -67,9 +67,22 @@ export const CLIENT_OPTIONS = {
   auth: AUTH_OPTION,
 } as const
 
+export const TRANSACTIONAL_ID_PREFIX_DEFAULT = 'vltava-'
+
+/** The settings that `vltava/client/reader` does not have. */
+const WRITER_OPTIONS = {
+  /** Begins the transactional ids that the client generates, so that one prefixed ACL can cover them. Default `vltava-`. */
+  transactionalIdPrefix: customOption<string>({
+    fallback: TRANSACTIONAL_ID_PREFIX_DEFAULT,
+    allowed: '1 to 200 printable ASCII characters',
+    check: (value) => typeof value === 'string' && /^[ -~]{1,200}$/.test(value),
+  }),
+} as const
+
 /** Connection and retry settings of a client. All are optional. */
-export type ClientSettings = OptionsInput<typeof CLIENT_OPTIONS>
-export type ResolvedClientSettings = ResolvedOptions<typeof CLIENT_OPTIONS>
+export type ClientSettings = OptionsInput<typeof CLIENT_OPTIONS & typeof WRITER_OPTIONS>
+export type ResolvedClientSettings = ResolvedOptions<typeof CLIENT_OPTIONS> &
+  OptionsInput<typeof WRITER_OPTIONS>
 
 export const LOG_OPTION = customOption<Logger | null | undefined>({
   fallback: undefined,
@@ -79,6 +92,7 @@ export const LOG_OPTION = customOption<Logger | null | undefined>({
 
 const CREATE_CLIENT_OPTIONS = {
   ...CLIENT_OPTIONS,
+  ...WRITER_OPTIONS,
   /**
    * `true` or `{ ca, cert, key }` forces TLS on every connection, even to a `ws://` address. With `false`, the scheme of each
    * address decides. Default: `true` if `auth` is set and all bootstrap addresses use `wss://`.
@@ -132,5 +146,5 @@ export function resolveCreateClientOptions(
 }
 
 export function resolveClientSettings(options: ClientSettings): ResolvedClientSettings {
-  return resolveOptions(CLIENT_OPTIONS, options, 'client')
+  return resolveOptions({ ...CLIENT_OPTIONS, ...WRITER_OPTIONS }, options, 'client')
 }

@@ -139,7 +139,8 @@ export class ConsumerCoordinator {
       if (this.isClosing) throw this.#fatalError ?? closedError('consumer')
       if (this.#startOffsetResolver === null || options.from === 'beginning') return
       try {
-        await this.#startOffsetResolver.resolve(this.#topicWatcher.partitions())
+        // Other members' partitions may never all be stable at once.
+        await this.#startOffsetResolver.resolve(this.#topicWatcher.partitions(), false)
         return
       } catch (thrown) {
         const error = toVltavaError(thrown)

@@ -3,11 +3,9 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { CompressionType } from '../../record/batch-format.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
+import { codecsToFit } from '../producer/fitting-codec.ts'
 import { Producer } from '../producer/producer.ts'
 import { resolveProducerOptions } from '../producer/producer-options.ts'
-
-/** Codecs to try until a record fits, most portable first. gzip's window is only 32 KiB, and zstd may be unavailable. */
-const COMPRESSIONS_TO_TRY: readonly CompressionType[] = ['none', 'gzip', 'zstd', 'lz4', 'snappy']
 
 /** Each codec has its own producer, so a record that needs compression can be overtaken by one that is sent before it settles. */
 export class FittingProducer {
@@ -22,8 +20,7 @@ export class FittingProducer {
   async send(record: ProducerRecord): Promise<Receipt> {
     const { cpu } = this.#client.environment
     let tooLarge: VltavaError | null = null
-    for (const compression of COMPRESSIONS_TO_TRY) {
-      if (compression !== 'none' && cpu.codec(compression).compress === null) continue
+    for (const compression of codecsToFit('none', cpu)) {
       try {
         return await this.#producerFor(compression).send(record)
       } catch (thrown) {

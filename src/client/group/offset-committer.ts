@@ -143,7 +143,13 @@ export class OffsetCommitter {
       return { topicId, partition, offset, leaderEpoch, rewind: owned.recordCommitSent(offset) }
     })
     try {
-      const request = { groupId, member: { memberId, memberEpoch }, initial: false, positions }
+      const request = {
+        groupId,
+        member: { memberId, memberEpoch },
+        initial: false,
+        positions,
+        transaction: null,
+      }
       const { body } = await connection.request(commitPositions, request, { timeoutMs: COMMIT_TIMEOUT_MS })
       if (body.positions.length !== due.length) {
         const detail = `The answer is about ${body.positions.length} positions, not ${due.length}.`

@@ -181,7 +181,7 @@ export class Rebalancer {
   ): Promise<ReadonlyMap<PartitionKey, EpochPosition> | null> {
     const { clock, changeNotifier, fail } = this.#context
     const { membership, startOffsetResolver } = this.#options
-    const attempt = startOffsetResolver!.resolve(partitions).catch(async (thrown: unknown) => {
+    const attempt = startOffsetResolver!.resolve(partitions, true).catch(async (thrown: unknown) => {
       if (isOutdated()) return null
       const error = toVltavaError(thrown)
       this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())

@@ -57,9 +57,15 @@ export class StartOffsetResolver {
     this.#topicWatcher = topicWatcher
   }
 
-  /** Makes one attempt to find the start offsets. A partition that is missing from the result starts at its beginning. */
-  async resolve(partitions: readonly AssignedPartition[]): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
-    const committed = await this.#fetchCommittedOffsets(partitions)
+  /**
+   * Makes one attempt to find the start offsets. A partition that is missing from the result starts at its beginning.
+   * @param requireStable must be set to read from the offsets: the previous owner's open transaction may still move them (KIP-447)
+   */
+  async resolve(
+    partitions: readonly AssignedPartition[],
+    requireStable: boolean,
+  ): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
+    const committed = await this.#fetchCommittedOffsets(partitions, requireStable)
     if (this.#context.options.from === 'beginning') return committed
     const unstarted = new Map(partitions.map(({ topicId, topic }) => [topicId, topic]))
     for (const one of partitions) if (committed.has(partitionKeyOf(one))) unstarted.delete(one.topicId)
@@ -68,7 +74,7 @@ export class StartOffsetResolver {
     const named = [...unstarted].filter(([, topic]) => this.#topicWatcher.isNamed(topic))
     await Promise.all(named.map(([topicId, topic]) => this.#commitInitialOffsets(topic, topicId)))
     if (this.#pendingSkipWarnings.size > 0) await this.#warnOfSkippedRecords()
-    return unstarted.size === 0 ? committed : await this.#fetchCommittedOffsets(partitions)
+    return unstarted.size === 0 ? committed : await this.#fetchCommittedOffsets(partitions, requireStable)
   }
 
   /** Warns that the group skips records by starting at the log end, which matters if its committed offsets have expired. */
@@ -100,9 +106,10 @@ export class StartOffsetResolver {
   /** @param partitions null for all of the group's offsets. */
   async #fetchCommittedOffsets(
     partitions: readonly AssignedPartition[] | null,
+    requireStable = false,
   ): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
     const { groupId } = this.#membership
-    const request = { groupId, topics: partitions && groupByTopic(partitions) }
+    const request = { groupId, topics: partitions && groupByTopic(partitions), requireStable }
     const { body } = await this.#membership.coordinator.sendOnce((connection, timeoutMs) =>
       connection.request(fetchPositions, request, { timeoutMs }),
     )
@@ -165,7 +172,13 @@ export class StartOffsetResolver {
       rewind: false,
     }))
     const { groupId, memberId, memberEpoch } = this.#membership
-    const request = { groupId, member: { memberId, memberEpoch }, initial: true, positions }
+    const request = {
+      groupId,
+      member: { memberId, memberEpoch },
+      initial: true,
+      positions,
+      transaction: null,
+    }
     return this.#membership.coordinator.sendOnce((connection, timeoutMs) =>
       connection.request(commitPositions, request, { timeoutMs }),
     )

@@ -7,8 +7,10 @@ import { assert } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
+import { HEADER_BYTES } from '../../record/batch-format.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { BufferPool } from './buffer-pool.ts'
+import { codecsToFit, fittingCodec } from './fitting-codec.ts'
 import { ProducerBatch } from './producer-batch.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import type { BatchAck } from './receipt.ts'
@@ -18,7 +20,10 @@ export type AccumulatorOptions = Pick<ClientEnvironment, 'cpu' | 'random'> &
   Pick<
     ResolvedProducerOptions,
     'compression' | 'batchBytes' | 'bufferBytes' | 'lingerMs' | 'deliveryTimeoutMs'
-  >
+  > & {
+    /** Whether a record that exceeds its topic's limit gets any codec that makes it fit. */
+    readonly compressToFit?: boolean
+  }
 
 /**
  * A batch accepts records for at most 1/20 of the delivery timeout. All its records share the first record's deadline, so this
@@ -231,7 +236,7 @@ export class Accumulator {
   }
 
   #startBatch(queue: PartitionQueue, entry: PendingRecord, previousBatchBytes: number): ProducerBatch {
-    const batch = this.#newBatch(queue, entry.enqueuedAtMs, previousBatchBytes)
+    const batch = this.#newBatch(queue, entry, previousBatchBytes)
     const fits = batch.tryAppend(entry.record, entry.onSettled)
     assert(fits, 'an empty batch takes any record that is not too large')
     if (batch.sizeBytes > queue.topic.batchMaxBytes) requireCompressedFit(batch, queue.topic.batchMaxBytes)
@@ -255,10 +260,15 @@ export class Accumulator {
     this.#lastAppendAtMs = enqueuedAtMs
   }
 
-  #newBatch(queue: PartitionQueue, createdAtMs: number, previousBatchBytes: number): ProducerBatch {
-    const { cpu, compression, batchBytes, deliveryTimeoutMs } = this.#options
+  #newBatch(queue: PartitionQueue, entry: PendingRecord, previousBatchBytes: number): ProducerBatch {
+    const { cpu, compression: configured, compressToFit, batchBytes, deliveryTimeoutMs } = this.#options
     const { topic, partition } = queue
     const { batchMaxBytes } = topic
+    const { record, recordBytes, enqueuedAtMs: createdAtMs } = entry
+    const compression =
+      compressToFit === true && HEADER_BYTES + recordBytes > batchMaxBytes
+        ? (fittingCodec(record, codecsToFit(configured, cpu), { cpu, maxBytes: batchMaxBytes }) ?? configured)
+        : configured
     return new ProducerBatch({
       cpu,
       compression,

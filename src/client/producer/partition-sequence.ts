@@ -12,6 +12,14 @@ export interface ProducerIdAndEpoch {
   readonly producerEpoch: number
   /** How long brokers are guaranteed to retain the producer's state after it has sent a batch. */
   readonly validForMs: number
+  readonly isTransactional?: boolean
+}
+
+/** Makes a producer transactional. Only the coordinator raises its epoch, which all partitions of one transaction share. */
+export interface TransactionalEpochs {
+  readonly transactionalId: string
+  /** The same object throughout a transaction. Returns null until the coordinator has assigned it, and then calls back. */
+  currentEpoch(onAssigned: () => void): ProducerIdAndEpoch | null
 }
 
 export class PartitionSequence {
@@ -24,6 +32,10 @@ export class PartitionSequence {
 
   get isContiguous(): boolean {
     return this.#sequenceGapReason === null
+  }
+
+  usesEpoch(idAndEpoch: ProducerIdAndEpoch): boolean {
+    return this.#idAndEpoch === idAndEpoch
   }
 
   /** Whether the queue's first batch needs a new producer epoch and can safely get one. */
@@ -48,8 +60,14 @@ export class PartitionSequence {
   assignSequence(batch: ProducerBatch, nowMs: number): void {
     if (batch.assignedSequence !== null) return
     assert(this.#idAndEpoch !== null, 'a sequence has an epoch before its first batch')
-    const { producerId, producerEpoch } = this.#idAndEpoch
-    batch.assignedSequence = { producerId, producerEpoch, baseSequence: this.#nextSequence, atMs: nowMs }
+    const { producerId, producerEpoch, isTransactional = false } = this.#idAndEpoch
+    batch.assignedSequence = {
+      producerId,
+      producerEpoch,
+      isTransactional,
+      baseSequence: this.#nextSequence,
+      atMs: nowMs,
+    }
     this.#nextSequence = sequenceAfter(this.#nextSequence, batch.recordsCount)
     this.#lastSequenceAssignedAtMs = nowMs
   }

@@ -49,11 +49,12 @@ export function buildProduceRequest(
   batches: readonly SentBatch[],
   acks: 'all' | 1 | 0,
   timeoutMs: number,
+  transactionalId: string | null,
 ): RequestOf<typeof produce> {
   return {
-    transactionalId: null,
     acks: acks === 'all' ? -1 : acks,
     timeoutMs: brokerTimeoutMs(timeoutMs),
+    transactionalId,
     partitions: batches.map(({ topicId, attempt, leaderEpoch, bytes }) => ({
       topicId,
       partition: attempt.queue.partition,

@@ -6,6 +6,7 @@ import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
 import { retryAction } from '../cluster/retry.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
+import type { TransactionalEpochs } from './partition-sequence.ts'
 import type { SentBatch } from './produce-plan.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 import type { ProducerIds } from './producer-ids.ts'
@@ -17,6 +18,7 @@ export interface ProduceResultHandlerOptions
   extends Pick<RecordAppenderOptions, 'metadata' | 'accumulator' | 'options'> {
   readonly environment: ClientEnvironment
   readonly appender: RecordAppender
+  readonly transactional: TransactionalEpochs | null
   readonly onBufferFreed: () => void
 }
 
@@ -115,7 +117,8 @@ export class ProduceResultHandler {
     } else if (SEQUENCE_ERRORS.has(error.code)) {
       // A pipelined batch may simply have arrived before its predecessor.
       if (isPipelined) accumulator.reenqueue(queue, 0)
-      else this.#handleSequenceError(queue, error)
+      else if (this.#options.transactional === null) this.#handleSequenceError(queue, error)
+      else this.failFirstBatch(queue, error)
     } else {
       const action = retryAction(error)
       if (action === 'fail') this.failFirstBatch(queue, error)

@@ -12,6 +12,7 @@ import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import { sendAbortably } from './abortable-send.ts'
 import { Accumulator } from './accumulator.ts'
 import { BufferWaiters } from './buffer-waiters.ts'
+import type { TransactionalEpochs } from './partition-sequence.ts'
 import { invokeCallback } from './producer-batch.ts'
 import { type ProducerHealth, producerHealth } from './producer-health.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
@@ -56,16 +57,18 @@ export class Producer {
     producer: {
       readonly options: ResolvedProducerOptions
       readonly onClosed: (producer: Producer) => void
+      readonly transactional?: TransactionalEpochs
+      readonly compressToFit?: boolean
     },
   ) {
     const { environment, connections, metadata } = context
     const { clock, random, cpu, log } = environment
-    const { options } = producer
+    const { options, transactional = null, compressToFit = false } = producer
     if (options.compression !== 'none') requireCompressor(options.compression, cpu)
     this.#options = options
     this.#context = context
     this.#onClosed = producer.onClosed
-    const accumulator = new Accumulator({ ...options, cpu, random })
+    const accumulator = new Accumulator({ ...options, cpu, random, compressToFit })
     this.#accumulator = accumulator
     this.#appender = new RecordAppender({ clock, cpu, log, metadata, accumulator, options })
     this.#bufferWaiters = new BufferWaiters({ clock, ...options })
@@ -76,8 +79,20 @@ export class Producer {
       accumulator,
       appender: this.#appender,
       options,
+      transactional,
       onBufferFreed: () => this.#bufferWaiters.wake(),
     })
+  }
+
+  /** Internal. Closes the producer without a flush, and fails its records with this error. */
+  static discard(producer: Producer, error: VltavaError): void {
+    producer.#closing ??= Promise.resolve()
+    producer.#failAllAndStop(error)
+  }
+
+  /** Internal. Whether no record is buffered or waiting for buffer space. */
+  static isEmpty(producer: Producer): boolean {
+    return producer.bufferedRecords === 0 && producer.#bufferWaiters.isEmpty
   }
 
   /** The configured `acks`. */
@@ -134,6 +149,12 @@ export class Producer {
     // Not async: sends must settle in the same order with and without options.
     try {
       const signal = resolveSignal(options, 'send')
+      // Ignoring it would write the record outside the transaction.
+      if ((options as { readonly tx?: unknown } | null)?.tx)
+        throw new VltavaError(
+          'INVALID_ARGUMENT',
+          'send: only typed topics take { tx }. Call tx.send(record) instead.',
+        )
       if (signal?.aborted) throw abortedError(signal, { call: 'send' })
       if (signal === null || this.#closing !== null) return this.#send(record)
       return sendAbortably({
@@ -278,7 +299,10 @@ export class Producer {
     const timer = this.#context.environment.clock.setTimer(timeoutMs, timedOut.resolve)
     await Promise.race([this.flush(), timedOut.promise])
     timer.cancel()
-    const error = closedError('producer')
+    this.#failAllAndStop(closedError('producer'))
+  }
+
+  #failAllAndStop(error: VltavaError): void {
     // The waiters go first: failing the batches frees space, and a record that took it would never be sent or failed.
     this.#bufferWaiters.close(error)
     this.#sender.close(error)

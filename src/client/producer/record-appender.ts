@@ -1,26 +1,20 @@
 // Encodes records, chooses their partitions and appends them to the accumulator. Records of a topic without metadata wait in its
 // TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
-import { isUint8Array } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import { type RecordHeader, type RecordInput, recordSizeBytes } from '../../record/batch-builder.ts'
+import { recordSizeBytes } from '../../record/batch-builder.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
-import { isNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
-import type { OnSettled, ProducerHeader, ProducerRecord } from '../common/records.ts'
-import {
-  DEPENDS_ON_HEADER,
-  formatToken,
-  parseToken,
-  requireSameCluster,
-  type TokenPosition,
-} from '../common/token.ts'
+import { requireObject, showValue } from '../common/options.ts'
+import type { OnSettled, ProducerRecord } from '../common/records.ts'
+import { parseToken, requireSameCluster } from '../common/token.ts'
 import type { Accumulator } from './accumulator.ts'
 import { partitionForKey } from './partitioner.ts'
 import { invokeCallback } from './producer-batch.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
+import { copyCallerBytes, toRecordInput, withDependsOnHeader } from './record-input.ts'
 import { type PendingRecord, TopicQueue } from './topic-queue.ts'
 import { UnknownFieldWarner } from './unknown-field-warner.ts'
 
@@ -55,15 +49,13 @@ export class RecordAppender {
    * @throws VltavaError INVALID_TOPIC, INVALID_ARGUMENT, RECORD_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION (nonexistent partition)
    */
   append(input: ProducerRecord, onSettled: OnSettled, onAwaitingMetadata?: OnAwaitingMetadata): boolean {
-    const { accumulator, metadata, options } = this.#options
+    const { accumulator, cpu, metadata, options } = this.#options
     this.#readClocks()
     const { dependsOn = null } = requireObject(input, 'a record')
     this.#unknownFieldWarner.check(input)
     const positions = dependsOn === null ? undefined : parseToken(dependsOn)
-    const record =
-      positions === undefined
-        ? this.#encode(input)
-        : this.#withDependsOnHeader(positions, this.#encode(input))
+    const encoded = toRecordInput(input, cpu, this.#cachedWallMs)
+    const record = positions === undefined ? encoded : withDependsOnHeader(positions, encoded, cpu)
     const recordBytes = recordSizeBytes(record)
     if (!accumulator.hasCapacity(recordBytes)) {
       const { bufferBytes } = options
@@ -255,64 +247,6 @@ export class RecordAppender {
       ),
     )
   }
-
-  #encode(input: ProducerRecord): RecordInput {
-    const { cpu } = this.#options
-    const { key = null, value, headers, partition, timestampMs = this.#cachedWallMs } = input
-    if (partition !== undefined && !isNonNegativeInteger(partition)) {
-      throw invalidFieldError('partition', 'an integer from 0', partition)
-    }
-    return {
-      key: typeof key === 'string' ? cpu.encodeUtf8(key) : bytesOrNull(key, 'key'),
-      value: typeof value === 'string' ? cpu.encodeUtf8(value) : bytesOrNull(value, 'value'),
-      headers: headers === undefined ? undefined : this.#encodeHeaders(headers),
-      timestampMs,
-    }
-  }
-
-  #withDependsOnHeader(positions: readonly TokenPosition[], record: RecordInput): RecordInput {
-    const header = { key: DEPENDS_ON_HEADER, value: this.#options.cpu.encodeUtf8(formatToken(positions)) }
-    return { ...record, headers: [...(record.headers ?? []), header] }
-  }
-
-  #encodeHeaders(headers: readonly ProducerHeader[]): readonly RecordHeader[] {
-    if (!Array.isArray(headers)) throw invalidFieldError('headers', 'a list of { key, value }', headers)
-    return headers.map((header: ProducerHeader) => {
-      if (typeof header?.key !== 'string')
-        throw invalidFieldError('headers', 'a list of { key: text, value }', header)
-      const { key, value } = header
-      const { cpu } = this.#options
-      return { key, value: typeof value === 'string' ? cpu.encodeUtf8(value) : bytesOrNull(value, 'headers') }
-    })
-  }
-}
-
-function bytesOrNull(value: unknown, name: string): Uint8Array | null {
-  if (value === null || isUint8Array(value)) return value
-  throw invalidFieldError(name, 'text, a Uint8Array or null', value)
-}
-
-function invalidFieldError(name: string, allowed: string, value: unknown): VltavaError {
-  return new VltavaError(
-    'INVALID_ARGUMENT',
-    `The ${name} of a record must be ${allowed}, got ${showValue(value)}.`,
-  )
-}
-
-/** Copies the caller's buffers, which may be reused while the record waits. */
-function copyCallerBytes(record: RecordInput, input: ProducerRecord): RecordInput {
-  const { key, value, headers, timestampMs } = record
-  return {
-    key: key === input.key ? copyBytes(key) : key,
-    value: value === input.value ? copyBytes(value) : value,
-    headers: headers?.map((header) => ({ key: header.key, value: copyBytes(header.value) })),
-    timestampMs,
-  }
-}
-
-/** Avoids slice(), which returns a view for a Buffer. */
-function copyBytes(bytes: Uint8Array | null): Uint8Array | null {
-  return bytes === null ? null : new Uint8Array(bytes)
 }
 
 function exceedsBufferError(topic: string, recordBytes: number, bufferBytes: number): VltavaError {
@@ -323,7 +257,7 @@ function exceedsBufferError(topic: string, recordBytes: number, bufferBytes: num
 }
 
 /** The client checks for a missing key itself, because the broker would reject the whole batch. */
-function missingKeyError(topic: string): VltavaError {
+export function missingKeyError(topic: string): VltavaError {
   return new VltavaError(
     'INVALID_RECORD',
     `Topic "${topic}" is compacted (cleanup.policy), which keeps the last record of each key: give the record a key.`,

@@ -219,8 +219,14 @@ export class Sender {
   /** Assigns the next batch its sequence number, if idempotence is in use. Returns whether the batch may be sent. */
   #assignSequence(queue: PartitionQueue, { broker, connection }: BrokerBatches, nowMs: number): boolean {
     const { sequence, batches, attempts } = queue
-    if (!this.#producerIds.isIdempotentOn(connection)) return attempts.length === 0
-    if (attempts.length === 0) {
+    const { transactional } = this.#options
+    if (transactional !== null) {
+      const idAndEpoch = transactional.currentEpoch(this.#wake)
+      if (idAndEpoch === null) return false
+      if (!sequence.usesEpoch(idAndEpoch)) sequence.restart(idAndEpoch, batches)
+    } else if (!this.#producerIds.isIdempotentOn(connection)) {
+      return attempts.length === 0
+    } else if (attempts.length === 0) {
       const expired = sequence.expiryError(batches[0]!, nowMs)
       if (expired !== null) {
         this.#resultHandler.failFirstBatch(queue, expired)
@@ -264,6 +270,7 @@ export class Sender {
 
   #send({ broker, connection, batches: all }: BrokerBatches, nowMs: number): void {
     const { acks, maxRequestBytes, requestTimeoutMs } = this.#options.options
+    const transactionalId = this.#options.transactional?.transactionalId ?? null
     for (const batches of groupBatchesIntoRequests(all, maxRequestBytes)) {
       let bytes = 0
       let remainingMs = 0
@@ -272,7 +279,7 @@ export class Sender {
         remainingMs = Math.max(remainingMs, sent.attempt.batch.deadlineMs - nowMs)
       }
       const timeoutMs = Math.max(1, Math.ceil(Math.min(requestTimeoutMs, remainingMs)))
-      const body = buildProduceRequest(batches, acks, timeoutMs)
+      const body = buildProduceRequest(batches, acks, timeoutMs, transactionalId)
       const payload = batches.map((batch) => batch.bytes)
       if (acks === 0) {
         this.#sendWithoutAck(batches, () => connection.notify(produce, body, payload))

@@ -11,6 +11,9 @@ import type { GroupConsumerOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
 import { BatchReceipt } from '../producer/receipt.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
+import type { TransactionCallback } from '../transactions/transaction.ts'
+import type { TransactionOptions } from '../transactions/transaction-options.ts'
+import type { TransactionPool } from '../transactions/transaction-pool.ts'
 import type { ReadResult } from './one-shot-reader.ts'
 import type { ReadOptions } from './read-options.ts'
 
@@ -32,6 +35,7 @@ const TOKEN_OPTIONS = {
 export type SessionOptions = OptionsInput<typeof SESSION_OPTIONS>
 
 export interface SessionClientMethods {
+  readonly transactions: TransactionPool
   producer(): Producer
   read(options: ReadOptions, tokenPositions: TokenPositions): Promise<ReadResult>
   consumer(
@@ -82,6 +86,17 @@ export class Session {
     const receipt = await (this.#producer ?? this.#clientMethods.producer()).send(record, options)
     this.#tokenPositions.add(BatchReceipt.tokenPositionOf(receipt))
     return receipt
+  }
+
+  /** Like `client.transaction`. Reads that start after it has committed see its records. It does not use the session's producer. */
+  async transaction<T>(callback: TransactionCallback<T>, options: TransactionOptions = {}): Promise<T> {
+    // Kept apart until the commit, because a read that waited for these positions would wait for the transaction itself.
+    const written = new TokenPositions()
+    const result = await this.#clientMethods.transactions.run(callback, options, {
+      onReceipt: (receipt) => written.add(BatchReceipt.tokenPositionOf(receipt)),
+    })
+    for (const position of written.all()) this.#tokenPositions.add(position)
+    return result
   }
 
   /**

@@ -3,8 +3,10 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import { isDate, isUint8Array } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
+import type { AbortOptions } from '../common/abort.ts'
 import { isNonNegativeInteger, requireObject, showValue, stripPeriod } from '../common/options.ts'
 import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
+import type { Transaction } from '../transactions/transaction.ts'
 import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 
@@ -26,6 +28,14 @@ export interface RecordOptions<Key = string> {
 export interface SendOptions<Key = string> extends RecordOptions<Key> {
   /** Aborts the call, which then rejects with ABORTED. The record may be stored unless the error is `definite`. Default: none. */
   readonly signal?: AbortSignal | null | undefined
+  /** The transaction to send in. Its producer is used instead of the topic's. Default: none. */
+  readonly tx?: Transaction | undefined
+}
+
+/** The options of `topic.sendAll()`. All are optional. */
+export interface SendAllOptions extends AbortOptions {
+  /** The transaction to send in, which makes the call atomic. Default: none. */
+  readonly tx?: Transaction | undefined
 }
 
 /** One of the records of `topic.sendAll()`. */
@@ -136,7 +146,8 @@ function checkOptionNames(options: RecordOptions<unknown>, index: RecordIndex): 
   for (const name in requireObject(options, index === null ? 'send' : 'sendAll: a record')) {
     if (name === 'key' || name === ownName || name === 'headers') continue
     if (name === 'partition' || name === 'timestamp' || name === 'dependsOn') continue
-    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}`
+    if (name === 'tx' && index === null) continue
+    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}${index === null ? ', tx' : ''}`
     throw invalidOptionError(index, `there is no option ${showValue(name)}; there are ${known}`)
   }
 }

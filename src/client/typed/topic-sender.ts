@@ -6,9 +6,10 @@ import { requireObject, showValue } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import type { Producer } from '../producer/producer.ts'
+import { trackIn } from '../transactions/pending-writes.ts'
 import { BulkDelivery } from './bulk-delivery.ts'
 import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
-import { encodeRecord, type OutgoingRecord, type SendOptions } from './record-encoder.ts'
+import { encodeRecord, type OutgoingRecord, type RecordOptions } from './record-encoder.ts'
 import type { TopicFormat } from './topic-codecs.ts'
 import type { Tracing } from './tracing.ts'
 
@@ -30,7 +31,7 @@ export class TopicSender {
   }
 
   /** Not async, because a second promise for each record would cost a tenth of the throughput. */
-  send(value: unknown, options: SendOptions<unknown>): Promise<Receipt> {
+  send(value: unknown, options: RecordOptions<unknown> & AbortOptions): Promise<Receipt> {
     const { format, tracing } = this.#options
     try {
       const record = encodeRecord(format, value, options, null)
@@ -50,18 +51,8 @@ export class TopicSender {
   ): Promise<Receipt[]> {
     const { format, tracing } = this.#options
     const signal = resolveSignal(options, 'sendAll')
-    if (typeof given !== 'object' || !(Symbol.iterator in Object(given)))
-      throw new VltavaError(
-        'INVALID_ARGUMENT',
-        `sendAll: needs a list of { value, key }, got ${showValue(given)}.`,
-      )
-    const encodings = Array.from(given, (one, index) =>
-      encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index),
-    )
-    const records = encodings.some(isPromiseLike)
-      ? mayBeUnawaited(Promise.all(encodings.map((one) => Promise.resolve(one))))
-      : (encodings as ProducerRecord[])
-    const span = tracing.startSend(format.topic, encodings.length)
+    const { records, count } = this.#encodeAll(given)
+    const span = tracing.startSend(format.topic, count)
     const abort = new CallAbort(this.#options.abortListeners, signal, 'sendAll')
     const delivery = new BulkDelivery(abort)
     const sending = abort
@@ -75,6 +66,76 @@ export class TopicSender {
         throw abortedError(signal, { call: 'sendAll', possibleEffect: 'some of the records may be stored' })
       })
     return await (span === null ? sending : span.endAfter(sending))
+  }
+
+  /** Encodes inside `track`, so that the commit waits for an async codec, and an invalid value fails the transaction. */
+  sendInTransaction(
+    tx: unknown,
+    value: unknown,
+    options: RecordOptions<unknown> & AbortOptions,
+  ): Promise<Receipt | undefined> {
+    const { format, tracing } = this.#options
+    return trackIn(tx, 'send', (writer) => {
+      const record = encodeRecord(format, value, options, null)
+      const signal = resolveSignal(options, 'send')
+      const span = tracing.startSend(format.topic, null)
+      const sending = this.#writeInOrder(record, { signal, call: 'send' }, (encoded) =>
+        writer.write(span?.inject(encoded) ?? encoded),
+      )
+      return span === null ? sending : span.endAfter(sending)
+    })
+  }
+
+  sendAllInTransaction(
+    tx: unknown,
+    given: Iterable<OutgoingRecord<unknown, unknown>>,
+    options: AbortOptions,
+  ): Promise<Receipt[] | undefined> {
+    const { format, tracing } = this.#options
+    return trackIn(tx, 'sendAll', (writer) => {
+      const { records, count } = this.#encodeAll(given)
+      const signal = resolveSignal(options, 'sendAll')
+      const span = tracing.startSend(format.topic, count)
+      const sending = this.#writeInOrder(records, { signal, call: 'sendAll' }, (encoded) =>
+        writer.writeAll(span === null ? encoded : encoded.map(span.inject)),
+      )
+      return span === null ? sending : span.endAfter(sending)
+    })
+  }
+
+  async #writeInOrder<T, Result>(
+    encoding: MaybeAsync<T>,
+    { signal, call }: { readonly signal: AbortSignal | null; readonly call: string },
+    write: (encoded: T) => Promise<Result>,
+  ): Promise<Result> {
+    if (signal === null && this.#lastWaitingCall === null && !isPromiseLike(encoding))
+      return await write(encoding)
+    return await new CallAbort(this.#options.abortListeners, signal, call).step(async () => {
+      let writing: Promise<Result> | undefined
+      await this.#inOrder(encoding, (encoded) => {
+        writing = mayBeUnawaited(write(encoded))
+      })
+      return await writing!
+    })
+  }
+
+  #encodeAll(given: Iterable<OutgoingRecord<unknown, unknown>>): {
+    readonly records: MaybeAsync<ProducerRecord[]>
+    readonly count: number
+  } {
+    const { format } = this.#options
+    if (typeof given !== 'object' || !(Symbol.iterator in Object(given)))
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        `sendAll: needs a list of { value, key }, got ${showValue(given)}.`,
+      )
+    const encodings = Array.from(given, (one, index) =>
+      encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index),
+    )
+    const records = encodings.some(isPromiseLike)
+      ? mayBeUnawaited(Promise.all(encodings.map((one) => Promise.resolve(one))))
+      : (encodings as ProducerRecord[])
+    return { records, count: encodings.length }
   }
 
   async #sendInOrder(

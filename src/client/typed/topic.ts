@@ -9,10 +9,11 @@ import type { ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { ResolvedGroupOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
+import type { WorkerTransaction } from '../transactions/transaction.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
 import { RecordDecoder } from './record-decoder.ts'
-import type { OutgoingRecord, SendOptions } from './record-encoder.ts'
+import type { OutgoingRecord, SendAllOptions, SendOptions } from './record-encoder.ts'
 import { RecordStream, type RecordsOptions } from './record-stream.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
 import { TopicSender } from './topic-sender.ts'
@@ -104,26 +105,51 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     return await this.#client.admin.createTopic(toCreateTopicOptions(this.name, options))
   }
 
+  /** Adds one record to the output of an `exactlyOnce` handler. It is written later, so there is no receipt. */
+  send(
+    value: ValueInput,
+    options: Omit<SendOptions<KeyInput>, 'tx'> & { readonly tx: WorkerTransaction },
+  ): Promise<void>
   /**
    * Sends one record. Records are sent in the order of the calls, so for throughput, call it many times and await them together.
    * @returns the record's partition and offset, once it is acknowledged
    * @throws VltavaError INVALID_VALUE, which names the invalid field; otherwise as `Producer.send` does
    */
-  send(value: ValueInput, options: SendOptions<KeyInput> = {}): Promise<Receipt> {
-    return this.#sender.send(value, options)
+  send(value: ValueInput, options?: SendOptions<KeyInput>): Promise<Receipt>
+  send(
+    value: ValueInput,
+    options: Omit<SendOptions<KeyInput>, 'tx'> & { readonly tx?: unknown } = {},
+  ): Promise<unknown> {
+    const tx = options?.tx
+    return tx === undefined
+      ? this.#sender.send(value, options)
+      : this.#sender.sendInTransaction(tx, value, options)
   }
 
+  /** Adds many records to the output of an `exactlyOnce` handler. They are written later, so there are no receipts. */
+  sendAll(
+    records: Iterable<OutgoingRecord<ValueInput, KeyInput>>,
+    options: AbortOptions & { readonly tx: WorkerTransaction },
+  ): Promise<void>
   /**
-   * Sends many records. It validates all of them before it sends any. It is not atomic: after any other error, some may be stored.
+   * Sends many records. It validates all of them before it sends any. Without `tx` it is not atomic: after any other error,
+   * some may be stored.
    * @returns the receipts in the order of the records
    * @throws VltavaError INVALID_VALUE, with the index of the record; or the error of the first record that failed, which is
    * `definite` only if none of them was stored
    */
   sendAll(
     records: Iterable<OutgoingRecord<ValueInput, KeyInput>>,
-    options: AbortOptions = {},
-  ): Promise<Receipt[]> {
-    return this.#sender.sendAll(records, options)
+    options?: SendAllOptions,
+  ): Promise<Receipt[]>
+  sendAll(
+    records: Iterable<OutgoingRecord<ValueInput, KeyInput>>,
+    options: AbortOptions & { readonly tx?: unknown } = {},
+  ): Promise<unknown> {
+    const tx = options?.tx
+    return tx === undefined
+      ? this.#sender.sendAll(records, options)
+      : this.#sender.sendAllInTransaction(tx, records, options)
   }
 
   /**

@@ -22,7 +22,7 @@ export interface TracingOptions {
 export interface SendSpan {
   /** Adds the span's context to the record's headers. */
   readonly inject: (record: ProducerRecord) => ProducerRecord
-  readonly endAfter: <T extends Receipt | Receipt[]>(sending: Promise<T>) => Promise<T>
+  readonly endAfter: <T extends Receipt | Receipt[] | undefined>(sending: Promise<T>) => Promise<T>
 }
 
 export class Tracing {
@@ -94,7 +94,7 @@ export class Tracing {
       endAfter: (sending) =>
         endAfter(span, async () => {
           const result = await sending
-          if (!Array.isArray(result)) span.setAttributes(locationAttributes(result))
+          if (result !== undefined && !Array.isArray(result)) span.setAttributes(locationAttributes(result))
           return result
         }),
     }

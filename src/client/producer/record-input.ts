@@ -1,0 +1,69 @@
+// Converts the records that an application sends into the bytes that a batch stores.
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { isUint8Array } from '../../base/type-checks.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { RecordHeader, RecordInput } from '../../record/batch-builder.ts'
+import { isNonNegativeInteger, showValue } from '../common/options.ts'
+import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
+import { DEPENDS_ON_HEADER, formatToken, type TokenPosition } from '../common/token.ts'
+
+/** The result shares the caller's byte arrays. Throws INVALID_ARGUMENT. */
+export function toRecordInput(input: ProducerRecord, cpu: ChecksumsAndCodecs, wallMs: number): RecordInput {
+  const { key = null, value, headers, partition, timestampMs = wallMs } = input
+  if (partition !== undefined && !isNonNegativeInteger(partition)) {
+    throw invalidFieldError('partition', 'an integer from 0', partition)
+  }
+  return {
+    key: typeof key === 'string' ? cpu.encodeUtf8(key) : bytesOrNull(key, 'key'),
+    value: typeof value === 'string' ? cpu.encodeUtf8(value) : bytesOrNull(value, 'value'),
+    headers: headers === undefined ? undefined : encodeHeaders(headers, cpu),
+    timestampMs,
+  }
+}
+
+export function withDependsOnHeader(
+  positions: readonly TokenPosition[],
+  record: RecordInput,
+  cpu: ChecksumsAndCodecs,
+): RecordInput {
+  const header = { key: DEPENDS_ON_HEADER, value: cpu.encodeUtf8(formatToken(positions)) }
+  return { ...record, headers: [...(record.headers ?? []), header] }
+}
+
+function encodeHeaders(headers: readonly ProducerHeader[], cpu: ChecksumsAndCodecs): readonly RecordHeader[] {
+  if (!Array.isArray(headers)) throw invalidFieldError('headers', 'a list of { key, value }', headers)
+  return headers.map((header: ProducerHeader) => {
+    if (typeof header?.key !== 'string')
+      throw invalidFieldError('headers', 'a list of { key: text, value }', header)
+    const { key, value } = header
+    return { key, value: typeof value === 'string' ? cpu.encodeUtf8(value) : bytesOrNull(value, 'headers') }
+  })
+}
+
+function bytesOrNull(value: unknown, name: string): Uint8Array | null {
+  if (value === null || isUint8Array(value)) return value
+  throw invalidFieldError(name, 'text, a Uint8Array or null', value)
+}
+
+export function invalidFieldError(name: string, allowed: string, value: unknown): VltavaError {
+  return new VltavaError(
+    'INVALID_ARGUMENT',
+    `The ${name} of a record must be ${allowed}, got ${showValue(value)}.`,
+  )
+}
+
+/** Copies the caller's buffers, which may be reused while the record waits. */
+export function copyCallerBytes(record: RecordInput, input: ProducerRecord): RecordInput {
+  const { key, value, headers, timestampMs } = record
+  return {
+    key: key === input.key ? copyBytes(key) : key,
+    value: value === input.value ? copyBytes(value) : value,
+    headers: headers?.map((header) => ({ key: header.key, value: copyBytes(header.value) })),
+    timestampMs,
+  }
+}
+
+/** Avoids slice(), which returns a view for a Buffer. */
+function copyBytes(bytes: Uint8Array | null): Uint8Array | null {
+  return bytes === null ? null : new Uint8Array(bytes)
+}

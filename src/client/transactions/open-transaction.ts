@@ -1,0 +1,238 @@
+// One transaction, from its callback to its commit or abort.
+import { deferred } from '../../base/async/deferred.ts'
+import type { Timer } from '../../base/clock.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { Coordinator } from '../cluster/coordinator.ts'
+import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
+import type { Producer } from '../producer/producer.ts'
+import { type GroupOffsets, resolveGroupOffsets, sendGroupOffsets } from './group-offsets.ts'
+import { PendingWrites, type TransactionWriter } from './pending-writes.ts'
+import type { OffsetToCommit, Transaction } from './transaction.ts'
+import { notCommittedError, outcomeUnknownError, timedOutError } from './transaction-errors.ts'
+import type { ResolvedTransactionOptions } from './transaction-options.ts'
+import type { TransactionalProducer } from './transactional-producer.ts'
+
+/** Lets a consumer or a session take part in a transaction. */
+export interface TransactionListener {
+  onReceipt?(receipt: Receipt): void
+  /** Called once all writes are acknowledged. Throwing aborts the transaction. */
+  beforeCommit?(): void
+  /** Called once, before the application learns the outcome. `isCommitted` is false for an unknown outcome too. */
+  onEnd?(isCommitted: boolean): void
+}
+
+export class OpenTransaction implements Transaction, TransactionWriter {
+  readonly transactionalId: string
+  readonly writes: PendingWrites
+  readonly #context: ClientContext
+  readonly #owner: TransactionalProducer
+  readonly #options: ResolvedTransactionOptions
+  readonly #listeners: TransactionListener[] = []
+  /** Resolves when the callback has ended or a write has failed. */
+  readonly #mayEnd = deferred<void>()
+  readonly #interrupted = deferred<never>()
+  /** null until the first write. */
+  #identity: Promise<TransactionalProducerIdentity> | null = null
+  #producer: Producer | null = null
+  #lastOffsetCommit: Promise<void> | null = null
+  /** Reused while the callback stays the same, because a batch stores its callbacks run-length encoded. */
+  #lastCallback: { readonly given: OnSettled; readonly tracked: OnSettled } | null = null
+  #timeout: Timer | null = null
+  #isCommitting = false
+
+  constructor(context: ClientContext, owner: TransactionalProducer, options: ResolvedTransactionOptions) {
+    this.transactionalId = owner.transactionalId
+    this.writes = new PendingWrites(this.#mayEnd.resolve)
+    this.#context = context
+    this.#owner = owner
+    this.#options = options
+  }
+
+  send(record: ProducerRecord): Promise<Receipt> {
+    return this.writes.track(() => this.write(record))
+  }
+
+  enqueue(record: ProducerRecord, onSettled: OnSettled): boolean {
+    this.writes.checkOpen()
+    try {
+      const isAccepted = this.#beginSending().enqueue(record, this.#trackedCallback(onSettled))
+      if (isAccepted) this.writes.begin()
+      return isAccepted
+    } catch (thrown) {
+      this.writes.fail(thrown)
+      throw thrown
+    }
+  }
+
+  writable(): Promise<void> {
+    return this.writes.track(() => this.#producer?.writable() ?? Promise.resolve())
+  }
+
+  commitOffsets(group: string, offsets: readonly OffsetToCommit[]): Promise<void> {
+    return this.writes.track(() => this.#commitInOrder(resolveGroupOffsets(this.#context, group, offsets)))
+  }
+
+  commitGroupOffsets(offsets: GroupOffsets, coordinator?: Coordinator): Promise<void> {
+    return this.writes.track(() => this.#commitInOrder(offsets, coordinator))
+  }
+
+  write(record: ProducerRecord): Promise<Receipt> {
+    const sending = this.#beginSending().send(record)
+    return this.#listeners.length === 0 ? sending : sending.then((receipt) => this.#reportReceipt(receipt))
+  }
+
+  writeAll(records: readonly ProducerRecord[]): Promise<Receipt[]> {
+    return Promise.all(records.map((record) => this.write(record)))
+  }
+
+  addListener(listener: TransactionListener): void {
+    this.#listeners.push(listener)
+  }
+
+  /** @param onIdFree called when the transactional id can serve another transaction; after `interrupt`, later than the rejection */
+  async run<T>(callback: (tx: OpenTransaction) => T | PromiseLike<T>, onIdFree: () => void): Promise<T> {
+    let isCommitted = false
+    try {
+      const result = await Promise.race([this.#interrupted.promise, this.#runToEnd(callback, onIdFree)])
+      isCommitted = true
+      return result
+    } finally {
+      for (const listener of this.#listeners) listener.onEnd?.(isCommitted)
+    }
+  }
+
+  /** Makes `run` reject without waiting for the callback or the cluster. The transaction aborts, unless its commit has begun. */
+  interrupt(error: VltavaError): void {
+    this.writes.fail(error)
+    const reason = error.code === 'ABORTED' ? 'the signal aborted the wait' : error.message
+    this.#interrupted.reject(
+      this.#isCommitting
+        ? outcomeUnknownError(this.transactionalId, reason, error.cause)
+        : notCommittedError(error),
+    )
+  }
+
+  async #runToEnd<T>(
+    callback: (tx: OpenTransaction) => T | PromiseLike<T>,
+    onIdFree: () => void,
+  ): Promise<T> {
+    const ending = this.#commitOrAbort().finally(onIdFree)
+    let result: T | undefined
+    let ownError: { readonly thrown: unknown } | null = null
+    try {
+      result = await callback(this)
+    } catch (thrown) {
+      // A write's own error, such as an indefinite DELIVERY_TIMEOUT, does not describe the outcome of the transaction.
+      if (this.writes.failure === null || !(thrown instanceof VltavaError)) ownError = { thrown }
+      this.writes.fail(
+        new VltavaError('TRANSACTION_ABORTED', 'The transaction was aborted, because its callback threw.', {
+          cause: thrown,
+        }),
+      )
+    }
+    this.writes.close()
+    this.#mayEnd.resolve()
+    const error = await ending
+    if (ownError !== null) throw ownError.thrown
+    if (error !== null) throw error
+    return result as T
+  }
+
+  /** Resolves to null after a commit. After a failed write it aborts without waiting for the callback, to unblock consumers. */
+  async #commitOrAbort(): Promise<VltavaError | null> {
+    const { writes } = this
+    await this.#mayEnd.promise
+    try {
+      if (!writes.isSettled) {
+        this.#producer?.flush().catch(writes.fail)
+        await writes.settled()
+      }
+      writes.throwIfFailed()
+      const identity = await this.#identity
+      writes.throwIfFailed()
+      for (const listener of this.#listeners) listener.beforeCommit?.()
+      this.#timeout?.cancel()
+      if (identity === null) return null
+      this.#isCommitting = true
+      await this.#owner.commit(identity)
+      return null
+    } catch (thrown) {
+      const error = toVltavaError(thrown)
+      return error.code === 'TRANSACTION_OUTCOME_UNKNOWN' ? error : await this.#abort(error)
+    }
+  }
+
+  async #abort(cause: VltavaError): Promise<VltavaError> {
+    const error = notCommittedError(cause)
+    this.#isCommitting = false
+    this.writes.fail(error)
+    this.#timeout?.cancel()
+    this.#owner.failUnsentRecords(error)
+    await this.#identity?.then(
+      (identity) => this.#owner.abort(identity),
+      () => {},
+    )
+    return this.#owner.fencedError ?? error
+  }
+
+  #begin(): Promise<TransactionalProducerIdentity> {
+    if (this.#identity !== null) return this.#identity
+    const { timeoutMs } = this.#options
+    this.#identity = this.#owner.begin(timeoutMs)
+    this.#identity.then(() => {
+      if (this.writes.failure !== null) return
+      this.#timeout = this.#context.environment.clock.setTimer(timeoutMs, () =>
+        this.interrupt(timedOutError(timeoutMs, this.#owner.lastSendError)),
+      )
+    }, this.writes.fail)
+    return this.#identity
+  }
+
+  /** After a failure, the id and its Producer may already serve another transaction. */
+  #beginSending(): Producer {
+    this.writes.throwIfFailed()
+    if (this.#producer === null) {
+      this.#producer = this.#owner.producerWith(this.#options.producer)
+      this.#identity = this.#begin()
+    }
+    return this.#producer
+  }
+
+  #trackedCallback(given: OnSettled): OnSettled {
+    // The Producer reports a callback that is not a function.
+    if (typeof given !== 'function') return given
+    if (this.#lastCallback?.given !== given)
+      this.#lastCallback = { given, tracked: this.#onSettled.bind(this, given) }
+    return this.#lastCallback.tracked
+  }
+
+  #onSettled(given: OnSettled, error: VltavaError | null, receipt: Receipt | null): void {
+    if (error === null) {
+      this.#reportReceipt(receipt!)
+      this.writes.succeed()
+    } else this.writes.fail(error)
+    given(error, receipt)
+  }
+
+  #reportReceipt(receipt: Receipt): Receipt {
+    for (const listener of this.#listeners) listener.onReceipt?.(receipt)
+    return receipt
+  }
+
+  /** One at a time, because the offset that the group stores last wins. */
+  #commitInOrder(resolving: GroupOffsets | Promise<GroupOffsets>, known?: Coordinator): Promise<void> {
+    this.#lastOffsetCommit = Promise.all([resolving, this.#lastOffsetCommit]).then(async ([offsets]) => {
+      this.writes.throwIfFailed()
+      if (offsets.positions.length === 0) return
+      const coordinator = known ?? this.#owner.coordinatorOfGroup(offsets.groupId)
+      const transaction = await this.#begin()
+      await coordinator.send((connection, timeoutMs) => {
+        if (this.writes.failure !== null) throw new VltavaError('TRANSACTION_ABORTED')
+        return sendGroupOffsets(connection, { ...offsets, transaction }, timeoutMs)
+      }, this.#context.calls.deadlineMs())
+    })
+    return this.#lastOffsetCommit
+  }
+}

@@ -1,0 +1,103 @@
+// Lends a bounded set of transactional producers, in the order of the requests: all automatic ids, or one explicit id.
+import type { Timer } from '../../base/clock.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { abortedError } from '../common/abort.ts'
+import type { ResolvedTransactionOptions } from './transaction-options.ts'
+import type { TransactionalProducer } from './transactional-producer.ts'
+
+/** Concurrent transactions of one client with automatic ids. Each has a producer's buffer. */
+export const AUTOMATIC_IDS_MAX = 64
+
+type Waiter = (outcome: TransactionalProducer | VltavaError) => void
+
+export class ProducerLender {
+  readonly #context: ClientContext
+  readonly #explicitId: string | null
+  readonly #create: () => TransactionalProducer
+  readonly #all = new Set<TransactionalProducer>()
+  /** Most recently used last. */
+  #idle: TransactionalProducer[] = []
+  readonly #waiters = new Set<Waiter>()
+  #lastReturnAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(context: ClientContext, explicitId: string | null, create: () => TransactionalProducer) {
+    this.#context = context
+    this.#explicitId = explicitId
+    this.#create = create
+  }
+
+  /** Rejects with CONCURRENT_TRANSACTIONS, ABORTED or CLOSED. */
+  borrow(options: ResolvedTransactionOptions): Promise<TransactionalProducer> {
+    this.dropStale()
+    const setUp = this.#idle.findLastIndex((producer) => producer.isSetUpFor(options))
+    if (setUp >= 0) return Promise.resolve(this.#idle.splice(setUp, 1)[0]!)
+    // An id without an epoch may have left a transaction open, which its next one aborts.
+    const unused = this.#idle.findLastIndex(({ hasEpoch }) => !hasEpoch)
+    if (unused >= 0) return Promise.resolve(this.#idle.splice(unused, 1)[0]!)
+    if (this.#all.size >= (this.#explicitId === null ? AUTOMATIC_IDS_MAX : 1))
+      return this.#idle.length > 0 ? Promise.resolve(this.#idle.shift()!) : this.#wait(options)
+    const created = this.#create()
+    this.#all.add(created)
+    return Promise.resolve(created)
+  }
+
+  giveBack(producer: TransactionalProducer): void {
+    const [next] = this.#waiters
+    this.#lastReturnAtMs = this.#context.environment.clock.monotonicMs()
+    if (next === undefined) this.#idle.push(producer)
+    else next(producer)
+  }
+
+  /** An explicit id keeps its epoch: starting afresh would take the id back from a producer that has fenced this one. */
+  dropStale(): void {
+    this.#idle = this.#idle.filter((producer) => {
+      if (!producer.isStale) return true
+      producer.discardProducer()
+      if (this.#explicitId !== null) return true
+      this.#all.delete(producer)
+      return false
+    })
+  }
+
+  failWaiters(error: VltavaError): void {
+    for (const waiter of this.#waiters) waiter(error)
+  }
+
+  close(): void {
+    for (const producer of this.#all) producer.close()
+  }
+
+  /** A long queue is fine while it moves. One that stands still may be a transaction that waits for the one around it. */
+  #wait({ maxWaitMs, signal }: ResolvedTransactionOptions): Promise<TransactionalProducer> {
+    const { environment, abortListeners } = this.#context
+    const { clock } = environment
+    return new Promise((resolve, reject) => {
+      const waiter: Waiter = (outcome) => {
+        this.#waiters.delete(waiter)
+        timer.cancel()
+        stopListening?.()
+        if (outcome instanceof VltavaError) reject(outcome)
+        else resolve(outcome)
+      }
+      const checkProgress = (): void => {
+        const remainingMs = Math.ceil(this.#lastReturnAtMs + maxWaitMs - clock.monotonicMs())
+        if (remainingMs > 0) timer = clock.setTimer(remainingMs, checkProgress)
+        else waiter(this.#busyError(maxWaitMs))
+      }
+      let timer: Timer = clock.setTimer(maxWaitMs, checkProgress)
+      const stopListening =
+        signal && abortListeners.add(signal, () => waiter(abortedError(signal, { call: 'transaction' })))
+      this.#waiters.add(waiter)
+    })
+  }
+
+  #busyError(maxWaitMs: number): VltavaError {
+    const busy =
+      this.#explicitId === null
+        ? `all ${AUTOMATIC_IDS_MAX} automatic transactional ids`
+        : `the transactional id "${this.#explicitId}"`
+    const detail = `transaction: ${busy} stayed in use for ${maxWaitMs} ms. If this call is nested in another transaction, use that one's tx instead; otherwise raise maxWaitMs.`
+    return new VltavaError('CONCURRENT_TRANSACTIONS', detail)
+  }
+}

@@ -1,0 +1,185 @@
+// Runs the transactions of a client, a worker or a replay, each on a transactional id that no other uses meanwhile.
+import { toBase64Url } from '../../base/bytes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { abortedError } from '../common/abort.ts'
+import { TRANSACTIONAL_ID_PREFIX_DEFAULT } from '../common/client-options.ts'
+import { closedError, showValue } from '../common/options.ts'
+import { ChangeNotifier } from '../consumer/change-notifier.ts'
+import { OpenTransaction, type TransactionListener } from './open-transaction.ts'
+import { ProducerLender } from './producer-lender.ts'
+import { notCommittedError } from './transaction-errors.ts'
+import {
+  type ResolvedTransactionOptions,
+  resolveTransactionOptions,
+  type TransactionOptions,
+} from './transaction-options.ts'
+import { TransactionalProducer } from './transactional-producer.ts'
+
+/** A client must remember the epoch of every explicit id that it has used, to stay fenced. */
+const EXPLICIT_IDS_MAX = 10_000
+/** How often the producers of idle ids are freed. A transaction triggers it, so that no timer keeps the process alive. */
+const SWEEP_INTERVAL_MS = 60_000
+/** How long `close` waits for its aborts. Failing that, the transactions time out. */
+const CLOSE_ABORT_TIMEOUT_MS = 2_000
+
+export interface TransactionPoolOptions {
+  /** Follows the prefix in automatic ids, to show an operator whose they are. */
+  readonly label?: string
+  /** Whether a record that exceeds its topic's limit gets any codec that makes it fit. */
+  readonly compressToFit?: boolean
+}
+
+export class TransactionPool {
+  readonly #context: ClientContext
+  readonly #options: TransactionPoolOptions
+  /** By explicit id; the key null has the automatic ids. */
+  readonly #lenders = new Map<string | null, ProducerLender>()
+  readonly #running = new Set<OpenTransaction>()
+  readonly #changeNotifier: ChangeNotifier
+  /** Calls that hold an id or wait for one. */
+  #borrowerCount = 0
+  #nextSweepAtMs = Number.NEGATIVE_INFINITY
+  #phase: 'open' | 'draining' | 'closed' = 'open'
+
+  constructor(context: ClientContext, options: TransactionPoolOptions = {}) {
+    this.#context = context
+    this.#options = options
+    this.#changeNotifier = new ChangeNotifier(context.environment.clock)
+  }
+
+  get isBusy(): boolean {
+    return this.#borrowerCount > 0
+  }
+
+  /** Obtains an epoch now instead of at the first write, which fences the previous producer of an explicit id. Throws as `run` does. */
+  async prepare(given: TransactionOptions = {}): Promise<void> {
+    const options = resolveTransactionOptions(given)
+    const producer = await this.#borrow(options)
+    try {
+      this.#checkMayBegin(producer, options)
+      producer.producerWith(options.producer)
+      await producer.begin(options.timeoutMs)
+    } catch (thrown) {
+      const error = toVltavaError(thrown)
+      throw error.code === 'UNSUPPORTED_VERSION' ? notCommittedError(error) : error
+    } finally {
+      this.#giveBack(producer, options)
+    }
+  }
+
+  /** See `Client.transaction`. */
+  async run<T>(
+    callback: (tx: OpenTransaction) => T | PromiseLike<T>,
+    given: TransactionOptions = {},
+    listener?: TransactionListener,
+  ): Promise<T> {
+    if (typeof callback !== 'function')
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        `transaction: the first argument must be a function, as in transaction(async (tx) => { ... }), got ${showValue(callback)}.`,
+      )
+    const options = resolveTransactionOptions(given)
+    const { signal } = options
+    const producer = await this.#borrow(options)
+    try {
+      this.#checkMayBegin(producer, options)
+    } catch (thrown) {
+      this.#giveBack(producer, options)
+      throw thrown
+    }
+    const tx = new OpenTransaction(this.#context, producer, options)
+    const stopListening =
+      signal &&
+      this.#context.abortListeners.add(signal, () =>
+        tx.interrupt(abortedError(signal, { call: 'transaction' })),
+      )
+    if (listener !== undefined) tx.addListener(listener)
+    this.#running.add(tx)
+    try {
+      return await tx.run(callback, () => this.#giveBack(producer, options))
+    } finally {
+      this.#running.delete(tx)
+      stopListening?.()
+    }
+  }
+
+  /** Refuses new transactions, and aborts those that have not ended within the timeout. Never rejects. */
+  async close(timeoutMs: number): Promise<void> {
+    const isIdle = (): boolean => !this.isBusy
+    if (this.#phase === 'open') this.#phase = 'draining'
+    if (this.isBusy && !(await this.#changeNotifier.until(isIdle, timeoutMs))) {
+      const error = closedError('client')
+      this.#phase = 'closed'
+      for (const lender of this.#lenders.values()) lender.failWaiters(error)
+      for (const tx of this.#running) tx.interrupt(error)
+      await this.#changeNotifier.until(isIdle, CLOSE_ABORT_TIMEOUT_MS)
+    }
+    for (const lender of this.#lenders.values()) lender.close()
+  }
+
+  async #borrow(options: ResolvedTransactionOptions): Promise<TransactionalProducer> {
+    const { signal, transactionalId } = options
+    if (this.#phase !== 'open') throw closedError('client')
+    if (signal?.aborted) throw abortedError(signal, { call: 'transaction' })
+    this.#sweepIfDue()
+    const lender = this.#lenders.get(transactionalId) ?? this.#addLender(transactionalId)
+    this.#borrowerCount++
+    try {
+      return await lender.borrow(options)
+    } catch (thrown) {
+      this.#endBorrowing()
+      throw thrown
+    }
+  }
+
+  /** Any of these can have happened during the wait for the id. */
+  #checkMayBegin({ fencedError }: TransactionalProducer, { signal }: ResolvedTransactionOptions): void {
+    if (this.#phase === 'closed') throw closedError('client')
+    if (signal?.aborted) throw abortedError(signal, { call: 'transaction' })
+    if (fencedError !== null) throw fencedError
+  }
+
+  #giveBack(producer: TransactionalProducer, { transactionalId }: ResolvedTransactionOptions): void {
+    this.#lenders.get(transactionalId)!.giveBack(producer)
+    this.#endBorrowing()
+  }
+
+  #endBorrowing(): void {
+    if (--this.#borrowerCount === 0) this.#changeNotifier.notify()
+  }
+
+  #addLender(explicitId: string | null): ProducerLender {
+    if (explicitId !== null && this.#lenders.size - Number(this.#lenders.has(null)) >= EXPLICIT_IDS_MAX) {
+      const detail = `transaction: a client can use ${EXPLICIT_IDS_MAX} values of transactionalId. The id names a producer, not a transaction: reuse it, or leave it out.`
+      throw new VltavaError('INVALID_ARGUMENT', detail)
+    }
+    const { compressToFit = false } = this.#options
+    const lender = new ProducerLender(this.#context, explicitId, () => {
+      const transactionalId = explicitId ?? this.#generateId()
+      return new TransactionalProducer(this.#context, {
+        transactionalId,
+        isAutomatic: explicitId === null,
+        compressToFit,
+      })
+    })
+    this.#lenders.set(explicitId, lender)
+    return lender
+  }
+
+  #generateId(): string {
+    const { settings, environment } = this.#context
+    const { transactionalIdPrefix = TRANSACTIONAL_ID_PREFIX_DEFAULT } = settings
+    const { label } = this.#options
+    const bytes = new Uint8Array(12)
+    environment.random.fill(bytes)
+    return `${transactionalIdPrefix}${label === undefined ? '' : `${label}-`}${toBase64Url(bytes)}`
+  }
+
+  #sweepIfDue(): void {
+    const nowMs = this.#context.environment.clock.monotonicMs()
+    if (nowMs < this.#nextSweepAtMs) return
+    this.#nextSweepAtMs = nowMs + SWEEP_INTERVAL_MS
+    for (const lender of this.#lenders.values()) lender.dropStale()
+  }
+}

@@ -1,0 +1,56 @@
+// The public types of transactions.
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
+
+/** An offset for `tx.commitOffsets()`. */
+export interface OffsetToCommit extends TopicPartition {
+  /** The next offset to process. */
+  readonly offset: Offset
+  /** The leader epoch of the record before `offset`. Default: unknown. */
+  readonly leaderEpoch?: LeaderEpoch | undefined
+}
+
+/**
+ * The argument of the callback of `client.transaction()`. Its calls need not be awaited: the commit waits for them. If one fails,
+ * the transaction aborts, even if you catch the error. Once the callback has ended, calls fail with INVALID_TXN_STATE.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * await client.transaction(async (tx) => {
+ *   await tx.send({ topic: 'orders', key: 'ada', value: 'two coffees' })
+ *   await tx.send({ topic: 'payments', key: 'ada', value: '7.00' })
+ * })
+ * ```
+ */
+export interface Transaction {
+  /** The id under which `vltava transaction list` shows the transaction. */
+  readonly transactionalId: string
+  /** Like `producer.send`. The receipt and its token count only once the transaction has committed. */
+  send(record: ProducerRecord): Promise<Receipt>
+  /** Like `producer.enqueue`, except that it throws if the transaction has failed or ended. */
+  enqueue(record: ProducerRecord, onSettled: OnSettled): boolean
+  /** Like `producer.writable`. */
+  writable(): Promise<void>
+  /**
+   * Commits offsets of a group with the transaction, for a consumer that is not a member. Only a `transactionalId` fences such a
+   * consumer. A member calls `consumer.commit({ tx })` instead.
+   */
+  commitOffsets(group: string, offsets: readonly OffsetToCommit[]): Promise<void>
+}
+
+/** The work of one transaction. */
+export type TransactionCallback<T> = (tx: Transaction) => T | PromiseLike<T>
+
+/** The output of one attempt of an `exactlyOnce` handler. Pass it to typed topics as `{ tx }`. */
+export interface WorkerTransaction {
+  /**
+   * Checks and buffers a record, which is written only if the attempt succeeds. If the call fails, so does the attempt, even if you
+   * catch the error or do not await it.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, RECORD_TOO_LARGE, INVALID_RECORD, INVALID_ARGUMENT; BUFFER_FULL if the attempt
+   * sends too much; INVALID_TXN_STATE once the handler has ended
+   */
+  send(record: ProducerRecord): Promise<void>
+}

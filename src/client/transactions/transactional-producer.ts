@@ -1,0 +1,248 @@
+// One transactional id: its epoch, its requests to the coordinator, and the Producer that writes its batches. It serves one
+// transaction at a time. An epoch is used for one transaction only, so a delayed request cannot affect the next (TX-04).
+import type { ErrorName } from '../../model/error-codes.ts'
+import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import { AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS } from '../../model/limits.ts'
+import type {
+  ProducerIdAndEpoch,
+  TransactionalProducerIdentity,
+} from '../../model/transactions/transaction.ts'
+import { endTransaction, initTransactions } from '../../protocol/transactions/transactions.ts'
+import type { BrokerRequest } from '../cluster/any-broker.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { Coordinator } from '../cluster/coordinator.ts'
+import { closedError } from '../common/options.ts'
+import type { ProducerIdAndEpoch as BatchEpoch, TransactionalEpochs } from '../producer/partition-sequence.ts'
+import { Producer } from '../producer/producer.ts'
+import type { ResolvedProducerOptions } from '../producer/producer-options.ts'
+import { fencedError, outcomeUnknownError } from './transaction-errors.ts'
+import type { ResolvedTransactionOptions } from './transaction-options.ts'
+
+/** After this long without a transaction, an automatic id is dropped and an explicit one is initialized again. */
+const IDLE_MAX_MS = AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS / 3
+
+/** How long an abort is retried. Failing that, the id's next transaction or the coordinator's timeout carries it out. */
+const ABORT_TIMEOUT_MS = 5_000
+
+/** The coordinator's responses to an epoch that is no longer current. */
+const EPOCH_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'PRODUCER_FENCED',
+  'INVALID_PRODUCER_ID_MAPPING',
+  'INVALID_TXN_STATE',
+])
+
+export interface TransactionalProducerOptions {
+  readonly transactionalId: string
+  readonly isAutomatic: boolean
+  readonly compressToFit: boolean
+}
+
+export class TransactionalProducer implements TransactionalEpochs {
+  readonly transactionalId: string
+  readonly #context: ClientContext
+  readonly #options: TransactionalProducerOptions
+  readonly #coordinator: Coordinator
+  #producer: { readonly instance: Producer; readonly options: ResolvedProducerOptions } | null = null
+  #groupCoordinator: { readonly groupId: string; readonly coordinator: Coordinator } | null = null
+  /** What the coordinator assigned last. Presenting it recovers the id, unless another producer has taken it. */
+  #lastAssigned: ProducerIdAndEpoch | null = null
+  /** The epoch to write with; null from the end of a transaction until the coordinator has assigned the next. */
+  #writableEpoch: BatchEpoch | null = null
+  #onAssigned: (() => void) | null = null
+  #assignedAtMs: number
+  #timeoutMs = 0
+  #fencedError: VltavaError | null = null
+
+  constructor(context: ClientContext, options: TransactionalProducerOptions) {
+    this.transactionalId = options.transactionalId
+    this.#context = context
+    this.#options = options
+    this.#coordinator = new Coordinator(context, options.transactionalId, {
+      create: true,
+      type: 'transaction',
+    })
+    this.#assignedAtMs = context.environment.clock.monotonicMs()
+  }
+
+  /** Set for good once another producer has taken an explicit id. */
+  get fencedError(): VltavaError | null {
+    return this.#fencedError
+  }
+
+  get hasEpoch(): boolean {
+    return this.#writableEpoch !== null
+  }
+
+  get isStale(): boolean {
+    return this.#context.environment.clock.monotonicMs() - this.#assignedAtMs >= IDLE_MAX_MS
+  }
+
+  get lastSendError(): VltavaError | null {
+    return this.#producer?.instance.health().lastError ?? null
+  }
+
+  /** Whether a transaction with these options needs neither a request nor a new Producer to begin. */
+  isSetUpFor({ timeoutMs, producer }: ResolvedTransactionOptions): boolean {
+    return (
+      this.#hasEpochFor(timeoutMs) && (this.#producer === null || isSame(this.#producer.options, producer))
+    )
+  }
+
+  currentEpoch(onAssigned: () => void): BatchEpoch | null {
+    if (this.#writableEpoch === null) this.#onAssigned = onAssigned
+    return this.#writableEpoch
+  }
+
+  /** Throws UNSUPPORTED_COMPRESSION_TYPE. */
+  producerWith(options: ResolvedProducerOptions): Producer {
+    if (this.#producer !== null && isSame(this.#producer.options, options)) return this.#producer.instance
+    this.discardProducer()
+    const { compressToFit } = this.#options
+    const instance = new Producer(this.#context, {
+      options,
+      transactional: this,
+      compressToFit,
+      onClosed: () => {},
+    })
+    this.#producer = { instance, options }
+    return instance
+  }
+
+  /** Remembers only the latest group, which saves a loop the lookup. */
+  coordinatorOfGroup(groupId: string): Coordinator {
+    if (this.#groupCoordinator?.groupId !== groupId)
+      this.#groupCoordinator = {
+        groupId,
+        coordinator: new Coordinator(this.#context, groupId, { create: true }),
+      }
+    return this.#groupCoordinator.coordinator
+  }
+
+  /** Obtains the epoch for a transaction. That needs no request if the previous transaction ended normally. */
+  async begin(timeoutMs: number): Promise<TransactionalProducerIdentity> {
+    if (!this.#hasEpochFor(timeoutMs)) {
+      this.#timeoutMs = timeoutMs
+      await this.#initialize(this.#context.calls.deadlineMs())
+    }
+    return { transactionalId: this.transactionalId, ...this.#lastAssigned! }
+  }
+
+  /** Throws TRANSACTION_OUTCOME_UNKNOWN, or any other error if the transaction certainly did not commit. */
+  async commit(identity: TransactionalProducerIdentity): Promise<void> {
+    let sentCount = 0
+    try {
+      await this.#requestEpoch((connection, timeoutMs) => {
+        sentCount++
+        return connection.request(endTransaction, { ...identity, commit: true }, { timeoutMs })
+      }, this.#context.calls.deadlineMs())
+    } catch (thrown) {
+      const error = toVltavaError(thrown)
+      // Only INVALID_TXN_STATE speaks for earlier attempts too: the id may have been fenced or expired after one had succeeded.
+      const isOnlyAttemptRefused = sentCount === 1 && EPOCH_ERRORS.has(error.code)
+      if (sentCount === 0 || isOnlyAttemptRefused || error.code === 'INVALID_TXN_STATE') throw error
+      throw outcomeUnknownError(this.transactionalId, error.message, error)
+    }
+  }
+
+  /** Never rejects. Call `failUnsentRecords` first. */
+  async abort(identity: TransactionalProducerIdentity): Promise<void> {
+    const { calls, environment } = this.#context
+    const deadlineMs = calls.deadlineMs(ABORT_TIMEOUT_MS)
+    await this.#requestEpoch(
+      (connection, timeoutMs) =>
+        connection.request(endTransaction, { ...identity, commit: false }, { timeoutMs }),
+      deadlineMs,
+    )
+      .catch((thrown: unknown) => {
+        // A timeout and a takeover can look the same here. Only after a timeout does the id initialize again.
+        if (!EPOCH_ERRORS.has(toVltavaError(thrown).code)) throw thrown
+        return this.#initialize(deadlineMs)
+      })
+      .catch((thrown: unknown) => {
+        const { code, message: detail } = toVltavaError(thrown)
+        environment.log.debug('transaction-abort-failed', {
+          transactionalId: this.transactionalId,
+          code,
+          detail,
+        })
+      })
+  }
+
+  /** No batch of an aborted transaction may stay queued, or it would be sent with the epoch of the next. */
+  failUnsentRecords(error: VltavaError): void {
+    if (this.#producer !== null && !Producer.isEmpty(this.#producer.instance)) this.discardProducer(error)
+  }
+
+  discardProducer(error?: VltavaError): void {
+    const producer = this.#producer
+    this.#producer = null
+    this.#onAssigned = null
+    if (producer !== null) Producer.discard(producer.instance, error ?? closedError('producer'))
+  }
+
+  close(): void {
+    this.discardProducer()
+    this.#coordinator.close()
+    this.#groupCoordinator?.coordinator.close()
+  }
+
+  #hasEpochFor(timeoutMs: number): boolean {
+    return this.hasEpoch && timeoutMs === this.#timeoutMs && !this.isStale
+  }
+
+  async #initialize(deadlineMs: number): Promise<void> {
+    const { transactionalId, isAutomatic: automatic } = this.#options
+    // No other producer has an automatic id, so there is nobody to yield to.
+    const current = automatic ? null : this.#lastAssigned
+    const body = { transactionalId, transactionTimeoutMs: this.#timeoutMs, current, automatic }
+    try {
+      await this.#requestEpoch(
+        (connection, timeoutMs) => connection.request(initTransactions, body, { timeoutMs }),
+        deadlineMs,
+      )
+    } catch (thrown) {
+      const error = toVltavaError(thrown)
+      if (error.code === 'PRODUCER_FENCED' && !automatic)
+        this.#fencedError = fencedError(transactionalId, error)
+      throw this.#fencedError ?? error
+    }
+  }
+
+  /** Sends a request that ends the current epoch, and adopts the one in its response. */
+  async #requestEpoch(
+    request: BrokerRequest<{ readonly body: ProducerIdAndEpoch }>,
+    deadlineMs: number,
+  ): Promise<void> {
+    const { transactionCoordinators, environment } = this.#context
+    let isOver = false
+    this.#writableEpoch = null
+    transactionCoordinators.add(this.#coordinator)
+    try {
+      // An attempt that was given up while it was connecting must not be sent after the outcome has been reported.
+      const { body } = await this.#coordinator.send(
+        (connection, timeoutMs) =>
+          isOver ? Promise.reject(closedError('transaction')) : request(connection, timeoutMs),
+        deadlineMs,
+      )
+      const { producerId, producerEpoch } = body
+      this.#lastAssigned = { producerId, producerEpoch }
+      // A partition never expires a producer whose transaction is open.
+      this.#writableEpoch = {
+        producerId,
+        producerEpoch,
+        isTransactional: true,
+        validForMs: Number.POSITIVE_INFINITY,
+      }
+      this.#assignedAtMs = environment.clock.monotonicMs()
+      this.#onAssigned?.()
+      this.#onAssigned = null
+    } finally {
+      isOver = true
+      transactionCoordinators.delete(this.#coordinator)
+    }
+  }
+}
+
+function isSame(a: ResolvedProducerOptions, b: ResolvedProducerOptions): boolean {
+  return (Object.keys(a) as (keyof ResolvedProducerOptions)[]).every((name) => a[name] === b[name])
+}
