@@ -7,6 +7,8 @@ import { type Offset, PartitionMap, type TopicPartition } from '../model/ids.ts'
 export interface SentOffsets {
   readonly highWatermark: Offset
   readonly logStartOffset: Offset
+  /** Absent after a notification to a follower, which derives its own. */
+  readonly lastStableOffset?: Offset
 }
 
 export interface SessionPartition<S> {
@@ -150,7 +152,7 @@ export class FetchSession<S> {
   }
 }
 
-/** For a partition without new records: whether a response must include it, and whether its high watermark changed. */
+/** For a partition without new records: whether a response must include it, and whether its high watermark or LSO changed. */
 export function pendingUpdates(
   partition: { readonly hasResponse: boolean; readonly lastSent: SentOffsets | null },
   bounds: SentOffsets,
@@ -158,6 +160,8 @@ export function pendingUpdates(
   const { lastSent, hasResponse } = partition
   return {
     mustRespond: !hasResponse || lastSent?.logStartOffset !== bounds.logStartOffset,
-    isHighWatermarkNew: lastSent?.highWatermark !== bounds.highWatermark,
+    isHighWatermarkNew:
+      lastSent?.highWatermark !== bounds.highWatermark ||
+      (lastSent.lastStableOffset ?? bounds.lastStableOffset) !== bounds.lastStableOffset,
   }
 }

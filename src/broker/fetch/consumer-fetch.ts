@@ -1,19 +1,28 @@
 import type { AuthorizedPartition } from '../../guard/acl/native-policies.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { partitionKey } from '../../model/ids.ts'
+import { type Offset, partitionKey } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
-import type { RequestOf } from '../../protocol/api.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { fetch } from '../../protocol/fetch.ts'
 import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
 import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import { hasTransactionalBatch } from '../partition/aborted-batches.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
+import { HIDDEN_SCAN_MAX_BYTES, mayHideOffsetsFrom, scanHiddenOffsets } from '../partition/hidden-offsets.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
-import { describeBounds, type ReadLimit } from '../partition/replica-read.ts'
+import {
+  blockingTransaction,
+  consumerBound,
+  describeBounds,
+  type ReadLimit,
+  type ReadResult,
+} from '../partition/replica-read.ts'
+import { toConsumerView } from './consumer-view.ts'
 import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchRequest, FetchStrategy } from './fetch-strategy.ts'
@@ -22,6 +31,9 @@ import {
   dataResult,
   errorResult,
   type PartitionData,
+  type PartitionResponse,
+  toPartitionResponse,
+  totalBytes,
   ZERO_REPLICA_BOUNDS,
 } from './partition-data.ts'
 import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
@@ -33,6 +45,8 @@ export type ConsumerPosition = Request['partitions'][number] &
   AuthorizedPartition & {
     /** Whether an offset beyond the high watermark waits, as in Kafka, instead of failing with OFFSET_NOT_AVAILABLE. */
     readonly awaitsCommit?: boolean
+    /** Whether the client drops markers and aborted batches itself, as Kafka's do. It gets the batches as they are stored. */
+    readonly isUnfiltered?: boolean
   }
 
 export interface ConsumerFetchOptions {
@@ -51,12 +65,13 @@ export class ConsumerFetch {
   readonly #handler: FetchHandler<Request, ConsumerPosition>
   readonly #readBuffers: ReadBuffers | undefined
 
-  constructor({ environment, registry, counters, budget, readBuffers }: ConsumerFetchOptions) {
+  constructor(options: ConsumerFetchOptions) {
+    const { environment, budget, readBuffers } = options
     this.#readBuffers = readBuffers
     this.waitingFetches = new WaitingFetches(environment)
     this.#handler = new FetchHandler({
       clock: environment.clock,
-      strategy: new ConsumerStrategy(registry, counters),
+      strategy: new ConsumerStrategy(options),
       budget,
       servesFollowers: false,
       sessionsMaxBytes: budgetBytes('fetch_sessions', environment.process.memoryMaxBytes),
@@ -92,8 +107,12 @@ export class ConsumerFetch {
 class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   readonly #registry: PartitionRegistry
   readonly #counters: BrokerCounters
+  readonly #environment: BrokerEnvironment
+  readonly #readBuffers: ReadBuffers | undefined
 
-  constructor(registry: PartitionRegistry, counters: BrokerCounters) {
+  constructor({ environment, registry, counters, readBuffers }: ConsumerFetchOptions) {
+    this.#environment = environment
+    this.#readBuffers = readBuffers
     this.#registry = registry
     this.#counters = counters
   }
@@ -131,19 +150,58 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
       if (check !== null)
         return errorResult({ diverging: { epoch: check.epoch, endOffset: check.endOffset } }, bounds)
       const { maxBytes, atLeastOneBatch } = limit
-      const result = replica.read({ offset, isolation: 'highWatermark', maxBytes, atLeastOneBatch })
-      return result instanceof Promise ? result.then(dataResult, failed) : dataResult(result)
+      const isolation = consumerBound(position.isolation)
+      const read = replica.read({ offset, isolation, maxBytes, atLeastOneBatch })
+      if (!(read instanceof Promise)) return this.#toData(replica, position, read)
+      return read.then((result) => this.#toData(replica, position, result), failed)
     } catch (thrown) {
       return failed(thrown)
     }
   }
 
-  hasRecordsToRead(position: ConsumerPosition): boolean {
-    return position.fetchOffset < (this.servingRole(position)?.highWatermark ?? 0)
+  #toData(
+    replica: ReadableReplica,
+    position: ConsumerPosition,
+    read: ReadResult,
+  ): PartitionData | Promise<PartitionData> {
+    const { batches, bounds, aborted } = read
+    if (position.isUnfiltered === true || batches.length === 0)
+      return aborted === undefined ? dataResult(read) : { ...dataResult(read), aborted }
+    if (!mayHideOffsetsFrom(replica, position.fetchOffset) && !hasTransactionalBatch(batches))
+      return dataResult(read)
+    if (position.isolation !== undefined || offsetAfter(batches) >= bounds.lastStableOffset)
+      return this.#toView(read)
+    return endOfHiddenOffsetsAfter(replica, read).then((hiddenUntil) => this.#toView(read, hiddenUntil))
   }
 
-  hasMoreAfter({ batches, bounds }: PartitionData): boolean {
-    return offsetAfter(batches) < bounds.highWatermark
+  #toView(read: ReadResult, hiddenUntil?: Offset): PartitionData {
+    const { cpu } = this.#environment
+    const batches = toConsumerView(read, { cpu, readBuffers: this.#readBuffers, hiddenUntil })
+    return { ...dataResult({ batches, bounds: read.bounds }), storedBytes: totalBytes(read.batches) }
+  }
+
+  hasRecordsToRead(position: ConsumerPosition): boolean {
+    const { fetchOffset, isolation } = position
+    const replica = this.servingRole(position)
+    if (replica === null || fetchOffset >= replica.highWatermark) return false
+    return fetchOffset < replica.bounds[consumerBound(isolation)]
+  }
+
+  hasMoreAfter({ batches, bounds }: PartitionData, { isolation }: ConsumerPosition): boolean {
+    return offsetAfter(batches) < bounds[consumerBound(isolation)]
+  }
+
+  toResponse(
+    data: PartitionData,
+    position: ConsumerPosition,
+  ): PartitionResponse & ResponseOf<typeof fetch>['partitions'][number] {
+    const { bounds } = data
+    const response = toPartitionResponse(data)
+    const endOffset = bounds[consumerBound(position.isolation)]
+    if (endOffset >= bounds.highWatermark || position.isUnfiltered === true) return response
+    const log = this.servingRole(position)?.log
+    const openTransaction = log && blockingTransaction(log, bounds, this.#environment.clock.wallMs())
+    return { ...response, highWatermark: endOffset, unstableEndOffset: bounds.highWatermark, openTransaction }
   }
 
   onResponse(
@@ -157,5 +215,31 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     counters.messagesOut += countRecords(batches)
     counters.bytesOut += batchesBytes
     if (error !== null) counters.failedFetchRequests++
+  }
+}
+
+/**
+ * A client that sends no `isolation` is from before transactions, and never delivers an empty batch. Its loops notice the end of
+ * the log only if the last batch with records covers the hidden offsets after it, even those that did not fit into the read.
+ */
+async function endOfHiddenOffsetsAfter(
+  replica: ReadableReplica,
+  { batches, bounds }: ReadResult,
+): Promise<Offset | undefined> {
+  const fromOffset = offsetAfter(batches)
+  try {
+    const { runEndOffset } = await scanHiddenOffsets(replica, {
+      isolation: 'lastStableOffset',
+      fromOffset,
+      endOffset: bounds.lastStableOffset,
+      maxBytes: HIDDEN_SCAN_MAX_BYTES,
+      maxBytesWithRecord: 0,
+    })
+    const { epochs } = replica.log
+    return epochs.epochAt(runEndOffset - 1) === epochs.epochAt(fromOffset - 1) ? runEndOffset : undefined
+  } catch (thrown) {
+    // The batches already read are valid. The next fetch reports the error.
+    if (thrown instanceof VltavaError) return undefined
+    throw thrown
   }
 }

@@ -184,7 +184,7 @@ class FetchOperation<
       partitions.push(partition)
       reads.push(read)
       // The size of a file read is not known until it completes, so assume that it returns `maxBytes`.
-      bytesLeft -= read instanceof Promise ? maxBytes : read.batchesBytes
+      bytesLeft -= read instanceof Promise ? maxBytes : (read.storedBytes ?? read.batchesBytes)
       if (read instanceof Promise) fileBytes += Math.max(maxBytes, READ_MIN_BYTES)
       else cacheBytes += retainedBytes(read.batches, 'cache')
       // Once the byte limit is reached, a fetch session leaves the remaining partitions for its next response.
@@ -240,7 +240,7 @@ class FetchOperation<
       if (mustReport || isHighWatermarkNew) {
         partitions.push(partition)
         data.push(result)
-        bytes += result.batchesBytes
+        bytes += result.storedBytes ?? result.batchesBytes
       }
       if (isPushed) updates.push({ partition, position, highWatermark: result.bounds.highWatermark })
       if (mustReport || (isHighWatermarkNew && !isPushed) || strategy.hasRecordsToRead(position))
@@ -265,7 +265,7 @@ class FetchOperation<
     if (position.maxBytes === 0 || data.error !== null || data.diverging !== null) return false
     return data.batches.length === 0
       ? strategy.hasRecordsToRead(position)
-      : strategy.hasMoreAfter?.(data) === true
+      : strategy.hasMoreAfter?.(data, position) === true
   }
 
   /** If no memory is freed in time, the fetch completes without records. */
@@ -319,6 +319,7 @@ class FetchOperation<
   }
 
   #respond({ partitions, data, reservation, hasUnreadRecords }: ReadAttempt<Position>): FetchResult {
+    const { strategy } = this.#options
     const { response, context } = this.#call
     const payload: Uint8Array[] = []
     for (const { batches } of data) for (const batch of batches) payload.push(batch)
@@ -326,11 +327,14 @@ class FetchOperation<
     if (hasUnreadRecords && payload.length > 0) context.memoryPriority.recordLaggingResponse()
     for (let i = 0; i < partitions.length; i++) {
       context.onPartitionResponse(partitions[i]!, data[i]!)
-      this.#options.strategy.onResponse(partitions[i]!.request, data[i]!)
+      strategy.onResponse(partitions[i]!.request, data[i]!)
     }
+    const responses = data.map(
+      (one, i) => strategy.toResponse?.(one, partitions[i]!.request) ?? toPartitionResponse(one),
+    )
     const about = context.id === null ? [] : partitions.map(({ target }) => target)
     return {
-      body: { sessionId: context.id, about, partitions: data.map(toPartitionResponse) },
+      body: { sessionId: context.id, about, partitions: responses },
       payload,
       data,
     }

@@ -1,7 +1,7 @@
 import type { TopicPartition } from '../../model/ids.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { ReadLimit } from '../partition/replica-read.ts'
-import type { PartitionData } from './partition-data.ts'
+import type { PartitionData, PartitionResponse } from './partition-data.ts'
 import type { FetchConnection } from './response-memory-budget.ts'
 
 export interface FetchRequest {
@@ -44,7 +44,9 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   read(position: Position, limit: ReadLimit): PartitionData | Promise<PartitionData>
   hasRecordsToRead(position: Position): boolean
   /** Whether readable records remain after these batches. Only needed to prioritize tailing consumers. */
-  hasMoreAfter?(data: PartitionData): boolean
+  hasMoreAfter?(data: PartitionData, position: Position): boolean
+  /** Replaces `toPartitionResponse`. */
+  toResponse?(data: PartitionData, position: Position): PartitionResponse
   /** Pushes new high watermarks to the client without completing its long-polling fetch. */
   sendHighWatermarks?(updates: readonly HighWatermarkUpdate<Position>[], connection: Connection): void
   /** Whether the push of the partition's high watermark may wait briefly for a response to carry it. */

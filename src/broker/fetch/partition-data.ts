@@ -16,6 +16,8 @@ export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly removedBelow?: Offset
   /** Whether the fetch must complete now, even with fewer than `minBytes`. */
   readonly mustCompleteNow: boolean
+  /** The size of the batches in the log, if `batches` is a smaller view of them. It counts for `minBytes` and `maxBytes`. */
+  readonly storedBytes?: number
 }
 
 export const ZERO_REPLICA_BOUNDS: ReplicaBounds = {

@@ -1,4 +1,6 @@
 // Handles the `read` API: waits until this replica has the records that the client's consistency token requires, then reads.
+
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
@@ -8,12 +10,14 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { read } from '../../protocol/fetch.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
 import { type ConsistencyTokenStatus, checkTokenPosition } from '../../replication/token-check.ts'
-import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
+import { hasTransactionalBatch } from '../partition/aborted-batches.ts'
+import { HIDDEN_SCAN_MAX_BYTES, offsetOfLastRecords } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
-import { describeBounds } from '../partition/replica-read.ts'
+import { consumerBound, describeBounds } from '../partition/replica-read.ts'
 import { readWithinBudget } from './budgeted-read.ts'
 import type { ConsumerFetchOptions } from './consumer-fetch.ts'
+import { toConsumerView } from './consumer-view.ts'
 import { DelayedFetch } from './delayed-fetch.ts'
 import { countRecords, totalBytes } from './partition-data.ts'
 import type { ReadPriority } from './response-memory-budget.ts'
@@ -48,13 +52,13 @@ export class PointRead {
     connection: Connection,
     response: PendingResponse,
   ): Promise<PointReadResponse> {
-    const { registry, counters, budget } = this.#options
+    const { environment, registry, counters, budget } = this.#options
     const partition = registry.require(partitionKey(request.topicId, request.partition))
     const topicCounters = counters.topic(request.topicId)
     topicCounters.fetchRequests++
     try {
       await this.#whenReady(partition, request, connection)
-      const read = (): Promise<PointReadResponse> => readNow(partition, request)
+      const read = (): Promise<PointReadResponse> => readNow(partition, request, environment.cpu)
       const priority = pointReadPriority(request)
       const options = { budget, connection, response, priority, maxBytes: request.maxBytes }
       const result = await this.#enqueue(
@@ -105,7 +109,7 @@ function pointReadPriority({ from, after }: Request): ReadPriority {
 /** Returns the replica, or the reason why it cannot serve the read yet. Throws if waiting would not help. */
 function checkReplicaReady(
   partition: Partition,
-  { currentLeaderEpoch, after, from }: Request,
+  { currentLeaderEpoch, after, from, isolation }: Request,
 ): ReadyReplica | string {
   const replica = partition.readableReplica(true) ?? partition.requireLeader()
   const { log, bounds, leaderEpoch } = replica
@@ -127,6 +131,9 @@ function checkReplicaReady(
     return partition.leader === null
       ? 'It waits for its leader.'
       : `It leads, and ${partition.leader.describeIsr()}.`
+  const endOffset = bounds[consumerBound(isolation)]
+  if (after.some(({ offset }) => offset > Math.max(endOffset, logStartOffset)))
+    return `A transaction that is open at offset ${endOffset} holds back the token's record. Wait for its end, or use read_uncommitted.`
   // The high watermark of a new leader may still be below acknowledged records (REP-32).
   if (leader?.isHighWatermarkCurrent === false && (from.type === 'last' || from.type === 'timestamp'))
     return 'It is a new leader, and has yet to learn how much is committed.'
@@ -142,23 +149,28 @@ function checkReplicaReady(
 }
 
 /** Checks readiness again, because the role may have changed while the request was queued. */
-async function readNow(partition: Partition, request: Request): Promise<PointReadResponse> {
+async function readNow(
+  partition: Partition,
+  request: Request,
+  cpu: ChecksumsAndCodecs,
+): Promise<PointReadResponse> {
   const ready = checkReplicaReady(partition, request)
   if (typeof ready === 'string') throw replicaBehindError(partition, request, ready)
   const { replica, tokenCheckResults, divergence } = ready
-  const { log, highWatermark, truncations } = replica
-  const committed = { offset: highWatermark, leaderEpoch: log.epochs.epochAt(highWatermark - 1) }
-  const body = { verdicts: tokenCheckResults, committed, firstOffset: highWatermark, divergence }
+  const { log, bounds, truncations } = replica
+  const endOffset = bounds[consumerBound(request.isolation)]
+  const committed = { offset: endOffset, leaderEpoch: log.epochs.epochAt(endOffset - 1) }
+  const body = { verdicts: tokenCheckResults, committed, firstOffset: endOffset, divergence }
   if (divergence !== null || tokenCheckResults.some((status) => status !== 'met'))
     return { body, payload: [] }
   const requireSameLog = (): void => {
     if (!replica.hasEnded && replica.truncations === truncations) return
     throw new VltavaError('NOT_LEADER_OR_FOLLOWER', 'The leader changed during the read.', { definite: true })
   }
-  const located = resolveStartOffset(log, request.from, highWatermark)
+  const located = resolveStartOffset(replica, request, endOffset)
   const firstOffset = typeof located === 'number' ? located : await located
   try {
-    const payload = await readBatches(replica, { ...request, firstOffset, highWatermark, requireSameLog })
+    const payload = await readBatches(replica, { ...request, firstOffset, endOffset, requireSameLog, cpu })
     requireSameLog()
     return { body: { ...body, firstOffset }, payload }
   } catch (error) {
@@ -178,33 +190,47 @@ function replicaBehindError({ highWatermark }: Partition, { after }: Request, re
 }
 
 function resolveStartOffset(
-  log: PartitionLog,
-  start: Request['from'],
+  replica: ReadableReplica,
+  { from: start, isolation, limit }: Request,
   endOffset: Offset,
 ): Offset | Promise<Offset> {
+  const { log } = replica
   if (start.type === 'beginning') return log.logStartOffset
   if (start.type === 'place') return start.offset
-  if (start.type === 'last') return Math.max(log.logStartOffset, endOffset - start.count)
+  if (start.type === 'last') {
+    // A read of no records has reserved no memory for a scan.
+    const maxBytes = limit === 0 ? 0 : HIDDEN_SCAN_MAX_BYTES
+    return offsetOfLastRecords(replica, {
+      isolation: consumerBound(isolation),
+      endOffset,
+      count: start.count,
+      maxBytes,
+    })
+  }
   return log
     .offsetForTimestamp({ timestampMs: start.timestampMs, endOffset })
     .then((found) => found?.offset ?? endOffset)
 }
 
-/** Reads across segments until it reaches `limit` records, `maxBytes` or the high watermark. */
+/** Reads across segments until it reaches `limit` records, `maxBytes` or `endOffset`. Hidden batches have their own limit. */
 async function readBatches(
   replica: ReadableReplica,
-  range: Pick<Request, 'from' | 'limit' | 'maxBytes'> & {
+  range: Pick<Request, 'from' | 'limit' | 'maxBytes' | 'isolation'> & {
     readonly firstOffset: Offset
-    readonly highWatermark: Offset
+    readonly endOffset: Offset
+    readonly cpu: ChecksumsAndCodecs
     readonly requireSameLog: () => void
   },
 ): Promise<readonly Uint8Array[]> {
   const parts: Uint8Array[] = []
-  const endOffset = range.highWatermark
+  const { endOffset, cpu } = range
+  const isolation = consumerBound(range.isolation)
+  let hiddenBytes = 0
+  let hasRecords = false
   let { firstOffset: offset, limit: recordsLeft, maxBytes: bytesLeft } = range
   for (
     let stepBytes = FIRST_READ_BYTES;
-    recordsLeft > 0 && bytesLeft > 0 && offset < endOffset;
+    recordsLeft > 0 && bytesLeft > 0 && offset < endOffset && hiddenBytes < HIDDEN_SCAN_MAX_BYTES;
     stepBytes *= 4
   ) {
     range.requireSameLog()
@@ -212,15 +238,17 @@ async function readBatches(
     // When reading the last N records, read at least one batch so that it is validated. A corrupt length field would otherwise
     // look like a batch that exceeds `maxBytes`, and no later page would expose it.
     const verifies = range.from.type === 'last' && maxBytes === bytesLeft
-    const atLeastOneBatch = parts.length === 0 || verifies
-    const request = { offset, endOffset, isolation: 'highWatermark', maxBytes, atLeastOneBatch } as const
-    const { batches: chunks } = await replica.read(request)
-    if (parts.length > 0 && totalBytes(chunks) > bytesLeft) break
+    const atLeastOneBatch = !hasRecords || verifies
+    const read = await replica.read({ offset, endOffset, isolation, maxBytes, atLeastOneBatch })
+    const chunks = hasTransactionalBatch(read.batches) ? toConsumerView(read, { cpu }) : read.batches
+    hiddenBytes += totalBytes(read.batches) - totalBytes(chunks)
+    if (hasRecords && totalBytes(chunks) > bytesLeft) break
     if (chunks.length === 0 && maxBytes === bytesLeft) break
     for (const chunk of chunks) {
       let end = 0
       for (; end < chunk.length && recordsLeft > 0; end += batchSizeOf(chunk, end)) {
         recordsLeft -= Math.max(0, recordsCountOf(chunk, end) - (offset - baseOffsetOf(chunk, end)))
+        hasRecords ||= recordsCountOf(chunk, end) > 0
         offset = nextOffsetOf(chunk, end)
       }
       if (end > 0) parts.push(chunk.subarray(0, end))

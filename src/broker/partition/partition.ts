@@ -165,9 +165,13 @@ export class Partition implements TopicPartition, Tickable {
     // Wake parked follower fetches, so that they learn the new log start offset.
     this.logEndWaiters.wakeAll()
     this.highWatermarkWaiters.logStartMoved()
+    // Deleting the first records of an open transaction moves the last stable offset to the log start.
+    if (this.log.transactions.isUsed) this.highWatermarkWaiters.wakeAll()
   }
 
   corruptionChanged(): void {
+    // A repair can release the last stable offset.
+    this.highWatermarkWaiters.wakeAll()
     this.#services.fetchers.markChanged(this)
   }
 

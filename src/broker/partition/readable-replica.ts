@@ -2,6 +2,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import {
   checkFollowerReadPosition,
   checkLeaderEpoch,
@@ -14,6 +15,7 @@ import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
 import {
+  consumerBound,
   type ReadRequest,
   type ReadResult,
   type Replica,
@@ -22,6 +24,10 @@ import {
   replicaBounds,
 } from './replica-read.ts'
 
+export interface ConsumerFetchPosition extends FetchPosition {
+  readonly isolation?: IsolationLevel | undefined
+}
+
 /** A replica that serves consumers in one leader epoch. */
 export interface ReadableReplica extends Replica {
   readonly leaderEpoch: LeaderEpoch
@@ -29,7 +35,7 @@ export interface ReadableReplica extends Replica {
   /** Throws FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH if the epochs differ. -1 skips the check. */
   checkEpoch(currentLeaderEpoch: LeaderEpoch): void
   /** Returns null if a consumer may read from the position. Throws if the replica cannot serve reads right now. */
-  checkPosition(position: FetchPosition): ReadError | DivergingEpoch | null
+  checkPosition(position: ConsumerFetchPosition): ReadError | DivergingEpoch | null
 }
 
 export function requireLeaderEpoch(
@@ -115,14 +121,14 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   /** The reason why this follower cannot serve a read from the offset right now; null if it can. */
-  unavailableError(offset: Offset): VltavaError | null {
+  unavailableError(offset: Offset, isolation?: IsolationLevel): VltavaError | null {
     const { stateMachine } = this.#options
     if (this.#hasRoleEnded || !this.#servesConsumers) {
       const detail = 'This replica is neither in sync nor an observer; read from the leader.'
       return new VltavaError('NOT_LEADER_OR_FOLLOWER', detail, { definite: true })
     }
-    // Reject only reads at the high watermark: committed records stay readable even if the leader does not respond.
-    if (offset >= this.highWatermark && this.#isLeaderSilent()) {
+    // Reject only reads at the consumer's end of the log: earlier records stay readable even if the leader does not respond.
+    if (offset >= this.bounds[consumerBound(isolation)] && this.#isLeaderSilent()) {
       const detail = `This replica has got nothing from its leader, broker ${stateMachine.leaderId}, for a while; read from there.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }
@@ -133,8 +139,8 @@ export class ReadableFollower implements ReadableReplica {
     return null
   }
 
-  checkPosition(position: FetchPosition): ReadError | DivergingEpoch | null {
-    const error = this.unavailableError(position.fetchOffset)
+  checkPosition(position: ConsumerFetchPosition): ReadError | DivergingEpoch | null {
+    const error = this.unavailableError(position.fetchOffset, position.isolation)
     if (error !== null) throw error
     const { logStartOffset, logEndOffset, epochs } = this.log
     const { highWatermark, leaderEpoch } = this

@@ -1,15 +1,21 @@
 // The single path by which a broker reads record batches from a log: for consumers, followers, point reads and repairs.
 // A read never waits for new records, so it has no deadline. Waiting is up to the request, which may span many partitions.
+
+import type { AbortedTransaction } from '../../log/aborted-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
+import type { OpenTransactionReport } from '../../protocol/transactions/isolation.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
+import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
+import { abortedInBatches, hasTransactionalBatch } from './aborted-batches.ts'
 
 /** The offsets that delimit a replica's log at one moment. The upper bounds are exclusive. */
 export interface ReplicaBounds {
   readonly logStartOffset: Offset
   /** The first offset on the local disk. Without tiered storage it equals the log start offset. */
   readonly localLogStartOffset: Offset
-  /** The limit for read_committed consumers. Without transactions it equals the high watermark. */
+  /** The limit for read_committed consumers. Without open transactions it equals the high watermark. */
   readonly lastStableOffset: Offset
   readonly highWatermark: Offset
   readonly logEndOffset: Offset
@@ -17,7 +23,26 @@ export interface ReplicaBounds {
 
 export function replicaBounds(log: PartitionLog, highWatermark: Offset): ReplicaBounds {
   const { logStartOffset, localLogStartOffset, logEndOffset } = log
-  return { logStartOffset, localLogStartOffset, lastStableOffset: highWatermark, highWatermark, logEndOffset }
+  const lastStableOffset = log.transactions.lastStableOffset(highWatermark)
+  return { logStartOffset, localLogStartOffset, lastStableOffset, highWatermark, logEndOffset }
+}
+
+export type ConsumerBound = 'lastStableOffset' | 'highWatermark'
+
+export function consumerBound(isolation: IsolationLevel = 'read_committed'): ConsumerBound {
+  return isolation === 'read_committed' ? 'lastStableOffset' : 'highWatermark'
+}
+
+/** The transaction that keeps the last stable offset below the high watermark, unless its marker is already written. */
+export function blockingTransaction(
+  log: PartitionLog,
+  { lastStableOffset, highWatermark }: ReplicaBounds,
+  wallMs: number,
+): OpenTransactionReport | undefined {
+  const oldest = lastStableOffset < highWatermark ? log.transactions.openTransactions()[0] : undefined
+  if (oldest === undefined || oldest.firstOffset > lastStableOffset) return undefined
+  const { producerId, firstOffset, startedAtMs } = oldest
+  return { producerId, firstOffset, ageMs: Math.max(0, Math.round(wallMs - startedAtMs)) }
 }
 
 export function describeBounds({ logStartOffset, logEndOffset, highWatermark }: ReplicaBounds): string {
@@ -33,7 +58,7 @@ export interface ReadLimit {
 export interface ReadRequest extends ReadLimit {
   readonly offset: Offset
   /** The bound at which the read stops, like Kafka's FetchIsolation. */
-  readonly isolation: 'lastStableOffset' | 'highWatermark' | 'logEndOffset'
+  readonly isolation: ConsumerBound | 'logEndOffset'
   /** Exclusive. Stops the read before the bound of `isolation`. */
   readonly endOffset?: Offset
 }
@@ -42,6 +67,8 @@ export interface ReadResult {
   readonly batches: readonly Uint8Array[]
   /** The bounds when the read began. */
   readonly bounds: ReplicaBounds
+  /** For a read up to the last stable offset with transactional batches: as `abortedInBatches` returns them. */
+  readonly aborted?: readonly AbortedTransaction[]
 }
 
 export interface Replica {
@@ -54,7 +81,7 @@ export interface Replica {
   /**
    * Reads whole batches, starting with the one that contains the offset. Synchronous unless it has to read a file.
    * @throws VltavaError NOT_LEADER_OR_FOLLOWER if the role ended during the read, OFFSET_NOT_AVAILABLE if the log was truncated
-   *   during the read, and the errors of `PartitionLog.read`
+   *   or lost aborted transactions during the read, and the errors of `PartitionLog.read`
    */
   read(request: ReadRequest): ReadResult | Promise<ReadResult>
 }
@@ -67,10 +94,47 @@ export function readReplica(
   const endOffset = Math.min(limit, bounds[isolation])
   if (offset >= endOffset || maxBytes <= 0) return { batches: [], bounds }
   const read = log.read({ offset, endOffset, maxBytes, atLeastOneBatch })
-  if (!(read instanceof Promise)) return { batches: read, bounds }
+  const needsAborted = isolation === 'lastStableOffset'
+  if (!(read instanceof Promise) && !(needsAborted && hasTransactionalBatch(read)))
+    return { batches: read, bounds }
+  const start = { offset, bounds, truncations, abortedRevision: log.transactions.abortedRevision }
+  if (!(read instanceof Promise)) return withAborted(replica, start, read)
   return read.then((batches) => {
-    if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
-    if (replica.truncations !== truncations) throw new VltavaError('OFFSET_NOT_AVAILABLE')
-    return { batches, bounds }
+    requireSameLog(replica, start)
+    return needsAborted && hasTransactionalBatch(batches)
+      ? withAborted(replica, start, batches)
+      : { batches, bounds }
   })
+}
+
+interface ReadStart {
+  readonly offset: Offset
+  readonly bounds: ReplicaBounds
+  readonly truncations: number
+  readonly abortedRevision: number
+}
+
+function requireSameLog(replica: Omit<Replica, 'read'>, { truncations }: ReadStart): void {
+  if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+  if (replica.truncations !== truncations) throw new VltavaError('OFFSET_NOT_AVAILABLE')
+}
+
+/**
+ * Every transaction of the batches had ended when the read began, so the index gains no entry for them afterwards (TX-14). It can
+ * lose entries together with their records, though, and batches that were read before would then pass as committed.
+ */
+function withAborted(
+  replica: Omit<Replica, 'read'>,
+  start: ReadStart,
+  batches: readonly Uint8Array[],
+): ReadResult | Promise<ReadResult> {
+  const { log } = replica
+  const complete = (candidates: readonly AbortedTransaction[]): ReadResult => {
+    requireSameLog(replica, start)
+    if (log.logStartOffset > start.offset || log.transactions.abortedRevision !== start.abortedRevision)
+      throw new VltavaError('OFFSET_NOT_AVAILABLE', 'Records were deleted during the read; try again.')
+    return { batches, bounds: start.bounds, aborted: abortedInBatches(batches, candidates) }
+  }
+  const candidates = log.transactions.abortedIn(start.offset, offsetAfter(batches))
+  return candidates instanceof Promise ? candidates.then(complete) : complete(candidates)
 }

@@ -1,12 +1,19 @@
 import type { EpochEnd } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type LeaderEpoch, partitionKey } from '../../model/ids.ts'
+import { type LeaderEpoch, type Offset, partitionKey } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { listOffsets } from '../../protocol/list-offsets.ts'
 import type { TimestampAndOffset } from '../../storage/append/timestamp-lookup.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import {
+  HIDDEN_SCAN_MAX_BYTES,
+  mayHideOffsetsFrom,
+  offsetOfLastRecords,
+} from '../partition/hidden-offsets.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
 
 type Request = RequestOf<typeof listOffsets>
 type PartitionRequest = Request['partitions'][number]
@@ -18,10 +25,14 @@ export type OffsetSpec = PartitionRequest['spec'] | { readonly type: 'max-timest
 
 /** The longest that a lookup, and the requests behind it on a Kafka connection, wait for the log of a new partition. */
 const LOG_CREATION_WAIT_MS = 2_000
+/** What the partitions of one request may read together to find their last records. */
+const REQUEST_SCAN_MAX_BYTES = 4 * HIDDEN_SCAN_MAX_BYTES
 
 /** Looks up the earliest or latest offset, or the offset for a timestamp, in partitions that this broker leads. */
 export class ListOffsetsHandler {
   readonly #registry: PartitionRegistry
+  /** Serializes the scans of all requests, so that only one read is in memory at a time. */
+  #scanQueue: Promise<unknown> = Promise.resolve()
 
   constructor(options: { readonly registry: PartitionRegistry }) {
     this.#registry = options.registry
@@ -29,7 +40,9 @@ export class ListOffsetsHandler {
 
   async handle(request: Request): Promise<Response> {
     return {
-      partitions: await Promise.all(request.partitions.map((partition) => this.#handlePartition(partition))),
+      partitions: await Promise.all(
+        request.partitions.map((partition) => this.#handlePartition(partition, request)),
+      ),
     }
   }
 
@@ -41,11 +54,12 @@ export class ListOffsetsHandler {
   async findOffset(
     target: TargetPartition,
     spec: OffsetSpec,
+    isolation?: IsolationLevel,
   ): Promise<(TimestampAndOffset & { readonly leaderEpoch: LeaderEpoch }) | null> {
     const key = partitionKey(target.topicId, target.partition)
     await this.#registry.whenLogCreated(key, LOG_CREATION_WAIT_MS, 'read')
     const role = this.#requireLeader(target)
-    const found = await lookUpOffset(role, spec)
+    const found = await lookUpOffset(role, spec, consumerBound(isolation))
     if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     return found === null ? null : { ...found, leaderEpoch: role.log.epochs.epochAt(found.offset) }
   }
@@ -62,14 +76,38 @@ export class ListOffsetsHandler {
     return role
   }
 
-  async #handlePartition(request: PartitionRequest): Promise<PartitionResponse> {
+  #findLastRecords(role: LeaderRole, search: Parameters<typeof offsetOfLastRecords>[1]): Promise<Offset> {
+    const find = (): Promise<Offset> => offsetOfLastRecords(role, search)
+    if (!mayHideOffsetsFrom(role, Math.max(0, search.endOffset - search.count))) return find()
+    const found = this.#scanQueue.then(find)
+    this.#scanQueue = found.catch(() => {})
+    return found
+  }
+
+  async #handlePartition(
+    request: PartitionRequest,
+    { isolation, partitions }: Request,
+  ): Promise<PartitionResponse> {
     try {
       const role = this.#requireLeader(request)
-      const offset = (await lookUpOffset(role, request.spec))?.offset ?? null
+      const { spec } = request
+      const bound = consumerBound(isolation)
+      let offset = (await lookUpOffset(role, spec, bound))?.offset ?? null
+      if (offset !== null && spec.type === 'latest' && spec.minus !== undefined) {
+        const maxBytes = Math.min(HIDDEN_SCAN_MAX_BYTES, REQUEST_SCAN_MAX_BYTES / partitions.length)
+        offset = await this.#findLastRecords(role, {
+          isolation: bound,
+          endOffset: offset,
+          count: spec.minus,
+          maxBytes,
+        })
+      }
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
-      const { logStartOffset, highWatermark, logEndOffset } = role.bounds
-      const { leaderEpoch } = role
-      return { error: null, offset, leaderEpoch, logStartOffset, highWatermark, logEndOffset }
+      const { leaderEpoch, bounds } = role
+      const { logStartOffset, lastStableOffset, logEndOffset } = bounds
+      const highWatermark = bounds[bound]
+      const response = { error: null, offset, leaderEpoch, logStartOffset, highWatermark, logEndOffset }
+      return lastStableOffset < highWatermark ? { ...response, lastStableOffset } : response
     } catch (thrown) {
       const error = toPartitionError(thrown)
       return { error, offset: null, leaderEpoch: 0, logStartOffset: 0, highWatermark: 0, logEndOffset: 0 }
@@ -81,24 +119,26 @@ export class ListOffsetsHandler {
  * After a failover, the new leader's high watermark may be below offsets that the old leader acknowledged. Until it reaches the
  * start of the new leader epoch, "latest" and timestamp lookups may be unavailable (REP-32).
  */
-async function lookUpOffset(role: LeaderRole, spec: OffsetSpec): Promise<TimestampAndOffset | null> {
+async function lookUpOffset(
+  role: LeaderRole,
+  spec: OffsetSpec,
+  bound: ConsumerBound,
+): Promise<TimestampAndOffset | null> {
   const { log, stateMachine } = role
   if (spec.type === 'earliest') return { offset: log.logStartOffset, timestampMs: -1 }
+  const endOffset = role.bounds[bound]
   const isCertain = role.highWatermark >= stateMachine.leaderEpochStartOffset
   if (spec.type !== 'timestamp') {
     if (!isCertain) throw offsetNotAvailableError(role)
-    return spec.type === 'latest' ? { offset: role.highWatermark, timestampMs: -1 } : findMaxTimestamp(role)
+    return spec.type === 'latest' ? { offset: endOffset, timestampMs: -1 } : findMaxTimestamp(role, endOffset)
   }
-  const found = await log.offsetForTimestamp({ timestampMs: spec.timestampMs, endOffset: role.highWatermark })
+  const found = await log.offsetForTimestamp({ timestampMs: spec.timestampMs, endOffset })
   if (found === null && !isCertain) throw offsetNotAvailableError(role)
   return found
 }
 
 /** Binary search over time, because the largest timestamp of a segment may belong to a deleted or uncommitted record. */
-async function findMaxTimestamp({
-  log,
-  highWatermark: endOffset,
-}: LeaderRole): Promise<TimestampAndOffset | null> {
+async function findMaxTimestamp({ log }: LeaderRole, endOffset: Offset): Promise<TimestampAndOffset | null> {
   let newest: TimestampAndOffset | null = null
   for (let lowMs = 0, highMs = Number.MAX_SAFE_INTEGER; lowMs <= highMs; ) {
     const timestampMs = lowMs + Math.floor((highMs - lowMs) / 2)

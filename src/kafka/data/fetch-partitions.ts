@@ -8,6 +8,7 @@ import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { PartitionImage } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { batchSizeOf, compressionOf } from '../../record/batch-format.ts'
 import { kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
@@ -44,6 +45,10 @@ export function usesTopicIds({ version }: FetchCall): boolean {
 
 export function topicKey(call: FetchCall, { topic, topicId }: Record<'topic' | 'topicId', string>): TopicKey {
   return usesTopicIds(call) ? topicId : topic
+}
+
+export function isolationOf({ isolationLevel }: { readonly isolationLevel: number }): IsolationLevel {
+  return isolationLevel === READ_COMMITTED ? 'read_committed' : 'read_uncommitted'
 }
 
 /** Errors and redirects are reported at once, without waiting for records. */
@@ -91,7 +96,9 @@ export class PartitionTranslator {
       maxBytes:
         preferredReplica === null ? clamp(requested.partitionMaxBytes, 1, FETCH_RESPONSE_MAX_BYTES) : 0,
       fromReplica: isSameRack,
+      isolation: isolationOf(request),
       awaitsCommit: true,
+      isUnfiltered: true,
       preferredReplica,
     }
   }
@@ -99,7 +106,7 @@ export class PartitionTranslator {
   toResponse(key: TopicKey, read: PartitionRead, data: PartitionData): PartitionResponse {
     const denial = this.#denial(key, this.#denialsAfterRead)
     if (denial !== null) return failedPartition(read.partition, denial)
-    const { error, diverging, batches, bounds } = data
+    const { error, diverging, batches, bounds, aborted = [] } = data
     if (error !== null) {
       const { errorCode } = toKafkaError(error, 'read')
       return { ...failedPartition(read.partition, errorCode), ...this.hints.forError(errorCode, read) }
@@ -111,7 +118,7 @@ export class PartitionTranslator {
       highWatermark: bounds.highWatermark,
       lastStableOffset: bounds.lastStableOffset,
       logStartOffset: bounds.logStartOffset,
-      abortedTransactions: this.#call.request.isolationLevel === READ_COMMITTED ? [] : null,
+      abortedTransactions: read.isolation === 'read_committed' ? aborted : null,
       preferredReadReplica: read.preferredReplica ?? -1,
       records: batches,
     }

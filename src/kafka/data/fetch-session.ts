@@ -32,6 +32,7 @@ interface CachedPartition {
   needsResend: boolean
   /** The offsets last sent to the client; -1 after an error. */
   highWatermark: number
+  lastStableOffset: number
   logStartOffset: number
 }
 
@@ -130,7 +131,9 @@ export class KafkaFetchSession {
     const repeats =
       needsNewFetchOffset(data) || response.errorCode !== undefined || read.preferredReplica !== null
     const isKnown =
-      response.highWatermark === cached.highWatermark && response.logStartOffset === cached.logStartOffset
+      response.highWatermark === cached.highWatermark &&
+      response.lastStableOffset === cached.lastStableOffset &&
+      response.logStartOffset === cached.logStartOffset
     if (isKnown && !repeats) return null
     this.#onReported(cached, response, repeats)
     return [cached.topic, response]
@@ -145,6 +148,7 @@ export class KafkaFetchSession {
   /** Records, errors and redirects repeat until the client changes or forgets the partition. */
   #onReported(cached: CachedPartition, response: PartitionResponse, repeats: boolean): void {
     cached.highWatermark = response.highWatermark ?? -1
+    cached.lastStableOffset = response.lastStableOffset ?? -1
     cached.logStartOffset = response.logStartOffset ?? -1
     cached.needsResend = repeats
     if (repeats) this.#unplanned.add(cached)
@@ -154,7 +158,15 @@ export class KafkaFetchSession {
     const key = cacheKey(topic, requested.partition)
     let cached = this.#partitions.get(key)
     if (cached === undefined) {
-      cached = { topic, requested, read: null, needsResend: false, highWatermark: -1, logStartOffset: -1 }
+      cached = {
+        topic,
+        requested,
+        read: null,
+        needsResend: false,
+        highWatermark: -1,
+        lastStableOffset: -1,
+        logStartOffset: -1,
+      }
       this.#partitions.set(key, cached)
       this.#memoryBytes += cachedBytes(key)
     }
@@ -200,6 +212,7 @@ function isSameRead(a: PartitionRead, b: PartitionRead): boolean {
     a.currentLeaderEpoch === b.currentLeaderEpoch &&
     a.lastFetchedEpoch === b.lastFetchedEpoch &&
     a.maxBytes === b.maxBytes &&
+    a.isolation === b.isolation &&
     a.fromReplica === b.fromReplica &&
     a.preferredReplica === b.preferredReplica
   )

@@ -115,6 +115,7 @@ function planInputs(broker: BrokerServices, { request, connection, permissions }
     broker.newestImage.topicIds,
     connection.login,
     permissions && broker.guard.authorizer.image.acls,
+    request.isolationLevel,
     request.rackId,
     request.rackId !== '' && broker.newestImage.topics,
   ]

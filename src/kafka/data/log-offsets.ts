@@ -7,6 +7,7 @@ import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 import { findTopic } from '../serving/topics.ts'
+import { isolationOf } from './fetch-partitions.ts'
 import { checkPartitionsCount } from './request-bounds.ts'
 
 const OFFSET_NOT_AVAILABLE_FROM_VERSION = 5
@@ -45,7 +46,8 @@ export async function handleListOffsets(
         if (counts.get(partitionKey(target.topicId, partitionIndex)) !== 1)
           throw new VltavaError('INVALID_REQUEST')
         const spec = toOffsetSpec(timestamp, version)
-        const found = spec === null ? null : await broker.listOffsets.findOffset(target, spec)
+        const found =
+          spec === null ? null : await broker.listOffsets.findOffset(target, spec, isolationOf(request))
         if (found === null) return { partitionIndex }
         return {
           partitionIndex,

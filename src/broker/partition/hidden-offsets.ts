@@ -1,0 +1,81 @@
+// Counts the offsets that carry no record for a consumer: transaction markers, aborted records, and what compaction left of them.
+// No index has their number, so the batches are read, within a budget. Offsets that were not read count as records.
+import type { Offset } from '../../model/ids.ts'
+import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
+import { AbortedBatches } from './aborted-batches.ts'
+import type { ConsumerBound, Replica } from './replica-read.ts'
+
+/** The most that one request reads of a partition to get past hidden offsets. */
+export const HIDDEN_SCAN_MAX_BYTES = 16 * 1024 * 1024
+/** Most scans need only a marker or one batch. Each read costs at least this much of the budget. */
+const FIRST_READ_BYTES = 4 * 1024
+/** Smaller than the reads that take pooled buffers and start read-aheads. */
+const READ_MAX_BYTES = 32 * 1024
+
+export interface HiddenScan {
+  readonly isolation: ConsumerBound
+  readonly fromOffset: Offset
+  readonly endOffset: Offset
+  readonly maxBytes: number
+  /** A lower limit that applies once a record is found. */
+  readonly maxBytesWithRecord?: number
+}
+
+export interface HiddenOffsets {
+  readonly count: number
+  /** The run of hidden offsets around `fromOffset`, as far as it was read. Empty if there is a record. */
+  readonly runStartOffset: Offset
+  readonly runEndOffset: Offset
+  readonly readBytes: number
+}
+
+/** Every aborted record precedes a marker, so a log without transactions is never scanned. */
+export function mayHideOffsetsFrom({ log }: Pick<Replica, 'log'>, offset: Offset): boolean {
+  return offset <= log.transactions.lastMarkerOffset
+}
+
+/** @throws VltavaError as `Replica.read` does */
+export async function scanHiddenOffsets(replica: Replica, scan: HiddenScan): Promise<HiddenOffsets> {
+  const { isolation, fromOffset, endOffset, maxBytesWithRecord = scan.maxBytes } = scan
+  const found = { count: 0, runStartOffset: fromOffset, runEndOffset: fromOffset, readBytes: 0 }
+  let offset = fromOffset
+  while (offset < endOffset && mayHideOffsetsFrom(replica, offset)) {
+    if (found.readBytes >= (offset > found.runEndOffset ? maxBytesWithRecord : scan.maxBytes)) break
+    const maxBytes = offset === fromOffset ? FIRST_READ_BYTES : READ_MAX_BYTES
+    const read = await replica.read({ offset, isolation, maxBytes, atLeastOneBatch: true })
+    if (read.batches.length === 0) break
+    found.readBytes += Math.max(
+      FIRST_READ_BYTES,
+      read.batches.reduce((sum, part) => sum + part.length, 0),
+    )
+    const aborted = new AbortedBatches(read.aborted)
+    for (const part of read.batches)
+      for (let at = 0; at < part.length && offset < endOffset; at += batchSizeOf(part, at)) {
+        const nextOffset = Math.min(nextOffsetOf(part, at), endOffset)
+        if (aborted.isHidden(part, at)) {
+          found.count += nextOffset - offset
+          if (offset === fromOffset) found.runStartOffset = baseOffsetOf(part, at)
+          if (offset === found.runEndOffset) found.runEndOffset = nextOffset
+        }
+        offset = nextOffset
+      }
+  }
+  return found
+}
+
+/** Where the last `count` records before `endOffset` begin. Each round goes back by as many offsets as the last found hidden. */
+export async function offsetOfLastRecords(
+  replica: Replica,
+  search: Pick<HiddenScan, 'isolation' | 'endOffset' | 'maxBytes'> & { readonly count: number },
+): Promise<Offset> {
+  const { log } = replica
+  let { endOffset, maxBytes, count } = search
+  while (count > 0 && endOffset - count > log.logStartOffset) {
+    const fromOffset = endOffset - count
+    const hidden = await scanHiddenOffsets(replica, { ...search, fromOffset, endOffset, maxBytes })
+    maxBytes -= hidden.readBytes
+    endOffset = hidden.runStartOffset
+    count = hidden.count
+  }
+  return Math.max(log.logStartOffset, endOffset - count)
+}
