@@ -1,15 +1,18 @@
-// Measures consumer lag. The lag in records needs no I/O; the lag in time needs a batch read, so it has a time budget.
+// Measures consumer lag. The lag in offsets needs no I/O. Subtracting markers and the lag in time need reads, within a time budget.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
-import { type NodeId, partitionKey } from '../../model/ids.ts'
+import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
+import { mayHideOffsetsFrom } from '../partition/hidden-offsets.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { RecordTimestampCache, type TimestampLookup } from './record-times.ts'
+import { blockingTransaction } from '../partition/replica-read.ts'
+import { HiddenLagCache, type HiddenLagLookup } from './hidden-lag.ts'
+import { RecordTimestampCache } from './record-times.ts'
 
-/** Batch reads for record timestamps may start only within this time after the lag request arrived. */
-const TIMESTAMP_READ_BUDGET_MS = 1_000
+/** Batch reads may start only within this time after the lag request arrived. */
+const READ_BUDGET_MS = 1_000
 /** The time limit of a lag measurement; well below Prometheus's default scrape timeout of 10 s. */
 const MEASUREMENT_TIMEOUT_MS = 3_000
 /** Cached reads never block, so the measuring loop yields to the event loop after this time. */
@@ -28,13 +31,16 @@ export interface LeaderQueryOptions {
   readonly connectPeer: ConnectPeer
 }
 
-interface LagMeasurement extends TimestampLookup {
-  readonly result: Omit<Lag, 'lagMs'> & { lagMs: number | null }
+interface LagMeasurement extends HiddenLagLookup {
+  /** Moves on to the first record once the hidden offsets are known. */
+  offset: Offset
+  readonly result: { -readonly [Field in keyof Lag]: Lag[Field] }
 }
 
 export class LagMeter {
   readonly #options: LeaderQueryOptions
   readonly #timestampCache: RecordTimestampCache
+  readonly #hiddenLagCache = new HiddenLagCache()
   /** Serializes the reads of all requests, so that only one batch is in memory at a time. */
   #timestampReadQueue: Promise<unknown> = Promise.resolve()
 
@@ -70,9 +76,10 @@ export class LagMeter {
 
   #queueTimeLagMeasurement(local: readonly (LagMeasurement | null)[]): Promise<unknown> {
     const { clock, log } = this.#options.environment
-    const deadlineMs = clock.monotonicMs() + TIMESTAMP_READ_BUDGET_MS
+    const deadlineMs = clock.monotonicMs() + READ_BUDGET_MS
     const waiting = local.filter((entry): entry is LagMeasurement => entry !== null && entry.result.lag > 0)
     this.#timestampReadQueue = this.#timestampReadQueue
+      .then(() => this.#subtractHiddenOffsets(waiting, deadlineMs))
       .then(() => this.#measureTimeLags(waiting, deadlineMs))
       .catch((error: unknown) => log.error('lag-not-measured', { error }))
     return this.#timestampReadQueue
@@ -83,23 +90,64 @@ export class LagMeter {
     const role = this.#options.registry.find(key)?.leader ?? null
     // Report no lag until a new leader's high watermark reaches the start of its epoch: it may be too low before that (REP-32).
     if (role === null || role.highWatermark < role.stateMachine.leaderEpochStartOffset) return null
-    const { logStartOffset, highWatermark } = role.bounds
+    const { bounds } = role
+    const { logStartOffset, highWatermark } = bounds
     const offset = Math.max(position.offset, logStartOffset)
     const lag = Math.max(0, highWatermark - offset)
-    return { key, role, offset, result: { logStartOffset, highWatermark, lag, lagMs: lag === 0 ? 0 : null } }
+    return {
+      key,
+      role,
+      offset,
+      bounds,
+      result: { logStartOffset, highWatermark, lag, lagMs: lag === 0 ? 0 : null },
+    }
+  }
+
+  /** Corrects `lag` and fills in `openTransaction`. The smallest lags go first, because they may be no lag at all. */
+  #subtractHiddenOffsets(waiting: readonly LagMeasurement[], deadlineMs: number): Promise<void> {
+    const { clock } = this.#options.environment
+    const affected = waiting
+      .filter(
+        ({ role, offset, bounds }) => offset >= bounds.lastStableOffset || mayHideOffsetsFrom(role, offset),
+      )
+      .toSorted((a, b) => a.result.lag - b.result.lag)
+    return this.#forEachInTimeSlices(affected, async (entry) => {
+      const { role, bounds, result } = entry
+      const hidden =
+        this.#hiddenLagCache.getCached(entry) ??
+        (clock.monotonicMs() < deadlineMs ? await this.#hiddenLagCache.read(entry) : null)
+      result.lag -= hidden?.count ?? 0
+      entry.offset = hidden?.firstRecordOffset ?? entry.offset
+      if (result.lag === 0) result.lagMs = 0
+      else if (entry.offset >= bounds.lastStableOffset)
+        result.openTransaction = blockingTransaction(role.log, bounds, clock.wallMs())
+    })
   }
 
   /** Fills in `lagMs`, the largest lags first in case the time runs out. */
-  async #measureTimeLags(waiting: readonly LagMeasurement[], deadlineMs: number): Promise<void> {
+  #measureTimeLags(waiting: readonly LagMeasurement[], deadlineMs: number): Promise<void> {
     const { clock } = this.#options.environment
-    let sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS
-    for (const entry of waiting.toSorted((a, b) => b.result.lag - a.result.lag)) {
+    const lagging = waiting
+      .filter(({ result }) => result.lag > 0)
+      .toSorted((a, b) => b.result.lag - a.result.lag)
+    return this.#forEachInTimeSlices(lagging, async (entry) => {
       const timestampMs =
         this.#timestampCache.getCached(entry) ??
         (clock.monotonicMs() < deadlineMs ? await this.#timestampCache.read(entry) : null)
       const nowMs = clock.wallMs()
       if (timestampMs !== null && timestampMs >= 0 && timestampMs <= nowMs + CLOCK_SKEW_MAX_MS)
         entry.result.lagMs = Math.max(0, Math.round(nowMs - timestampMs))
+    })
+  }
+
+  async #forEachInTimeSlices(
+    entries: readonly LagMeasurement[],
+    measure: (entry: LagMeasurement) => Promise<void>,
+  ): Promise<void> {
+    const { clock } = this.#options.environment
+    let sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS
+    for (const entry of entries) {
+      await measure(entry)
       if (clock.monotonicMs() < sliceEndMs) continue
       await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
       sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS

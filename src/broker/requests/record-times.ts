@@ -8,6 +8,7 @@ import { decompressRecords } from '../../record/batch-compression.ts'
 import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
+import { TwoGenerationCache } from './two-generation-cache.ts'
 
 /** The search for a record gives up after this many empty batches, which compaction leaves. */
 const EMPTY_BATCHES_MAX = 8
@@ -19,22 +20,19 @@ export interface TimestampLookup {
 }
 
 /** Includes the leader epoch, because an unclean election may put a different record at an offset. */
-const cacheKey = ({ key, role, offset }: TimestampLookup): string => `${key} ${role.leaderEpoch} ${offset}`
+export const offsetCacheKey = ({ key, role, offset }: TimestampLookup): string =>
+  `${key} ${role.leaderEpoch} ${offset}`
 
 export class RecordTimestampCache {
   readonly #cpu: ChecksumsAndCodecs
-  /** A two-generation cache: an entry is evicted if it was not used while the newer generation filled up. */
-  #newGeneration = new Map<string, number>()
-  #oldGeneration = new Map<string, number>()
+  readonly #timestamps = new TwoGenerationCache<number>(CACHED_RECORD_TIMESTAMPS_MAX)
 
   constructor(cpu: ChecksumsAndCodecs) {
     this.#cpu = cpu
   }
 
   getCached(target: TimestampLookup): number | null {
-    const entryKey = cacheKey(target)
-    const timestampMs = this.#newGeneration.get(entryKey) ?? this.#oldGeneration.get(entryKey)
-    return timestampMs === undefined ? null : this.#store(entryKey, timestampMs)
+    return this.#timestamps.get(offsetCacheKey(target))
   }
 
   /** The timestamp of the first committed record at or after the offset; null if it cannot be read. */
@@ -54,21 +52,12 @@ export class RecordTimestampCache {
         const batch = bytes.subarray(0, batchSizeOf(bytes, 0))
         const cursor = new RecordCursor(batch, decompressRecords(batch, this.#cpu))
         while (cursor.next())
-          if (cursor.offset >= offset) return this.#store(cacheKey(target), cursor.timestampMs)
+          if (cursor.offset >= offset) return this.#timestamps.set(offsetCacheKey(target), cursor.timestampMs)
         offset = nextOffsetOf(batch, 0)
       }
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
     }
     return null
-  }
-
-  #store(entryKey: string, timestampMs: number): number {
-    if (this.#newGeneration.size >= CACHED_RECORD_TIMESTAMPS_MAX) {
-      this.#oldGeneration = this.#newGeneration
-      this.#newGeneration = new Map()
-    }
-    this.#newGeneration.set(entryKey, timestampMs)
-    return timestampMs
   }
 }

@@ -33,7 +33,7 @@ export const measureLag = defineApi({
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
-    /** Whether to skip the time lag. `lagMs` may then be null. */
+    /** Whether to skip the time lag. The leader then reads no records, so `lagMs` may be null and `lag` counts markers too. */
     skipsAges: withOmittedFallback(boolean(), false),
   }),
   response: struct({
@@ -43,7 +43,7 @@ export const measureLag = defineApi({
         struct({
           logStartOffset: offsetSchema,
           highWatermark: offsetSchema,
-          /** The number of offsets up to the high watermark, less the markers and aborted records near the end of the log. */
+          /** The number of offsets up to the high watermark, less the markers and aborted records in the first 256 KiB. */
           lag: offsetSchema,
           /**
            * The first unprocessed record's age; 0 without lag. null if the read timed out or the timestamp is missing or in the

@@ -1,0 +1,69 @@
+// Finds how much of a consumer's lag is transaction markers and aborted records.
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { CACHED_RECORD_TIMESTAMPS_MAX } from '../../model/limits.ts'
+import { HIDDEN_SCAN_MAX_BYTES, scanHiddenOffsets } from '../partition/hidden-offsets.ts'
+import type { ReplicaBounds } from '../partition/replica-read.ts'
+import { offsetCacheKey, type TimestampLookup } from './record-times.ts'
+import { TwoGenerationCache } from './two-generation-cache.ts'
+
+/** A lag is exact up to this size. Beyond it, a few markers more change no decision. */
+const EXACT_LAG_MAX_BYTES = 256 * 1024
+
+export interface HiddenLagLookup extends TimestampLookup {
+  readonly bounds: ReplicaBounds
+}
+
+export interface HiddenLag {
+  readonly count: number
+  /** The first offset from the consumer's that is not known to be hidden. */
+  readonly firstRecordOffset: Offset
+}
+
+export class HiddenLagCache {
+  /** `bounds` is null if the scan used up its budget, so that later records cannot change the result. */
+  readonly #scans = new TwoGenerationCache<HiddenLag & { readonly bounds: ReplicaBounds | null }>(
+    CACHED_RECORD_TIMESTAMPS_MAX,
+  )
+
+  getCached(target: HiddenLagLookup): HiddenLag | null {
+    const cached = this.#scans.get(offsetCacheKey(target))
+    if (cached === null || cached.bounds === null) return cached
+    const { lastStableOffset, highWatermark } = target.bounds
+    return cached.bounds.lastStableOffset === lastStableOffset &&
+      cached.bounds.highWatermark === highWatermark
+      ? cached
+      : null
+  }
+
+  /** Returns null if the log cannot be read. */
+  async read(target: HiddenLagLookup): Promise<HiddenLag | null> {
+    const { role, offset, bounds } = target
+    const stableEndOffset = Math.max(offset, bounds.lastStableOffset)
+    try {
+      const stable = await scanHiddenOffsets(role, {
+        isolation: 'lastStableOffset',
+        fromOffset: offset,
+        endOffset: stableEndOffset,
+        maxBytes: HIDDEN_SCAN_MAX_BYTES,
+        maxBytesWithRecord: EXACT_LAG_MAX_BYTES,
+      })
+      const unstable = await scanHiddenOffsets(role, {
+        isolation: 'highWatermark',
+        fromOffset: stableEndOffset,
+        endOffset: bounds.highWatermark,
+        maxBytes: EXACT_LAG_MAX_BYTES - stable.readBytes,
+      })
+      const isFinal = stable.readBytes >= EXACT_LAG_MAX_BYTES && stable.runEndOffset < stableEndOffset
+      return this.#scans.set(offsetCacheKey(target), {
+        count: stable.count + unstable.count,
+        firstRecordOffset:
+          stable.runEndOffset < stableEndOffset ? stable.runEndOffset : unstable.runEndOffset,
+        bounds: isFinal ? null : bounds,
+      })
+    } catch (thrown) {
+      if (thrown instanceof VltavaError) return null
+      throw thrown
+    }
+  }
+}
