@@ -215,6 +215,11 @@ export class ClassicGroup {
     renewSession(member, ctx)
   }
 
+  /** As in Kafka, it is allowed in every phase, and is no heartbeat: it comes from the member's producer. */
+  validateTransactionalCommit(request: MemberGeneration): void {
+    this.#validateMember(request)
+  }
+
   /** Admin clients identify a static member by its instance id and an empty member id. */
   leave(identities: readonly MemberIdentity[], ctx: CoordinatorContext): RemovalResults {
     const { size } = this

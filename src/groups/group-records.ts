@@ -81,37 +81,3 @@ export type GroupRecord = { readonly groupId: string } & (
   | { readonly type: 'member'; readonly memberId: string; readonly value: MemberMetadata | null }
   | { readonly type: 'assignment'; readonly memberId: string; readonly value: CurrentAssignment | null }
 )
-
-export class StoredGroup {
-  epoch: number | null = null
-  /** When the group epoch last changed. */
-  epochChangedAtMs = 0
-  classicGeneration: ClassicGeneration | null = null
-  readonly members = new Map<string, MemberMetadata>()
-  readonly assignments = new Map<string, CurrentAssignment>()
-  readonly offsets = new Map<TopicName, Map<PartitionIndex, CommittedOffset>>()
-
-  get isDeleted(): boolean {
-    const entries = this.members.size + this.assignments.size + this.offsets.size
-    return this.epoch === null && this.classicGeneration === null && entries === 0
-  }
-
-  replay(record: GroupRecord, timestampMs: number): void {
-    if (record.type === 'offset') {
-      const ofTopic = this.offsets.get(record.topic) ?? new Map<PartitionIndex, CommittedOffset>()
-      setOrDelete(ofTopic, record.partition, record.value)
-      setOrDelete(this.offsets, record.topic, ofTopic.size === 0 ? null : ofTopic)
-    } else if (record.type === 'member') setOrDelete(this.members, record.memberId, record.value)
-    else if (record.type === 'assignment') setOrDelete(this.assignments, record.memberId, record.value)
-    else if (record.type === 'classic') this.classicGeneration = record.value
-    else {
-      this.epoch = record.value
-      this.epochChangedAtMs = timestampMs
-    }
-  }
-}
-
-function setOrDelete<K, V>(map: Map<K, V>, key: K, value: V | null): void {
-  if (value === null) map.delete(key)
-  else map.set(key, value)
-}

@@ -9,10 +9,11 @@ import { ClassicGroup, unknownMemberError } from './classic-group.ts'
 import type { JoinRequest, MemberIdentity, RemovalResults, RequestId } from './classic-requests.ts'
 import { CommittedOffsets } from './committed-offsets.ts'
 import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
-import { type CommittedOffset, isKafkaMember, type NamedPartition, StoredGroup } from './group-records.ts'
+import { type CommittedOffset, isKafkaMember, type NamedPartition } from './group-records.ts'
 import type { GroupView } from './group-view.ts'
 import { type Heartbeat, type HeartbeatResult, Membership } from './membership.ts'
 import { committedOffsetBytes, HEAP_BYTES_PER_GROUP } from './memory-sizes.ts'
+import { StoredGroup } from './stored-group.ts'
 
 export interface OffsetToCommit extends TopicPartition, Omit<CommittedOffset, 'committedAtMs'> {
   /** Whether the commit may lower the offset. */
@@ -29,6 +30,8 @@ export interface OffsetCommitRequest {
   /** Whether this commit sets the group's starting offsets. If so, topics that already have committed offsets are skipped. */
   readonly initial: boolean
   readonly positions: readonly OffsetToCommit[]
+  /** Set in a transaction. The offsets are then pending until this producer's marker. */
+  readonly producerId?: number
 }
 
 /** A partition's log end, as its leader reported it after the commit arrived. */
@@ -86,7 +89,11 @@ export class Group {
   }
 
   get exists(): boolean {
-    return this.members.epoch > 0 || this.offsets.size > 0 || this.#classicGroup !== null
+    return (
+      this.members.epoch > 0 ||
+      this.offsets.size + this.offsets.unstableCount > 0 ||
+      this.#classicGroup !== null
+    )
   }
 
   get memoryBytes(): number {
@@ -140,17 +147,22 @@ export class Group {
   /** Throws if the sender may not commit at all. */
   commit(request: OffsetCommitRequest, ends: LogEndsByPartition, ctx: CoordinatorContext): CommitResults {
     const mayCommit = this.#mayCommitPredicate(request, ctx)
-    const { positions, initial } = request
-    let slotsLeft = PARTITIONS_PER_GROUP_MAX - this.offsets.size
+    const { positions, initial, producerId } = request
+    let slotsLeft: number | undefined
     let freeBytes = ctx.freeOffsetBytes ?? Number.POSITIVE_INFINITY
     const checked = positions.map((entry) => {
       const info = ctx.catalog.byId(entry.topicId)
       const topic = info?.name ?? ''
-      if (initial && this.offsets.hasTopic(topic)) return null
+      // A starting offset would override a pending one, and the transaction's input would be processed again.
+      if (initial && (this.offsets.hasTopic(topic) || this.offsets.isUnstable(topic, entry.partition)))
+        return null
       let error = validateOffset(entry, info, mayCommit, ends)
-      const stored = this.offsets.get(topic, entry.partition)
-      if (error === null && stored === undefined && slotsLeft-- <= 0) error = this.#tooManyOffsetsError()
-      const addedBytes = committedOffsetBytes(entry) - committedOffsetBytes(stored)
+      if (error === null && !this.offsets.includes(topic, entry.partition)) {
+        slotsLeft ??= PARTITIONS_PER_GROUP_MAX - this.offsets.sizeWithPending()
+        if (slotsLeft-- <= 0) error = this.#tooManyOffsetsError()
+      }
+      const addedBytes =
+        committedOffsetBytes(entry) - committedOffsetBytes(this.#replacedOffset(topic, entry, producerId))
       if (error === null && addedBytes > 0) {
         freeBytes -= addedBytes
         if (freeBytes < 0) error = this.#outOfMemoryError()
@@ -163,15 +175,8 @@ export class Group {
     return checked.map((each) => {
       if (each === null) return null
       const { topic, entry } = each
-      const { topicId, partition, offset, leaderEpoch, rewind, metadata } = entry
       const error = each.error ?? failed.get(topic) ?? null
-      const isRewind = !rewind && offset < (this.offsets.get(topic, partition)?.offset ?? 0)
-      if (error === null && !isRewind)
-        this.offsets.put(
-          { topic, partition },
-          { topicId, offset, leaderEpoch, metadata, committedAtMs: ctx.wallMs },
-          ctx,
-        )
+      if (error === null) this.#putOffset(topic, entry, producerId, ctx)
       return error
     })
   }
@@ -181,7 +186,7 @@ export class Group {
     const { topics } = this.activeMembership
     if (topics === null) this.#requireEmpty('delete positions')
     for (const target of targets)
-      if (!topics?.has(target.topic) && this.offsets.get(target.topic, target.partition) !== undefined)
+      if (!topics?.has(target.topic) && this.offsets.includes(target.topic, target.partition))
         this.offsets.put(target, null, ctx)
     return new Set(topics)
   }
@@ -196,18 +201,22 @@ export class Group {
     const { activeMembership: members, offsets } = this
     const { topics } = members
     if (topics === null) return
+    const unstableTopics = new Set(offsets.unstablePartitions().map(({ topic }) => topic))
     // Replay's progress lasts as long as its topic: without it, letters that were replayed would be replayed again.
     const isInUse = (topic: TopicName): boolean =>
-      topics.has(topic) || (isProgressGroup(this.groupId) && ctx.catalog.byName(topic) !== null)
+      topics.has(topic) ||
+      unstableTopics.has(topic) ||
+      (isProgressGroup(this.groupId) && ctx.catalog.byName(topic) !== null)
     // Keep offsets after a recent membership change, which may have removed a topic's last subscriber.
     if (members.changedAtMs <= beforeMs)
       offsets.dropTopics((topic, committedAtMs) => !isInUse(topic) && committedAtMs <= beforeMs, ctx)
-    if (members.size === 0 && offsets.size === 0) this.delete(ctx)
+    if (members.size === 0 && offsets.size + offsets.unstableCount === 0) this.delete(ctx)
   }
 
   delete(ctx: CoordinatorContext): void {
     this.#requireEmpty('delete it')
     this.offsets.dropTopics(() => true, ctx)
+    for (const target of this.offsets.unstablePartitions()) this.offsets.put(target, null, ctx)
     this.#dropConsumerMembers(ctx)
     this.#dropClassicGroup(ctx)
   }
@@ -224,6 +233,35 @@ export class Group {
       members: members.memberViews(catalog),
       positions: offsets.all(),
     }
+  }
+
+  /**
+   * The offset whose memory a commit reuses. A partition's only pending offset counts as replacing the committed one, so that
+   * a full budget does not stop a running application.
+   */
+  #replacedOffset(
+    topic: TopicName,
+    { partition }: OffsetToCommit,
+    producerId: number | undefined,
+  ): CommittedOffset | undefined {
+    if (producerId === undefined || !this.offsets.isUnstable(topic, partition))
+      return this.offsets.get(topic, partition)
+    return this.offsets.pendingOf(topic, partition).find((pending) => pending.producerId === producerId)
+      ?.value
+  }
+
+  #putOffset(
+    topic: TopicName,
+    entry: OffsetToCommit,
+    producerId: number | undefined,
+    ctx: CoordinatorContext,
+  ): void {
+    const { topicId, partition, offset, leaderEpoch, rewind, metadata } = entry
+    const previous = this.#replacedOffset(topic, entry, producerId) ?? this.offsets.get(topic, partition)
+    if (!rewind && offset < (previous?.offset ?? 0)) return
+    const value = { topicId, offset, leaderEpoch, metadata, committedAtMs: ctx.wallMs }
+    if (producerId === undefined) this.offsets.put({ topic, partition }, value, ctx)
+    else this.offsets.putPending({ topic, partition, producerId, value }, ctx)
   }
 
   #dropClassicGroup({ records }: CoordinatorContext): void {
@@ -244,14 +282,21 @@ export class Group {
     return new VltavaError('INCONSISTENT_GROUP_PROTOCOL', detail)
   }
 
-  #mayCommitPredicate({ member, initial }: OffsetCommitRequest, ctx: CoordinatorContext): MayCommitPredicate {
-    if (member === null) {
-      this.#requireEmpty('change its positions')
+  #mayCommitPredicate(
+    { member, initial, producerId }: OffsetCommitRequest,
+    ctx: CoordinatorContext,
+  ): MayCommitPredicate {
+    // A consumer with manual assignment may send a member id, but has no epoch.
+    if (member === null || (member.memberEpoch < 0 && this.activeMembership.size === 0)) {
+      // Producers that predate KIP-447 name no member, and rely on their transactional id for fencing (KAFKA-18060).
+      if (producerId === undefined) this.#requireEmpty('change its positions')
       return () => true
     }
     if (this.#classicGroup !== null) {
       const { memberId, instanceId = null, memberEpoch: generation } = member
-      this.#classicGroup.validateCommit({ memberId, instanceId, generation }, ctx)
+      const sender = { memberId, instanceId, generation }
+      if (producerId === undefined) this.#classicGroup.validateCommit(sender, ctx)
+      else this.#classicGroup.validateTransactionalCommit(sender)
       return () => true
     }
     const { current, metadata } = this.members.validateMember(member.memberId, member.memberEpoch)

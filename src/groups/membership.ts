@@ -13,7 +13,6 @@ import {
   isKafkaMember,
   type MemberMetadata,
   STATIC_LEAVE_EPOCH,
-  type StoredGroup,
 } from './group-records.ts'
 import { groupFullError } from './group-size.ts'
 import type { AssignedTopic, MemberView } from './group-view.ts'
@@ -35,6 +34,7 @@ import {
   ownedPartitionKeys,
   reconcile,
 } from './reconcile.ts'
+import type { StoredGroup } from './stored-group.ts'
 import {
   checkSubscription,
   distinctTopicLists,

@@ -4,6 +4,8 @@ import type { MemberMetadata } from './group-records.ts'
 /** Excludes the group's members and offsets. */
 export const HEAP_BYTES_PER_GROUP = 1_536
 export const HEAP_BYTES_PER_OFFSETS_TOPIC = 256
+/** What an offset takes in addition while its transaction is open. */
+export const HEAP_BYTES_PER_PENDING_OFFSET = 384
 /** Includes the member's ids and connection state. */
 export const HEAP_BYTES_PER_MEMBER = 2_048
 /** Heap bytes per assigned partition, covering its entries in both the target and the current assignment. */

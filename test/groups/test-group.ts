@@ -9,11 +9,12 @@ import {
   type TopicInfo,
 } from '../../src/groups/context.ts'
 import { Group, type LogEndsByPartition, type OffsetCommitRequest } from '../../src/groups/group.ts'
-import { type GroupRecord, type MemberMetadata, StoredGroup } from '../../src/groups/group-records.ts'
+import type { GroupRecord, MemberMetadata } from '../../src/groups/group-records.ts'
 import type { HeartbeatResult } from '../../src/groups/membership.ts'
 import type { PatternMatches } from '../../src/groups/pattern-subscriptions.ts'
 import type { MemberReportedState } from '../../src/groups/reconcile.ts'
 import { decodeRecord, encodeRecord } from '../../src/groups/record-format.ts'
+import { StoredGroup } from '../../src/groups/stored-group.ts'
 import { partitionKey } from '../../src/model/ids.ts'
 
 const SETTINGS: EffectiveGroupSettings = {

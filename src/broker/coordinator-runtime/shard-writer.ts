@@ -7,8 +7,14 @@ import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { GROUP_RECORDS_WAITING_MAX, MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
-import { BatchBuilder } from '../../record/batch-builder.ts'
+import type {
+  ProducerIdAndEpoch,
+  TransactionMarker,
+  TransactionVersion,
+} from '../../model/transactions/transaction.ts'
+import { type AssignedBatchHeaderFields, BatchBuilder } from '../../record/batch-builder.ts'
 import { writeBaseOffsetAndEpoch } from '../../record/batch-format.ts'
+import type { AppendResult } from '../../storage/append/append-queue.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { CoordinatorTopic } from './coordinator-topic.ts'
@@ -23,8 +29,17 @@ export interface EncodedRecord {
   readonly value: Uint8Array | null
 }
 
+/** What a write belongs to: a key of the coordinator, or the producer id of a transaction. */
+type WriteKey = string | number
+
+/** Appends one batch. It is called again after a failure. */
+type Append = () => AppendResult
+
 /** Records that are appended and replicated together. One is in flight while the next one fills. */
 interface BufferedWrite<R> {
+  readonly appends: Append[]
+  batchedRecordCount: number
+  /** The plain records that follow `appends`. */
   readonly records: R[]
   readonly deadlineMs: number
   /** Rejects at the deadline, unlike `committed`. */
@@ -37,7 +52,7 @@ export interface ShardWriterOptions<R> {
   readonly topic: CoordinatorTopic
   readonly role: LeaderRole
   readonly commitTimeoutMs: number
-  /** Called only at the append, so a record must not change after it was written. */
+  /** Called as late as the append, so a record must not change after it was written. */
   readonly encode: (record: R) => EncodedRecord
 }
 
@@ -47,7 +62,7 @@ export class ShardWriter<R> {
   readonly #writeTimeoutTimer: WakeTimer
   readonly #lazyWriteTimer: WakeTimer
   /** For each key with uncommitted records, the last write that includes some. */
-  readonly #lastWriteByKey = new Map<string, BufferedWrite<R>>()
+  readonly #lastWriteByKey = new Map<WriteKey, BufferedWrite<R>>()
   /** Empty while there is a pending write. */
   #lazyRecords: R[] = []
   #pendingWrite: BufferedWrite<R> | null = null
@@ -61,9 +76,10 @@ export class ShardWriter<R> {
     this.#lazyWriteTimer = new WakeTimer(options.environment.clock, () => this.#newBufferedWrite())
   }
 
-  /** Throws COORDINATOR_NOT_AVAILABLE if new records could not be committed now. */
+  /** Throws NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE if new records could not be committed now. */
   requireWritable(): void {
     const { role } = this.#options
+    if (this.#hasEnded) throw replacedError()
     if (role.stateMachine.isBelowMinIsr)
       throw this.#unavailableError(`${role.describeIsr()}. Start the missing brokers.`)
     if (this.#writesBlockedReason !== null) throw this.#unavailableError(this.#writesBlockedReason)
@@ -71,7 +87,8 @@ export class ShardWriter<R> {
   }
 
   requireCapacity(): void {
-    const waiting = this.#pendingWrite?.records.length ?? 0
+    if (this.#pendingWrite === null) return
+    const waiting = this.#pendingWrite.batchedRecordCount + this.#pendingWrite.records.length
     if (waiting >= GROUP_RECORDS_WAITING_MAX)
       throw this.#unavailableError(`${waiting} records wait already; try again.`)
   }
@@ -81,6 +98,27 @@ export class ShardWriter<R> {
     const write = this.#pendingWrite ?? this.#newBufferedWrite()
     for (const record of records) write.records.push(record)
     this.#lastWriteByKey.set(key, write)
+  }
+
+  /** Like `write`, in transactional batches. The caller must know that the log accepts them, since they are retried forever. */
+  writeInTransaction(
+    key: string,
+    records: readonly R[],
+    { producerId, producerEpoch }: ProducerIdAndEpoch,
+  ): void {
+    const write = this.#beginBatch([key, producerId])
+    this.#addBatches(write, records, { producerId, producerEpoch, isTransactional: true })
+  }
+
+  /** `keys` are those whose state the marker changes. The caller must know that the log accepts it. */
+  writeMarker(keys: Iterable<string>, marker: TransactionMarker, version: TransactionVersion): void {
+    const write = this.#beginBatch([...keys, marker.producerId])
+    write.batchedRecordCount++
+    write.appends.push(() => this.#options.role.appendMarker(marker, version))
+  }
+
+  hasUncommitted(key: WriteKey): boolean {
+    return this.#lastWriteByKey.has(key)
   }
 
   /**
@@ -99,7 +137,7 @@ export class ShardWriter<R> {
    * Resolves when the records written so far for one key (null: all keys) are committed.
    * @throws VltavaError NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE; the records may still be committed later
    */
-  whenStored(key: string | null): Promise<void> {
+  whenStored(key: WriteKey | null): Promise<void> {
     const round = key === null ? (this.#pendingWrite ?? this.#inFlightWrite) : this.#lastWriteByKey.get(key)
     return round?.stored.promise ?? Promise.resolve()
   }
@@ -114,10 +152,7 @@ export class ShardWriter<R> {
     this.#lazyWriteTimer.cancel()
     this.#retrySleeper.stop()
     this.#writeTimeoutTimer.cancel()
-    const error = new VltavaError(
-      'NOT_COORDINATOR',
-      'The coordinator was replaced meanwhile; ask the new one.',
-    )
+    const error = replacedError()
     for (const write of [this.#inFlightWrite, this.#pendingWrite]) {
       write?.stored.reject(error)
       write?.committed.resolve(false)
@@ -128,10 +163,19 @@ export class ShardWriter<R> {
     return this.#options.role.hasEnded || this.#retrySleeper.isStopped
   }
 
+  #beginBatch(keys: readonly WriteKey[]): BufferedWrite<R> {
+    const write = this.#pendingWrite ?? this.#newBufferedWrite()
+    this.#batchPlainRecords(write)
+    for (const key of keys) this.#lastWriteByKey.set(key, write)
+    return write
+  }
+
   #newBufferedWrite(): BufferedWrite<R> {
     const { environment, commitTimeoutMs } = this.#options
     const deadlineMs = environment.clock.monotonicMs() + commitTimeoutMs
     const write: BufferedWrite<R> = {
+      appends: [],
+      batchedRecordCount: 0,
       records: this.#lazyRecords,
       deadlineMs,
       stored: deferred(),
@@ -162,10 +206,9 @@ export class ShardWriter<R> {
     const write = this.#pendingWrite!
     this.#inFlightWrite = write
     this.#pendingWrite = null
-    for (const batch of toBatches(write.records, this.#options)) {
-      const endOffset = await this.#append(batch)
-      if (endOffset === null || !(await whenOffsetCommitted(role, endOffset))) return this.stop()
-    }
+    this.#batchPlainRecords(write)
+    const endOffset = await this.#appendAll(write.appends)
+    if (endOffset === null || !(await whenOffsetCommitted(role, endOffset))) return this.stop()
     this.#inFlightWrite = null
     this.#writesBlockedReason = null
     for (const [key, last] of this.#lastWriteByKey) if (last === write) this.#lastWriteByKey.delete(key)
@@ -174,20 +217,44 @@ export class ShardWriter<R> {
     if (this.#pendingWrite !== null) this.#scheduleAppend()
   }
 
-  /** Resolves to the batch's end offset, or to null once the leadership has ended. */
-  async #append(batch: Uint8Array): Promise<Offset | null> {
-    const { role } = this.#options
+  #batchPlainRecords(write: BufferedWrite<R>): void {
+    this.#addBatches(write, write.records.splice(0), {})
+  }
+
+  #addBatches(write: BufferedWrite<R>, records: readonly R[], header: AssignedBatchHeaderFields): void {
+    if (records.length === 0) return
+    write.batchedRecordCount += records.length
+    for (const batch of toBatches(records, header, this.#options))
+      write.appends.push(() => {
+        // Reset the offset and epoch that a failed append may have assigned.
+        writeBaseOffsetAndEpoch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
+        return this.#options.role.appendValidated(batch, -1, false)
+      })
+  }
+
+  /**
+   * Queues the batches together, so that they share a disk write. When a write fails, the log rejects all that are queued behind
+   * it, so a retry keeps the order.
+   * @returns the end offset of the last batch, or null once the leadership has ended
+   */
+  async #appendAll(appends: readonly Append[]): Promise<Offset | null> {
+    let writtenCount = 0
     while (!this.#hasEnded) {
+      const queued: AppendResult[] = []
       try {
-        const { written, endOffset } = role.append(batch, -1)
-        // Wait for the write: on a full disk it is rolled back, and the high watermark would never reach `endOffset`.
-        await written
-        return endOffset
+        try {
+          for (const append of appends.slice(writtenCount)) queued.push(append())
+        } finally {
+          // On a full disk a write is rolled back, and the high watermark would never reach its end offset.
+          for (const { written } of queued) {
+            await written
+            writtenCount++
+          }
+        }
+        return queued.at(-1)!.endOffset
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
         this.#writesBlockedReason = error.message
-        // Reset the offset and epoch that the failed append may have assigned.
-        writeBaseOffsetAndEpoch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
         await this.#retrySleeper.sleep(APPEND_RETRY_MS)
       }
     }
@@ -224,8 +291,13 @@ export function whenOffsetCommitted(role: LeaderRole, endOffset: Offset): Promis
   })
 }
 
+function replacedError(): VltavaError {
+  return new VltavaError('NOT_COORDINATOR', 'The coordinator was replaced meanwhile; ask the new one.')
+}
+
 function* toBatches<R>(
   records: readonly R[],
+  header: AssignedBatchHeaderFields,
   { environment: { cpu, clock }, encode }: ShardWriterOptions<R>,
 ): Generator<Uint8Array> {
   const timestampMs = Math.max(0, Math.floor(clock.wallMs()))
@@ -234,9 +306,9 @@ function* toBatches<R>(
   for (const record of records) {
     const { key, value } = encode(record)
     while (!builder.tryAppend({ key, value, timestampMs })) {
-      yield builder.build()
+      yield builder.build(header)
       builder = new BatchBuilder(options)
     }
   }
-  yield builder.build()
+  yield builder.build(header)
 }

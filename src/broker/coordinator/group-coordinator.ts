@@ -12,13 +12,19 @@ import type {
   SyncResult,
 } from '../../groups/classic-requests.ts'
 import type { TopicCatalog } from '../../groups/context.ts'
-import type { CommitResults, Group, OffsetCommitRequest } from '../../groups/group.ts'
+import type { CommitResults, Group, LogEndsByPartition, OffsetCommitRequest } from '../../groups/group.ts'
 import type { NamedPartition } from '../../groups/group-records.ts'
 import type { GroupView, OffsetView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
 import { withGroupConfigs } from '../../metadata/settings/group-configs.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex, TopicName, TopicPartition } from '../../model/ids.ts'
+import type {
+  TransactionalProducerIdentity,
+  TransactionMarker,
+  TransactionVersion,
+} from '../../model/transactions/transaction.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import {
   CoordinatorFinder,
@@ -28,6 +34,7 @@ import {
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinator-topic.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { TransactionVerification } from '../partition/verification-guards.ts'
 import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
 import { GroupMemory } from './group-memory.ts'
@@ -43,20 +50,19 @@ const HEARTBEATS_PER_SESSION_MIN = 3
  * process costs more than handling a heartbeat.
  */
 const WAKEUPS_PER_HEARTBEAT_INTERVAL = 20
+/** A healthy transaction ends milliseconds after it commits offsets. A longer wait would delay a Kafka connection's heartbeats. */
+const STABLE_OFFSETS_WAIT_MS = 500
 
 export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LeaderQueryOptions {
   readonly settings: GroupSettings
   readonly registry: PartitionRegistry
+  readonly verifier: TransactionVerification
   readonly clockCheck: Pick<ClockCheck, 'now'>
 }
 
 /** Request methods can throw VltavaError synchronously or reject with it. */
 export class GroupCoordinator {
   readonly counts: GroupCounts = { commits: 0, rebalances: 0 }
-  readonly finder = {
-    find: (request: { readonly groupId: string; readonly create: boolean }): Promise<FoundCoordinator> =>
-      this.find(request.groupId, request),
-  }
   readonly memory: GroupMemory
   readonly #options: GroupCoordinatorOptions
   readonly #finder: CoordinatorFinder
@@ -68,7 +74,7 @@ export class GroupCoordinator {
   #catalog: ImageCatalog
 
   constructor(options: GroupCoordinatorOptions) {
-    const { environment, registry, settings } = options
+    const { environment, registry, settings, verifier } = options
     const { clock, process } = environment
     this.#options = options
     this.#finder = new CoordinatorFinder(GROUP_COORDINATOR_TOPIC, options)
@@ -81,6 +87,7 @@ export class GroupCoordinator {
           environment,
           settings,
           loader,
+          verifier,
           counts: this.counts,
           memory: this.memory,
           catalog: () => this.#catalog,
@@ -187,27 +194,85 @@ export class GroupCoordinator {
     return this.#shards.forKey(groupId).commit(groupId, request, new Map())
   }
 
-  commit(groupId: string, request: OffsetCommitRequest): Promise<CommitResults> {
+  /** With a producer, the commit is part of its version 2 transaction. */
+  commit(
+    groupId: string,
+    request: OffsetCommitRequest,
+    producer: TransactionalProducerIdentity | null,
+  ): Promise<CommitResults> {
+    const store = (shard: GroupShard, ends: LogEndsByPartition): Promise<CommitResults> =>
+      producer === null
+        ? shard.commit(groupId, request, ends)
+        : shard.transactions.commit(groupId, { request, ends, producer, version: 2 })
     const shard = this.#shards.forKey(groupId)
     const key = memberKey(groupId, request.member?.memberId ?? '')
     const earlier = this.#lastWaitingCommitByMember.get(key)
     const ends = this.#logEndLookup.find(request.positions)
-    if (earlier === undefined && !(ends instanceof Promise)) return shard.commit(groupId, request, ends)
+    if (earlier === undefined && !(ends instanceof Promise)) return store(shard, ends)
     const waiting = Promise.resolve(earlier).then(() => ends)
     this.#lastWaitingCommitByMember.set(key, waiting)
     return waiting.then((found) => {
       if (this.#lastWaitingCommitByMember.get(key) === waiting) this.#lastWaitingCommitByMember.delete(key)
       // Check leadership and membership again after awaiting the log end offsets (JEP-25).
-      return this.#shards.forKey(groupId).commit(groupId, request, found)
+      return store(this.#shards.forKey(groupId), found)
     })
   }
 
-  fetchOffsets(groupId: string, requested: PartitionSet | null): Promise<readonly OffsetView[]> {
+  /** Like `commitWithoutLogEndCheck`, but the offsets are pending until the producer's marker. */
+  commitInTransaction(
+    groupId: string,
+    request: OffsetCommitRequest,
+    producer: TransactionalProducerIdentity,
+    version: TransactionVersion,
+  ): Promise<CommitResults> {
     return this.#shards
       .forKey(groupId)
-      .apply(groupId, ({ offsets }, ctx) =>
-        requested === null ? offsets.all() : offsets.select(requested, ctx),
+      .transactions.commit(groupId, { request, ends: new Map(), producer, version })
+  }
+
+  /**
+   * Ends a transaction in a partition of `__consumer_offsets`. Resolves once the marker is committed and applied to the groups.
+   * @throws VltavaError INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED, or a retriable error of coordinators
+   */
+  async writeMarker(
+    partition: PartitionIndex,
+    marker: TransactionMarker,
+    version: TransactionVersion,
+  ): Promise<void> {
+    await this.#shards.forPartition(partition).transactions.writeMarker(marker, version)
+  }
+
+  /** With `requireStable`, fails with UNSTABLE_OFFSET_COMMIT if an open transaction may still change one of the offsets. */
+  fetchOffsets(
+    groupId: string,
+    requested: PartitionSet | null,
+    requireStable: boolean,
+  ): Promise<readonly OffsetView[]> {
+    return this.readGroupWhenStable(groupId, requireStable ? requested : [], ({ offsets }, catalog) => {
+      const unstable = requireStable ? offsets.findUnstable(requested, catalog) : undefined
+      if (unstable === undefined)
+        return requested === null ? offsets.all() : offsets.select(requested, { catalog })
+      throw new VltavaError(
+        'UNSTABLE_OFFSET_COMMIT',
+        `An open transaction has a pending offset of group ${groupId} for partition ${unstable.partition} of ${unstable.topic}. Try again, or find it with: vltava transaction list`,
       )
+    })
+  }
+
+  /** Like `readGroup`, but first waits briefly while any of the partitions (null: all) has a pending offset. */
+  async readGroupWhenStable<T>(
+    groupId: string,
+    partitions: PartitionSet | null,
+    read: (group: Group, catalog: TopicCatalog) => T,
+  ): Promise<T> {
+    const { clock } = this.#options.environment
+    const deadlineMs = clock.monotonicMs() + STABLE_OFFSETS_WAIT_MS
+    while (clock.monotonicMs() < deadlineMs) {
+      const shard = this.#shards.forKey(groupId)
+      if (shard.find(groupId)?.offsets.findUnstable(partitions, this.#catalog) === undefined) break
+      await shard.whenAnyOffsetStabilizes(Math.ceil(deadlineMs - clock.monotonicMs()))
+    }
+    return this.readGroup(groupId, read)
   }
 
   /** Deletes committed offsets, except those of topics that the group subscribes to. Resolves to the subscribed topics. */

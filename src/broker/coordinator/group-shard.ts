@@ -1,5 +1,6 @@
 // The groups of one offsets topic partition, for one leader epoch. Passes each event to the pure `Group` and applies its effects.
 
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type {
   JoinRequest,
@@ -18,10 +19,11 @@ import {
   type LogEndsByPartition,
   type OffsetCommitRequest,
 } from '../../groups/group.ts'
-import { type GroupRecord, StoredGroup } from '../../groups/group-records.ts'
+import type { GroupRecord } from '../../groups/group-records.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../groups/membership.ts'
 import { encodeRecord } from '../../groups/record-format.ts'
+import { StoredGroup } from '../../groups/stored-group.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../model/limits.ts'
@@ -33,6 +35,7 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 import type { GroupMemory } from './group-memory.ts'
 import { GroupReplay } from './group-replay.ts'
 import { type MemberConnection, MemberConnectionTracker } from './member-connection-tracker.ts'
+import { OffsetTransactions, type OffsetTransactionsOptions } from './offset-transactions.ts'
 import { WaitingRequests } from './waiting-requests.ts'
 
 /** Session deadlines are rounded up to a multiple of this, so that members that fail together cause one rebalance. */
@@ -48,7 +51,7 @@ export interface ListedGroup extends Pick<GroupView, 'groupId' | 'kind' | 'state
   readonly members: number
 }
 
-export interface GroupShardOptions {
+export interface GroupShardOptions extends Pick<OffsetTransactionsOptions, 'verifier'> {
   readonly environment: BrokerEnvironment
   readonly settings: GroupSettings
   readonly loader: ShardLoader
@@ -62,6 +65,7 @@ type Operation<T> = (group: Group, ctx: CoordinatorContext) => T
 
 export class GroupShard {
   readonly role: LeaderRole
+  readonly transactions: OffsetTransactions
   readonly #options: GroupShardOptions
   readonly #groups = new Map<string, Group>()
   readonly #writer: ShardWriter<GroupRecord>
@@ -69,10 +73,11 @@ export class GroupShard {
     this.#onMemberDisconnected(groupId, memberId),
   )
   readonly #waitingRequests = new WaitingRequests()
+  readonly #stabilityWaiters: InterruptibleSleep
   readonly #expiryTimer: WakeTimer
 
   constructor(options: GroupShardOptions) {
-    const { environment, loader, settings } = options
+    const { environment, loader, settings, verifier, counts } = options
     const { clock } = environment
     this.role = loader.role
     this.#options = options
@@ -83,6 +88,16 @@ export class GroupShard {
       commitTimeoutMs: settings.commitTimeoutMs,
       encode: encodeRecord,
     })
+    this.transactions = new OffsetTransactions({
+      cpu: environment.cpu,
+      role: loader.role,
+      writer: this.#writer,
+      verifier,
+      counts,
+      admitGroup: (groupId) => this.#admitGroup(groupId),
+      applyNow: (groupId, operation) => this.#applyNow(groupId, operation),
+    })
+    this.#stabilityWaiters = new InterruptibleSleep(clock)
     // Process pending I/O first: after an event loop stall, heartbeats are still unread.
     this.#expiryTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#expireMembers()))
   }
@@ -100,7 +115,8 @@ export class GroupShard {
     const { environment, loader } = this.#options
     const { partition, leaderEpoch } = this.role
     const startMs = environment.clock.monotonicMs()
-    const install = ({ groups }: GroupReplay): void => {
+    const install = ({ groups, openTransactions }: GroupReplay): void => {
+      this.transactions.restore(openTransactions)
       for (const [groupId, stored] of groups) {
         const ctx = this.#newContext(groupId)
         const group = new Group(groupId, stored, ctx)
@@ -192,6 +208,11 @@ export class GroupShard {
     }
   }
 
+  /** Resolves when a partition of some group has become stable, when the shard stops, or after the timeout. */
+  whenAnyOffsetStabilizes(timeoutMs: number): Promise<void> {
+    return this.#stabilityWaiters.sleep(timeoutMs)
+  }
+
   forEachGroup(operation: Operation<void>): void {
     if (!this.#options.loader.hasEnded)
       for (const groupId of this.#groups.keys()) this.#applyNow(groupId, operation)
@@ -200,6 +221,7 @@ export class GroupShard {
   stop(): void {
     this.#expiryTimer.cancel()
     this.#writer.stop()
+    this.#stabilityWaiters.stop()
     this.#memberConnections.detachAll()
     this.#waitingRequests.rejectAll()
     for (const group of this.#groups.values()) this.#options.memory.release(group)
@@ -264,7 +286,9 @@ export class GroupShard {
     const ctx = this.#newContext(groupId)
     const group = this.#groups.get(groupId) ?? new Group(groupId, new StoredGroup(), ctx)
     const generation = group.classic?.epoch ?? 0
+    const { unstableCount } = group.offsets
     const outcome = operation(group, ctx)
+    if (group.offsets.unstableCount < unstableCount) this.#stabilityWaiters.wake()
     if ((group.classic?.epoch ?? 0) > generation) this.#options.counts.rebalances++
     this.#applyEffects(group, ctx)
     return outcome
@@ -274,7 +298,10 @@ export class GroupShard {
     const { groupId } = group
     const { counts, environment, loader, memory } = this.#options
     if (group.exists) this.#groups.set(groupId, group)
-    else if (this.#groups.delete(groupId)) environment.log.info('group-deleted', { groupId })
+    else if (this.#groups.delete(groupId)) {
+      this.transactions.onGroupDeleted(groupId)
+      environment.log.info('group-deleted', { groupId })
+    }
     const haveMembersChanged = records.some(({ type }) => type !== 'offset')
     // `stop` has already released the memory of a stopped shard.
     if (group.exists && !loader.isStopped) memory.update(group, haveMembersChanged)

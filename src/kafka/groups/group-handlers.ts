@@ -1,4 +1,3 @@
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import {
   findCoordinatorApi,
@@ -10,36 +9,32 @@ import {
 import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../../kafka-wire/apis/consumer-groups.ts'
 import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
 import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
+import { txnOffsetCommitApi } from '../../kafka-wire/apis/transactions.ts'
 import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
 import type { KafkaCall, KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { ClassicGroupHandlers } from './classic-handlers.ts'
 import { ConsumerHeartbeats } from './consumer-heartbeats.ts'
 import { findCoordinator } from './find-coordinator.ts'
 import { deleteGroups, describeConsumerGroups, describeGroups, listGroups } from './group-admin.ts'
-import { commitOffsets, deleteOffsets, fetchOffsets } from './offsets.ts'
+import { commitOffsets, commitOffsetsInTransaction, deleteOffsets, fetchOffsets } from './offsets.ts'
 
 /** How long a request waits for its groups to load. That takes milliseconds, but librdkafka backs off up to 2 s on an error. */
 const GROUP_LOAD_WAIT_MS = 1_000
-const GROUP_LOAD_POLL_MS = 20
 
 export function addGroupHandlers(router: KafkaRouter, broker: BrokerServices): void {
   const classic = new ClassicGroupHandlers(broker)
   const heartbeats = new ConsumerHeartbeats(broker)
-  const sleeper = new InterruptibleSleep(broker.environment.clock)
+  const { clock } = broker.environment
   const handleWhenLoaded = <A extends KafkaApi>(
     api: A,
     groupIdsOf: (call: KafkaCall<A>) => readonly string[],
     handler: KafkaHandler<A>,
   ): void =>
     router.handle(api, async (call) => {
-      let waitedMs = 0
+      const deadlineMs = clock.monotonicMs() + GROUP_LOAD_WAIT_MS
       for (const groupId of groupIdsOf(call))
-        for (
-          ;
-          waitedMs < GROUP_LOAD_WAIT_MS && broker.groups.isLoading(groupId);
-          waitedMs += GROUP_LOAD_POLL_MS
-        )
-          await sleeper.sleep(GROUP_LOAD_POLL_MS)
+        if (broker.groups.isLoading(groupId))
+          await broker.groups.waitWhileLoading(groupId, deadlineMs - clock.monotonicMs())
       return handler(call)
     })
   router.handle(findCoordinatorApi, (call) => findCoordinator(broker, call))
@@ -50,6 +45,7 @@ export function addGroupHandlers(router: KafkaRouter, broker: BrokerServices): v
   handleWhenLoaded(leaveGroupApi, singleGroupId, (call) => classic.leave(call))
   handleWhenLoaded(consumerGroupHeartbeatApi, singleGroupId, (call) => heartbeats.handle(call))
   handleWhenLoaded(offsetCommitApi, singleGroupId, (call) => commitOffsets(broker, call))
+  handleWhenLoaded(txnOffsetCommitApi, singleGroupId, (call) => commitOffsetsInTransaction(broker, call))
   handleWhenLoaded(offsetDeleteApi, singleGroupId, (call) => deleteOffsets(broker, call))
   handleWhenLoaded(
     offsetFetchApi,

@@ -1,19 +1,24 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { CommittedOffsets } from '../../groups/committed-offsets.ts'
 import type { TopicCatalog } from '../../groups/context.ts'
-import type { OffsetToCommit } from '../../groups/group.ts'
+import type { CommitResults, OffsetToCommit } from '../../groups/group.ts'
+import type { PartitionSet } from '../../groups/partition-sets.ts'
 import {
   OFFSET_TOPIC_IDS_VERSION,
   type offsetCommitApi,
   type offsetDeleteApi,
   type offsetFetchApi,
 } from '../../kafka-wire/apis/group-offsets.ts'
+import { TXN_OFFSET_TOPIC_IDS_VERSION, txnOffsetCommitApi } from '../../kafka-wire/apis/transactions.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSET_METADATA_MAX_CHARACTERS, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
+import { checkProducerIdentity } from '../serving/producer-identity.ts'
 import { findTopic } from '../serving/topics.ts'
+import { errorCodeForVersion, transactionVersionOf } from '../serving/transaction-versions.ts'
 import { toGroupError } from './group-errors.ts'
 
 type RequestedOffsets = readonly {
@@ -21,6 +26,12 @@ type RequestedOffsets = readonly {
   readonly topicId?: string
   readonly partitionIndexes: readonly number[]
 }[]
+
+interface StoredOffsets {
+  readonly byTopic: CommittedOffsets['byTopic']
+  /** null unless the request requires stable offsets. */
+  readonly pending: Pick<CommittedOffsets, 'isUnstable' | 'unstablePartitions'> | null
+}
 
 /** Has both the name and the id, if they are known; the codec writes the one that the version has. */
 interface TopicOffsets {
@@ -33,14 +44,74 @@ type PartitionOffset = NonNullable<
   NonNullable<ResponseOf<typeof offsetFetchApi>['topics']>[number]['partitions']
 >[number]
 
-export async function commitOffsets(
+/** What differs between OffsetCommit and TxnOffsetCommit. */
+interface CommitVariant {
+  readonly isById: boolean
+  readonly store: (positions: readonly OffsetToCommit[]) => Promise<CommitResults>
+  readonly errorCodeFor: (error: unknown) => number
+}
+
+export function commitOffsets(
   broker: BrokerServices,
-  call: KafkaCall<typeof offsetCommitApi>,
+  { request, version }: KafkaCall<typeof offsetCommitApi>,
+): Promise<ResponseOf<typeof offsetCommitApi>> {
+  const { groupId, memberId, groupInstanceId: instanceId, generationIdOrMemberEpoch: memberEpoch } = request
+  const isById = version >= OFFSET_TOPIC_IDS_VERSION
+  const stale = version >= 9 ? 'STALE_MEMBER_EPOCH' : 'ILLEGAL_GENERATION'
+  // A consumer with manual assignment may send a member id, but has no epoch.
+  const member = memberEpoch < 0 ? null : { memberId, memberEpoch, instanceId }
+  return storeOffsets(broker, request.topics, {
+    isById,
+    // Kafka accepts offsets beyond the log end, and tools that mirror groups between clusters rely on that.
+    store: (positions) =>
+      broker.groups.commitWithoutLogEndCheck(groupId, { member, initial: false, positions }),
+    errorCodeFor: (error) =>
+      toGroupError(error, {
+        NON_EMPTY_GROUP: 'UNKNOWN_MEMBER_ID',
+        UNKNOWN_TOPIC_ID: isById ? 'UNKNOWN_TOPIC_ID' : 'UNKNOWN_TOPIC_OR_PARTITION',
+        FENCED_MEMBER_EPOCH: stale,
+        STALE_MEMBER_EPOCH: stale,
+      }).errorCode,
+  })
+}
+
+export function commitOffsetsInTransaction(
+  broker: BrokerServices,
+  { request, version }: KafkaCall<typeof txnOffsetCommitApi>,
+): Promise<ResponseOf<typeof txnOffsetCommitApi>> {
+  const { groupId, memberId, groupInstanceId: instanceId } = request
+  const isById = version >= TXN_OFFSET_TOPIC_IDS_VERSION
+  const memberEpoch = Math.max(-1, request.generationIdOrMemberEpoch)
+  const member =
+    memberEpoch < 0 && memberId === '' && instanceId === null ? null : { memberId, memberEpoch, instanceId }
+  return storeOffsets(broker, request.topics, {
+    isById,
+    store: (positions) =>
+      broker.groups.commitInTransaction(
+        groupId,
+        { member, initial: false, positions },
+        checkProducerIdentity(request),
+        transactionVersionOf(txnOffsetCommitApi, version),
+      ),
+    errorCodeFor: (error) => {
+      const { errorCode } = toGroupError(error, {
+        CONCURRENT_TRANSACTIONS: 'CONCURRENT_TRANSACTIONS',
+        UNKNOWN_TOPIC_ID: isById ? 'UNKNOWN_TOPIC_ID' : 'UNKNOWN_TOPIC_OR_PARTITION',
+        FENCED_MEMBER_EPOCH: 'STALE_MEMBER_EPOCH',
+      })
+      return errorCodeForVersion(errorCode, txnOffsetCommitApi, version)
+    },
+  })
+}
+
+async function storeOffsets(
+  broker: BrokerServices,
+  requested: RequestOf<typeof txnOffsetCommitApi>['topics'],
+  { isById, store, errorCodeFor }: CommitVariant,
 ): Promise<ResponseOf<typeof offsetCommitApi>> {
   const positions: OffsetToCommit[] = []
   const accepted: { errorCode: number }[] = []
-  const isById = call.version >= OFFSET_TOPIC_IDS_VERSION
-  const topics = call.request.topics.map(({ name, topicId, partitions }) => ({
+  const topics = requested.map(({ name, topicId, partitions }) => ({
     name,
     topicId,
     partitions: partitions.map(({ partitionIndex: partition, committedOffset: offset, ...rest }) => {
@@ -66,43 +137,21 @@ export async function commitOffsets(
       return result
     }),
   }))
-  for (const [i, errorCode] of (await storeOffsets(broker, call, positions)).entries())
-    accepted[i]!.errorCode = errorCode
+  try {
+    for (const [i, error] of (await store(positions)).entries())
+      if (error !== null) accepted[i]!.errorCode = errorCodeFor(new VltavaError(error.code))
+  } catch (error) {
+    const errorCode = errorCodeFor(error)
+    for (const result of accepted) result.errorCode = errorCode
+  }
   return { topics }
 }
 
-async function storeOffsets(
-  { groups }: BrokerServices,
-  { request, version }: KafkaCall<typeof offsetCommitApi>,
-  positions: readonly OffsetToCommit[],
-): Promise<readonly number[]> {
-  const { groupId, memberId, groupInstanceId: instanceId, generationIdOrMemberEpoch: memberEpoch } = request
-  const stale = version >= 9 ? 'STALE_MEMBER_EPOCH' : 'ILLEGAL_GENERATION'
-  const errorCodeFor = (error: unknown): number =>
-    toGroupError(error, {
-      NON_EMPTY_GROUP: 'UNKNOWN_MEMBER_ID',
-      UNKNOWN_TOPIC_ID:
-        version >= OFFSET_TOPIC_IDS_VERSION ? 'UNKNOWN_TOPIC_ID' : 'UNKNOWN_TOPIC_OR_PARTITION',
-      FENCED_MEMBER_EPOCH: stale,
-      STALE_MEMBER_EPOCH: stale,
-    }).errorCode
-  // A consumer with manual assignment may send a member id, but has no epoch.
-  const member = memberEpoch < 0 ? null : { memberId, memberEpoch, instanceId }
-  try {
-    // Kafka accepts offsets beyond the log end, and tools that mirror groups between clusters rely on that.
-    const errors = await groups.commitWithoutLogEndCheck(groupId, { member, initial: false, positions })
-    return errors.map((error) =>
-      error === null ? KAFKA_ERRORS.NONE : errorCodeFor(new VltavaError(error.code)),
-    )
-  } catch (error) {
-    return positions.map(() => errorCodeFor(error))
-  }
-}
-
 export async function fetchOffsets(
-  { groups }: BrokerServices,
+  { groups, image }: BrokerServices,
   { request, version }: KafkaCall<typeof offsetFetchApi>,
 ): Promise<ResponseOf<typeof offsetFetchApi>> {
+  const isById = version >= OFFSET_TOPIC_IDS_VERSION
   const fetchGroup = async ({
     groupId,
     memberId,
@@ -112,12 +161,14 @@ export async function fetchOffsets(
     readonly topics: RequestedOffsets | null
   }): Promise<ResponseOf<typeof offsetFetchApi>> => {
     try {
-      return await groups.readGroup(groupId, ({ members, offsets }, catalog) => {
+      const awaited = request.requireStable ? topics && toPartitionSet(image, topics, isById) : []
+      return await groups.readGroupWhenStable(groupId, awaited, ({ members, offsets }, catalog) => {
         if (memberId !== null && memberEpoch >= 0 && members.epoch > 0)
           members.validateMember(memberId, memberEpoch)
-        if (topics === null) return { topics: allOffsets(offsets.byTopic, catalog) }
-        const select = version >= OFFSET_TOPIC_IDS_VERSION ? offsetsByTopicId : offsetsByTopicName
-        return { topics: select(offsets.byTopic, topics, catalog) }
+        const stored = { byTopic: offsets.byTopic, pending: request.requireStable ? offsets : null }
+        if (topics === null) return { topics: allOffsets(stored, catalog) }
+        const select = isById ? offsetsByTopicId : offsetsByTopicName
+        return { topics: select(stored, topics, catalog) }
       })
     } catch (error) {
       const { errorCode } = toGroupError(error, { FENCED_MEMBER_EPOCH: 'STALE_MEMBER_EPOCH' })
@@ -141,16 +192,28 @@ export async function fetchOffsets(
   }
 }
 
-/** Takes the topic id from the metadata, because the placeholders of a recreated topic hold its former id. */
-function allOffsets(stored: CommittedOffsets['byTopic'], catalog: TopicCatalog): TopicOffsets[] {
-  return Array.from(stored, ([name, offsets]) => ({
-    name,
-    topicId: catalog.byName(name)?.topicId,
-    partitions: partitionOffsets(stored, name, offsets.keys()),
+function toPartitionSet(image: ClusterImage, requested: RequestedOffsets, isById: boolean): PartitionSet {
+  return requested.map(({ name, topicId, partitionIndexes }) => ({
+    topicId: (isById ? topicId : image.topicIds.get(name)) ?? '',
+    partitions: partitionIndexes,
   }))
 }
 
-function offsetsByTopicName(stored: CommittedOffsets['byTopic'], wanted: RequestedOffsets): TopicOffsets[] {
+/** Takes the topic id from the metadata, because the placeholders of a recreated topic hold its former id. */
+function allOffsets(stored: StoredOffsets, catalog: TopicCatalog): TopicOffsets[] {
+  const all = Array.from(stored.byTopic, ([name, offsets]) => ({
+    name,
+    partitionIndexes: [...offsets.keys()],
+  }))
+  for (const { topic, partition } of stored.pending?.unstablePartitions() ?? [])
+    all.push({ name: topic, partitionIndexes: [partition] })
+  return offsetsByTopicName(stored, all).map((topic) => ({
+    ...topic,
+    topicId: catalog.byName(topic.name)?.topicId,
+  }))
+}
+
+function offsetsByTopicName(stored: StoredOffsets, wanted: RequestedOffsets): TopicOffsets[] {
   return Array.from(
     distinctPartitions(wanted, ({ name }) => name),
     ([name, indexes]) => ({ name, topicId: undefined, partitions: partitionOffsets(stored, name, indexes) }),
@@ -158,7 +221,7 @@ function offsetsByTopicName(stored: CommittedOffsets['byTopic'], wanted: Request
 }
 
 function offsetsByTopicId(
-  stored: CommittedOffsets['byTopic'],
+  stored: StoredOffsets,
   wanted: RequestedOffsets,
   catalog: TopicCatalog,
 ): TopicOffsets[] {
@@ -188,12 +251,18 @@ function distinctPartitions(
 }
 
 function partitionOffsets(
-  stored: CommittedOffsets['byTopic'],
+  stored: StoredOffsets,
   topic: string,
   indexes: Iterable<number>,
 ): PartitionOffset[] {
   return Array.from(indexes, (partitionIndex) => {
-    const { offset = -1, leaderEpoch = -1, metadata = '' } = stored.get(topic)?.get(partitionIndex) ?? {}
+    if (stored.pending?.isUnstable(topic, partitionIndex))
+      return offsetErrors([partitionIndex], KAFKA_ERRORS.UNSTABLE_OFFSET_COMMIT)[0]!
+    const {
+      offset = -1,
+      leaderEpoch = -1,
+      metadata = '',
+    } = stored.byTopic.get(topic)?.get(partitionIndex) ?? {}
     return { partitionIndex, committedOffset: offset, committedLeaderEpoch: leaderEpoch, metadata }
   })
 }

@@ -1,0 +1,127 @@
+// The transactions that write offsets to one group shard. The shard's memory runs ahead of its log and is never rolled back, so
+// whatever the log would refuse is refused here first. A producer has one write under way at a time: the log's state of that
+// producer is then current when it is checked, and stays so until the append.
+
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import type { CoordinatorContext } from '../../groups/context.ts'
+import type { CommitResults, Group, LogEndsByPartition, OffsetCommitRequest } from '../../groups/group.ts'
+import type { GroupRecord } from '../../groups/group-records.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import { OPEN_TRANSACTIONS_PER_PARTITION_MAX } from '../../model/limits.ts'
+import type {
+  TransactionalProducerIdentity,
+  TransactionMarker,
+  TransactionVersion,
+} from '../../model/transactions/transaction.ts'
+import { BatchBuilder } from '../../record/batch-builder.ts'
+import { buildMarker } from '../../record/transaction-marker.ts'
+import type { ShardWriter } from '../coordinator-runtime/shard-writer.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { type TransactionVerification, VerificationGuards } from '../partition/verification-guards.ts'
+
+/** Fits one empty record. The log's check of a producer reads only the batch header. */
+const PROBE_BATCH_MAX_BYTES = 128
+
+export interface TransactionalCommit {
+  readonly request: OffsetCommitRequest
+  readonly ends: LogEndsByPartition
+  readonly producer: TransactionalProducerIdentity
+  readonly version: TransactionVersion
+}
+
+export interface OffsetTransactionsOptions {
+  readonly cpu: ChecksumsAndCodecs
+  readonly role: LeaderRole
+  readonly writer: ShardWriter<GroupRecord>
+  readonly verifier: TransactionVerification
+  readonly counts: { commits: number }
+  readonly admitGroup: (groupId: string) => void
+  readonly applyNow: <T>(groupId: string, operation: (group: Group, ctx: CoordinatorContext) => T) => T
+}
+
+export class OffsetTransactions {
+  readonly #options: OffsetTransactionsOptions
+  /** Separate from the leader role's guards, which see a marker only when it is appended. */
+  readonly #guards = new VerificationGuards()
+  /** By producer id, the groups for which its open transaction wrote offsets. */
+  #open = new Map<number, Set<string>>()
+
+  constructor(options: OffsetTransactionsOptions) {
+    this.#options = options
+  }
+
+  restore(open: Map<number, Set<string>>): void {
+    this.#open = open
+  }
+
+  onGroupDeleted(groupId: string): void {
+    for (const groupIds of this.#open.values()) groupIds.delete(groupId)
+  }
+
+  async commit(groupId: string, commit: TransactionalCommit): Promise<CommitResults> {
+    const { role, writer, verifier, admitGroup } = this.#options
+    const { producer, version } = commit
+    const { topicId, partition } = role
+    const guard = this.#guards.acquire(producer, () =>
+      verifier.verify(producer, { topicId, partition }, version),
+    )
+    await guard.verification
+    while (writer.hasUncommitted(producer.producerId)) await writer.whenStored(producer.producerId)
+    // No await from here to the write: a marker (TX-02) or a rebalance (KIP-447) must not come between.
+    admitGroup(groupId)
+    guard.requireValid()
+    this.#admitProducer(producer)
+    try {
+      return this.#writePendingOffsets(groupId, commit)
+    } finally {
+      await writer.whenStored(groupId)
+    }
+  }
+
+  /** Accepted in every state of the groups, and whatever their budgets say (TX-24). */
+  async writeMarker(marker: TransactionMarker, version: TransactionVersion): Promise<void> {
+    const { cpu, role, writer, counts, applyNow } = this.#options
+    const { producerId, commit } = marker
+    while (writer.hasUncommitted(producerId)) await writer.whenStored(producerId)
+    writer.requireWritable()
+    role.log.producers.state.check(buildMarker(marker, 0, cpu), false, version)
+    this.#guards.onMarker(marker, version)
+    const groupIds = this.#open.get(producerId) ?? []
+    this.#open.delete(producerId)
+    writer.writeMarker(groupIds, marker, version)
+    for (const groupId of groupIds) {
+      const committed = applyNow(groupId, ({ offsets }) => offsets.endTransaction(producerId, commit))
+      counts.commits += committed
+    }
+    await writer.whenStored(producerId)
+  }
+
+  #admitProducer(producer: TransactionalProducerIdentity): void {
+    const { cpu, role } = this.#options
+    const probe = new BatchBuilder({ cpu, maxBytes: PROBE_BATCH_MAX_BYTES })
+    probe.tryAppend({ key: null, value: null, timestampMs: 0 })
+    role.log.producers.state.check(probe.build({ ...producer, isTransactional: true }), false)
+    // The log does not count the transactions that are still in the writer's buffer.
+    if (this.#open.has(producer.producerId) || this.#open.size < OPEN_TRANSACTIONS_PER_PARTITION_MAX) return
+    throw new VltavaError(
+      'POLICY_VIOLATION',
+      `Partition ${role.partition} of ${OFFSETS_TOPIC} has ${OPEN_TRANSACTIONS_PER_PARTITION_MAX} open transactions, the most allowed. Abort this one, and use fewer or shorter transactions.`,
+    )
+  }
+
+  #writePendingOffsets(groupId: string, { request, ends, producer }: TransactionalCommit): CommitResults {
+    const { writer, applyNow } = this.#options
+    const { producerId } = producer
+    // Collected apart from the context's records, which the shard writes outside any transaction.
+    const records: GroupRecord[] = []
+    const results = applyNow(groupId, (group, ctx) =>
+      group.commit({ ...request, producerId }, ends, { ...ctx, records }),
+    )
+    if (records.length > 0) {
+      writer.writeInTransaction(groupId, records, producer)
+      this.#open.set(producerId, (this.#open.get(producerId) ?? new Set<string>()).add(groupId))
+    }
+    return results
+  }
+}

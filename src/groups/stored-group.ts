@@ -1,0 +1,65 @@
+import type { PartitionIndex, TopicName } from '../model/ids.ts'
+import type {
+  ClassicGeneration,
+  CommittedOffset,
+  CurrentAssignment,
+  GroupRecord,
+  MemberMetadata,
+  NamedPartition,
+} from './group-records.ts'
+import { type PendingOffset, PendingOffsets } from './pending-offsets.ts'
+
+/** A group as its records describe it, while the log is replayed. */
+export class StoredGroup {
+  epoch: number | null = null
+  /** When the group epoch last changed. */
+  epochChangedAtMs = 0
+  classicGeneration: ClassicGeneration | null = null
+  readonly members = new Map<string, MemberMetadata>()
+  readonly assignments = new Map<string, CurrentAssignment>()
+  readonly offsets = new Map<TopicName, Map<PartitionIndex, CommittedOffset>>()
+  pendingOffsets: PendingOffsets | null = null
+
+  get isDeleted(): boolean {
+    const entries =
+      this.members.size +
+      this.assignments.size +
+      this.offsets.size +
+      (this.pendingOffsets?.partitionCount ?? 0)
+    return this.epoch === null && this.classicGeneration === null && entries === 0
+  }
+
+  replay(record: GroupRecord, timestampMs: number): void {
+    if (record.type === 'offset') {
+      this.pendingOffsets?.supersede(record)
+      this.#setOffset(record, record.value)
+    } else if (record.type === 'member') setOrDelete(this.members, record.memberId, record.value)
+    else if (record.type === 'assignment') setOrDelete(this.assignments, record.memberId, record.value)
+    else if (record.type === 'classic') this.classicGeneration = record.value
+    else {
+      this.epoch = record.value
+      this.epochChangedAtMs = timestampMs
+    }
+  }
+
+  replayPendingOffset(offset: PendingOffset): void {
+    this.pendingOffsets ??= new PendingOffsets()
+    this.pendingOffsets.add(offset)
+  }
+
+  replayMarker(producerId: number, commit: boolean): void {
+    for (const offset of this.pendingOffsets?.end(producerId, commit) ?? [])
+      this.#setOffset(offset, offset.value)
+  }
+
+  #setOffset({ topic, partition }: NamedPartition, value: CommittedOffset | null): void {
+    const ofTopic = this.offsets.get(topic) ?? new Map<PartitionIndex, CommittedOffset>()
+    setOrDelete(ofTopic, partition, value)
+    setOrDelete(this.offsets, topic, ofTopic.size === 0 ? null : ofTopic)
+  }
+}
+
+function setOrDelete<K, V>(map: Map<K, V>, key: K, value: V | null): void {
+  if (value === null) map.delete(key)
+  else map.set(key, value)
+}
