@@ -12,8 +12,8 @@ export interface CleanableSegment {
 interface CompactionPlanInput<S extends CleanableSegment> {
   /** In offset order, without the active segment. */
   readonly segments: readonly S[]
-  /** Records at or beyond the high watermark may still be truncated, so they are not compacted. */
-  readonly highWatermark: Offset
+  /** Records at or beyond it may still be truncated or aborted, so they are not compacted. */
+  readonly lastStableOffset: Offset
   /** The first dirty offset: earlier compactions have cleaned the log below it. */
   readonly cleanedBelow: Offset
   /** null while the wall clock is not trusted; no record counts as old then. */
@@ -38,8 +38,8 @@ export interface CompactionPlan<S extends CleanableSegment> {
 }
 
 /**
- * Plans the compaction of whole sealed segments below the high watermark whose records are older than min.compaction.lag.ms. It
- * is due when more than min.cleanable.dirty.ratio of them is dirty, or a dirty record is older than max.compaction.lag.ms.
+ * Plans the compaction of whole sealed segments below the last stable offset whose records are older than min.compaction.lag.ms.
+ * It is due when more than min.cleanable.dirty.ratio of them is dirty, or a dirty record is older than max.compaction.lag.ms.
  */
 export function planCompaction<S extends CleanableSegment>(input: CompactionPlanInput<S>): CompactionPlan<S> {
   const { cleanedBelow, nowMs, settings } = input
@@ -67,6 +67,8 @@ interface RemovalWork {
   readonly isQuiet: boolean
   /** Whether the log has expired tombstones or markers that no replica needs. */
   readonly canRemove: boolean
+  /** Whether a quiet log has some that would never expire, because the clock was not trusted when they were compacted. */
+  readonly mustStartExpiry: boolean
   /** Another replica waits for this one to compact up to this offset. */
   readonly requestedBelow: Offset
 }
@@ -81,12 +83,12 @@ export function planRemoval(plan: CompactionPlan<CleanableSegment>, work: Remova
   const endOffset = plan.segments.at(-1)?.endOffset ?? -1
   if (!work.isQuiet || endOffset < cleanedBelow) return null
   if (Math.min(requestedBelow, endOffset) > cleanedBelow) return requestedBelow
-  return work.canRemove ? cleanedBelow : null
+  return work.canRemove || work.mustStartExpiry ? cleanedBelow : null
 }
 
 function cleanableSegments<S extends CleanableSegment>({
   segments,
-  highWatermark,
+  lastStableOffset,
   nowMs,
   settings,
 }: CompactionPlanInput<S>): S[] {
@@ -94,7 +96,7 @@ function cleanableSegments<S extends CleanableSegment>({
   const isWithinMinLag = (timestampMs: number): boolean =>
     minCompactionLagMs > 0 && (nowMs === null || nowMs - timestampMs < minCompactionLagMs)
   const end = segments.findIndex(
-    ({ endOffset, maxTimestampMs }) => endOffset > highWatermark || isWithinMinLag(maxTimestampMs),
+    ({ endOffset, maxTimestampMs }) => endOffset > lastStableOffset || isWithinMinLag(maxTimestampMs),
   )
   return end === -1 ? [...segments] : segments.slice(0, end)
 }

@@ -1,5 +1,5 @@
-// Decides which segments retention deletes, by age and by size: whole segments only, oldest first, and only below the high
-// watermark. Without a trusted timestamp, a segment's age counts from when this process first saw it.
+// Decides which segments retention deletes, by age and by size: whole segments only, oldest first, and only below the last
+// stable offset. Without a trusted timestamp, a segment's age counts from when this process first saw it.
 import type { Offset } from '../model/ids.ts'
 
 export interface SegmentRetentionInfo {
@@ -67,18 +67,18 @@ export function planRetention(
   log: {
     readonly segments: readonly SegmentRetentionInfo[]
     readonly logStartOffset: Offset
-    readonly highWatermark: Offset
+    readonly lastStableOffset: Offset
   },
   limits: RetentionLimits & { readonly time: RetentionClockReading },
 ): RetentionPlan | null {
-  const { segments, highWatermark, logStartOffset } = log
+  const { segments, lastStableOffset, logStartOffset } = log
   const { retentionBytes } = limits
   let leftBytes = segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   let plan: RetentionPlan | null = null
   let deletedBytes = 0
   for (const [i, segment] of segments.entries()) {
     const { baseOffset, endOffset, sizeBytes } = segment
-    if (endOffset > highWatermark || baseOffset === endOffset) break
+    if (endOffset > lastStableOffset || baseOffset === endOffset) break
     leftBytes -= sizeBytes
     const isOld = isExpired(segment, { retentionMs: limits.retentionMs, time: limits.time })
     const exceedsSize = retentionBytes !== null && leftBytes >= retentionBytes

@@ -1,16 +1,22 @@
 // Removes records from a batch for compaction. The remaining records keep their bytes, offsets and timestamps. The batch keeps
 // its range of offsets, its leader epoch and its producer, so it still fits into the log.
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { compressBatch } from './batch-compression.ts'
 import {
   attributesOf,
+  baseSequenceOf,
   compressionOf,
   HEADER_BYTES,
   isLogAppendTime,
+  isTransactional,
+  producerEpochOf,
+  producerIdOf,
   updateCrc,
   withCompression,
   writeAttributes,
   writeBatchSize,
   writeMaxTimestamp,
+  writeProducerFields,
   writeRecordsCount,
 } from './batch-format.ts'
 import type { ReadRecordsOptions } from './batch-reader.ts'
@@ -55,6 +61,21 @@ export function filterRecords(
   if (compression === 'none') return copy
   // Fall back to gzip if this process cannot compress with the batch's codec (zstd); gzip comes closest in size.
   return compressBatch(copy, cpu.codec(compression).compress === null ? 'gzip' : compression, cpu)
+}
+
+/**
+ * Turns a batch of a committed transaction into a plain one, which needs no marker (ADR 58). Returns a copy, or the batch itself
+ * if it is not transactional.
+ */
+export function asNonTransactional(batch: Uint8Array, cpu: ChecksumsAndCodecs): Uint8Array {
+  if (!isTransactional(batch, 0)) return batch
+  const copy = new Uint8Array(batch)
+  const baseSequence = baseSequenceOf(batch, 0)
+  // A group coordinator's batch has no sequence, without which a plain batch cannot name a producer.
+  const producerId = baseSequence < 0 ? -1 : producerIdOf(batch, 0)
+  const producerEpoch = baseSequence < 0 ? -1 : producerEpochOf(batch, 0)
+  writeProducerFields(copy, 0, { producerId, producerEpoch, baseSequence, isTransactional: false })
+  return updateCrc(copy, cpu)
 }
 
 function selectRecords(cursor: RecordCursor, keeps: (record: RecordCursor) => boolean): KeptRecords {

@@ -27,7 +27,7 @@ export interface EmptyBatchOffsetRange {
   readonly leaderEpoch: LeaderEpoch
 }
 
-/** Builds a batch that covers these offsets with no records. Its timestamps are -1. */
+/** Builds a batch that covers these offsets with no records. Its timestamps are -1. It neither opens nor ends a transaction. */
 export function emptyBatch(
   { baseOffset, nextOffset, leaderEpoch }: EmptyBatchOffsetRange,
   cpu: ChecksumsAndCodecs,

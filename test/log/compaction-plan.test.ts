@@ -23,12 +23,12 @@ const basesOf = (segments: readonly CleanableSegment[]): number[] =>
   segments.map(({ baseOffset }) => baseOffset)
 
 describe('planCompaction', () => {
-  const base = { segments: segmentsOf(100, 100, 100), highWatermark: 30, cleanedBelow: 0, nowMs: 10_000 }
+  const base = { segments: segmentsOf(100, 100, 100), lastStableOffset: 30, cleanedBelow: 0, nowMs: 10_000 }
 
   it.each([
-    ['all below the high watermark', {}, [0, 10, 20]],
-    ['STO-33: the high watermark inside of a segment', { highWatermark: 29 }, [0, 10]],
-    ['a high watermark of 0', { highWatermark: 0 }, []],
+    ['all below the last stable offset', {}, [0, 10, 20]],
+    ['STO-33: the last stable offset inside of a segment', { lastStableOffset: 29 }, [0, 10]],
+    ['a last stable offset of 0', { lastStableOffset: 0 }, []],
     ['min.compaction.lag.ms not over', { settings: { ...SETTINGS, minCompactionLagMs: 8_000 } }, [0, 10]],
     [
       'min.compaction.lag.ms just over',

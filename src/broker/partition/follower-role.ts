@@ -184,8 +184,8 @@ export class FollowerRole implements TopicPartition, WriteListener {
     if (response.kind !== 'records') return response
     const removedBelow = response.batches[0]?.removedBelow ?? 0
     if (removedBelow === 0) return response
-    const { logStartOffset, logEndOffset, compaction } = this.log
-    if (logStartOffset >= logEndOffset) return response
+    const { logStartOffset, logEndOffset, compaction, transactions } = this.log
+    if (logStartOffset >= logEndOffset && transactions.openTransactions().length === 0) return response
     const own = { logEndOffset, removedBelow: compaction.removedBelow }
     if (!hasMissedRemovals(own, { removedBelow, highWatermark: response.highWatermark })) return response
     const { topicId, partition } = this

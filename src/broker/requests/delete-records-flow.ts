@@ -81,13 +81,20 @@ export class DeleteRecordsHandler {
   }
 }
 
-/** Returns the offset below which to delete records. Throws unless those records are known to be committed. */
+/** Returns the offset below which to delete records. Throws unless those records are known to be committed and stable. */
 function deletionOffset(role: LeaderRole, beforeOffset: Offset | null): Offset {
   const { bounds, stateMachine } = role
-  const { highWatermark, logEndOffset } = bounds
+  const { lastStableOffset, highWatermark, logEndOffset } = bounds
   const isCommitted =
     beforeOffset === null ? stateMachine.isHighWatermarkCurrent : beforeOffset <= highWatermark
-  if (isCommitted) return beforeOffset ?? highWatermark
+  if (isCommitted) {
+    if (beforeOffset === null || beforeOffset <= lastStableOffset) return beforeOffset ?? lastStableOffset
+    throw new VltavaError(
+      'OFFSET_NOT_AVAILABLE',
+      `Records below offset ${beforeOffset} cannot be deleted yet: a transaction is open from offset ${lastStableOffset} on. ` +
+        `Name an offset up to ${lastStableOffset}, or try again when it has ended (see "vltava transaction list").`,
+    )
+  }
   const range = describeBounds(bounds)
   if (beforeOffset === null || (!stateMachine.isHighWatermarkCurrent && beforeOffset <= logEndOffset)) {
     const detail = `The new leader does not know yet what is committed (${range}); try again.`

@@ -76,10 +76,10 @@ export class RetentionCheck {
       needsNext: (segment) => isExpired(segment, { retentionMs, time }),
     })
     if (partition.leader !== leader) return
-    const { highWatermark } = leader
+    const { lastStableOffset } = leader.bounds
     const { logStartOffset } = log
     const limits = { retentionMs, retentionBytes, time }
-    const plan = planRetention({ segments, logStartOffset, highWatermark }, limits)
+    const plan = planRetention({ segments, logStartOffset, lastStableOffset }, limits)
     if (plan === null) return
     const { topicId, partition: index } = partition
     this.#options.environment.log.info('log-retention', { topicId, partition: index, ...plan })

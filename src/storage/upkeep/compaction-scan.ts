@@ -1,10 +1,11 @@
 // Reads the batches of sealed segments in small chunks, so that compaction never blocks the event loop or the disk for long.
 
+import { AbortedBatches } from '../../log/compaction-aborts.ts'
 import { hasCompactableKey, keySlice } from '../../log/compaction-record-filter.ts'
 import type { KeyMap } from '../../log/key-map.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { isControl } from '../../record/batch-format.ts'
+import { baseOffsetOf, isControl, isTransactional, producerIdOf } from '../../record/batch-format.ts'
 import { decompressStoredBatch } from '../../record/batch-validation.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import {
@@ -23,11 +24,13 @@ export interface CompactionScanContext {
   readonly pause: (bytes: number) => Promise<void>
   /** Throws if the segment has been removed from the log. */
   readonly throwIfAborted: (segment: LogSegment) => void
+  /** Loads the aborted transactions of a range of offsets, or of its first part. */
+  readonly loadAborted: (fromOffset: Offset, endOffset: Offset) => Promise<AbortedBatches>
 }
 
-interface ScannedRecords {
-  /** False for a control batch, which has no keys, and for a batch that cannot be decompressed. */
-  readonly isReadable: boolean
+export interface ScannedRecords {
+  /** Only `records` have keys that count. An `unreadable` batch cannot be decompressed. */
+  readonly kind: 'records' | 'unreadable' | 'aborted' | 'marker'
   /** The batch's decompressed records; undefined unless the batch is compressed and readable. */
   readonly decompressed: Uint8Array | undefined
 }
@@ -54,8 +57,10 @@ export async function scanSegment(
   const { scan, visit, afterChunk } = options
   let start: BatchScanPosition = { position: 0, offset: segment.baseOffset, leaderEpoch: -1 }
   let maxBytes = FIRST_CHUNK_BYTES
+  let aborted = new AbortedBatches([], 0)
   for (let isDone = false; !isDone; maxBytes = Math.min(CHUNK_BYTES, 2 * maxBytes)) {
     scan.throwIfAborted(segment)
+    let needsAborted = false
     const chunk = await segment.use(async (open) => {
       let processedBytes = 0
       const result = await scanBatches({
@@ -70,12 +75,11 @@ export async function scanSegment(
           const batch = scanned.bytes.subarray(scanned.at, scanned.at + scanned.sizeBytes)
           const problem = validateStoredBatch(scanned, scan.validation)
           if (problem !== null) return { corruption: problem }
-          const stored = decompressStoredBatch(batch, scan.validation.cpu)
-          const isInvalid = stored instanceof VltavaError
-          const decompressed = isInvalid ? undefined : stored
-          processedBytes += isInvalid ? maxBytes : (decompressed?.length ?? 0)
-          if (visit(batch, scanned, { isReadable: !isInvalid && !isControl(batch, 0), decompressed }))
-            return undefined
+          needsAborted = isTransactional(batch, 0) && scanned.baseOffset >= aborted.endOffset
+          if (needsAborted) return 'stop'
+          const records = classify(batch, aborted, scan.validation)
+          processedBytes += records.kind === 'unreadable' ? maxBytes : (records.decompressed?.length ?? 0)
+          if (visit(batch, scanned, records)) return undefined
           isDone = true
           return 'stop'
         },
@@ -86,8 +90,19 @@ export async function scanSegment(
     await afterChunk()
     await scan.pause(chunk.end.position - start.position)
     start = chunk.end
+    if (needsAborted) aborted = await scan.loadAborted(start.offset, segment.endOffset)
     isDone ||= start.position >= chunk.sizeBytes
   }
+}
+
+function classify(batch: Uint8Array, aborted: AbortedBatches, { cpu }: ValidationContext): ScannedRecords {
+  if (isControl(batch, 0)) return { kind: 'marker', decompressed: undefined }
+  if (isTransactional(batch, 0) && aborted.has(producerIdOf(batch, 0), baseOffsetOf(batch, 0)))
+    return { kind: 'aborted', decompressed: undefined }
+  const stored = decompressStoredBatch(batch, cpu)
+  return stored instanceof VltavaError
+    ? { kind: 'unreadable', decompressed: undefined }
+    : { kind: 'records', decompressed: stored }
 }
 
 /**
@@ -110,9 +125,9 @@ export async function buildKeyOffsetMap(
     let isDone = false
     await scanSegment(segment, {
       scan: options.scan,
-      visit(batch, { nextOffset }, { isReadable, decompressed }) {
+      visit(batch, { nextOffset }, { kind, decompressed }) {
         if (nextOffset <= options.cleanedBelow) return true
-        const fullAt = isReadable ? addKeysToMap(keys, new RecordCursor(batch, decompressed)) : null
+        const fullAt = kind === 'records' ? addKeysToMap(keys, new RecordCursor(batch, decompressed)) : null
         isDone = fullAt !== null || nextOffset >= options.endOffset
         mapEndOffset = Math.max(mapEndOffset, fullAt ?? nextOffset)
         return !isDone

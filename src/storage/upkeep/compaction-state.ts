@@ -110,10 +110,6 @@ export class CompactionState {
     this.#isCorrupt = false
   }
 
-  async raiseCompactedBelow(offset: Offset): Promise<void> {
-    if (offset > this.compactedBelow) await this.#write({ ...this.#progress, compactedBelow: offset })
-  }
-
   /** Writes the file only if an offset changes. `compactedBelow` never decreases. */
   async update(
     offsets: Partial<Pick<CompactionProgress, 'compactedBelow' | keyof CompactionLevel>>,

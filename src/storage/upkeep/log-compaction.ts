@@ -2,8 +2,11 @@
 //
 // The first pass maps each key in the dirty segments to its latest offset. The second copies the retained records, from the log
 // start on, and merges small segments. Each new segment replaces the old ones before the next is written, so the log always has
-// the latest record of each key. Only sealed segments below the high watermark are compacted. Appends continue meanwhile: the
-// swap runs in the LogWriter's queue, exclusively of appends and truncations, and only if the old segments still exist.
+// the latest record of each key. Only sealed segments below the last stable offset are compacted. Appends continue meanwhile:
+// the swap runs in the LogWriter's queue, exclusively of appends and truncations, and only if the old segments still exist.
+//
+// Aborted batches are dropped, and committed ones become plain batches. A marker then expires like a tombstone (ADR 58).
+import { AbortedBatches } from '../../log/compaction-aborts.ts'
 import { type CompactionLevel, removedBelowForAppend } from '../../log/compaction-mixing.ts'
 import {
   type CleanableSegment,
@@ -14,6 +17,7 @@ import {
 } from '../../log/compaction-plan.ts'
 import { CompactionRecordFilter, expiredTombstonesEndOffset } from '../../log/compaction-record-filter.ts'
 import { KeyMap } from '../../log/key-map.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LogDerivedState } from '../append/log-derived-state.ts'
 import type { LogComponents, LogWriter } from '../append/log-writer.ts'
@@ -24,17 +28,22 @@ import { SegmentRemovedError } from '../segment/pooled-file.ts'
 import { buildKeyOffsetMap, type CompactionScanContext } from './compaction-scan.ts'
 import type { CompactionState } from './compaction-state.ts'
 import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
+import type { LogTransactions } from './log-transactions.ts'
 import { SegmentRewrite } from './segment-rewrite.ts'
+
+/** The offsets whose aborted transactions are in memory at once. */
+const ABORTED_RANGE_OFFSETS = 50_000
 
 interface LogCompactionOptions extends Pick<LogComponents, 'localLog' | 'tailCache' | 'failure'> {
   readonly compactionState: CompactionState
   readonly producers: Pick<LogDerivedState, 'dependsOn'>
+  readonly transactions: LogTransactions
   readonly writer: LogWriter
   readonly corruptionTracker: LogCorruptionTracker
 }
 
 export interface CompactionRunOptions extends Pick<CompactionScanContext, 'pause'> {
-  /** Records at or beyond the high watermark are not compacted. */
+  /** Compaction stops at the last stable offset that follows from it. */
   readonly highWatermark: Offset
   /** The offset that all other replicas have compacted up to. Without it, no tombstone or marker is removed. */
   readonly cleanedByAllBelow?: Offset
@@ -172,10 +181,11 @@ export class LogCompaction {
   async plan(
     at: Pick<CompactionRunOptions, 'highWatermark' | 'cleanedByAllBelow'> & { readonly nowMs: number | null },
   ): Promise<LogCompactionPlan> {
-    const { localLog, compactionState, writer, corruptionTracker } = this.#options
+    const { localLog, compactionState, writer, corruptionTracker, transactions } = this.#options
+    const lastStableOffset = transactions.lastStableOffset(at.highWatermark)
     const sealed: SealedSegment[] = []
     for (const segment of localLog.all.slice(0, -1)) {
-      if (segment.endOffset > at.highWatermark || !localLog.active.isActive) break
+      if (segment.endOffset > lastStableOffset || !localLog.active.isActive) break
       if (corruptionTracker.isSegmentCorrupt(segment)) break
       const known = this.#segmentStatsCache.get(segment) ?? (await this.#loadSegmentStats(segment))
       // The segment was just removed from the log; the next plan covers the rest.
@@ -185,7 +195,8 @@ export class LogCompaction {
     // Segments may have been removed during the awaits above.
     const present = new Set(localLog.all)
     const plan = planCompaction({
-      ...at,
+      lastStableOffset,
+      nowMs: at.nowMs,
       segments: sealed.filter(({ segment }) => present.has(segment)),
       cleanedBelow: compactionState.cleanedBelow,
       settings: writer.settings,
@@ -193,10 +204,13 @@ export class LogCompaction {
     const expiredBelow = this.#expiredBelow(at.nowMs)
     const removableBelow = Math.min(expiredBelow, at.cleanedByAllBelow ?? 0)
     if (plan.isDue) return { ...plan, removableBelow, dirtyEndOffset: Number.POSITIVE_INFINITY }
+    const { cleanedBelow, cleanings } = compactionState
     const dirtyEndOffset = planRemoval(plan, {
       cleanedBelow: this.#firstDirtyOffset,
-      isQuiet: compactionState.cleanings.every(({ below }) => below <= expiredBelow),
+      isQuiet: cleanings.every(({ below }) => below <= expiredBelow),
       canRemove: this.#hasExpiringBelow(removableBelow),
+      mustStartExpiry:
+        at.nowMs !== null && expiredBelow < cleanedBelow && this.#hasExpiringBelow(cleanedBelow),
       requestedBelow: this.#requestedBelow,
     })
     return { ...plan, removableBelow, isDue: dirtyEndOffset !== null, dirtyEndOffset: dirtyEndOffset ?? 0 }
@@ -276,6 +290,8 @@ export class LogCompaction {
         deleteRetentionMs,
       ),
     )
+    // `cleanedBelow` is 0 if the log has just been emptied.
+    this.#options.transactions.forgetAbortedBelow(Math.min(removableBelow, compactionState.cleanedBelow))
     return outcome
   }
 
@@ -347,7 +363,22 @@ export class LogCompaction {
     return {
       validation: this.#options.corruptionTracker.validationContext,
       pause: run.pause,
+      loadAborted: (fromOffset, endOffset) => this.#loadAborted(fromOffset, endOffset),
       throwIfAborted: (segment) => this.#abortIfSegmentsChanged([segment], run),
+    }
+  }
+
+  async #loadAborted(offset: Offset, limit: Offset): Promise<AbortedBatches> {
+    const { transactions, corruptionTracker } = this.#options
+    // The index starts with the log. Nobody reads the batches before that, and they cannot replace a later record.
+    const fromOffset = Math.max(offset, corruptionTracker.firstReadableOffset)
+    const endOffset = Math.min(limit, fromOffset + ABORTED_RANGE_OFFSETS)
+    try {
+      return new AbortedBatches(await transactions.abortedIn(fromOffset, endOffset), endOffset)
+    } catch (error) {
+      const code = error instanceof VltavaError ? error.code : null
+      if (code !== 'OFFSET_OUT_OF_RANGE' && code !== 'OFFSET_NOT_AVAILABLE') throw error
+      throw new CompactionAbortedError('its transactions were deleted, or are being rebuilt')
     }
   }
 

@@ -2,7 +2,8 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { CompactionRecordFilter } from '../../log/compaction-record-filter.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { filterRecords } from '../../record/batch-compaction.ts'
+import { asNonTransactional, filterRecords } from '../../record/batch-compaction.ts'
+import { baseOffsetOf, baseSequenceOf } from '../../record/batch-format.ts'
 import { sequenceOf } from '../../record/batch-sequence.ts'
 import {
   EMPTY_BATCH_OFFSETS_MAX,
@@ -18,7 +19,7 @@ import type { PooledFile } from '../segment/pooled-file.ts'
 import type { SegmentContext } from '../segment/segment.ts'
 import { type SegmentFilePaths, segmentFiles } from '../segment/segment-files.ts'
 import { compactionOutputPath } from '../segment/segment-swap.ts'
-import { type CompactionScanContext, scanSegment } from './compaction-scan.ts'
+import { type CompactionScanContext, type ScannedRecords, scanSegment } from './compaction-scan.ts'
 
 /** The offset index holds positions in 32 bits. */
 const REWRITTEN_SEGMENT_MAX_BYTES = 2 ** 32 - 1
@@ -81,26 +82,44 @@ export class SegmentRewrite {
     target: OpenSegment,
     batches: CompactedBatches,
   ): Promise<void> {
-    const { scanContext, filter, context, producerState } = this.#options
+    const { scanContext, context, producerState } = this.#options
     const { cpu } = context
     await scanSegment(segment, {
       scan: scanContext,
-      visit: (batch, scanned, { isReadable, decompressed }) => {
-        if (!isReadable) filter.markUnreadableBatch()
-        const kept = isReadable
-          ? filterRecords(batch, { cpu, decompressed, keeps: (record) => filter.keeps(record) })
-          : batch
+      visit: (batch, scanned, records) => {
+        const kept = this.#retainedPart(batch, records)
         this.#hasChangedBatches ||= kept !== batch
         // Copy an unchanged batch, because the scan reuses its buffer.
         if (kept !== null && !isEmptyBatch(kept, 0))
           batches.keep(kept === batch ? new Uint8Array(batch) : kept)
         // Keep the header of the emptied batch, so that replicas can still detect a producer's retry of it.
-        else if (producerState.dependsOn(batch)) batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
+        else if (baseSequenceOf(batch, 0) >= 0 && producerState.dependsOn(batch))
+          batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
         else batches.drop(scanned)
         return true
       },
       afterChunk: () => append(target, batches.takeFinishedBatches()),
     })
+  }
+
+  /** @returns the batch itself if it stays as it is; null if none of its records stays. */
+  #retainedPart(batch: Uint8Array, { kind, decompressed }: ScannedRecords): Uint8Array | null {
+    const { filter, context, producerState } = this.#options
+    const { cpu } = context
+    switch (kind) {
+      case 'aborted':
+        return null
+      case 'marker':
+        // A replica that copies this log learns from a producer's last marker which epochs are fenced.
+        return filter.keepsExpiring(baseOffsetOf(batch, 0)) || producerState.dependsOn(batch) ? batch : null
+      case 'unreadable':
+        filter.markUnreadableBatch()
+        return asNonTransactional(batch, cpu)
+      case 'records': {
+        const kept = filterRecords(batch, { cpu, decompressed, keeps: (record) => filter.keeps(record) })
+        return kept === null ? null : asNonTransactional(kept, cpu)
+      }
+    }
   }
 }
 
