@@ -23,8 +23,13 @@ export const TRANSACTION_ADMIN_POLICIES: readonly Policy[] = [
   policy(describeTransaction, ACTIONS.describeTransaction, async ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.transactionalId))
     const { transaction, partitions } = (await serve()).body
+    const mayAbort = permissions.may('write', 'transactional-id', body.transactionalId)
     return {
-      body: { transaction, partitions: partitions.filter(({ topic }) => permissions.mayDescribe(topic)) },
+      body: {
+        transaction,
+        partitions: partitions.filter(({ topic }) => permissions.mayDescribe(topic)),
+        mayAbort,
+      },
     }
   }),
   policy(abortTransaction, ACTIONS.writeTransaction, ({ body: { target }, check, permissions, serve }) => {

@@ -91,6 +91,8 @@ export const describeTransaction = defineApi({
       }),
       PARTITIONS_PER_TRANSACTION_MAX,
     ),
+    /** Whether ACLs allow the caller to abort the transactions of this id. */
+    mayAbort: boolean(),
   }),
   errors: [...TRANSACTION_COORDINATOR_ERRORS, 'INVALID_REQUEST', 'TRANSACTIONAL_ID_NOT_FOUND'],
 })

@@ -1,0 +1,118 @@
+// The native APIs that list, describe and abort transactions.
+import type { AuthorizedListRequest } from '../../guard/acl/transaction-admin-policies.ts'
+import type { Router } from '../../net/router.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import {
+  abortTransaction,
+  describeTransaction,
+  identifyTransactions,
+  listHangingTransactions,
+  listTransactions,
+} from '../../protocol/transactions/transaction-admin.ts'
+import type { TransactionView } from '../../transactions/transaction-metadata.ts'
+import {
+  abortHangingTransaction,
+  findHangingTransactions,
+  type HangingOptions,
+} from './hanging-transactions.ts'
+import type { TransactionCoordinator } from './transaction-coordinator.ts'
+import { identifyInCluster, identifyLocally, statePartitionsIn } from './transaction-lookup.ts'
+
+/** A listing yields to the event loop after this many ids. */
+const IDS_PER_TURN = 10_000
+
+interface TransactionAdminOptions extends HangingOptions {
+  readonly transactions: TransactionCoordinator
+}
+
+type ListResponse = ResponseOf<typeof listTransactions>
+
+export function addTransactionAdminHandlers(
+  router: Pick<Router, 'handle'>,
+  options: TransactionAdminOptions,
+): void {
+  const { transactions, environment } = options
+  router.handle(listTransactions, async ({ body }) => ({ body: await listLocalTransactions(options, body) }))
+  router.handle(describeTransaction, async ({ body }) => {
+    const view = await transactions.describe(body.transactionalId)
+    const transaction = summarize(view, environment.clock.wallMs())
+    return { body: { transaction, partitions: view.partitions, mayAbort: true } }
+  })
+  router.handle(abortTransaction, async ({ body: { target } }) => {
+    const aborted =
+      target.type === 'id'
+        ? await transactions.abort(target.transactionalId)
+        : await abortHangingTransaction(options, target)
+    return { body: { aborted } }
+  })
+  router.handle(listHangingTransactions, async ({ body }) => {
+    const { isVisible = () => true }: AuthorizedListRequest = body
+    return { body: await findHangingTransactions(options, isVisible) }
+  })
+  router.handle(identifyTransactions, async ({ body: { transactions: wanted, statePartitions } }) => ({
+    body:
+      statePartitions === null
+        ? await identifyInCluster(options, wanted)
+        : { transactionalIds: identifyLocally(options, wanted, statePartitions) },
+  }))
+}
+
+/** Keeps only the best candidates while it scans, so that its memory does not grow with the number of ids. */
+async function listLocalTransactions(
+  options: TransactionAdminOptions,
+  {
+    all,
+    prefix,
+    after,
+    limit,
+    isVisible = () => true,
+  }: RequestOf<typeof listTransactions> & AuthorizedListRequest,
+): Promise<ListResponse> {
+  const { transactions } = options
+  const { clock } = options.environment
+  const statePartitions = transactions.loadedPartitions()
+  const statePartitionCount = statePartitionsIn(options.image).length
+  const compare = (a: TransactionView, b: TransactionView): number =>
+    (all ? 0 : a.startedAtMs - b.startedAtMs) || (a.transactionalId < b.transactionalId ? -1 : 1)
+  const kept: TransactionView[] = []
+  let firstOmitted: TransactionView | undefined
+  const trim = (): void => {
+    firstOmitted = kept.sort(compare).splice(limit)[0] ?? firstOmitted
+  }
+  let scanned = 0
+  const scan = async (views: Iterable<TransactionView>): Promise<void> => {
+    for (const view of views) {
+      const id = view.transactionalId
+      const isCandidate = firstOmitted === undefined || compare(view, firstOmitted) < 0
+      if (isCandidate && id > after && id.startsWith(prefix) && isVisible(id) && kept.push(view) > 2 * limit)
+        trim()
+      if (++scanned % IDS_PER_TURN === 0) await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
+    }
+  }
+  if (all) for (const partition of statePartitions) await scan(await transactions.list(partition))
+  else await scan([...transactions.openTransactions()])
+  trim()
+  const nowMs = clock.wallMs()
+  return {
+    transactions: kept.map((view) => summarize(view, nowMs)),
+    hasMore: firstOmitted !== undefined,
+    statePartitions,
+    statePartitionCount,
+  }
+}
+
+function summarize(view: TransactionView, nowMs: number): ListResponse['transactions'][number] {
+  const { transactionalId, producerId, producerEpoch, state, timeoutMs, startedAtMs, updatedAtMs } = view
+  const isOpen = state === 'ongoing' || state === 'prepare-commit' || state === 'prepare-abort'
+  // The abort of a transaction without writes has no start.
+  const sinceMs = startedAtMs < 0 ? updatedAtMs : startedAtMs
+  return {
+    transactionalId,
+    producerId,
+    producerEpoch,
+    state,
+    transactionTimeoutMs: timeoutMs,
+    ageMs: isOpen ? Math.max(0, Math.round(nowMs - sinceMs)) : null,
+    updatedAtMs: Math.max(0, Math.round(updatedAtMs)),
+  }
+}

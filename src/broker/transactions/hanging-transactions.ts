@@ -1,0 +1,120 @@
+// A hanging transaction is open in a partition, and no coordinator will end it: an unclean election has lost its marker or its state.
+// A coordinator has a partition from before the first batch until the marker is committed. So a transaction hangs if it is open
+// both before and after every coordinator has denied having it.
+
+import type { ProducerEntry } from '../../log/producer-table.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/transactions/transaction.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
+import {
+  type listHangingTransactions,
+  TRANSACTIONS_PER_RESPONSE_MAX,
+} from '../../protocol/transactions/transaction-admin.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { MarkerWriter } from './marker-writer.ts'
+import { identifyInCluster, type LookupOptions } from './transaction-lookup.ts'
+
+const OPERATOR_COORDINATOR_EPOCH = -1
+
+export interface HangingOptions extends LookupOptions {
+  readonly registry: PartitionRegistry
+  readonly markers: Pick<MarkerWriter, 'write'>
+}
+
+interface Suspect extends TopicPartition {
+  readonly role: LeaderRole
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly firstOffset: Offset
+  readonly startedAtMs: number
+  /** Replaced by every batch of the producer. */
+  readonly entry: ProducerEntry | undefined
+}
+
+export async function findHangingTransactions(
+  options: HangingOptions,
+  isVisible: (topic: string) => boolean,
+): Promise<ResponseOf<typeof listHangingTransactions>> {
+  const { registry, environment } = options
+  const suspects: (Suspect & { readonly topic: string })[] = []
+  for (const { topicId, partition, leader: role } of registry.hostedPartitions) {
+    const open = role?.log.transactions.openTransactions() ?? []
+    const topic = registry.appliedImage.topics.get(topicId)?.name
+    if (role === null || open.length === 0 || topic === undefined || !isVisible(topic)) continue
+    for (const one of open)
+      suspects.push({
+        ...one,
+        topic,
+        topicId,
+        partition,
+        role,
+        entry: role.log.producers.state.entries.get(one.producerId),
+      })
+  }
+  suspects.sort((a, b) => a.startedAtMs - b.startedAtMs)
+  const hanging: typeof suspects = []
+  while (suspects.length > 0 && hanging.length <= TRANSACTIONS_PER_RESPONSE_MAX) {
+    const page = suspects.splice(0, TRANSACTIONS_PER_RESPONSE_MAX)
+    const ids = await askCoordinators(options, page)
+    hanging.push(
+      ...page.filter((suspect, i) => ids[i] === null && isStillOpen(suspect) && !hasGrown(suspect)),
+    )
+  }
+  const nowMs = environment.clock.wallMs()
+  return {
+    transactions: hanging
+      .slice(0, TRANSACTIONS_PER_RESPONSE_MAX)
+      .map((one) => ({ ...one, ageMs: Math.max(0, Math.round(nowMs - one.startedAtMs)) })),
+    hasMore: hanging.length > TRANSACTIONS_PER_RESPONSE_MAX,
+  }
+}
+
+/** Returns false if no open transaction begins at the offset. Refuses a live one, whose other partitions could still commit. */
+export async function abortHangingTransaction(
+  options: HangingOptions,
+  { topicId, partition, firstOffset }: TopicPartition & { readonly firstOffset: Offset },
+): Promise<boolean> {
+  const role = options.registry.require(partitionKey(topicId, partition)).requireLeader()
+  const open = role.log.transactions.openTransactions().find((one) => one.firstOffset === firstOffset)
+  if (open === undefined) return false
+  const suspect = {
+    ...open,
+    topicId,
+    partition,
+    role,
+    entry: role.log.producers.state.entries.get(open.producerId),
+  }
+  const [transactionalId] = await askCoordinators(options, [suspect])
+  if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+  if (!isStillOpen(suspect)) return false
+  const { producerId, producerEpoch } = suspect
+  if (transactionalId !== null || hasGrown(suspect)) {
+    const detail = `The transaction at offset ${firstOffset} is not hanging: its coordinator will end it. To abort it now, use the transactional id that "vltava transaction list" shows for producer ${producerId}.`
+    throw new VltavaError('INVALID_TXN_STATE', detail)
+  }
+  const marker = { producerId, producerEpoch, commit: false, coordinatorEpoch: OPERATOR_COORDINATOR_EPOCH }
+  await options.markers.write({ topicId, partition }, marker, 1)
+  options.environment.log.warn('hanging-transaction-aborted', { topicId, partition, producerId, firstOffset })
+  return true
+}
+
+async function askCoordinators(
+  options: HangingOptions,
+  suspects: readonly Suspect[],
+): Promise<readonly (string | null)[]> {
+  const { transactionalIds, isComplete } = await identifyInCluster(options, suspects)
+  if (isComplete || !transactionalIds.includes(null)) return transactionalIds
+  const detail = `Whether a transaction is hanging cannot be checked until every partition of ${TRANSACTIONS_TOPIC} has a leader that responds.`
+  throw new VltavaError('COORDINATOR_NOT_AVAILABLE', detail, { definite: true })
+}
+
+/** A new batch may belong to a transaction that began after the coordinators responded, and a marker would abort it too. */
+function hasGrown(suspect: Suspect): boolean {
+  return suspect.role.log.producers.state.entries.get(suspect.producerId) !== suspect.entry
+}
+
+function isStillOpen({ role, producerId, firstOffset }: Suspect): boolean {
+  return !role.hasEnded && role.log.transactions.openTransactionOf(producerId)?.firstOffset === firstOffset
+}

@@ -1,0 +1,96 @@
+// Matches transactions that are open in partitions with those that coordinators have.
+import { settledWithin } from '../../base/async/settled-within.ts'
+import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type NodeId, partitionKey } from '../../model/ids.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/transactions/transaction.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { RequestOf } from '../../protocol/api.ts'
+import { identifyTransactions } from '../../protocol/transactions/transaction-admin.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import {
+  findCoordinatorTopic,
+  TRANSACTION_COORDINATOR_TOPIC,
+} from '../coordinator-runtime/coordinator-topic.ts'
+import type { TransactionCoordinator } from './transaction-coordinator.ts'
+
+const LOOKUP_TIMEOUT_MS = 2_000
+
+type Request = RequestOf<typeof identifyTransactions>
+type StatePartitions = NonNullable<Request['statePartitions']>
+
+export interface LookupOptions {
+  readonly nodeId: NodeId
+  readonly environment: BrokerEnvironment
+  readonly image: ClusterImage
+  readonly newestImage: ClusterImage
+  readonly connect: (brokerId: NodeId) => Promise<Connection>
+  readonly transactions: Pick<TransactionCoordinator, 'loadedPartitions' | 'openTransactions'>
+}
+
+export function statePartitionsIn(image: ClusterImage): readonly PartitionImage[] {
+  return findCoordinatorTopic(image, TRANSACTION_COORDINATOR_TOPIC)?.partitions ?? []
+}
+
+/** Searches this broker's coordinator. The epochs keep one that lags behind the caller's metadata from denying a transaction. */
+export function identifyLocally(
+  options: LookupOptions,
+  wanted: Request['transactions'],
+  statePartitions: StatePartitions,
+): readonly (string | null)[] {
+  const { nodeId, transactions } = options
+  const loaded = new Set(transactions.loadedPartitions())
+  const known = statePartitionsIn(options.image)
+  for (const { partition, leaderEpoch } of statePartitions) {
+    if (loaded.has(partition) && (known[partition]?.leaderEpoch ?? -1) >= leaderEpoch) continue
+    const detail = `Broker ${nodeId} has not loaded partition ${partition} of ${TRANSACTIONS_TOPIC}.`
+    throw new VltavaError('NOT_COORDINATOR', detail)
+  }
+  const producerIds = new Set(wanted.map(({ producerId }) => producerId))
+  const ids = new Map<string, string | null>(wanted.map((one) => [lookupKey(one), null]))
+  for (const { transactionalId, producerId, partitions } of transactions.openTransactions()) {
+    if (!producerIds.has(producerId)) continue
+    for (const { topicId, partition } of partitions) {
+      const key = lookupKey({ topicId, partition, producerId })
+      if (ids.has(key)) ids.set(key, transactionalId)
+    }
+  }
+  return wanted.map((one) => ids.get(lookupKey(one)) ?? null)
+}
+
+/** Asks all coordinators. Only if the result `isComplete` does a null mean that none has the transaction. */
+export async function identifyInCluster(
+  options: LookupOptions,
+  transactions: Request['transactions'],
+): Promise<{ readonly transactionalIds: readonly (string | null)[]; readonly isComplete: boolean }> {
+  const byLeader = new Map<NodeId | null, StatePartitions[number][]>()
+  for (const { leader, partition, leaderEpoch } of statePartitionsIn(options.newestImage)) {
+    if (!byLeader.has(leader)) byLeader.set(leader, [])
+    byLeader.get(leader)!.push({ partition, leaderEpoch })
+  }
+  const responses: (readonly (string | null)[])[] = []
+  const queries = [...byLeader].map(async ([leader, statePartitions]) => {
+    if (leader === options.nodeId) responses.push(identifyLocally(options, transactions, statePartitions))
+    else if (leader !== null)
+      responses.push(await askPeer(options, leader, { transactions, statePartitions }))
+  })
+  await settledWithin(options.environment.clock, queries, LOOKUP_TIMEOUT_MS)
+  return {
+    transactionalIds: transactions.map((_, i) => responses.find((ids) => ids[i] !== null)?.[i] ?? null),
+    isComplete: byLeader.size > 0 && responses.length === byLeader.size,
+  }
+}
+
+async function askPeer(
+  { connect }: LookupOptions,
+  brokerId: NodeId,
+  request: Request,
+): Promise<readonly (string | null)[]> {
+  const connection = await connect(brokerId)
+  const { body } = await connection.request(identifyTransactions, request, { timeoutMs: LOOKUP_TIMEOUT_MS })
+  return body.transactionalIds
+}
+
+function lookupKey({ topicId, partition, producerId }: Request['transactions'][number]): string {
+  return `${partitionKey(topicId, partition)}/${producerId}`
+}
