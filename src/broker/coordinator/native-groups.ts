@@ -39,11 +39,11 @@ export function addGroupHandlers(
     return { body: {} }
   })
   router.handle(commitPositions, async ({ body }) => {
-    const errors = await groups.commit(body.groupId, body, null)
+    const errors = await groups.commit(body.groupId, body, body.transaction)
     return { body: { positions: errors.map((error) => ({ error: wireErrorOrNone(error) })) } }
   })
   router.handle(fetchPositions, async ({ body }) => ({
-    body: { positions: await groups.fetchOffsets(body.groupId, body.topics, false) },
+    body: { positions: await groups.fetchOffsets(body.groupId, body.topics, body.requireStable) },
   }))
   router.handle(listGroups, async ({ body }) => ({ body: { groups: await groups.list(body.partition) } }))
   router.handle(describeGroup, async ({ body }) => ({

@@ -5,9 +5,14 @@ import {
   topicIdSchema,
 } from '../../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import { boolean, list, nullable, struct } from '../../schema/schema.ts'
+import { boolean, list, nullable, struct, withOmittedFallback } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
+import {
+  producerEpochSchema,
+  producerIdSchema,
+  transactionalIdSchema,
+} from '../transactions/transaction-schemas.ts'
 import {
   COORDINATOR_ERRORS,
   committedOffsetsSchema,
@@ -57,6 +62,20 @@ export const commitPositions = defineApi({
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
+    /**
+     * The producer whose transaction the offsets join; they take effect when it commits. `member` may then be null even while the
+     * group has members.
+     */
+    transaction: withOmittedFallback(
+      nullable(
+        struct({
+          transactionalId: transactionalIdSchema,
+          producerId: producerIdSchema,
+          producerEpoch: producerEpochSchema,
+        }),
+      ),
+      null,
+    ),
   }),
   response: struct({
     /** In the order of the request. STALE_MEMBER_EPOCH: the partition was reassigned. OFFSET_OUT_OF_RANGE: beyond the log end. */
@@ -72,6 +91,12 @@ export const commitPositions = defineApi({
     'OFFSET_OUT_OF_RANGE',
     'UNKNOWN_TOPIC_ID',
     'UNKNOWN_TOPIC_OR_PARTITION',
+    'PRODUCER_FENCED',
+    'INVALID_PRODUCER_EPOCH',
+    'INVALID_PRODUCER_ID_MAPPING',
+    'TRANSACTION_ABORTABLE',
+    'CONCURRENT_TRANSACTIONS',
+    'POLICY_VIOLATION',
   ],
 })
 
@@ -87,10 +112,12 @@ export const fetchPositions = defineApi({
     groupId: groupIdSchema,
     /** null for all topics. */
     topics: nullable(partitionSetSchema),
+    /** Whether to wait briefly for transactions with pending offsets of these partitions, then fail with UNSTABLE_OFFSET_COMMIT. */
+    requireStable: withOmittedFallback(boolean(), false),
   }),
   response: struct({
     /** Only partitions with a committed offset. Unknown groups and deleted topics have none. */
     positions: committedOffsetsSchema,
   }),
-  errors: COORDINATOR_ERRORS,
+  errors: [...COORDINATOR_ERRORS, 'UNSTABLE_OFFSET_COMMIT'],
 })

@@ -120,7 +120,7 @@ describe('failover', () => {
     }
     const requests = [
       wire.send(commitPositions, group.commitOf('a', 9)),
-      wire.send(fetchPositions, { groupId, topics: null }),
+      wire.send(fetchPositions, { groupId, topics: null, requireStable: false }),
     ]
     await virtual.done(
       Promise.all(

@@ -137,7 +137,7 @@ export class WiredGroup {
     const positions = [
       { topicId: topic.id, partition: topic.partition, offset, leaderEpoch: 0, rewind: true },
     ]
-    return { groupId, member, initial: false, positions }
+    return { groupId, member, initial: false, positions, transaction: null }
   }
 
   /** @returns the error of the position */
@@ -147,8 +147,8 @@ export class WiredGroup {
     return error === null ? null : errorNameForCode(error.code)
   }
 
-  async offsets(): Promise<readonly number[]> {
-    const { positions } = await this.wire.ask(fetchPositions, { groupId, topics: null })
+  async offsets({ requireStable = false } = {}): Promise<readonly number[]> {
+    const { positions } = await this.wire.ask(fetchPositions, { groupId, topics: null, requireStable })
     return positions.map(({ offset }) => offset)
   }
 

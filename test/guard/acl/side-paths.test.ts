@@ -68,14 +68,16 @@ describe('SEC-37: a hidden topic or group', () => {
     expectOnlyShop(await ask(clusterMetadata, { topics: null }))
     expectOnlyShop(await ask(listGroups, { partition: 0 }))
     expectOnlyShop(await ask(describeGroup, { groupId }))
-    expectOnlyShop(await ask(fetchPositions, { groupId, topics: null }))
+    expectOnlyShop(await ask(fetchPositions, { groupId, topics: null, requireStable: false }))
     expectOnlyShop(await ann.kafka.call(metadataApi, 0, { topics: [] }))
     expectOnlyShop(await ann.kafka.call(metadataApi, 12, { topics: null }))
     expectOnlyShop(await ann.kafka.call(describeTopicPartitionsApi, 0, { responsePartitionLimit: 1 }))
     expectOnlyShop(await ann.kafka.call(listGroupsApi, 5, {}))
-    expectOnlyShop(await ann.kafka.call(offsetFetchApi, 7, { groupId, topics: null }))
+    expectOnlyShop(await ann.kafka.call(offsetFetchApi, 7, { groupId, topics: null, requireStable: false }))
     expectOnlyShop(await ann.kafka.call(offsetFetchApi, 9, { groups: [{ groupId, topics: null }] }))
-    const { groups } = await ann.kafka.call(offsetFetchApi, 10, { groups: [{ groupId, topics: null }] })
+    const { groups } = await ann.kafka.call(offsetFetchApi, 10, {
+      groups: [{ groupId, topics: null }],
+    })
     expect(groups[0]!.topics).toMatchObject([{ topicId: cluster.ordersId }])
   })
 
