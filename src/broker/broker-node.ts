@@ -78,6 +78,7 @@ import { LagMeter } from './requests/lag-meter.ts'
 import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import { ProduceHandler } from './requests/produce-flow.ts'
 import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
+import { addTransactionAdminHandlers } from './transactions/admin-handlers.ts'
 import { MarkerWriter } from './transactions/marker-writer.ts'
 import { addTransactionHandlers } from './transactions/native-transactions.ts'
 import { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
@@ -426,6 +427,7 @@ export class BrokerNode {
     }
     addGroupHandlers(router, this.groups, this.lagTrends)
     addTransactionHandlers(router, this.transactions, services.markers)
+    addTransactionAdminHandlers(router, services)
     router.handle(produce, async ({ body, payload }) => ({
       body: await services.produce.handle(body, payload),
     }))

@@ -307,6 +307,8 @@ export const OPEN_TRANSACTIONS_PER_PARTITION_MAX = 10_000
 export const AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS = 15 * 60_000
 /** Producer epochs for which a broker remembers the newest connection, to refuse a late EndTxn. The least recently used is dropped. */
 export const KAFKA_TRACKED_PRODUCER_EPOCHS_MAX = 20_000
+/** Transactions in one listing or lookup. With the longest ids they fit into a response header. */
+export const TRANSACTIONS_PER_RESPONSE_MAX = 1_000
 /** Markers, or partitions to verify, in one request between brokers. With the longest ids and errors it still fits into a header. */
 export const PEER_REQUEST_ITEMS_MAX = 256
 /** Such requests in flight to one broker, of each kind. The rest of the connection's limit is left to replication. */

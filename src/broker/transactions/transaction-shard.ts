@@ -116,7 +116,7 @@ export class TransactionShard {
 
   /**
    * Resolves to the new state once it is replicated. A refusal or a repeated response also waits for a write, which proves that
-   * this broker is still the coordinator. A deposed one could deny a commit that its successor has stored (JEP-13).
+   * this broker is still the coordinator. A deposed one could deny a commit that its successor has stored (TX-13).
    * @param holdUntilMs how long the request may wait for the markers of the previous transaction
    */
   async apply(

@@ -51,6 +51,7 @@ import {
   policy,
   throwIfDenied,
 } from './native-policy.ts'
+import { TRANSACTION_ADMIN_POLICIES } from './transaction-admin-policies.ts'
 
 /** A partition stays in its fetch session across requests, so the broker re-authorizes it before each log read (SEC-28). */
 export interface AuthorizedPartition {
@@ -152,6 +153,8 @@ const GROUP_POLICIES: readonly Policy[] = [
   authorizeRequest(deleteGroup, ACTIONS.deleteGroup, ({ groupId }) => groupId),
   policy(commitPositions, ACTIONS.consumeInGroup, async ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))
+    if (body.transaction !== null)
+      throwIfDenied(ACTIONS.writeTransaction.check(permissions, body.transaction.transactionalId))
     const { allowed, merge } = authorizeEntriesByTopic(
       (topic) => ACTIONS.readTopic.check(permissions, topic),
       body.positions,
@@ -255,6 +258,7 @@ export const NATIVE_POLICIES: ReadonlyMap<AnyApi, Policy> = new Map(
     ...TOPIC_POLICIES,
     ...GROUP_POLICIES,
     ...TRANSACTION_POLICIES,
+    ...TRANSACTION_ADMIN_POLICIES,
     ...STATS_POLICIES,
     ...CLUSTER_POLICIES,
   ].map((each) => [each.api, each]),

@@ -46,6 +46,7 @@ import { surveyTraffic } from '../surveys/traffic.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'
 import { createTransactionsTopic } from '../transactions/create-transactions-topic.ts'
 import { verifyTransactions, writeMarkers } from '../transactions/peer-apis.ts'
+import { TRANSACTION_ADMIN_APIS } from '../transactions/transaction-admin.ts'
 import { endTransaction, findTransactionCoordinator, initTransactions } from '../transactions/transactions.ts'
 
 export const APIS: readonly AnyApi[] = [
@@ -126,6 +127,7 @@ export const APIS: readonly AnyApi[] = [
   verifyTransactions,
   writeMarkers,
   createTransactionsTopic,
+  ...TRANSACTION_ADMIN_APIS,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))
