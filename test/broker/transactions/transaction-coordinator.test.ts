@@ -1,0 +1,271 @@
+import { describe, expect, it, vi } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
+import { errorNameForCode } from '../../../src/model/error-codes.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
+import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
+import { alterConfigs } from '../../../src/protocol/configs.ts'
+import { electLeaders } from '../../../src/protocol/elect-leaders.ts'
+import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { expectRefusal } from '../coordinator/wired-group.ts'
+import { servicesOf, transactionalId, WiredTransaction } from './wired-transaction.ts'
+
+const DAY_MS = 86_400_000
+
+/** Delays the markers that reach the leader, until the returned function is called. */
+function holdMarkers({ leader: { markers } }: WiredTransaction): () => void {
+  const released = deferred<void>()
+  const handle = markers.handle.bind(markers)
+  vi.spyOn(markers, 'handle').mockImplementation((...args) => released.promise.then(() => handle(...args)))
+  return () => released.resolve()
+}
+
+/** Moves the coordinator, while all brokers stay up. */
+async function moveCoordinator(tx: WiredTransaction, leader: number): Promise<void> {
+  const request = {
+    topic: TRANSACTIONS_TOPIC,
+    partitions: null,
+    election: 'replica',
+    replica: leader,
+    timeoutMs: 5_000,
+  } as const
+  await tx.virtual.done(tx.leader.forward(electLeaders, request))
+  await tx.virtual.until(() => tx.store.leaders[0]?.id === leader)
+}
+
+describe.each([1, 2] as const)('markers of transaction version %d', (version) => {
+  it('TX-05: a marker arrives again during the next transaction -> refused, however it comes', async () => {
+    const tx = await new WiredTransaction(version).start()
+    const handle = vi.spyOn(tx.leader.markers, 'handle')
+    await tx.begin('a')
+    await tx.end(true)
+    await tx.begin('b', version === 1 ? 1 : 0)
+    const [request, senderId] = handle.mock.calls[0]!
+    let { sequence } = request
+    const deliver = async (change = {}) => {
+      const markers = [{ ...request.markers[0]!, ...change }]
+      const { errors } = await tx.virtual.done(
+        tx.leader.markers.handle({ ...request, markers, sequence: ++sequence }, senderId),
+      )
+      return errors[0] && errorNameForCode(errors[0].code)
+    }
+    await expectRefusal(
+      tx.virtual.done(tx.leader.markers.handle(request, senderId)),
+      'OPERATION_NOT_ATTEMPTED',
+    )
+    if (version === 2) expect(await deliver()).toBe('INVALID_PRODUCER_EPOCH')
+    expect(await deliver({ coordinatorEpoch: 9 })).toBe('UNKNOWN_LEADER_EPOCH')
+    const leader = tx.orders.leaders[0]!
+    leader.kill()
+    await tx.virtual.until(() => tx.orders.leaders.length > 0)
+    expect(await deliver()).toBe('FENCED_LEADER_EPOCH')
+    await moveCoordinator(tx, 6 - leader.id - senderId)
+    await tx.virtual.pass(100)
+    expect(await deliver({ leaderEpoch: tx.orders.image.leaderEpoch })).toBe('TRANSACTION_COORDINATOR_FENCED')
+    expect([await tx.log(), tx.unstableOffsets]).toEqual([['a', 'COMMIT', 'b'], 1])
+  })
+
+  it('TX-06: the response to a marker is lost -> it is repeated, and the transaction completes', async () => {
+    const tx = await new WiredTransaction(version).start()
+    const handle = tx.leader.markers.handle.bind(tx.leader.markers)
+    vi.spyOn(tx.leader.markers, 'handle').mockImplementationOnce((...args) =>
+      handle(...args).then(() => new Promise(() => {})),
+    )
+    await tx.begin('a')
+    await tx.end(true)
+    expect([await tx.untilComplete(), await tx.log()]).toEqual(['complete-commit', ['a', 'COMMIT', 'COMMIT']])
+  })
+
+  it('TX-06, TXN-08, TXN-14: the coordinator loses power after its decision -> the next one completes and confirms it', async () => {
+    const tx = await new WiredTransaction(version).start()
+    const { producer } = tx
+    const release = holdMarkers(tx)
+    await tx.begin('a')
+    await tx.end(true)
+    const next = tx.producer
+    await tx.replaceCoordinator((node) => node.losePower())
+    release()
+    await tx.end(true, producer)
+    expect([tx.producer, await tx.untilComplete(), await tx.log()]).toEqual([
+      next,
+      'complete-commit',
+      ['a', 'COMMIT'],
+    ])
+  })
+
+  it('TX-07: the coordinator moves away and back while markers are in flight -> completes', async () => {
+    const tx = await new WiredTransaction(version).start()
+    const release = holdMarkers(tx)
+    await tx.begin('a')
+    await tx.end(false)
+    for (const leader of [tx.leader.nodeId, tx.coordinatorNode.id]) await moveCoordinator(tx, leader)
+    expect(await tx.state()).toBe('prepare-abort')
+    release()
+    expect([await tx.untilComplete(), tx.unstableOffsets]).toEqual(['complete-abort', 0])
+  })
+})
+
+describe('the coordinator', () => {
+  it('TX-11: slow markers -> the next batch waits, gets a retriable error after a while, and is never fenced', async () => {
+    const tx = await new WiredTransaction().start()
+    const release = holdMarkers(tx)
+    await tx.begin('a')
+    await tx.end(true)
+    expect(await tx.write('b')).toBe('CONCURRENT_TRANSACTIONS')
+    const retry = tx.send('b')
+    await tx.virtual.pass(300)
+    release()
+    expect([await tx.virtual.done(retry), tx.unstableOffsets]).toEqual(['stored', 1])
+  })
+
+  it('TX-10: the write of a fencing abort fails for a while -> no marker until then, and one abort', async () => {
+    const tx = await new WiredTransaction().start()
+    const zombie = tx.producer
+    await tx.begin('a')
+    const append = vi
+      .spyOn(tx.store.replicaOn(tx.coordinatorNode)!.log, 'appendAsLeader')
+      .mockImplementation(() => {
+        throw new VltavaError('DISK_FULL')
+      })
+    await expectRefusal(tx.init(), 'COORDINATOR_NOT_AVAILABLE', 'too full')
+    expect(await tx.log()).toEqual(['a'])
+    append.mockRestore()
+    await tx.virtual.pass(500)
+    await tx.init()
+    expect([tx.producer.producerEpoch, await tx.log()]).toEqual([2, ['a', 'ABORT']])
+    expect(await tx.write('b', 1, zombie)).toBe('INVALID_PRODUCER_EPOCH')
+    await expectRefusal(tx.end(true, zombie), 'PRODUCER_FENCED', 'its own id')
+  })
+
+  it.each([1, 2] as const)(
+    'TX-13: version %d asks a deposed coordinator, which missed the transaction -> no verdict',
+    async (version) => {
+      const tx = await new WiredTransaction(version, { 'replica.lag.time.max.ms': 60_000 }).start()
+      const { cluster, network } = tx.virtual
+      await tx.begin('a')
+      await tx.end(true)
+      await tx.untilComplete()
+      await tx.virtual.pass(100)
+      const old = await tx.replaceCoordinator((node) =>
+        network.partition([
+          [node.name],
+          cluster.nodes.filter((other) => other !== node).map(({ name }) => name),
+        ]),
+      )
+      await tx.begin('b', version === 1 ? 1 : 0)
+      const ended = servicesOf(old).transactions.end({ ...tx.producer, commit: true, version })
+      await expectRefusal(tx.virtual.done(ended), 'COORDINATOR_NOT_AVAILABLE')
+      expect(await tx.state()).toBe('ongoing')
+    },
+  )
+
+  it('TX-08: a load outlives its leadership, and another reads a compacted log -> only the second takes effect', async () => {
+    const tx = await new WiredTransaction(2, { 'log.cleaner.backoff.ms': 100 }).start()
+    const { virtual, store, leader } = tx
+    const changes = [{ name: 'segment.ms', value: '100' }]
+    await virtual.done(
+      leader.forward(alterConfigs, {
+        resource: 'topic',
+        name: store.name,
+        changes,
+        validateOnly: false,
+        timeoutMs: 5_000,
+      }),
+    )
+    for (let i = 0; i < 8; i++) {
+      await tx.end(false)
+      await virtual.pass(300)
+    }
+    await tx.begin('a')
+    await virtual.pass(3_000)
+    expect(virtual.events).toContain('log-compacted')
+    const before = await virtual.done(tx.coordinator.describe(transactionalId))
+    const { log } = store.replicaOn(tx.orders.leaders[0]!)!
+    const read = log.read.bind(log)
+    const released = deferred<void>()
+    vi.spyOn(log, 'read').mockImplementationOnce((range) => released.promise.then(() => read(range)))
+    const first = tx.coordinatorNode.id
+    await moveCoordinator(tx, leader.nodeId)
+    await expectRefusal(tx.end(true), 'COORDINATOR_LOAD_IN_PROGRESS')
+    await moveCoordinator(tx, first)
+    await virtual.pass(100)
+    released.resolve()
+    expect(await virtual.done(tx.coordinator.describe(transactionalId))).toMatchObject({
+      ...before,
+      elapsedMs: expect.any(Number) as number,
+    })
+    await expectRefusal(virtual.done(leader.transactions.describe(transactionalId)), 'NOT_COORDINATOR')
+    expect(leader.transactions.memory.usedBytes).toBe(0)
+  })
+
+  it('TX-27: the topic is deleted and created again inside a transaction -> completes, and the new topic is empty', async () => {
+    const tx = await new WiredTransaction().start()
+    const { partition } = tx.orders
+    await tx.begin('a')
+    await tx.virtual.done(tx.virtual.cluster.client().client.admin.deleteTopic('orders'))
+    const recreated = await VirtualTopic.create(tx.virtual, { name: 'orders', partitions: 2 })
+    await expectRefusal(tx.add(), 'UNKNOWN_TOPIC_ID')
+    await tx.end(true)
+    tx.orders = Object.assign(recreated, { partition })
+    expect([await tx.untilComplete(), await tx.log()]).toEqual(['complete-commit', []])
+  })
+
+  it.each([
+    [DAY_MS, 0],
+    [-DAY_MS, 0],
+    [DAY_MS, 3],
+    [-DAY_MS, 3],
+  ])(
+    'TX-28: the clocks jump by %d ms, with %d failovers -> aborted after the timeout, and within 1.5 times it',
+    async (jumpMs, failovers) => {
+      const tx = await new WiredTransaction().start(8_000)
+      const { kernel, cluster } = tx.virtual
+      const startMs = kernel.nowMs
+      await tx.begin('a')
+      for (const node of cluster.nodes) node.currentIncarnation!.clock.jumpWall(jumpMs)
+      for (let i = 0; i < failovers; i++) {
+        await tx.virtual.pass(2_400)
+        await moveCoordinator(tx, (tx.coordinatorNode.id % 3) + 1)
+      }
+      expect([await tx.untilComplete(), await tx.log()]).toEqual(['complete-abort', ['a', 'ABORT']])
+      expect(Math.floor((kernel.nowMs - startMs) / 4_000)).toBe(2)
+      expect(tx.coordinator.counts).toEqual({ commits: 0, aborts: 1, timeouts: 1 })
+      await expectRefusal(tx.end(true), 'INVALID_TXN_STATE', 'timeout of 8000 ms')
+    },
+  )
+
+  it('an idle id -> expires, also for the next coordinator; an open one stays', async () => {
+    const tx = await new WiredTransaction(2, {
+      'transactional.id.expiration.ms': 1_000,
+      'transaction.remove.expired.transaction.cleanup.interval.ms': 500,
+    }).start()
+    await tx.begin('a')
+    const { usedBytes } = tx.coordinator.memory
+    await tx.init({ transactionalId: 'idle' })
+    await tx.virtual.until(() => tx.coordinator.idCount === 1)
+    await tx.virtual.pass(100)
+    expect(tx.coordinator.memory.usedBytes).toBe(usedBytes)
+    await tx.replaceCoordinator()
+    await expectRefusal(tx.end(false), 'INVALID_PRODUCER_ID_MAPPING', 'transactional.id.expiration.ms')
+    expect([await tx.write('x'), await tx.state()]).toEqual(['INVALID_PRODUCER_ID_MAPPING', 'ongoing'])
+  })
+
+  it('SEC-44: the memory budget is used up -> new ids are refused, and existing ones go on', async () => {
+    const tx = await new WiredTransaction().start()
+    Object.assign(tx.coordinator.memory, { limitBytes: tx.coordinator.memory.usedBytes })
+    await expectRefusal(tx.init({ transactionalId: 'other' }), 'POLICY_VIOLATION', 'Reuse transactional ids')
+    await tx.begin('a')
+    await tx.end(true)
+    expect(await tx.untilComplete()).toBe('complete-commit')
+  })
+
+  it('a timeout of one hour -> accepted; a longer one, or 0 -> refused without fencing', async () => {
+    const tx = await new WiredTransaction().start(3_600_000)
+    for (const transactionTimeoutMs of [0, 3_600_001])
+      await expectRefusal(
+        tx.init({ transactionTimeoutMs }),
+        'INVALID_TRANSACTION_TIMEOUT',
+        'transaction.max.timeout.ms',
+      )
+    await tx.begin('a')
+  })
+})
