@@ -20,6 +20,7 @@ export { ERRORS, type ErrorName, type ErrorRow } from '../model/error-codes.ts'
 export { type EpochPosition, VltavaError, type VltavaErrorOptions } from '../model/errors.ts'
 export type { ClusterId, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../model/ids.ts'
 export type { Quota, QuotaEntity, QuotaName, QuotaValues } from '../model/quotas.ts'
+export type { IsolationLevel } from '../model/transactions/transaction.ts'
 export type { ScramMechanism, UserListing } from '../model/users.ts'
 export type { RecordHeader } from '../record/batch-builder.ts'
 export type { AclAdmin, AclFilter, NewAcl } from './admin/acl-admin.ts'
@@ -116,6 +117,7 @@ export type { BrokerView, PartitionView } from './cluster/cluster-view.ts'
 export type { StartPosition, StartPositions } from './cluster/start-position.ts'
 export type { AbortOptions } from './common/abort.ts'
 export type { Auth, PasswordAuth, TokenAuth } from './common/auth.ts'
+export type { BlockingTransaction } from './common/blocking-transaction.ts'
 export type { CreateClientOptions } from './common/client-options.ts'
 export type { OpenTelemetryApi } from './common/open-telemetry.ts'
 export type {
@@ -152,7 +154,7 @@ export type {
 export type { DeadLetter } from './dead-letters/letter-scan.ts'
 export type { ReplayResult } from './dead-letters/replay-result.ts'
 export type { DeadLetterInfo } from './group/dead-letter-format.ts'
-export type { GroupConsumer } from './group/group-consumer.ts'
+export type { CommitOptions, GroupConsumer } from './group/group-consumer.ts'
 export type { GroupConsumerHealth, HeldPartitionHealth } from './group/group-health.ts'
 export type { GroupConsumerOptions, Stall } from './group/group-options.ts'
 export type { TopicPosition } from './group/owned-partition.ts'
@@ -182,8 +184,18 @@ export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/
 export { json, text } from './typed/text-codecs.ts'
 export type { Topic, TopicOptions } from './typed/topic.ts'
 export type { Worker } from './typed/worker.ts'
-export type { WorkerHandler, WorkerRecord } from './typed/worker-handler.ts'
-export type { FailedAttempt, WorkerOptions, WorkerRetryOptions } from './typed/worker-options.ts'
+export type {
+  ExactlyOnceHandler,
+  ExactlyOnceRecord,
+  WorkerHandler,
+  WorkerRecord,
+} from './typed/worker-handler.ts'
+export type {
+  ExactlyOnceOptions,
+  FailedAttempt,
+  WorkerOptions,
+  WorkerRetryOptions,
+} from './typed/worker-options.ts'
 
 // The browser's global, declared here because the package is compiled with Node's types.
 declare const WebSocket: BrowserWebSocketConstructor

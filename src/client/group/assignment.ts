@@ -108,6 +108,12 @@ export class Assignment {
     return this.#reader.unmetDependencyCount
   }
 
+  get partitionCount(): number {
+    let count = 0
+    for (const { partitions } of this.#topics.values()) count += partitions.size
+    return count
+  }
+
   partitions(): readonly OwnedPartition[] {
     return [...this.#topics.keys()]
       .toSorted()

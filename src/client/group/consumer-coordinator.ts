@@ -1,9 +1,13 @@
 // The control plane of a GroupConsumer. It wires group membership, rebalancing and offset commits together, starts them on
 // first use, and shuts them down in order. Without a group, it assigns all partitions of the topics to the consumer.
+
+import { assert } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { closedError } from '../common/options.ts'
+import type { OpenTransaction } from '../transactions/open-transaction.ts'
 import type { Assignment } from './assignment.ts'
+import { ExactlyOnceCommitter } from './exactly-once-committer.ts'
 import type { GroupContext } from './group-context.ts'
 import { type GroupConsumerHealth, groupHealth } from './group-health.ts'
 import { isFenced, Membership } from './membership.ts'
@@ -12,15 +16,17 @@ import type { RecordDelivery } from './owned-partition.ts'
 import { Rebalancer, rebalanceMaxMs } from './rebalancer.ts'
 import { StartOffsetResolver } from './start-offset-resolver.ts'
 import { TopicWatcher } from './topic-watcher.ts'
+import { TransactionalOffsets } from './transactional-offsets.ts'
 
 export class ConsumerCoordinator {
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #topicWatcher: TopicWatcher
   readonly #rebalancer: Rebalancer
-  /** null if the consumer has no group, as are `#committer` and `#startOffsetResolver`. */
+  /** null if the consumer has no group, as are the next three. */
   readonly #membership: Membership | null
-  readonly #committer: OffsetCommitter | null
+  readonly #committer: OffsetCommitter | ExactlyOnceCommitter | null
+  readonly #transactionalOffsets: TransactionalOffsets | null
   readonly #startOffsetResolver: StartOffsetResolver | null
   readonly #onClosed: () => void
   #isStarted = false
@@ -49,7 +55,17 @@ export class ConsumerCoordinator {
       },
     })
     const membership = group === null ? null : this.#createMembership(group)
-    const committer = membership && new OffsetCommitter(context, membership, assignment)
+    const member = membership && {
+      membership,
+      assignment,
+      reloadPartitions: () => this.#rebalancer.reloadPartitions(),
+    }
+    const committer =
+      member &&
+      (context.options.exactlyOnce === null
+        ? new OffsetCommitter(context, member.membership, assignment)
+        : new ExactlyOnceCommitter(context, member))
+    this.#transactionalOffsets = member && new TransactionalOffsets(context, member)
     const startOffsetResolver = membership && new StartOffsetResolver(context, membership, topicWatcher)
     this.#topicWatcher = topicWatcher
     this.#membership = membership
@@ -66,6 +82,10 @@ export class ConsumerCoordinator {
 
   get topicWatcher(): TopicWatcher {
     return this.#topicWatcher
+  }
+
+  get exactlyOnce(): ExactlyOnceCommitter | null {
+    return this.#committer instanceof ExactlyOnceCommitter ? this.#committer : null
   }
 
   get isClosing(): boolean {
@@ -136,6 +156,7 @@ export class ConsumerCoordinator {
     const deadlineMs = client.calls.deadlineMs(options.requestTimeoutMs)
     for (let failures = 1; ; failures++) {
       await this.awaitPositions()
+      if (this.exactlyOnce !== null) await this.exactlyOnce.prepare()
       if (this.isClosing) throw this.#fatalError ?? closedError('consumer')
       if (this.#startOffsetResolver === null || options.from === 'beginning') return
       try {
@@ -159,13 +180,37 @@ export class ConsumerCoordinator {
    * unless a rebalance callback is running.
    */
   commit(current: RecordDelivery | null): Promise<void> {
+    assert(this.#committer instanceof OffsetCommitter, 'a worker offers no commit()')
+    this.#beginCommit(current, null)
+    return this.#committer.commit(this.#assignment.partitions(), this.#context.options.requestTimeoutMs)
+  }
+
+  /** Like `commit`, as part of a transaction. Unless that commits, the consumer returns to its committed offsets. */
+  commitInTransaction(tx: OpenTransaction, current: RecordDelivery): Promise<void> {
+    const offsets = this.#transactionalOffsets!
+    // The group keeps the offset that it stored last, which could be the plain one.
+    if (
+      this.#assignment.partitions().some((owned) => owned.hasUncommittedOffset && owned.commitError === null)
+    )
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'commit: a commit without tx is still in flight. Await it first.',
+      )
+    this.#beginCommit(current, tx)
+    const positions = offsets.uncommittedPositions()
+    // Even an unchanged offset makes the coordinator check that this member owns the partition.
+    const position = current.owned.processedPosition
+    if (position !== null) positions.set(current.owned, position)
+    return offsets.add(tx, positions, 'reload')
+  }
+
+  #beginCommit(current: RecordDelivery | null, tx: OpenTransaction | null): void {
     this.checkUsable()
-    if (current !== null && !this.#rebalancer.isInCallback) {
-      const { owned, pending } = current
-      if (owned.isRevoked || owned.phase === 'released') throw notOwnedError(owned)
-      owned.finishDelivery(pending)
-    }
-    return this.#committer!.commit(this.#assignment.partitions(), this.#context.options.requestTimeoutMs)
+    this.#transactionalOffsets!.requireNoOtherThan(tx)
+    if (current === null || (tx === null && this.#rebalancer.isInCallback)) return
+    const { owned, pending } = current
+    if (owned.isRevoked || owned.phase === 'released') throw notOwnedError(owned)
+    owned.finishDelivery(pending)
   }
 
   /** Commits when `consumer.run()` ends; undefined without a group. Never rejects. */
@@ -253,7 +298,8 @@ export class ConsumerCoordinator {
     await this.#rebalancer.close()
     this.#assignment.close()
     this.#topicWatcher.close()
-    this.#committer?.close()
+    if (this.#committer instanceof ExactlyOnceCommitter) await this.#committer.close()
+    else this.#committer?.close()
     await this.#membership?.leave()
     this.#hasClosed = true
     this.#context.changeNotifier.notify()

@@ -4,13 +4,17 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { deadLetterHeaders, describeThrown } from './dead-letter-format.ts'
 import { FittingProducer } from './fitting-producer.ts'
 import type { GroupContext } from './group-context.ts'
+import type { OutputQueue } from './output-queue.ts'
+import type { HandlerJob } from './read-ahead-limiter.ts'
 
 export class DeadLetterProducer {
   readonly topic: string
   readonly #context: GroupContext
   readonly #producer: FittingProducer
+  readonly #outputs: OutputQueue | null
 
-  constructor(context: GroupContext, topic: string) {
+  constructor(context: GroupContext, topic: string, outputs: OutputQueue | null) {
+    this.#outputs = outputs
     this.#context = context
     this.topic = topic
     this.#producer = new FittingProducer(context.client)
@@ -32,14 +36,18 @@ export class DeadLetterProducer {
     }
   }
 
-  /** Resolves when the dead letter is acknowledged. Throws as `Producer.send` does. */
-  async send(record: ConsumerRecord, attempt: number, thrown: unknown): Promise<void> {
+  /** Resolves when the dead letter is acknowledged, or with `exactlyOnce` is the record's output. Throws as `Producer.send` does. */
+  async send(job: HandlerJob, record: ConsumerRecord, thrown: unknown): Promise<void> {
     const { options, log } = this.#context
+    const { attempt } = job
     const { group } = options
     const { topic, partition, offset, key, value } = record
     const headers = deadLetterHeaders(record, { group, attempts: attempt, thrown })
     // The dead letter gets a new timestamp; with the original one, retention could delete it at once.
-    await this.#producer.send({ topic: this.topic, key, value, headers })
+    const letter = { topic: this.topic, key, value, headers }
+    await (this.#outputs === null
+      ? this.#producer.send(letter)
+      : this.#outputs.collectDeadLetter(job, letter))
     const error = describeThrown(thrown)
     log.warn('dead-letter-sent', {
       group,

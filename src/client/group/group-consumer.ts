@@ -18,6 +18,8 @@ import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import type { ConsumerSetup } from '../consumer/consumer-options.ts'
 import { ConsumerIterator } from '../consumer/reader.ts'
+import { OpenTransaction } from '../transactions/open-transaction.ts'
+import type { Transaction } from '../transactions/transaction.ts'
 import { Assignment } from './assignment.ts'
 import { ConsumerCoordinator } from './consumer-coordinator.ts'
 import type { GroupContext } from './group-context.ts'
@@ -27,6 +29,15 @@ import { HandlerScheduler } from './handler-scheduler.ts'
 import { describePartition, type TopicPosition } from './owned-partition.ts'
 import { PollLoop, type PollLoopOptions } from './poll-loop.ts'
 import { type RecordHandler, type RunOptions, resolveRunOptions } from './run-options.ts'
+
+/** The options of `consumer.commit()`. */
+export interface CommitOptions extends AbortOptions {
+  /**
+   * Commits the offsets with this transaction. Needs `autoCommit: false`, and must be called from a loop body. If the transaction
+   * then fails, the consumer drops its partitions and resumes at their committed offsets. Default: none.
+   */
+  readonly tx?: Transaction | undefined
+}
 
 const invalidArgumentError = (detail: string): VltavaError => new VltavaError('INVALID_ARGUMENT', detail)
 
@@ -116,6 +127,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     const scheduler = new HandlerScheduler(this.#context, this.#assignment, {
       ...runOptions,
       handler,
+      exactlyOnce: this.#coordinator.exactlyOnce,
       hasEnded: () => this.#coordinator.hasConsumptionEnded(),
     })
     this.#coordinator.beginReading()
@@ -161,7 +173,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   }
 
   /**
-   * The high watermark of every partition of the topics, whether owned or not. Patterns are matched anew for this call.
+   * The end offset of every partition of the topics, whether owned or not. Patterns are matched anew for this call.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; a leader's error after `requestTimeoutMs`; ABORTED, CLOSED
    */
   async endOffsets(
@@ -187,17 +199,42 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    * the coordinator's error after `requestTimeoutMs`; INVALID_ARGUMENT without a group or with offsets; ABORTED, after
    * which the offsets may still be committed; CLOSED
    */
-  async commit(options?: AbortOptions, ...rest: readonly never[]): Promise<void> {
+  commit(options?: CommitOptions, ...rest: readonly never[]): Promise<void> {
+    const tx = options?.tx
+    const commit = (): Promise<void> => this.#commit(options, rest)
+    return tx instanceof OpenTransaction ? tx.writes.track(commit) : commit()
+  }
+
+  async #commit(options: CommitOptions | undefined, rest: readonly never[]): Promise<void> {
     // Kafka's clients accept offsets here. Ignoring them would commit other offsets than the caller intended, so reject them.
-    if (rest.length > 0 || !isOnlyAbortOptions(options))
+    if (rest.length > 0 || !isCommitOptions(options))
       throw invalidArgumentError(
         'commit: takes no offsets; it stores the processed positions. For another position, seek first.',
       )
     if (this.group === null)
       throw invalidArgumentError('commit: only a group stores positions. Give the option "group".')
     await this.#callAbort(options, 'commit').change(() =>
-      this.#coordinator.commit(this.#loop?.current ?? null),
+      options?.tx === undefined
+        ? this.#coordinator.commit(this.#loop?.current ?? null)
+        : this.#commitInTransaction(options.tx),
     )
+  }
+
+  #commitInTransaction(tx: Transaction): Promise<void> {
+    const current = this.#loop?.current ?? null
+    if (!(tx instanceof OpenTransaction))
+      throw invalidArgumentError(
+        `commit: option "tx" must come from client.transaction(), got ${showValue(tx)}.`,
+      )
+    if (this.#context.options.autoCommit)
+      throw invalidArgumentError(
+        'commit: option "tx" needs a consumer with autoCommit: false, or its offsets would also be committed without the transaction.',
+      )
+    if (current === null)
+      throw invalidArgumentError(
+        'commit: option "tx" works only in the body of a loop over the consumer or its batches. For handlers, use topic.consume() with exactlyOnce.',
+      )
+    return this.#coordinator.commitInTransaction(tx, current)
   }
 
   /**
@@ -283,6 +320,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     try {
       const offsets = await calls.allOffsets(topic, {
         deadlineMs,
+        isolation: this.#context.options.isolation,
         queriesFor: ({ partitions }) =>
           new Map(partitions.map(({ partition }) => [partition, { type: 'latest' }])),
       })
@@ -331,12 +369,12 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   }
 }
 
-/** Whether the argument is nothing or `{ signal }`. The prototype is checked because a Map of offsets has no keys of its own. */
-function isOnlyAbortOptions(given: unknown): boolean {
+/** Whether the argument is nothing or `{ signal, tx }`. The prototype is checked because a Map of offsets has no keys of its own. */
+function isCommitOptions(given: unknown): boolean {
   // `resolveSignal` has a better message for a bare signal.
   if (given === undefined || given instanceof AbortSignal) return true
   if (typeof given !== 'object' || given === null) return false
   const prototype: unknown = Object.getPrototypeOf(given)
   const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null
-  return isPlain && Object.keys(given).every((key) => key === 'signal')
+  return isPlain && Object.keys(given).every((key) => key === 'signal' || key === 'tx')
 }

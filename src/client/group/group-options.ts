@@ -17,6 +17,7 @@ import {
 } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { CONSUMER_OPTIONS, callbackOption } from '../consumer/consumer-options.ts'
+import type { TransactionOptions } from '../transactions/transaction-options.ts'
 import type { TopicPosition } from './owned-partition.ts'
 
 /** The reason a consumer is stalled. */
@@ -127,6 +128,8 @@ export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
   readonly topicsFromBeginning: readonly string[]
   /** Not a public option: whether a typed worker runs the consumer, so that errors name the worker's options. */
   readonly isWorker: boolean
+  /** Not a public option: the transactions of a worker with `exactlyOnce`. */
+  readonly exactlyOnce: TransactionOptions | null
 }
 
 export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupOptions {
@@ -147,7 +150,14 @@ export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupO
   if (options.group !== null) checkGroupId(options.group)
   else if (memberOption !== undefined)
     throw new VltavaError('INVALID_ARGUMENT', `consumer: option "${memberOption}" needs the option "group".`)
-  return { ...options, topics: [...new Set(topics)], topicPatterns, topicsFromBeginning: [], isWorker: false }
+  return {
+    ...options,
+    topics: [...new Set(topics)],
+    topicPatterns,
+    topicsFromBeginning: [],
+    isWorker: false,
+    exactlyOnce: null,
+  }
 }
 
 function isTopics(value: unknown): boolean {

@@ -6,6 +6,7 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { describeThrown } from './dead-letter-format.ts'
 import { DeadLetterProducer } from './dead-letter-producer.ts'
 import type { GroupContext } from './group-context.ts'
+import type { OutputQueue } from './output-queue.ts'
 import {
   deliverySignal,
   describePartition,
@@ -14,7 +15,7 @@ import {
 } from './owned-partition.ts'
 import { isPermanentFailure } from './permanent-error.ts'
 import type { HandlerJob } from './read-ahead-limiter.ts'
-import type { RecordHandler, ResolvedRetryOptions } from './run-options.ts'
+import type { RecordHandler, ResolvedRetryOptions, WorkerHandlerContext } from './run-options.ts'
 
 /** A record that failed its last attempt and was not dead-lettered. */
 export interface HandlerFailure {
@@ -33,16 +34,24 @@ export class HandlerInvoker {
   readonly #handler: RecordHandler
   readonly #retryOptions: ResolvedRetryOptions
   readonly #deadLetterProducer: DeadLetterProducer | null
+  /** null without `exactlyOnce`. */
+  readonly #outputs: OutputQueue | null
   #isStopped = false
 
-  constructor(context: GroupContext, handler: RecordHandler, retryOptions: ResolvedRetryOptions) {
+  constructor(
+    context: GroupContext,
+    handler: RecordHandler,
+    retryOptions: ResolvedRetryOptions,
+    outputs: OutputQueue | null,
+  ) {
+    this.#outputs = outputs
     this.#context = context
     this.#handler = handler
     this.#retryOptions = retryOptions
     this.#deadLetterProducer =
       retryOptions.deadLetterTopic === null
         ? null
-        : new DeadLetterProducer(context, retryOptions.deadLetterTopic)
+        : new DeadLetterProducer(context, retryOptions.deadLetterTopic, outputs)
   }
 
   async checkDeadLetterTopic(): Promise<void> {
@@ -52,13 +61,16 @@ export class HandlerInvoker {
   /** Calls the user's handler for one record. Never rejects. */
   async invoke(job: HandlerJob, record: ConsumerRecord): Promise<HandlerOutcome> {
     const handler = this.#handler
+    const outputs = this.#outputs
+    const context: WorkerHandlerContext = {
+      attempt: job.attempt,
+      get signal() {
+        return deliverySignal(job)
+      },
+    }
+    if (outputs !== null) context.collectOutput = (attempt) => outputs.collect(job, attempt)
     try {
-      await handler(record, {
-        attempt: job.attempt,
-        get signal() {
-          return deliverySignal(job)
-        },
-      })
+      await handler(record, context)
       return 'processed'
     } catch (cause) {
       return await this.#handleFailure(job, record, cause)
@@ -103,11 +115,8 @@ export class HandlerInvoker {
     await this.#deadLetterProducer?.close()
   }
 
-  async #handleFailure(
-    { owned: ownedPartition, pending: pendingOffset, attempt }: HandlerJob,
-    record: ConsumerRecord,
-    cause: unknown,
-  ): Promise<HandlerOutcome> {
+  async #handleFailure(job: HandlerJob, record: ConsumerRecord, cause: unknown): Promise<HandlerOutcome> {
+    const { owned: ownedPartition, pending: pendingOffset, attempt } = job
     const { options, log } = this.#context
     const error = describeThrown(cause)
     const fields = {
@@ -123,7 +132,7 @@ export class HandlerInvoker {
       return { ownedPartition, pendingOffset, attempt, cause, deadLetterError: null }
     if (this.#isStopped) return 'unfinished'
     try {
-      await this.#deadLetterProducer.send(record, attempt, cause)
+      await this.#deadLetterProducer.send(job, record, cause)
       return 'processed'
     } catch (thrown) {
       const deadLetterError = toVltavaError(thrown)

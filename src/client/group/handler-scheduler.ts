@@ -1,5 +1,6 @@
 // Implements one call of `run`: starts up to `concurrency` handlers on jobs from the JobQueue, and drains after a failure.
 import type { Assignment } from './assignment.ts'
+import type { ExactlyOnceCommitter } from './exactly-once-committer.ts'
 import type { GroupContext } from './group-context.ts'
 import { type HandlerFailure, HandlerInvoker, type HandlerOutcome } from './handler-invoker.ts'
 import { JobQueue } from './job-queue.ts'
@@ -8,6 +9,7 @@ import type { RecordHandler, ResolvedRunOptions } from './run-options.ts'
 
 export interface HandlerSchedulerOptions extends ResolvedRunOptions {
   readonly handler: RecordHandler
+  readonly exactlyOnce: ExactlyOnceCommitter | null
   /** Whether the consumer has finished closing. Throws the error that ends `consumer.run()`. */
   readonly hasEnded: () => boolean
 }
@@ -31,7 +33,7 @@ export class HandlerScheduler {
     this.#context = context
     this.#assignment = assignment
     this.#options = options
-    this.#invoker = new HandlerInvoker(context, handler, retry)
+    this.#invoker = new HandlerInvoker(context, handler, retry, options.exactlyOnce?.outputs ?? null)
     this.#readAheadLimiter = new ReadAheadLimiter(assignment, {
       maxBufferedBytes,
       maxAheadRecords,
@@ -44,9 +46,10 @@ export class HandlerScheduler {
   /** Resolves when the consumer has closed. After an error it waits for the running handlers, then rejects. */
   async run(): Promise<void> {
     const { changeNotifier } = this.#context
-    const { concurrency, retry, hasEnded } = this.#options
+    const { concurrency, retry, hasEnded, exactlyOnce } = this.#options
     this.#assignment.beginReading(concurrency > 1, this.#readAheadLimiter)
     try {
+      if (exactlyOnce !== null) await changeNotifier.awaitUnlessCancelled(hasEnded, exactlyOnce.prepare())
       if (retry.deadLetterTopic !== null)
         await changeNotifier.awaitUnlessCancelled(hasEnded, this.#invoker.checkDeadLetterTopic())
       while (!hasEnded() && this.#failure === null) {
@@ -93,7 +96,8 @@ export class HandlerScheduler {
     for (;;) {
       // Check on every iteration, because the handler that just started may have called `seek`.
       this.#queue.removeObsoleteJobs()
-      if (this.#runningHandlerCount >= this.#options.concurrency) return
+      if (this.#runningHandlerCount >= this.#options.concurrency || this.#options.exactlyOnce?.outputs.isFull)
+        return
       const nowMs = clock.monotonicMs()
       const job = this.#assignment.mayDeliverBeforeYield(nowMs) ? this.#queue.next() : null
       if (job === null) return

@@ -21,6 +21,8 @@ export class JobQueue {
   readonly #retryTimers = new Map<HandlerJob, Timer>()
   /** Jobs whose causal dependencies are unprocessed. Each is the newest of its partition, and is not in `#jobsByKey` yet. */
   readonly #jobsAwaitingDependencies = new Set<HandlerJob>()
+  /** With `exactlyOnce`: jobs that may not add to the output which waits for their partition's oldest record. */
+  readonly #jobsAwaitingOutputSpace = new Map<OwnedPartition, HandlerJob[]>()
   /** The attempt number of each record that was dropped to save memory and is being refetched. */
   readonly #evictedRecordAttemptNumber = new WeakMap<
     OwnedPartition,
@@ -54,7 +56,9 @@ export class JobQueue {
       } else if (this.#isObsolete(job)) {
         this.end(job, false)
       } else if (job.value !== null) {
-        return job
+        if (job.pending === job.owned.oldestUnfinished || !this.#readAhead.holdsTooMuchOutput(job.owned))
+          return job
+        this.#awaitOutputSpace(job)
       } else {
         this.#evictedRecordAttemptNumber.set(job.owned, { offset: job.pending.offset, attempt: job.attempt })
         this.end(job, false)
@@ -76,8 +80,7 @@ export class JobQueue {
       changeNotifier.notify()
     })
     this.#retryTimers.set(job, timer)
-    for (const delayed of job.keyHash === null ? [job] : this.#jobsByKey.get(job.keyHash)!)
-      this.#readAhead.markDelayedByRetry(delayed)
+    this.#markDelayed(job)
     changeNotifier.notify()
   }
 
@@ -85,6 +88,7 @@ export class JobQueue {
   end(job: HandlerJob, isProcessed: boolean): void {
     this.#assignment.endDelivery(job, isProcessed)
     this.#readAhead.remove(job)
+    if (this.#jobsAwaitingOutputSpace.size > 0) this.#recheckOutputSpace(job.owned)
     const sameKey = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
     if (sameKey?.[0] !== job) return
     sameKey.shift()
@@ -96,6 +100,7 @@ export class JobQueue {
   removeObsoleteJobs(): void {
     if (this.#seenAssignmentRevision === this.#assignment.revision) return
     this.#seenAssignmentRevision = this.#assignment.revision
+    for (const owned of this.#jobsAwaitingOutputSpace.keys()) this.#recheckOutputSpace(owned)
     for (const sameKey of this.#jobsByKey.values()) {
       for (const job of sameKey.splice(1)) {
         if (this.#isObsolete(job)) this.end(job, false)
@@ -111,6 +116,31 @@ export class JobQueue {
   drain(): void {
     this.#isDraining = true
     for (const job of [...this.#retryTimers.keys(), ...this.#jobsAwaitingDependencies]) this.#cancel(job)
+    const waiting = [...this.#jobsAwaitingOutputSpace.values()].flat()
+    this.#jobsAwaitingOutputSpace.clear()
+    for (const job of waiting) this.end(job, false)
+  }
+
+  #markDelayed(job: HandlerJob): void {
+    for (const delayed of job.keyHash === null ? [job] : this.#jobsByKey.get(job.keyHash)!)
+      this.#readAhead.markDelayedByRetry(delayed)
+  }
+
+  /** The oldest record never waits here, and its end lets the others try again. It may be in a long backoff. */
+  #awaitOutputSpace(job: HandlerJob): void {
+    if (this.#isDraining) {
+      this.end(job, false)
+      return
+    }
+    const waiting = this.#jobsAwaitingOutputSpace.get(job.owned) ?? []
+    this.#jobsAwaitingOutputSpace.set(job.owned, waiting)
+    waiting.push(job)
+    this.#markDelayed(job)
+  }
+
+  #recheckOutputSpace(owned: OwnedPartition): void {
+    this.#readyJobs.push(...(this.#jobsAwaitingOutputSpace.get(owned) ?? []))
+    this.#jobsAwaitingOutputSpace.delete(owned)
   }
 
   #cancel(job: HandlerJob): void {

@@ -37,6 +37,8 @@ export interface PendingOffset extends EpochPosition {
   /** When the application received it, in monotonic milliseconds; null while it is queued. */
   startedAtMs: number | null
   abortController: AbortController | null
+  /** With `exactlyOnce`: what the handler sent. `enqueue` is called when the processed position passes the record. */
+  output: { readonly bytes: number; readonly enqueue: () => void } | null
 }
 
 /** Only `reading` delivers records. `assigning`: `onAssigned` is running. `revoking`: in-flight records are finishing. */
@@ -64,6 +66,8 @@ export class OwnedPartition implements AssignedPartition {
   /** A seek to `target` that is postponed until reading reaches `fromOffset`, because earlier records must not be skipped. */
   deferredSeek: { readonly fromOffset: Offset; readonly target: EpochPosition } | null = null
   isRevoked = false
+  /** With `exactlyOnce`: the output that waits for an earlier record to finish. */
+  heldOutputBytes = 0
   commitError: VltavaError | null = null
   /** The timestamp of the last record read; null before the first and after a seek. */
   newestTimestampMs: number | null = null
@@ -117,6 +121,11 @@ export class OwnedPartition implements AssignedPartition {
     return this.commitTarget !== this.committed
   }
 
+  get hasUncommittedProgress(): boolean {
+    const position = this.phase === 'released' ? null : this.processedPosition
+    return position !== null && position.offset !== this.committed?.offset
+  }
+
   get hasUnfinishedDeliveries(): boolean {
     return this.#pendingOffsets.some(({ status }) => status === 'open')
   }
@@ -139,6 +148,7 @@ export class OwnedPartition implements AssignedPartition {
       status: 'open',
       startedAtMs: null,
       abortController: null,
+      output: null,
     }
     this.#pendingOffsets.push(pending)
     this.newestTimestampMs = timestampMs
@@ -163,6 +173,13 @@ export class OwnedPartition implements AssignedPartition {
     this.newestTimestampMs = record.timestampMs
   }
 
+  /** Ignored for a record that will be delivered again. */
+  setOutput(pending: PendingOffset, output: PendingOffset['output']): void {
+    if (pending.status !== 'open') return
+    this.heldOutputBytes += (output?.bytes ?? 0) - (pending.output?.bytes ?? 0)
+    pending.output = output
+  }
+
   finishDelivery(pending: PendingOffset): void {
     if (pending.status !== 'open') return
     pending.status = 'finished'
@@ -180,8 +197,11 @@ export class OwnedPartition implements AssignedPartition {
   /** Forgets the pending records at and after the offset. The caller must move the read position synchronously. */
   dropPendingFrom(offset: Offset): void {
     const entries = this.#pendingOffsets
-    while (entries.length > 0 && entries[entries.length - 1]!.offset >= offset)
-      entries.pop()!.status = 'dropped'
+    while (entries.length > 0 && entries[entries.length - 1]!.offset >= offset) {
+      const pending = entries.pop()!
+      pending.status = 'dropped'
+      this.heldOutputBytes -= pending.output?.bytes ?? 0
+    }
     this.newestTimestampMs = null
   }
 
@@ -232,7 +252,12 @@ export class OwnedPartition implements AssignedPartition {
   }
 
   #dropFinishedPrefix(): void {
-    while (this.#pendingOffsets[0]?.status === 'finished') this.#pendingOffsets.shift()
+    while (this.#pendingOffsets[0]?.status === 'finished') {
+      const { output } = this.#pendingOffsets.shift()!
+      if (output === null) continue
+      this.heldOutputBytes -= output.bytes
+      output.enqueue()
+    }
   }
 
   #dropUnstartedRecords(fromIndex: number): void {

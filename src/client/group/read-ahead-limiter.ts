@@ -130,8 +130,16 @@ export class ReadAheadLimiter {
     const isTooFar = owned.isThrottled
       ? owned.pendingOffsetCount > maxAheadRecords / 2
       : owned.pendingOffsetCount >= maxAheadRecords
-    const isThrottled = isDelayed || (isConcurrent && isTooFar)
+    const isThrottled = isDelayed || (isConcurrent && isTooFar) || this.holdsTooMuchOutput(owned)
     if (isThrottled !== owned.isThrottled) this.#assignment.setThrottled(owned, isThrottled)
+  }
+
+  /** With `exactlyOnce`: whether the output that waits for the partition's oldest record exceeds the partition's share. */
+  holdsTooMuchOutput({ heldOutputBytes }: OwnedPartition): boolean {
+    return (
+      heldOutputBytes > 0 &&
+      heldOutputBytes * this.#assignment.partitionCount > this.#options.maxBufferedBytes
+    )
   }
 
   #exceedsDelayedBytesLimit({ bytes }: RetryDelayedJobs): boolean {

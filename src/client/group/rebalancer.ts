@@ -16,7 +16,7 @@ export interface RebalancerOptions {
   readonly topicWatcher: TopicWatcher
   /** null if the consumer has no group; so are `committer` and `startOffsetResolver`. */
   readonly membership: Membership | null
-  readonly committer: OffsetCommitter | null
+  readonly committer: Pick<OffsetCommitter, 'commitFinal'> | null
   readonly startOffsetResolver: StartOffsetResolver | null
 }
 
@@ -83,8 +83,18 @@ export class Rebalancer {
 
   /** Drops all partitions at once, without a commit: other members may already own them. */
   loseAllPartitions(): void {
-    const { assignment } = this.#options
     this.#targetAssignment = null
+    this.#dropAllPartitions()
+  }
+
+  /** Drops all partitions without a commit, and acquires those of the target again at their stable committed offsets. */
+  reloadPartitions(): void {
+    this.#dropAllPartitions()
+    if (!this.#isClosing) this.#options.membership?.heartbeatNow()
+  }
+
+  #dropAllPartitions(): void {
+    const { assignment } = this.#options
     for (const owned of assignment.partitions()) {
       if (!owned.isRevoked) this.#lostPartitions.add(owned)
       assignment.release(owned)

@@ -8,6 +8,7 @@ import {
   resolveOptions,
 } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import type { WorkerTransaction } from '../transactions/transaction.ts'
 
 /** The second argument of the handler of `consumer.run()`. */
 export interface HandlerContext {
@@ -15,6 +16,12 @@ export interface HandlerContext {
   readonly attempt: number
   /** Aborts if the consumer loses the partition before the record is finished. The next owner then reprocesses it. */
   readonly signal: AbortSignal
+}
+
+/** What a typed worker's handler gets in addition with `exactlyOnce`. */
+export interface WorkerHandlerContext extends HandlerContext {
+  /** Runs the attempt, and makes its sends the record's output. Rejects if one of them fails. */
+  collectOutput?: (attempt: (tx: WorkerTransaction) => unknown) => Promise<void>
 }
 
 /** Processes one record. The record counts as processed when the handler returns or its promise resolves. */

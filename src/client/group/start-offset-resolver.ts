@@ -193,7 +193,7 @@ export class StartOffsetResolver {
     const queries = new Map(
       starts.map((start, partition) => [partition, toOffsetSpec(start) ?? { type: 'latest' as const }]),
     )
-    const results = await client.calls.offsets(snapshot, queries)
+    const results = await client.calls.offsets(snapshot, queries, this.#context.options.isolation)
     return starts.map((start, partition) => {
       const result = results.get(partition)!
       if (result instanceof VltavaError) throw result

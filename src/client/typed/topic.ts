@@ -19,8 +19,8 @@ import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from '
 import { TopicSender } from './topic-sender.ts'
 import type { Tracing } from './tracing.ts'
 import { Worker } from './worker.ts'
-import { toRecordHandler, type WorkerHandler } from './worker-handler.ts'
-import { resolveWorkerOptions, type WorkerOptions } from './worker-options.ts'
+import { type ExactlyOnceHandler, toRecordHandler, type WorkerHandler } from './worker-handler.ts'
+import { type ExactlyOnceOptions, resolveWorkerOptions, type WorkerOptions } from './worker-options.ts'
 
 /** The options of `client.topic()`. Only `value` is required. */
 export interface TopicOptions<
@@ -152,11 +152,18 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
       : this.#sender.sendAllInTransaction(tx, records, options)
   }
 
+  /** Starts a worker that commits what its handler sends with `tx` together with the offsets of the handled records. */
+  consume(
+    group: string,
+    handler: ExactlyOnceHandler<Value, Key>,
+    options: WorkerOptions & { readonly exactlyOnce: true | ExactlyOnceOptions },
+  ): Worker
   /**
    * Starts a worker, which calls the handler for each record. The workers of one group share the partitions.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
    */
-  consume(group: string, handler: WorkerHandler<Value, Key>, options: WorkerOptions = {}): Worker {
+  consume(group: string, handler: WorkerHandler<Value, Key>, options?: WorkerOptions): Worker
+  consume(group: string, handler: ExactlyOnceHandler<Value, Key>, options: WorkerOptions = {}): Worker {
     const client = this.#client
     const { context, tracing } = client
     const resolved = resolveWorkerOptions(this.name, group, options)

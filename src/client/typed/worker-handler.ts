@@ -4,7 +4,8 @@ import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { describeThrown, parseReplayedRecord, withoutDeadLetterHeaders } from '../group/dead-letter-format.ts'
 import { isRetried } from '../group/handler-invoker.ts'
-import type { HandlerContext, RecordHandler } from '../group/run-options.ts'
+import type { HandlerContext, RecordHandler, WorkerHandlerContext } from '../group/run-options.ts'
+import type { WorkerTransaction } from '../transactions/transaction.ts'
 import { isPromiseLike } from './maybe-async.ts'
 import type { RecordDecoder, TypedRecord } from './record-decoder.ts'
 import type { Tracing } from './tracing.ts'
@@ -23,6 +24,15 @@ export interface WorkerRecord<Value, Key = string> extends TypedRecord<Value, Ke
 /** Processes one record. The record counts as processed when the handler returns or its promise resolves. */
 export type WorkerHandler<Value, Key = string> = (record: WorkerRecord<Value, Key>) => unknown
 
+/** The argument of the handler of a worker with `exactlyOnce`. */
+export interface ExactlyOnceRecord<Value, Key = string> extends WorkerRecord<Value, Key> {
+  /** What the handler sends with it is committed together with the record's offset. */
+  readonly tx: WorkerTransaction
+}
+
+/** Processes one record. It may be called again for the same record, but the output of only one call is committed. */
+export type ExactlyOnceHandler<Value, Key = string> = (record: ExactlyOnceRecord<Value, Key>) => unknown
+
 export interface WorkerHandlerParts {
   readonly handler: WorkerHandler<unknown, unknown>
   readonly options: ResolvedWorkerOptions
@@ -34,10 +44,20 @@ export interface WorkerHandlerParts {
 export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
   const { handler, options, decoder, tracing } = parts
   const { topic, group, onError } = options
+  const call = (
+    record: TypedRecord<unknown, unknown>,
+    raw: ConsumerRecord,
+    context: WorkerHandlerContext,
+  ): unknown => {
+    const delivery = new Delivery(record, raw, context)
+    return context.collectOutput === undefined
+      ? handler(delivery)
+      : context.collectOutput((tx) => handler(Object.assign(delivery, { tx })))
+  }
   const deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext): unknown => {
     const decoded = decoder.decode(source)
-    if (!isPromiseLike(decoded)) return handler(new Delivery(decoded, raw, context))
-    return decoded.then((record) => handler(new Delivery(record, raw, context)))
+    if (!isPromiseLike(decoded)) return call(decoded, raw, context)
+    return decoded.then((record) => call(record, raw, context))
   }
   const deliverTraced: typeof deliver = (source, raw, context) => {
     const { partition, offset } = source

@@ -2,9 +2,11 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
+import { COMPRESSION_TYPES } from '../../record/batch-format.ts'
 import { isStartPosition, type StartPosition } from '../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
+  choiceOption,
   customOption,
   nestedOptions,
   type OptionsInput,
@@ -21,6 +23,7 @@ import {
   resolveGroupOptions,
 } from '../group/group-options.ts'
 import { RETRY_OPTIONS, RUN_OPTIONS, type RunOptions } from '../group/run-options.ts'
+import { TRANSACTION_OPTIONS, type TransactionOptions } from '../transactions/transaction-options.ts'
 
 /** Describes a failed attempt to `onError`. */
 export interface FailedAttempt {
@@ -49,6 +52,24 @@ const WORKER_RETRY_OPTIONS = {
 
 /** How a worker retries a record whose handler throws. */
 export type WorkerRetryOptions = OptionsInput<typeof WORKER_RETRY_OPTIONS>
+
+const EXACTLY_ONCE_OPTIONS = {
+  /**
+   * The timeout of a transaction, which covers only the writing of finished output. A worker that is killed during one holds up its
+   * successor and the consumers of its output for this long. `'1s'` to `'1h'`, default `'10s'`.
+   */
+  timeout: durationOption({ min: '1s', max: '1h', fallback: '10s' }),
+  /** The compression of the output: `'none'`, `'gzip'`, `'snappy'`, `'lz4'` or `'zstd'`. Default `'none'`. */
+  compression: choiceOption(COMPRESSION_TYPES, 'none'),
+  /** An id for this one worker. With it, a restart aborts the predecessor's open transaction at once. Default: a generated id. */
+  transactionalId: TRANSACTION_OPTIONS.transactionalId,
+} as const
+
+/** How a worker with `exactlyOnce` runs its transactions. All are optional. */
+export type ExactlyOnceOptions = OptionsInput<typeof EXACTLY_ONCE_OPTIONS>
+
+/** Shorter than a plain worker's, because the output is invisible until its commit. */
+const EXACTLY_ONCE_COMMIT_INTERVAL_MS = 100
 
 /** Options that the worker sets itself, or that need calls which it does not offer. */
 const NOT_NESTED = [
@@ -86,6 +107,15 @@ const WORKER_OPTIONS = {
     fallback: false,
     allowed: 'true, false or the name of a topic',
     check: (value) => typeof value === 'boolean' || typeof value === 'string',
+  }),
+  /**
+   * Gives the handler a `tx`, and commits what it sends with it, the dead letters and the offsets in one transaction. That happens
+   * every `consumer.autoCommitIntervalMs`, which then defaults to 100. Default false.
+   */
+  exactlyOnce: customOption<boolean | ExactlyOnceOptions>({
+    fallback: false,
+    allowed: 'true, false or an object such as { timeout: "10s" }',
+    check: (value) => typeof value === 'boolean' || (typeof value === 'object' && value !== null),
   }),
   /** Awaited after every failed attempt, with what the handler threw or a DECODE_FAILED error. Its own errors are logged. */
   onError: callbackOption<(error: unknown, failure: FailedAttempt) => unknown>(),
@@ -137,8 +167,12 @@ export function resolveWorkerOptions(
   )
   const failureTopics = resolveFailureTopics(topic, group, options.deadLetter)
   const retryTopics = failureTopics === null ? [] : [failureTopics.retry]
+  const exactlyOnce = resolveExactlyOnce(options.exactlyOnce, options.consumer)
+  const { autoCommitIntervalMs = exactlyOnce === null ? undefined : EXACTLY_ONCE_COMMIT_INTERVAL_MS } =
+    options.consumer
   const consumer = resolveGroupOptions({
     ...options.consumer,
+    autoCommitIntervalMs,
     group,
     topics: [topic, ...retryTopics],
     from,
@@ -155,12 +189,30 @@ export function resolveWorkerOptions(
   return {
     topic,
     group,
-    consumer: { ...consumer, topicsFromBeginning: retryTopics, isWorker: true },
+    consumer: { ...consumer, topicsFromBeginning: retryTopics, isWorker: true, exactlyOnce },
     run: { concurrency, maxAheadRecords, retry },
     attempts,
     failureTopics,
     onError,
   }
+}
+
+function resolveExactlyOnce(
+  option: boolean | ExactlyOnceOptions,
+  { isolation }: Pick<GroupConsumerOptions, 'isolation'>,
+): TransactionOptions | null {
+  if (option === false) return null
+  if (isolation === 'read_uncommitted') {
+    const detail =
+      'consume: exactlyOnce cannot read with isolation "read_uncommitted", which delivers aborted records. Leave one of the two out.'
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+  const { timeout, compression, transactionalId } = resolveOptions(
+    EXACTLY_ONCE_OPTIONS,
+    option === true ? {} : option,
+    'consume: exactlyOnce',
+  )
+  return { transactionalId, timeoutMs: toMs(timeout), producer: { compression } }
 }
 
 function resolveFailureTopics(

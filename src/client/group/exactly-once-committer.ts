@@ -1,0 +1,167 @@
+// Takes the place of the OffsetCommitter in an exactlyOnce worker, so that no plain commit can pass uncommitted output. Each commit
+// is one transaction with the queued output and its offsets. It never waits for a handler. What follows a failure (ADR 59):
+//
+// - Aborted: the output is still queued, and is written again.
+// - Unknown outcome, or refused offsets: the worker drops its output, and reads on from the offsets that the group has.
+// - Output that the cluster refuses: the worker stops.
+import type { Timer } from '../../base/clock.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { OpenTransaction } from '../transactions/open-transaction.ts'
+import type { TransactionOptions } from '../transactions/transaction-options.ts'
+import { TransactionPool } from '../transactions/transaction-pool.ts'
+import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
+import { FINAL_COMMIT_TIMEOUT_MS } from './offset-committer.ts'
+import { OutputQueue, type QueuedOutput } from './output-queue.ts'
+import type { OwnedPartition } from './owned-partition.ts'
+import { TransactionalOffsets, type TransactionalOffsetsOptions } from './transactional-offsets.ts'
+
+/** After these errors, only the group's committed offsets tell where to continue. */
+const RELOAD_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'TRANSACTION_OUTCOME_UNKNOWN',
+  'STALE_MEMBER_EPOCH',
+  'UNKNOWN_MEMBER_ID',
+  'FENCED_MEMBER_EPOCH',
+  'FENCED_INSTANCE_ID',
+  'OFFSET_OUT_OF_RANGE',
+  'UNKNOWN_TOPIC_ID',
+])
+
+/** A transaction tracks the outcomes of its records itself. */
+const ignoreOutcome = (): void => {}
+
+export class ExactlyOnceCommitter {
+  readonly outputs: OutputQueue
+  readonly #context: GroupContext
+  readonly #options: TransactionalOffsetsOptions
+  readonly #transactionOptions: TransactionOptions
+  readonly #offsets: TransactionalOffsets
+  readonly #pool: TransactionPool
+  /** Halved after an abort and doubled after a commit, so that a slow link or a quota cannot make every transaction time out. */
+  #transactionMaxBytes: number
+  #preparing: Promise<void> | null = null
+  #timer: Timer | null = null
+  #retryState: RetryState | null = null
+  #isCommitDue = false
+  #isRunning = false
+  #isStopped = false
+
+  constructor(context: GroupContext, options: TransactionalOffsetsOptions) {
+    this.outputs = new OutputQueue(context)
+    this.#context = context
+    this.#options = options
+    this.#transactionOptions = context.options.exactlyOnce!
+    this.#offsets = new TransactionalOffsets(context, options)
+    this.#pool = new TransactionPool(context.client, {
+      label: options.membership.groupId,
+      compressToFit: true,
+    })
+    this.#transactionMaxBytes = context.options.maxBufferedBytes
+  }
+
+  get retryState(): RetryState | null {
+    return this.#retryState
+  }
+
+  /** Fails the consumer if it cannot have transactions, as on an old cluster or without the ACL. Never rejects. */
+  prepare(): Promise<void> {
+    this.#preparing ??= this.#pool.prepare(this.#transactionOptions).catch((thrown: unknown) => {
+      const error = toVltavaError(thrown)
+      if (!error.retriable) this.#stop(error)
+    })
+    return this.#preparing
+  }
+
+  scheduleAutoCommit(): void {
+    const { options, clock } = this.#context
+    if (this.#isStopped) return
+    // Commit early, so that the handlers can fill the other half meanwhile.
+    if (this.outputs.bytes >= options.maxBufferedBytes / 2) this.#requestCommit()
+    this.#timer ??= clock.setTimer(options.autoCommitIntervalMs, () => {
+      this.#timer = null
+      this.#requestCommit()
+    })
+  }
+
+  /** Commits when partitions are revoked or the worker stops. Never rejects: what is not committed is processed again. */
+  async commitFinal(partitions: readonly OwnedPartition[]): Promise<void> {
+    const { options, log, changeNotifier } = this.#context
+    const isDone = (): boolean => this.#isStopped || !partitions.some((owned) => owned.hasUncommittedProgress)
+    this.#requestCommit()
+    if (await changeNotifier.until(isDone, FINAL_COMMIT_TIMEOUT_MS)) return
+    const detail =
+      this.#retryState?.error.message ?? `The transaction did not end within ${FINAL_COMMIT_TIMEOUT_MS} ms.`
+    log.warn('last-commit-failed', { group: options.group, detail })
+  }
+
+  close(): Promise<void> {
+    this.#isStopped = true
+    this.#timer?.cancel()
+    return this.#pool.close(0)
+  }
+
+  #requestCommit(): void {
+    this.#isCommitDue = true
+    if (this.#isRunning || this.#isStopped) return
+    this.#isRunning = true
+    this.#runCommitLoop().catch(this.#context.fail)
+  }
+
+  async #runCommitLoop(): Promise<void> {
+    await this.prepare()
+    while (this.#isCommitDue && !this.#isStopped) {
+      this.#isCommitDue = false
+      try {
+        await this.#commitOnce()
+        this.#retryState = null
+      } catch (thrown) {
+        if (!this.#isStopped) await this.#handleFailure(toVltavaError(thrown))
+      }
+      this.#context.changeNotifier.notify()
+    }
+    this.#isRunning = false
+  }
+
+  async #commitOnce(): Promise<void> {
+    const { maxBufferedBytes } = this.#context.options
+    const maxBytes = this.#transactionMaxBytes
+    const committedCount = await this.#pool.run(async (tx) => {
+      // The positions, the output and the member epoch must be of one moment.
+      const positions = this.#offsets.uncommittedPositions()
+      const { outputs, bytes } = this.outputs.peek(maxBytes, positions)
+      if (bytes < this.outputs.bytes) this.#isCommitDue = true
+      if (bytes > 0) this.#transactionMaxBytes = bytes / 2
+      await Promise.all([this.#offsets.add(tx, positions, 'keep'), writeOutputs(tx, outputs)])
+      return outputs.length
+    }, this.#transactionOptions)
+    this.outputs.remove(committedCount)
+    this.#transactionMaxBytes = Math.min(2 * maxBytes, maxBufferedBytes)
+  }
+
+  async #handleFailure(error: VltavaError): Promise<void> {
+    const { options, clock, log } = this.#context
+    const { code, message: detail } = error
+    // One refusal may come from stale metadata, which the producer has refreshed by the next try.
+    const isRefusedAgain = !error.retriable && this.#retryState?.error.code === code
+    this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
+    this.#isCommitDue = true
+    log.warn('transaction-failed', { group: options.group, code, detail })
+    if (RELOAD_ERRORS.has(code)) this.#options.reloadPartitions()
+    else if (isRefusedAgain) return this.#stop(error)
+    await this.#options.membership.coordinator.backOff(this.#retryState.failures)
+  }
+
+  #stop(cause: VltavaError): void {
+    if (this.#isStopped) return
+    this.#isStopped = true
+    const detail = `consume: the exactlyOnce worker cannot commit, and stops at its committed offsets. ${cause.message}`
+    this.#context.fail(new VltavaError(cause.code, detail, { cause }))
+    // Nothing that the handlers still finish can be committed.
+    this.#options.reloadPartitions()
+  }
+}
+
+async function writeOutputs(tx: OpenTransaction, outputs: readonly QueuedOutput[]): Promise<void> {
+  for (const { records } of outputs)
+    for (const record of records) while (!tx.enqueue(record, ignoreOutcome)) await tx.writable()
+}

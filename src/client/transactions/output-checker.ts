@@ -1,0 +1,80 @@
+// Checks a buffered record against its topic as a producer would. A record that only failed at the commit would take the output of
+// all other records in its transaction with it, and could not be retried or dead-lettered alone.
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, TOPICS_PER_TRANSACTION_MAX } from '../../model/limits.ts'
+import { checkTopicName } from '../../model/topic-name.ts'
+import type { RecordInput } from '../../record/batch-builder.ts'
+import { type CompressionType, HEADER_BYTES } from '../../record/batch-format.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
+import { noSuchPartitionError } from '../cluster/start-position.ts'
+import { requireTopicName } from '../common/options.ts'
+import type { ProducerRecord } from '../common/records.ts'
+import { fittingCodec } from '../producer/fitting-codec.ts'
+import { missingKeyError } from '../producer/record-appender.ts'
+
+export interface OutputRecord extends Pick<ProducerRecord, 'topic' | 'partition'> {
+  readonly record: RecordInput
+  readonly recordBytes: number
+  /** The record must fit with one of these. */
+  readonly codecs: readonly CompressionType[]
+}
+
+export class OutputChecker {
+  readonly #context: ClientContext
+  /** Serves until the commit, whose producer makes the client keep the topic's metadata up to date. */
+  readonly #lookedUp = new Map<string, TopicView>()
+  readonly #lookups = new Map<string, Promise<TopicView | null>>()
+
+  constructor(context: ClientContext) {
+    this.#context = context
+  }
+
+  /** Refuses a record only by fresh metadata. If none can be had, it accepts the record: an outage is not the handler's failure. */
+  async check(output: OutputRecord): Promise<undefined> {
+    const { metadata } = this.#context
+    const name = output.topic
+    const cached = metadata.view.topic(name) ?? this.#lookedUp.get(name)
+    checkTopicName(requireTopicName(name, 'send'))
+    if (cached !== undefined && this.#refusal(output, cached) === null) return
+    if (cached !== undefined) metadata.requestRefresh()
+    if (!this.#lookups.has(name)) this.#lookups.set(name, this.#lookUp(name))
+    const topic = await this.#lookups.get(name)!
+    const error = topic && this.#refusal(output, topic)
+    if (error !== null) throw error
+  }
+
+  forgetTopics(): void {
+    this.#lookedUp.clear()
+  }
+
+  async #lookUp(name: string): Promise<TopicView | null> {
+    const { calls } = this.#context
+    try {
+      const { topic } = await calls.topic(name, calls.deadlineMs())
+      if (this.#lookedUp.size >= TOPICS_PER_TRANSACTION_MAX) this.forgetTopics()
+      this.#lookedUp.set(name, topic)
+      return topic
+    } catch (thrown) {
+      if (toVltavaError(thrown).retriable) return null
+      throw thrown
+    } finally {
+      this.#lookups.delete(name)
+    }
+  }
+
+  #refusal(
+    { partition = 0, record, recordBytes, codecs }: OutputRecord,
+    topic: TopicView,
+  ): VltavaError | null {
+    const { cpu } = this.#context.environment
+    const partitionsCount = topic.partitions.length
+    const maxBytes = Math.min(topic.maxMessageBytes, BATCH_ABSOLUTE_MAX_BYTES)
+    if (partition >= partitionsCount) return noSuchPartitionError(topic.name, { partition, partitionsCount })
+    if (topic.isCompacted && record.key === null) return missingKeyError(topic.name)
+    if (HEADER_BYTES + recordBytes <= maxBytes || fittingCodec(record, codecs, { cpu, maxBytes }) !== null)
+      return null
+    const detail = `Topic "${topic.name}": a record of about ${recordBytes} bytes exceeds its max.message.bytes of ${maxBytes}, with compression ${codecs.join(' or ')}. Make the record smaller, or raise that config.`
+    return new VltavaError('RECORD_TOO_LARGE', detail)
+  }
+}
