@@ -65,7 +65,7 @@ export function initProducer(stored: Stored, request: InitRequest, ctx: Transiti
     if (current !== null && !isCurrent(stored, current)) {
       if (!isSameProducer(stored.previous, current)) throw fencedError(stored, current)
       // The caller missed the response that carried the current epoch.
-      if (stored.previous?.cause !== 'abort') return { kind: 'respond', next: stored }
+      if (stored.previous?.cause !== 'abort') return { kind: 'respond', next: { ...stored, timeoutMs } }
     }
     if (isOpen(stored)) {
       const next = isPrepared(stored) ? stored : abortByCoordinator(stored, ctx.wallMs)

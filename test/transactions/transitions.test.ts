@@ -169,6 +169,13 @@ describe('requests', () => {
     expectOutcome(`add 1/32765, commit2 1/32765, markers, add 1/32766, ${steps}`, response, state, 32_765),
   )
 
+  it('InitProducerId with a new timeout after a lost EndTxn response -> the timeout applies', () => {
+    const coordinator = new Coordinator()
+    coordinator.run('add 1/0, commit2 1/0, markers')
+    coordinator.stored = { ...coordinator.stored, timeoutMs: 5 }
+    expect([coordinator.run('init 1/0'), coordinator.stored.timeoutMs]).toEqual(['1/1', 60_000])
+  })
+
   it('TX-09: random, repeated and late requests around the last epoch -> every response agrees with the markers', () => {
     let commits = 0
     for (let seed = 1; seed <= 100; seed++) {
