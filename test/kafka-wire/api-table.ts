@@ -46,6 +46,17 @@ import {
   deleteTopicsApi,
 } from '../../src/kafka-wire/apis/topics.ts'
 import {
+  describeTransactionsApi,
+  listTransactionsApi,
+  writeTxnMarkersApi,
+} from '../../src/kafka-wire/apis/transaction-admin.ts'
+import {
+  addOffsetsToTxnApi,
+  addPartitionsToTxnApi,
+  endTxnApi,
+  txnOffsetCommitApi,
+} from '../../src/kafka-wire/apis/transactions.ts'
+import {
   alterClientQuotasApi,
   alterUserScramCredentialsApi,
   describeClientQuotasApi,
@@ -74,6 +85,11 @@ const APIS: readonly KafkaApi[] = [
   deleteRecordsApi,
   initProducerIdApi,
   offsetForLeaderEpochApi,
+  addPartitionsToTxnApi,
+  addOffsetsToTxnApi,
+  endTxnApi,
+  writeTxnMarkersApi,
+  txnOffsetCommitApi,
   describeAclsApi,
   createAclsApi,
   deleteAclsApi,
@@ -96,6 +112,8 @@ const APIS: readonly KafkaApi[] = [
   describeQuorumApi,
   describeClusterApi,
   describeProducersApi,
+  describeTransactionsApi,
+  listTransactionsApi,
   consumerGroupHeartbeatApi,
   consumerGroupDescribeApi,
   listConfigResourcesApi,

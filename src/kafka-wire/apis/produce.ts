@@ -1,28 +1,33 @@
 import { defineKafkaApi } from '../codec/api.ts'
-import { int16, int32, int64, list, nullable, records, string, struct } from '../codec/types.ts'
+import { int16, int32, int64, list, nullable, records, string, struct, uuid } from '../codec/types.ts'
+
+/** Produce identifies topics by id from this version, and by name before it. */
+export const PRODUCE_TOPIC_IDS_VERSION = 13
+
+const TOPIC_NAME_OR_ID = {
+  name: string({ until: PRODUCE_TOPIC_IDS_VERSION - 1 }),
+  topicId: uuid({ since: PRODUCE_TOPIC_IDS_VERSION }),
+} as const
 
 export const produceApi = defineKafkaApi({
   key: 0,
   name: 'Produce',
-  versions: [3, 12],
+  versions: [3, 13],
   // librdkafka before 2.11.1 compresses only if version 0 is advertised (KAFKA-18659).
   advertisedMinVersion: 0,
-  // Versions 11 and 12 differ from 10 only within transactions, which advertising them would promise. They are served for clients
-  // that are pinned to a release and do not negotiate.
-  advertisedMaxVersion: 10,
   flexibleFrom: 9,
   request: {
     transactionalId: nullable(string()),
     acks: int16(),
     timeoutMs: int32(),
     topicData: list({
-      name: string(),
+      ...TOPIC_NAME_OR_ID,
       partitionData: list({ index: int32(), records: nullable(records()) }),
     }),
   },
   response: {
     responses: list({
-      name: string(),
+      ...TOPIC_NAME_OR_ID,
       partitionResponses: list({
         index: int32(),
         errorCode: int16(),

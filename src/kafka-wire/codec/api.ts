@@ -6,7 +6,6 @@ export interface KafkaApi<Request extends Field = Field, Response extends Field 
   readonly minVersion: number
   readonly maxVersion: number
   readonly advertisedMinVersion: number
-  readonly advertisedMaxVersion: number
   /** The first version with compact lengths and tagged fields. */
   readonly flexibleFrom: number
   readonly request: Request
@@ -23,7 +22,6 @@ export function defineKafkaApi<Request extends Fields, Response extends Fields>(
   readonly name: string
   readonly versions: readonly [min: number, max: number]
   readonly advertisedMinVersion?: number
-  readonly advertisedMaxVersion?: number
   readonly flexibleFrom: number
   readonly request: Request
   readonly response: Response
@@ -35,7 +33,6 @@ export function defineKafkaApi<Request extends Fields, Response extends Fields>(
     minVersion,
     maxVersion,
     advertisedMinVersion: definition.advertisedMinVersion ?? minVersion,
-    advertisedMaxVersion: definition.advertisedMaxVersion ?? maxVersion,
     flexibleFrom: definition.flexibleFrom,
     request: struct(definition.request),
     response: struct(definition.response),

@@ -2,8 +2,8 @@ import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { describeClusterApi, describeTopicPartitionsApi } from '../../kafka-wire/apis/metadata.ts'
 import type { describeQuorumApi } from '../../kafka-wire/apis/quorum.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { KAFKA_PARTITIONS_PER_PAGE_MAX } from '../../model/limits.ts'
+import { isCoordinatorTopic } from '../../model/topic-name.ts'
 import { describeQuorum } from '../../protocol/quorum-admin.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
@@ -65,7 +65,7 @@ export function handleDescribeTopicPartitions(
     topics.push({
       name,
       topicId: topic.topicId,
-      isInternal: name === OFFSETS_TOPIC,
+      isInternal: isCoordinatorTopic(name),
       partitions,
       topicAuthorizedOperations: ALL_OPERATIONS.topic,
     })

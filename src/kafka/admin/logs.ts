@@ -5,6 +5,7 @@ import type {
   describeProducersApi,
 } from '../../kafka-wire/apis/replicas.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { ProducerEntry } from '../../log/producer-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { KAFKA_DESCRIBED_PRODUCERS_MAX } from '../../model/limits.ts'
@@ -77,9 +78,9 @@ export async function handleDescribeProducers(
       name,
       partitions: partitionIndexes.map((partitionIndex) => ({ partitionIndex })),
     })),
-    (entry) => {
-      const { topicId, partition } = requirePartition(image, entry)
-      const { entries } = registry.require(partitionKey(topicId, partition)).log.producers.state
+    (target) => {
+      const { topicId, partition } = requirePartition(image, target)
+      const { entries, transactions } = registry.require(partitionKey(topicId, partition)).log.producers.state
       producersLeft -= entries.size
       if (producersLeft < 0) {
         throw new VltavaError(
@@ -87,17 +88,23 @@ export async function handleDescribeProducers(
           `An answer holds ${KAFKA_DESCRIBED_PRODUCERS_MAX} producers; ask for fewer partitions.`,
         )
       }
-      const activeProducers = [...entries].map(([producerId, { epoch, nextSequence, seenAtMs }]) => ({
+      const activeProducers = [...entries].map(([producerId, entry]) => ({
         producerId,
-        producerEpoch: epoch,
-        // Sequences wrap from 2^31 - 1 to 0.
-        lastSequence: (nextSequence - 1) & 0x7fffffff,
+        producerEpoch: entry.epoch,
+        lastSequence: lastSequenceOf(entry),
         // Report the batch's arrival time, which is all that Vltava keeps; Kafka reports the record's timestamp here.
-        lastTimestamp: Math.round(seenAtMs + wallOffsetMs),
-        coordinatorEpoch: -1,
+        lastTimestamp: Math.round(entry.seenAtMs + wallOffsetMs),
+        coordinatorEpoch: entry.coordinatorEpoch ?? -1,
+        currentTxnStartOffset: transactions?.open.get(producerId)?.firstOffset ?? -1,
       }))
       return { activeProducers }
     },
   )
   return { topics: groupRowsByTopic(outcomes) }
+}
+
+/** -1 if the epoch has no batch yet. Sequences wrap from 2^31 - 1 to 0. */
+function lastSequenceOf({ nextSequence, batches }: ProducerEntry): number {
+  if (nextSequence > 0) return nextSequence - 1
+  return nextSequence === 0 && batches.length > 0 ? 0x7fffffff : -1
 }

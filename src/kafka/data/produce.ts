@@ -1,9 +1,10 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { PartitionAppend } from '../../broker/requests/produce-flow.ts'
-import { initProducerIdApi, produceApi } from '../../kafka-wire/apis/produce.ts'
+import { PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_WAIT_MAX_MS, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import { checkTransactionalId } from '../../model/transactions/transaction.ts'
 import {
   baseTimestampOf,
   batchSizeOf,
@@ -21,6 +22,7 @@ import type { RecordError } from '../../record/record-rules.ts'
 import type { KafkaCall, KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
 import { findTopic } from '../serving/topics.ts'
+import { errorCodeForVersion, transactionVersionOf } from '../serving/transaction-versions.ts'
 import { LeaderHints } from './leader-hints.ts'
 import { PendingSequences } from './pending-sequences.ts'
 import { checkPartitionsCount, clamp } from './request-bounds.ts'
@@ -28,6 +30,7 @@ import { checkPartitionsCount, clamp } from './request-bounds.ts'
 const ZSTD_MIN_PRODUCE_VERSION = 7
 
 type Call = KafkaCall<typeof produceApi>
+type TopicData = Call['request']['topicData'][number]
 type Response = ResponseOf<typeof produceApi>
 
 interface ProduceContext {
@@ -45,35 +48,23 @@ interface Append extends PartitionAppend {
   readonly sequenceKey: string
 }
 
-export function addProduceHandlers(router: KafkaRouter, broker: BrokerServices): void {
+export function addProduceHandler(router: KafkaRouter, broker: BrokerServices): void {
   const byConnection = new WeakMap<KafkaClientConnection, PendingSequences>()
   router.handle(produceApi, (call) => {
     if (!byConnection.has(call.connection)) byConnection.set(call.connection, new PendingSequences())
     return produce({ broker, call, sequences: byConnection.get(call.connection)! })
-  })
-  router.handle(initProducerIdApi, async ({ request }) => {
-    // Transactions are unsupported. All clients treat the error code below as fatal, and it points users to transactional.id.
-    if (request.transactionalId !== null && request.transactionalId !== '')
-      return { errorCode: KAFKA_ERRORS.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, producerEpoch: -1 }
-    try {
-      return { producerId: (await broker.producerIds.handle()).producerId, producerEpoch: 0 }
-    } catch (thrown) {
-      if (!(thrown instanceof VltavaError)) throw thrown
-      // Clients retry this code; Kafka returns it while it waits for a block of producer ids.
-      return { errorCode: KAFKA_ERRORS.COORDINATOR_LOAD_IN_PROGRESS, producerEpoch: -1 }
-    }
   })
 }
 
 /** Submits the batches before the first `await`, so that pipelined requests stay in order. */
 async function produce(context: ProduceContext): Promise<Response | null> {
   const { broker, call, sequences } = context
-  const { topicData, acks, timeoutMs } = call.request
+  const { topicData, acks, timeoutMs, transactionalId } = call.request
   checkPartitionsCount(topicData.map(({ partitionData }) => partitionData))
   const appends: Append[] = []
-  const plans = topicData.map(({ name, partitionData }) =>
-    partitionData.map((data) => {
-      const plan = prepareAppend(context, name, data)
+  const plans = topicData.map((topic) =>
+    topic.partitionData.map((data) => {
+      const plan = prepareAppend(context, topic, data)
       if (!('errorCode' in plan)) appends.push(plan)
       return plan
     }),
@@ -81,11 +72,14 @@ async function produce(context: ProduceContext): Promise<Response | null> {
   const results = await broker.produce.append(appends, {
     acks: acks as -1 | 0 | 1,
     timeoutMs: clamp(timeoutMs, 0, KAFKA_WAIT_MAX_MS),
+    transactionalId: transactionalId || null,
+    transactionVersion: transactionVersionOf(produceApi, call.version),
   })
   const hints = new LeaderHints(broker, call.connection)
   let next = 0
-  const responses = topicData.map(({ name, partitionData }, t) => ({
+  const responses = topicData.map(({ name, topicId, partitionData }, t) => ({
     name,
+    topicId,
     partitionResponses: partitionData.map(({ index }, p) => {
       const plan = plans[t]![p]!
       if ('errorCode' in plan) return { index, ...failedAppendResult(plan, acks) }
@@ -114,6 +108,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
       return {
         index,
         ...failure,
+        errorCode: errorCodeForVersion(failure.errorCode, produceApi, call.version),
         recordErrors: recordErrors.map(toKafkaRecordError),
         ...hints.forError(failure.errorCode, plan),
       }
@@ -134,10 +129,10 @@ function failedAppendResult(error: KafkaError, acks: number): KafkaError & { rea
 
 function prepareAppend(
   { broker, call, sequences }: ProduceContext,
-  name: string,
-  { index, records }: Call['request']['topicData'][number]['partitionData'][number],
+  { name, topicId }: TopicData,
+  { index, records }: TopicData['partitionData'][number],
 ): Append | KafkaError {
-  const { acks } = call.request
+  const { acks, transactionalId } = call.request
   if (Math.abs(acks) > 1)
     return kafkaError('INVALID_REQUIRED_ACKS', `acks is ${acks}; -1 (all), 0 and 1 are allowed.`)
   if (records === null || records.length === 0)
@@ -145,16 +140,20 @@ function prepareAppend(
   if (name.length > TOPIC_NAME_MAX_CHARACTERS)
     return kafkaError('INVALID_TOPIC', 'The topic name is too long.')
   try {
+    if (transactionalId) checkTransactionalId(transactionalId)
     const invalid = checkBatch(records, call.version)
     if (invalid !== null) return invalid
     // Kafka stores such records with -1. Released clients cannot read that, so they get the time of their arrival.
     if (hasNoTimestamps(records, 0))
       fillTimestamps(records, broker.environment.clock.wallMs(), broker.environment.cpu)
-    // Track the sequence by topic name before the lookup, because the topic may be created between two batches.
-    const sequenceKey = `${name}/${index}`
+    const isById = call.version >= PRODUCE_TOPIC_IDS_VERSION
+    // Track the sequence before the lookup, because the topic may be created between two batches.
+    const sequenceKey = `${isById ? topicId : name}/${index}`
     const sequence = sequenceOf(records, 0)
     const pipelined = sequence !== null && sequences.track(sequenceKey, sequence)
-    const topic = findTopic(broker.newestImage, name)
+    const topic = isById ? broker.newestImage.topics.get(topicId) : findTopic(broker.newestImage, name)
+    if (isById && topic === undefined)
+      return kafkaError('UNKNOWN_TOPIC_ID', `No topic has the id ${topicId}.`)
     if (topic?.partitions[index] === undefined)
       return kafkaError('UNKNOWN_TOPIC_OR_PARTITION', `The partition ${sequenceKey} does not exist.`)
     return {

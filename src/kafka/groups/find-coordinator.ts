@@ -2,6 +2,8 @@ import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { findCoordinatorApi } from '../../kafka-wire/apis/classic-groups.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { checkTransactionalId } from '../../model/transactions/transaction.ts'
 import { kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { toGroupError } from './group-errors.ts'
@@ -13,34 +15,40 @@ export async function findCoordinator(
   broker: BrokerServices,
   { request, version, connection }: KafkaCall<typeof findCoordinatorApi>,
 ): Promise<ResponseOf<typeof findCoordinatorApi>> {
-  const find = async (groupId: string): Promise<ResponseOf<typeof findCoordinatorApi>> => {
+  const find = async (key: string): Promise<ResponseOf<typeof findCoordinatorApi>> => {
     try {
-      // Transactions are unsupported. On any other error code, librdkafka retries until it times out.
-      if (request.keyType === TRANSACTION_KEY_TYPE)
-        throw new VltavaError(
-          'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
-          'Vltava has no transactions. Remove transactional.id.',
-        )
-      if (request.keyType !== GROUP_KEY_TYPE)
-        throw new VltavaError('INVALID_REQUEST', 'Vltava has no share groups. Use a consumer group.')
-      const { brokerId } = await broker.groups.find(groupId, { create: true })
+      const { brokerId } = await findByKey(broker, request.keyType, key)
       const address = kafkaBroker(broker, connection, brokerId)
       if (address !== null) return address
       const { name } = connection.listener
       const fix =
         name === null ? '. Set its kafka.listener.port' : ` ${name}. Add that to its kafka.listeners`
-      const detail = `Broker ${brokerId} coordinates group ${groupId} and has no Kafka listener${fix}.`
+      const subject = request.keyType === GROUP_KEY_TYPE ? 'group' : 'transactional id'
+      const detail = `Broker ${brokerId} coordinates ${subject} ${key} and has no Kafka listener${fix}.`
       throw new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
     } catch (error) {
-      // Retriable: the offsets topic can be created once enough brokers have started.
+      // Retriable: the internal topic can be created once enough brokers have started, and all are upgraded.
       return {
         nodeId: -1,
         port: -1,
-        ...toGroupError(error, { INVALID_REPLICATION_FACTOR: 'COORDINATOR_NOT_AVAILABLE' }),
+        ...toGroupError(error, {
+          INVALID_REPLICATION_FACTOR: 'COORDINATOR_NOT_AVAILABLE',
+          UNSUPPORTED_VERSION: 'COORDINATOR_NOT_AVAILABLE',
+        }),
       }
     }
   }
   if (version < 4) return find(request.key)
   const keys = [...new Set(request.coordinatorKeys)]
   return { coordinators: await Promise.all(keys.map(async (key) => ({ key, ...(await find(key)) }))) }
+}
+
+function findByKey(
+  { groups, transactions }: BrokerServices,
+  keyType: number,
+  key: string,
+): Promise<{ readonly brokerId: NodeId }> {
+  if (keyType === GROUP_KEY_TYPE) return groups.find(key, { create: true })
+  if (keyType === TRANSACTION_KEY_TYPE) return transactions.find(checkTransactionalId(key), { create: true })
+  throw new VltavaError('INVALID_REQUEST', 'Vltava has no share groups. Use a consumer group.')
 }

@@ -1,15 +1,13 @@
-// Regex subscriptions. Kafka specifies RE2, which runs in linear time; a RegExp could stall the broker for hours.
-import type { RE2JS } from 're2js'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { VltavaError } from '../../model/errors.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicName } from '../../model/ids.ts'
-import { TOPIC_PATTERN_SIZE_MAX, TOPIC_PATTERNS_CACHED_MAX } from '../../model/limits.ts'
+import { TOPIC_PATTERNS_CACHED_MAX } from '../../model/limits.ts'
+import { isCoordinatorTopic } from '../../model/topic-name.ts'
+import { compileRegex, loadRegexEngine, type Regex, type RegexEngine } from '../serving/regex.ts'
 
 type TopicIdsByName = ClusterImage['topicIds']
 
 interface CachedTopicRegex {
-  readonly program: RE2JS
+  readonly program: Regex
   testedTopics: TopicIdsByName
   matches: ReadonlySet<TopicName>
   sortedMatches: readonly TopicName[]
@@ -22,11 +20,10 @@ interface CachedTopicRegex {
 export class TopicPatterns {
   /** LRU cache, most recently used last. */
   readonly #cache = new Map<string, CachedTopicRegex>()
-  #regexEngine: typeof RE2JS | null = null
+  #regexEngine: RegexEngine | null = null
 
-  /** RE2 is loaded lazily: most brokers never see a regex subscription. */
   async loadRegexEngine(): Promise<void> {
-    this.#regexEngine ??= (await import('re2js')).RE2JS
+    this.#regexEngine ??= await loadRegexEngine()
   }
 
   /** The matches, sorted. Each topic is tested once, however many members and groups have the regex. */
@@ -54,7 +51,7 @@ export class TopicPatterns {
 
   #getOrCompile(regex: string): CachedTopicRegex {
     const pattern: CachedTopicRegex = this.#cache.get(regex) ?? {
-      program: compile(this.#regexEngine!, regex),
+      program: compileRegex(this.#regexEngine!, regex, 'topics'),
       testedTopics: new Map(),
       matches: new Set(),
       sortedMatches: [],
@@ -66,21 +63,6 @@ export class TopicPatterns {
   }
 }
 
-function isMatch(program: RE2JS, name: TopicName): boolean {
-  return name !== OFFSETS_TOPIC && program.testExact(name)
-}
-
-function compile(engine: typeof RE2JS, regex: string): RE2JS {
-  try {
-    const program = regex.length > TOPIC_PATTERN_SIZE_MAX ? null : engine.compile(regex)
-    if (program !== null && program.programSize() <= TOPIC_PATTERN_SIZE_MAX) return program
-  } catch (cause) {
-    throw new VltavaError(
-      'INVALID_REGULAR_EXPRESSION',
-      `A pattern of topics must have the syntax of RE2: ${String(cause)}`,
-      { cause },
-    )
-  }
-  const detail = `A pattern of topics may have about ${TOPIC_PATTERN_SIZE_MAX} characters, with counted repetitions written out. Shorten it, or name the topics.`
-  throw new VltavaError('INVALID_REGULAR_EXPRESSION', detail)
+function isMatch(program: Regex, name: TopicName): boolean {
+  return !isCoordinatorTopic(name) && program.testExact(name)
 }

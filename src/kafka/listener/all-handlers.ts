@@ -4,9 +4,10 @@ import { addAdminHandlers } from '../admin/admin-handlers.ts'
 import { addFetchHandler } from '../data/fetch.ts'
 import { handleListOffsets, handleOffsetForLeaderEpoch } from '../data/log-offsets.ts'
 import { addMetadataHandler } from '../data/metadata.ts'
-import { addProduceHandlers } from '../data/produce.ts'
+import { addProduceHandler } from '../data/produce.ts'
 import { addGroupHandlers } from '../groups/group-handlers.ts'
 import { kafkaAuthorization } from '../policies/kafka-authorization.ts'
+import { addTransactionHandlers } from '../transactions/transaction-handlers.ts'
 import { addApiVersionsHandler } from './api-versions.ts'
 import { Dispatcher } from './dispatch.ts'
 import { KafkaThrottler } from './kafka-throttler.ts'
@@ -16,10 +17,11 @@ export function allHandlers(broker: BrokerServices): Dispatcher {
   addApiVersionsHandler(router, broker)
   addMetadataHandler(router, broker)
   addAdminHandlers(router, broker)
-  addProduceHandlers(router, broker)
+  addProduceHandler(router, broker)
   addFetchHandler(router, broker)
   router.handle(listOffsetsApi, (call) => handleListOffsets(broker, call))
   router.handle(offsetForLeaderEpochApi, (call) => handleOffsetForLeaderEpoch(broker, call))
   addGroupHandlers(router, broker)
+  addTransactionHandlers(router, broker)
   return router
 }

@@ -64,5 +64,5 @@ export class Dispatcher implements KafkaRouter {
 }
 
 export function versionRange(api: KafkaApi): Record<'apiKey' | 'minVersion' | 'maxVersion', number> {
-  return { apiKey: api.key, minVersion: api.advertisedMinVersion, maxVersion: api.advertisedMaxVersion }
+  return { apiKey: api.key, minVersion: api.advertisedMinVersion, maxVersion: api.maxVersion }
 }

@@ -4,12 +4,14 @@ import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 
 export const FEATURE_LEVELS: Readonly<Record<string, number>> = {
-  // 4.0-IV3, the level of the first release of Kafka that has the two features below. All tools since then know its name.
+  // 4.0-IV3, the level of the first release of Kafka that has the features below. All tools since then know its name.
   'metadata.version': 25,
   // The consumer group protocol of KIP-848.
   'group.version': 1,
   // KIP-966.
   'eligible.leader.replicas.version': 1,
+  // KIP-890. Clients of level 1 are served too: the version of each request selects the protocol.
+  'transaction.version': 2,
 }
 
 /**

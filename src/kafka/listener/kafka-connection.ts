@@ -50,6 +50,7 @@ export class KafkaConnection implements KafkaClientConnection {
   readonly brokerAddress: KafkaAddress
   readonly listener: ClientListener
   readonly onAddressesGiven: KafkaClientConnection['onAddressesGiven']
+  readonly openedAtMs: number
   login: Login = ANONYMOUS
   readonly #stream: FrameStream
   readonly #output: ResponseOutput
@@ -86,7 +87,8 @@ export class KafkaConnection implements KafkaClientConnection {
       },
     }
     this.#options = options
-    this.#lastActivityAtMs = options.clock.monotonicMs()
+    this.openedAtMs = options.clock.monotonicMs()
+    this.#lastActivityAtMs = this.openedAtMs
     this.#idleTimer = options.clock.setTimer(KAFKA_IDLE_MAX_MS, () => this.#checkIdle())
   }
 

@@ -2,9 +2,11 @@ import { ACTIONS } from '../../guard/acl/actions.ts'
 import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import { describeTopicPartitionsApi, metadataApi } from '../../kafka-wire/apis/metadata.ts'
-import { initProducerIdApi, produceApi } from '../../kafka-wire/apis/produce.ts'
+import { initProducerIdApi, PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
+import type { WireError } from '../../protocol/error-schema.ts'
 import { errorIfMissing, requestedName, wantsAllTopics } from '../data/metadata.ts'
 import { checkPartitionsCount } from '../data/request-bounds.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
@@ -27,9 +29,7 @@ export const DATA_POLICIES: readonly Policy[] = [
     initProducerIdApi,
     ACTIONS.initProducerId,
     ({ request: { transactionalId }, check, permissions, serve }) => {
-      const denial = transactionalId
-        ? permissions.check('write', 'transactional-id', transactionalId)
-        : check()
+      const denial = transactionalId ? ACTIONS.writeTransaction.check(permissions, transactionalId) : check()
       if (denial === null) return serve()
       const errorCode = transactionalId ? denial.code : KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
       return { errorCode, producerEpoch: -1 }
@@ -52,20 +52,29 @@ export const DATA_POLICIES: readonly Policy[] = [
 
 async function authorizeProduce({
   request,
+  version,
   check,
   permissions,
+  broker,
   serve,
 }: PolicyCall<typeof produceApi>): Promise<ResponseOf<typeof produceApi>> {
   const { transactionalId, topicData, acks } = request
   checkPartitionsCount(topicData.map(({ partitionData }) => partitionData))
   const transactionDenial = transactionalId
-    ? permissions.check('write', 'transactional-id', transactionalId)
+    ? ACTIONS.writeTransaction.check(permissions, transactionalId)
     : null
+  // An unknown id goes to the handler, which refuses it by the same image and keeps later batches from overtaking this one.
+  const checkById = (topicId: TopicId): WireError | null => {
+    const name = broker.newestImage.topics.get(topicId)?.name
+    return name === undefined || permissions.may('write', 'topic', name) ? null : check({ topicId })
+  }
   const [allowed, denied] = splitAuthorized(
     topicData,
-    ({ name }) => transactionDenial ?? check(name),
-    ({ name, partitionData }, error) => ({
+    ({ name, topicId }) =>
+      transactionDenial ?? (version >= PRODUCE_TOPIC_IDS_VERSION ? checkById(topicId) : check(name)),
+    ({ name, topicId, partitionData }, error) => ({
       name,
+      topicId,
       partitionResponses: partitionData.map(({ index }) => ({ index, baseOffset: -1, ...error })),
     }),
   )

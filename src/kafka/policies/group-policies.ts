@@ -41,7 +41,7 @@ const MEMBER_POLICIES: readonly Policy[] = [
       const isGroup = request.keyType === GROUP_KEY_TYPE
       const [coordinatorKeys, denied] = splitAuthorized(
         version < 4 ? [request.key] : new Set(request.coordinatorKeys),
-        (key) => (isGroup ? check(key) : permissions.check('describe', 'transactional-id', key)),
+        (key) => (isGroup ? check(key) : ACTIONS.findTransactionCoordinator.check(permissions, key)),
         (key, error) => ({ key, ...NO_NODE, ...error }),
       )
       if (version < 4) return denied[0] ?? (await serve())

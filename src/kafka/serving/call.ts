@@ -24,6 +24,8 @@ export interface KafkaClientConnection {
   readonly listener: ClientListener
   readonly onAddressesGiven?: ((given: GivenAddresses) => void) | undefined
   readonly login: Login
+  /** On the monotonic clock. */
+  readonly openedAtMs: number
   readonly isOpen: boolean
   /** Calls back immediately if already closed. Returns a function that unsubscribes. */
   onClose(callback: () => void): () => void

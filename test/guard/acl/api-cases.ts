@@ -1,8 +1,8 @@
 // A harmless request for every API that clients may call, and the rights that it needs. A new API needs a case here.
 import type { Operation } from '../../../src/access/operations.ts'
 
-export type Need = `${Operation} ${'topic' | 'group' | 'cluster'}`
-export type Case = readonly [api: string, needs: readonly Need[], request: object]
+export type Need = `${Operation} ${'topic' | 'group' | 'cluster' | 'transactional-id'}`
+export type Case = readonly [api: string, needs: readonly Need[], request: object, minVersion?: number]
 
 /** Logins have tests of their own. */
 export const LOGIN_APIS: readonly string[] = [
@@ -19,10 +19,13 @@ const topic = name
 const missing = 'shop.missing'
 const groupId = 'shop.billing'
 const timeoutMs = 60_000
+const transactionalId = 'shop.checkout'
+/** No coordinator has given out this producer id. */
+const producer = { transactionalId, producerId: 2 ** 40, producerEpoch: 0 }
 
 export function nativeCases(topicId: string): readonly Case[] {
   const place = { topicId, partition: 0, currentLeaderEpoch: -1 }
-  const reading = { maxWaitMs: 0, minBytes: 0, maxBytes: 1 }
+  const reading = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, isolation: 'read_committed' }
   const position = { ...place, fetchOffset: 0, maxBytes: 1, lastFetchedEpoch: -1, fromReplica: false }
   const stored = { ...place, offset: 0, leaderEpoch: -1, rewind: false }
   const member = {
@@ -38,7 +41,12 @@ export function nativeCases(topicId: string): readonly Case[] {
     [
       'produce',
       ['write topic'],
-      { acks: 1, timeoutMs, partitions: [{ ...place, batchesBytes: 0, pipelined: false }] },
+      {
+        acks: 1,
+        timeoutMs,
+        transactionalId: null,
+        partitions: [{ ...place, batchesBytes: 0, pipelined: false }],
+      },
     ],
     ['fetch', ['read topic'], { ...reading, partitions: [position], session: null, forgotten: [] }],
     [
@@ -50,7 +58,10 @@ export function nativeCases(topicId: string): readonly Case[] {
     [
       'list-offsets',
       ['describe topic'],
-      { partitions: [{ ...place, spec: { type: 'timestamp', timestampMs: 0 } }] },
+      {
+        partitions: [{ ...place, spec: { type: 'timestamp', timestampMs: 0 } }],
+        isolation: 'read_committed',
+      },
     ],
     ['describe-replicas', ['describe topic'], { partitions: [place] }],
     ['delete-records', ['delete topic'], { partitions: [{ ...place, beforeOffset: 0 }], timeoutMs }],
@@ -63,13 +74,25 @@ export function nativeCases(topicId: string): readonly Case[] {
     [
       'commit-positions',
       ['read group', 'read topic'],
-      { groupId, member: null, initial: false, positions: [stored] },
+      { groupId, member: null, initial: false, positions: [stored], transaction: null },
     ],
     [
       'fetch-positions',
       ['describe group', 'describe topic'],
-      { groupId, topics: [{ topicId, partitions: [0] }] },
+      { groupId, topics: [{ topicId, partitions: [0] }], requireStable: false },
     ],
+    [
+      'produce',
+      ['write transactional-id', 'write topic'],
+      { acks: -1, timeoutMs, transactionalId, partitions: [{ ...place, batchesBytes: 0, pipelined: false }] },
+    ],
+    [
+      'commit-positions',
+      ['write transactional-id', 'read group', 'read topic'],
+      { groupId, member: null, initial: false, positions: [stored], transaction: producer },
+    ],
+    ['abort-transaction', ['alter cluster'], { target: { type: 'hanging', ...place, firstOffset: 0 } }],
+    ['identify-transactions', [], { transactions: [{ ...place, ...producer }], statePartitions: null }],
     ...NATIVE_BY_NAME.map(([api, needs, request]): Case => [api, needs, { ...request, timeoutMs }]),
   ]
 }
@@ -116,6 +139,17 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['list-groups', [], { partition: 0 }],
   ['describe-group', ['describe group'], { groupId }],
   ['delete-group', ['delete group'], { groupId: missing }],
+  ['find-transaction-coordinator', ['describe transactional-id'], { transactionalId, create: true }],
+  [
+    'init-transactions',
+    ['write transactional-id'],
+    { transactionalId, transactionTimeoutMs: 1, current: null, automatic: false },
+  ],
+  ['end-transaction', ['write transactional-id'], { ...producer, commit: false }],
+  ['list-transactions', [], { all: true, prefix: '', after: '', limit: 1 }],
+  ['list-hanging-transactions', [], {}],
+  ['describe-transaction', ['describe transactional-id'], { transactionalId }],
+  ['abort-transaction', ['write transactional-id'], { target: { type: 'id', transactionalId } }],
   ['elect-leaders', ['alter cluster'], { topic, partitions: null, election: 'preferred', replica: null }],
   ['change-replica-role', ['alter cluster'], { topic, partition: 0, brokerId: 9, role: 'voter' }],
   ['alter-partition-reassignments', ['alter cluster'], { partitions: [] }],
@@ -142,10 +176,14 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['alter-quotas', ['alter-configs cluster'], { entity, values: [], removed: [], validateOnly: true }],
 ]
 
-/** Each request fits all versions of its API. */
+/** Each request fits all versions of its API, unless its case names the first. */
 export function kafkaCases(topicId: string): readonly Case[] {
   const offsets = { groupId, topics: [{ ...topics[0], topicId }] }
+  const produce = { acks: 1, topicData: [{ name, topicId, partitionData: [{}] }] }
   return [
+    ['Produce', ['write topic'], produce],
+    ['Produce', ['write transactional-id', 'write topic'], { ...produce, transactionalId }],
+    ['TxnOffsetCommit', ['write transactional-id', 'read group', 'read topic'], { ...producer, ...offsets }],
     ['Fetch', ['read topic'], { topics: [{ topic, topicId, partitions: [{}] }] }],
     ['OffsetCommit', ['read group', 'read topic'], offsets],
     ['OffsetFetch', ['describe group', 'describe topic'], { ...offsets, groups: [offsets] }],
@@ -163,7 +201,6 @@ const KAFKA_BY_NAME: readonly Case[] = [
   ['DescribeCluster', [], {}],
   ['Metadata', ['describe topic'], { topics }],
   ['DescribeTopicPartitions', ['describe topic'], { topics }],
-  ['Produce', ['write topic'], { acks: 1, topicData: [{ name, partitionData: [{}] }] }],
   ['InitProducerId', ['write topic'], {}],
   ['ListOffsets', ['describe topic'], { topics }],
   ['OffsetForLeaderEpoch', ['describe topic'], { topics }],
@@ -193,8 +230,30 @@ const KAFKA_BY_NAME: readonly Case[] = [
   ['DescribeGroups', ['describe group'], { groups: [groupId] }],
   ['ConsumerGroupDescribe', ['describe group'], { groupIds: [groupId] }],
   ['DeleteGroups', ['delete group'], { groupsNames: [missing] }],
+  [
+    'FindCoordinator',
+    ['describe transactional-id'],
+    { keyType: 1, key: transactionalId, coordinatorKeys: [transactionalId] },
+    1,
+  ],
+  ['InitProducerId', ['write transactional-id'], { transactionalId }],
+  [
+    'AddPartitionsToTxn',
+    ['write transactional-id', 'write topic'],
+    {
+      v3AndBelowTransactionalId: transactionalId,
+      v3AndBelowProducerId: producer.producerId,
+      v3AndBelowTopics: [{ name, partitions: [0] }],
+    },
+  ],
+  ['AddOffsetsToTxn', ['write transactional-id', 'read group'], { ...producer, groupId }],
+  ['EndTxn', ['write transactional-id'], producer],
+  ['DescribeTransactions', ['describe transactional-id'], { transactionalIds: [transactionalId] }],
+  ['ListTransactions', [], {}],
+  ['WriteTxnMarkers', ['alter cluster'], { markers: [{ ...producer, topics }] }],
   ['DescribeQuorum', ['describe cluster'], {}],
-  ['DescribeLogDirs', ['describe cluster'], {}],
+  // Older responses have no field for the error.
+  ['DescribeLogDirs', ['describe cluster'], {}, 3],
   ['AlterReplicaLogDirs', ['alter cluster'], { dirs: [{ topics: [{ name, partitions: [0] }] }] }],
   ['ElectLeaders', ['alter cluster'], { topicPartitions: [{ topic, partitions: [0] }] }],
   ['AlterPartitionReassignments', ['alter cluster'], {}],

@@ -8,8 +8,8 @@ import { KAFKA_APIS } from '../../kafka-wire/api-table.ts'
 import { type Case, kafkaCases, LOGIN_APIS, type Need, nativeCases } from './api-cases.ts'
 import { type Doors, PATIENT, RuledCluster, ruleOf } from './ruled-cluster.ts'
 
-const CODES: Readonly<Record<string, number>> = { topic: 29, group: 30, cluster: 31 }
-const RESOURCES = ['topic', 'group', 'cluster'] as const
+const CODES: Readonly<Record<string, number>> = { topic: 29, group: 30, cluster: 31, 'transactional-id': 53 }
+const RESOURCES = ['topic', 'group', 'cluster', 'transactional-id'] as const
 const EVERYTHING = RESOURCES.flatMap((resource) =>
   OPERATIONS_BY_RESOURCE[resource].map((operation): Need => `${operation} ${resource}`),
 )
@@ -22,16 +22,23 @@ afterAll(() => cluster.stop())
 /** The refusals anywhere in an answer. A lag has no error, so its absence counts. */
 function refusalsIn(answer: unknown): string {
   const text = JSON.stringify(answer).replace('"lags":[null]', '"code":29')
-  expect(text).not.toMatch(/"(errorCode|code)":-1\b/)
+  expect(text).not.toMatch(/"(errorCode|partitionErrorCode|code)":-1\b/)
   return [
-    ...new Set(Array.from(text.matchAll(/"(?:errorCode|code)":(29|30|31|53)\b/g), ([, code]) => code)),
+    ...new Set(
+      Array.from(
+        text.matchAll(/"(?:errorCode|partitionErrorCode|code)":(29|30|31|53)\b/g),
+        ([, code]) => code,
+      ),
+    ),
   ].join()
 }
 
 function refusalFor([api, needs]: Case, rights: readonly Need[]): string {
   const lacked = needs.find((need) => !rights.includes(need))
   if (lacked === undefined) return ''
-  return String(api === 'InitProducerId' ? CODES['cluster'] : CODES[lacked.split(' ')[1]!])
+  return String(
+    api === 'InitProducerId' && lacked === 'write topic' ? CODES['cluster'] : CODES[lacked.split(' ')[1]!],
+  )
 }
 
 async function checkNative(
@@ -52,8 +59,7 @@ async function checkAll(doors: Doors, rights: readonly Need[]): Promise<void> {
   await checkNative(doors, rights, nativeCases(cluster.ordersId))
   for (const one of kafkaCases(cluster.ordersId)) {
     const api = [...KAFKA_APIS.values()].find(({ name }) => name === one[0])!
-    // Older answers of DescribeLogDirs have no place for the error.
-    for (const version of [api.name === 'DescribeLogDirs' ? 3 : api.minVersion, api.maxVersion]) {
+    for (const version of [one[3] ?? api.minVersion, api.maxVersion]) {
       const answer = await doors.kafka.call(api, version, one[2])
       expect.soft(refusalsIn(answer), `${api.name} ${version}`).toBe(refusalFor(one, rights))
     }
@@ -82,7 +88,7 @@ describe('SEC-29: every API of both protocols', () => {
       ['read topic', 'read group', 'describe topic', 'describe group'],
     ],
     ['writer', ['write topic'], ['write topic', 'describe topic']],
-    ['admin', ['all topic', 'all group', 'all cluster'], EVERYTHING],
+    ['admin', ['all topic', 'all group', 'all cluster', 'all transactional-id'], EVERYTHING],
     ['root', [], EVERYTHING],
   ])('%s with %j -> is served just that', async (name, given, rights) => {
     await checkAll(await cluster.user(name, given), rights)

@@ -50,6 +50,7 @@ export class RuledCluster {
       'metrics.access': 'anyone',
       'offsets.topic.replication.factor': 1,
       'offsets.topic.num.partitions': 1,
+      'transaction.state.log.num.partitions': 1,
       ...settings,
     }
     this.controller = await this.nodes.start({

@@ -49,10 +49,9 @@ function numbered(producerId: number, baseSequence: number, producerEpoch = 0): 
 describe('ApiVersions', () => {
   const software = { clientSoftwareName: 'test', clientSoftwareVersion: '1.0' }
 
-  it('lists Produce from 0, without which librdkafka does not compress, and no API of transactions', async () => {
+  it('lists Produce from 0, without which librdkafka does not compress', async () => {
     const { apiKeys } = await kafka.call(apiVersionsApi, 3, software)
-    expect(apiKeys[0]).toEqual({ apiKey: 0, minVersion: 0, maxVersion: 10 })
-    expect(apiKeys.filter(({ apiKey }) => apiKey >= 24 && apiKey <= 28)).toEqual([])
+    expect(apiKeys[0]).toEqual({ apiKey: 0, minVersion: 0, maxVersion: 13 })
   })
 
   it.each([3, 4, 5])('version %i -> only the features that exist, and no range from 0', async (version) => {
@@ -61,6 +60,7 @@ describe('ApiVersions', () => {
       ['metadata.version', 25, 25],
       ['group.version', 1, 1],
       ['eligible.leader.replicas.version', 1, 1],
+      ['transaction.version', 2, 2],
     ]
     expect(response.supportedFeatures.map(Object.values)).toEqual(levels)
     expect(response.finalizedFeatures.map(Object.values)).toEqual(levels)
@@ -130,7 +130,7 @@ describe('Produce', () => {
     ['a batch that is cut off', ONE.subarray(0, -1), 2, 'no whole'],
     ['three bytes', ONE.subarray(0, 3), 2, 'no whole'],
     ['too large a batch', batchOf([record('x'.repeat(1_100_000))]), 10, 'max.message.bytes'],
-    ['a transaction', rawBatch(RECORDS, { attributes: 0x10 }), 87, 'transactions are not supported'],
+    ['a transaction without an id', rawBatch(RECORDS, { attributes: 0x10 }), 53, 'transactional id'],
     ['the time of the log', rawBatch(RECORDS, { attributes: 0x08 }), 32, 'may not mark'],
     ['no time for only some records', rawBatch(RECORDS, { baseTimestampMs: -1 }), 32, 'time of creation'],
     [
@@ -217,13 +217,6 @@ describe('Produce', () => {
     expect(answers.map(({ errorCode }) => errorCode)).toEqual([45, 0, 0])
     // A producer that the log has forgotten goes on anywhere.
     expect(await produce(kafka, 'late', numbered(8, 500))).toMatchObject({ baseOffset: 2 })
-  })
-
-  it('SEC-44: a transactional id -> no producer id', async () => {
-    expect(await kafka.call(initProducerIdApi, 4, { transactionalId: 't' })).toMatchObject({
-      errorCode: 53,
-      producerId: -1,
-    })
   })
 })
 

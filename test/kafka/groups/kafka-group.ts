@@ -37,6 +37,7 @@ export class KafkaGroup implements KafkaClientConnection, KafkaRouter {
   readonly login = ANONYMOUS
   readonly brokerAddress = { host: 'localhost', port: 9092 }
   readonly listener = { protocol: 'kafka', name: null, isDefault: true } as const
+  readonly openedAtMs = 0
   isOpen = true
   readonly #group: WiredGroup
   readonly #handlers = new Map<KafkaApi, unknown>()

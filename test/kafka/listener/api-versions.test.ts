@@ -29,6 +29,11 @@ const KAFKA_RANGES: Readonly<Record<string, string>> = {
   DeleteRecords: '0-2',
   InitProducerId: '0-5',
   OffsetForLeaderEpoch: '2-4',
+  AddPartitionsToTxn: '0-5',
+  AddOffsetsToTxn: '0-4',
+  EndTxn: '0-5',
+  WriteTxnMarkers: '1-2',
+  TxnOffsetCommit: '0-6',
   DescribeAcls: '1-3',
   CreateAcls: '1-3',
   DeleteAcls: '1-3',
@@ -51,13 +56,15 @@ const KAFKA_RANGES: Readonly<Record<string, string>> = {
   DescribeQuorum: '0-2',
   DescribeCluster: '0-2',
   DescribeProducers: '0-0',
+  DescribeTransactions: '0-0',
+  ListTransactions: '0-2',
   ConsumerGroupHeartbeat: '0-1',
   ConsumerGroupDescribe: '0-1',
   ListConfigResources: '0-1',
   DescribeTopicPartitions: '0-0',
 }
-/** Later versions are advertised only together with transactions. */
-const DIFFERENT_RANGES = { Produce: '0-10' }
+/** Only Kafka's brokers may send the later versions. */
+const DIFFERENT_RANGES = { AddPartitionsToTxn: '0-3' }
 
 const nodes = new Nodes()
 let served: Received<typeof apiVersionsApi>['apiKeys']
@@ -69,7 +76,7 @@ beforeAll(async () => {
 afterAll(() => nodes.stop())
 
 describe('the served versions', () => {
-  it('every API -> the range of Kafka 4.4, except Produce', () => {
+  it('every API -> the range of Kafka 4.4, except AddPartitionsToTxn', () => {
     const ranges = served.map(({ apiKey, minVersion, maxVersion }) => [
       KAFKA_APIS.get(apiKey)!.name,
       `${minVersion}-${maxVersion}`,

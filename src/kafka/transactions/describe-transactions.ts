@@ -1,0 +1,113 @@
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { describeTransactionsApi, listTransactionsApi } from '../../kafka-wire/apis/transaction-admin.ts'
+import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import {
+  checkTransactionalId,
+  TRANSACTIONS_TOPIC,
+  type TransactionState,
+} from '../../model/transactions/transaction.ts'
+import { groupRowsByTopic, processEntries } from '../admin/entries.ts'
+import type { KafkaCall } from '../serving/call.ts'
+import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+import { compileRegex, loadRegexEngine } from '../serving/regex.ts'
+import { findTopic } from '../serving/topics.ts'
+
+type ListResponse = ResponseOf<typeof listTransactionsApi>
+type ListedTransaction = NonNullable<ListResponse['transactionStates']>[number]
+
+const STATE_NAMES: Readonly<Record<TransactionState, string>> = {
+  empty: 'Empty',
+  ongoing: 'Ongoing',
+  'prepare-commit': 'PrepareCommit',
+  'prepare-abort': 'PrepareAbort',
+  'complete-commit': 'CompleteCommit',
+  'complete-abort': 'CompleteAbort',
+}
+/** The last two exist only in the memory of Kafka's coordinator. They are valid filters that match nothing. */
+const STATE_FILTERS: ReadonlySet<string> = new Set([
+  ...Object.values(STATE_NAMES),
+  'Dead',
+  'PrepareEpochFence',
+])
+
+/** A listing yields to the event loop after this long, because a broker can have millions of ids to match. */
+const LISTING_SLICE_MS = 10
+
+export async function describeTransactions(
+  { transactions }: BrokerServices,
+  { request, permissions }: KafkaCall<typeof describeTransactionsApi>,
+): Promise<ResponseOf<typeof describeTransactionsApi>> {
+  const describe = async (transactionalId: string) => {
+    const view = await transactions.describe(checkTransactionalId(transactionalId))
+    return {
+      transactionState: STATE_NAMES[view.state],
+      transactionTimeoutMs: view.timeoutMs,
+      transactionStartTimeMs: view.startedAtMs,
+      producerId: view.producerId,
+      producerEpoch: view.producerEpoch,
+      topics: groupRowsByTopic(view.partitions)
+        .filter(({ name }) => permissions?.mayDescribe(name) ?? true)
+        .map(({ name, partitions }) => ({
+          topic: name,
+          partitions: partitions.map(({ partition }) => partition),
+        })),
+    }
+  }
+  const transactionStates = await processEntries(
+    [...new Set(request.transactionalIds)],
+    (transactionalId) => ({ transactionalId }),
+    (transactionalId) => describe(transactionalId).catch((thrown: unknown) => toKafkaError(thrown, 'group')),
+  )
+  return { transactionStates }
+}
+
+/** Lists the ids that this broker coordinates; clients ask every broker. */
+export async function listTransactions(
+  broker: BrokerServices,
+  call: KafkaCall<typeof listTransactionsApi>,
+): Promise<ListResponse> {
+  try {
+    return {
+      unknownStateFilters: call.request.stateFilters.filter((name) => !STATE_FILTERS.has(name)),
+      transactionStates: await matchingTransactions(broker, call),
+    }
+  } catch (thrown) {
+    const { errorCode } = toKafkaError(thrown, 'group')
+    // A partial list would hide open transactions, and this is the only error on which Java's admin client asks again.
+    const isTransient =
+      errorCode === KAFKA_ERRORS.NOT_COORDINATOR || errorCode === KAFKA_ERRORS.COORDINATOR_NOT_AVAILABLE
+    return { errorCode: isTransient ? KAFKA_ERRORS.COORDINATOR_LOAD_IN_PROGRESS : errorCode }
+  }
+}
+
+async function matchingTransactions(
+  broker: BrokerServices,
+  { request, permissions, connection }: KafkaCall<typeof listTransactionsApi>,
+): Promise<ListedTransaction[]> {
+  const { clock } = broker.environment
+  const { durationFilter, transactionalIdPattern: regex } = request
+  const states = new Set(request.stateFilters)
+  const producerIds = new Set(request.producerIdFilters)
+  const pattern = regex ? compileRegex(await loadRegexEngine(), regex, 'transactional ids') : null
+  const matches: ListedTransaction[] = []
+  let sliceStartMs = clock.monotonicMs()
+  for (const { partition, leader } of findTopic(broker.newestImage, TRANSACTIONS_TOPIC)?.partitions ?? []) {
+    if (leader !== broker.nodeId) continue
+    for (const { transactionalId, producerId, state, startedAtMs } of await broker.transactions.list(
+      partition,
+    )) {
+      const isMatch =
+        (states.size === 0 || states.has(STATE_NAMES[state])) &&
+        (producerIds.size === 0 || producerIds.has(producerId)) &&
+        (durationFilter < 0 || (startedAtMs >= 0 && clock.wallMs() - startedAtMs > durationFilter)) &&
+        (permissions?.may('describe', 'transactional-id', transactionalId) ?? true) &&
+        (pattern?.testExact(transactionalId) ?? true)
+      if (isMatch) matches.push({ transactionalId, producerId, transactionState: STATE_NAMES[state] })
+      if (clock.monotonicMs() - sliceStartMs < LISTING_SLICE_MS) continue
+      await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
+      if (!connection.isOpen) return []
+      sliceStartMs = clock.monotonicMs()
+    }
+  }
+  return matches
+}

@@ -1,0 +1,207 @@
+// The requests that a producer sends to its transaction coordinator.
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { initProducerIdApi } from '../../kafka-wire/apis/produce.ts'
+import { addOffsetsToTxnApi, addPartitionsToTxnApi, endTxnApi } from '../../kafka-wire/apis/transactions.ts'
+import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { TopicPartition } from '../../model/ids.ts'
+import { isCoordinatorTopic } from '../../model/topic-name.ts'
+import {
+  checkTransactionalId,
+  type ProducerIdAndEpoch,
+  type TransactionalProducerIdentity,
+} from '../../model/transactions/transaction.ts'
+import { checkPartitionsCount } from '../data/request-bounds.ts'
+import type { KafkaCall, KafkaClientConnection } from '../serving/call.ts'
+import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+import { checkProducerIdentity } from '../serving/producer-identity.ts'
+import { findTopic } from '../serving/topics.ts'
+import { errorCodeForVersion, transactionVersionOf } from '../serving/transaction-versions.ts'
+import { LateEndDetector } from './late-end-detector.ts'
+
+const codesOf = (...names: ErrorName[]): ReadonlySet<number> =>
+  new Set(names.map((name) => KAFKA_ERRORS[name]))
+
+/**
+ * The errors of EndTxn that either make a client ask again, or precede any write. After any other the decision may be stored, and
+ * librdkafka would report an abort (TX-13).
+ */
+const END_TXN_ERRORS = codesOf(
+  'COORDINATOR_LOAD_IN_PROGRESS',
+  'NOT_COORDINATOR',
+  'CONCURRENT_TRANSACTIONS',
+  'INVALID_REQUEST',
+  'INVALID_PRODUCER_ID_MAPPING',
+  'INVALID_PRODUCER_EPOCH',
+  'PRODUCER_FENCED',
+  'INVALID_TXN_STATE',
+)
+
+/** These responses have no error message, so the broker logs the cause where the code alone does not give it. */
+const LOGGED_ERRORS = codesOf('UNKNOWN_SERVER_ERROR', 'INVALID_REQUEST', 'POLICY_VIOLATION')
+
+export class ProducerRequests {
+  readonly #broker: BrokerServices
+  readonly #warnings: RateLimitedLog
+  readonly #lateEnds: LateEndDetector
+
+  constructor(broker: BrokerServices, warnings: RateLimitedLog) {
+    this.#broker = broker
+    this.#warnings = warnings
+    this.#lateEnds = new LateEndDetector(broker.environment.clock)
+  }
+
+  async initProducerId({
+    request,
+    version,
+    connection,
+  }: KafkaCall<typeof initProducerIdApi>): Promise<ResponseOf<typeof initProducerIdApi>> {
+    const { transactionalId, transactionTimeoutMs } = request
+    if (transactionalId === null || transactionalId === '') return await this.#initIdempotentProducer()
+    try {
+      const producer = await this.#broker.transactions.initProducer({
+        transactionalId: checkTransactionalId(transactionalId),
+        transactionTimeoutMs,
+        current: currentProducer(request),
+        automatic: false,
+      })
+      this.#lateEnds.onAccepted('init', producer, connection)
+      return producer
+    } catch (thrown) {
+      return { errorCode: this.#errorCode(thrown, initProducerIdApi, version), producerEpoch: -1 }
+    }
+  }
+
+  /** Adds all partitions or none. */
+  async addPartitions({
+    request,
+    version,
+    connection,
+  }: KafkaCall<typeof addPartitionsToTxnApi>): Promise<ResponseOf<typeof addPartitionsToTxnApi>> {
+    const topics = request.v3AndBelowTopics
+    checkPartitionsCount(topics.map(({ partitions }) => partitions))
+    const image = this.#broker.newestImage
+    const errorOf = (name: string, index: number): number | null => {
+      if (isCoordinatorTopic(name)) return KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED
+      return findTopic(image, name)?.partitions[index] ? null : KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
+    }
+    if (topics.some(({ name, partitions }) => partitions.some((index) => errorOf(name, index) !== null)))
+      return addPartitionsResponse(
+        request,
+        (name, index) => errorOf(name, index) ?? KAFKA_ERRORS.OPERATION_NOT_ATTEMPTED,
+      )
+    const partitions = topics.flatMap(({ name, partitions: indexes }) =>
+      indexes.map((partition) => ({ topicId: image.topicIds.get(name)!, partition })),
+    )
+    try {
+      const producer = checkProducerIdentity({
+        transactionalId: request.v3AndBelowTransactionalId,
+        producerId: request.v3AndBelowProducerId,
+        producerEpoch: request.v3AndBelowProducerEpoch,
+      })
+      await this.#add(producer, partitions, connection)
+      return addPartitionsResponse(request, () => KAFKA_ERRORS.NONE)
+    } catch (thrown) {
+      const errorCode = this.#errorCode(thrown, addPartitionsToTxnApi, version)
+      return addPartitionsResponse(request, () => errorCode)
+    }
+  }
+
+  async addOffsets({
+    request,
+    version,
+    connection,
+  }: KafkaCall<typeof addOffsetsToTxnApi>): Promise<ResponseOf<typeof addOffsetsToTxnApi>> {
+    try {
+      const producer = checkProducerIdentity(request)
+      await this.#add(producer, [await this.#broker.groups.offsetsPartitionOf(request.groupId)], connection)
+      return {}
+    } catch (thrown) {
+      const errorCode = this.#errorCode(thrown, addOffsetsToTxnApi, version)
+      // Retriable: the offsets topic can be created once enough brokers have started.
+      const lacksBrokers = errorCode === KAFKA_ERRORS.INVALID_REPLICATION_FACTOR
+      return { errorCode: lacksBrokers ? KAFKA_ERRORS.COORDINATOR_NOT_AVAILABLE : errorCode }
+    }
+  }
+
+  async endTransaction({
+    request,
+    version,
+    connection,
+  }: KafkaCall<typeof endTxnApi>): Promise<ResponseOf<typeof endTxnApi>> {
+    const transactionVersion = transactionVersionOf(endTxnApi, version)
+    // Throwing closes the connection. A client that still waits for the response repeats the request on a new one.
+    if (transactionVersion === 1 && this.#lateEnds.isLate(request, connection)) {
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        `Producer ${request.producerId} has moved to a newer connection. An EndTxn on this one was ignored, because it may belong to an earlier transaction.`,
+      )
+    }
+    try {
+      const next = await this.#broker.transactions.end({
+        ...checkProducerIdentity(request),
+        commit: request.committed,
+        version: transactionVersion,
+      })
+      if (transactionVersion === 1) this.#lateEnds.onAccepted('end', request, connection)
+      return next
+    } catch (thrown) {
+      const errorCode = this.#errorCode(thrown, endTxnApi, version)
+      return { errorCode: END_TXN_ERRORS.has(errorCode) ? errorCode : KAFKA_ERRORS.COORDINATOR_NOT_AVAILABLE }
+    }
+  }
+
+  async #initIdempotentProducer(): Promise<ResponseOf<typeof initProducerIdApi>> {
+    try {
+      return { producerId: (await this.#broker.producerIds.handle()).producerId, producerEpoch: 0 }
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+      // Clients retry this code; Kafka returns it while it waits for a block of producer ids.
+      return { errorCode: KAFKA_ERRORS.COORDINATOR_LOAD_IN_PROGRESS, producerEpoch: -1 }
+    }
+  }
+
+  async #add(
+    producer: TransactionalProducerIdentity,
+    partitions: readonly TopicPartition[],
+    connection: KafkaClientConnection,
+  ): Promise<void> {
+    await this.#broker.transactions.addPartitions({ ...producer, partitions })
+    this.#lateEnds.onAccepted('add', producer, connection)
+  }
+
+  #errorCode(thrown: unknown, api: KafkaApi, version: number): number {
+    const { errorCode } = toKafkaError(thrown, 'transaction')
+    if (LOGGED_ERRORS.has(errorCode))
+      this.#warnings.warn('kafka-transaction-request-refused', { api: api.name, error: thrown }, api.name)
+    return errorCodeForVersion(errorCode, api, version)
+  }
+}
+
+export function addPartitionsResponse(
+  request: RequestOf<typeof addPartitionsToTxnApi>,
+  errorCodeOf: (topic: string, partitionIndex: number) => number,
+): ResponseOf<typeof addPartitionsToTxnApi> {
+  return {
+    resultsByTopicV3AndBelow: request.v3AndBelowTopics.map(({ name, partitions }) => ({
+      name,
+      resultsByPartition: partitions.map((partitionIndex) => ({
+        partitionIndex,
+        partitionErrorCode: errorCodeOf(name, partitionIndex),
+      })),
+    })),
+  }
+}
+
+/** A producer that recovers from an error names the id and epoch that it had (KIP-360). */
+function currentProducer({ producerId, producerEpoch }: ProducerIdAndEpoch): ProducerIdAndEpoch | null {
+  if (producerId === -1 && producerEpoch === -1) return null
+  if (Number.isSafeInteger(producerId) && producerId >= 0 && producerEpoch >= 0)
+    return { producerId, producerEpoch }
+  throw new VltavaError(
+    'INVALID_REQUEST',
+    `The producer id is ${producerId} and its epoch ${producerEpoch}. Give both, or -1 for both.`,
+  )
+}

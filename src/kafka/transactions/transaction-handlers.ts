@@ -1,0 +1,26 @@
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { initProducerIdApi } from '../../kafka-wire/apis/produce.ts'
+import {
+  describeTransactionsApi,
+  listTransactionsApi,
+  writeTxnMarkersApi,
+} from '../../kafka-wire/apis/transaction-admin.ts'
+import { addOffsetsToTxnApi, addPartitionsToTxnApi, endTxnApi } from '../../kafka-wire/apis/transactions.ts'
+import type { KafkaRouter } from '../serving/call.ts'
+import { describeTransactions, listTransactions } from './describe-transactions.ts'
+import { ProducerRequests } from './producer-requests.ts'
+import { writeTxnMarkers } from './write-txn-markers.ts'
+
+/** FindCoordinator and TxnOffsetCommit are among the group handlers. */
+export function addTransactionHandlers(router: KafkaRouter, broker: BrokerServices): void {
+  const warnings = new RateLimitedLog(broker.environment)
+  const producers = new ProducerRequests(broker, warnings)
+  router.handle(initProducerIdApi, (call) => producers.initProducerId(call))
+  router.handle(addPartitionsToTxnApi, (call) => producers.addPartitions(call))
+  router.handle(addOffsetsToTxnApi, (call) => producers.addOffsets(call))
+  router.handle(endTxnApi, (call) => producers.endTransaction(call))
+  router.handle(describeTransactionsApi, (call) => describeTransactions(broker, call))
+  router.handle(listTransactionsApi, (call) => listTransactions(broker, call))
+  router.handle(writeTxnMarkersApi, (call) => writeTxnMarkers(broker, call, warnings))
+}

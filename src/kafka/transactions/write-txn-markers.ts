@@ -1,0 +1,70 @@
+// `kafka-transactions abort`; brokers send their markers over the native protocol. A marker ends a transaction in one partition
+// only. So it is refused while a coordinator has the transaction, and could still commit it in the other partitions.
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { abortHangingTransaction } from '../../broker/transactions/hanging-transactions.ts'
+import type { writeTxnMarkersApi } from '../../kafka-wire/apis/transaction-admin.ts'
+import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { partitionKey } from '../../model/ids.ts'
+import { groupRowsByTopic, type NamedPartition, requirePartition } from '../admin/entries.ts'
+import { checkPartitionsCount } from '../data/request-bounds.ts'
+import type { KafkaCall } from '../serving/call.ts'
+import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
+
+type RequestedMarker = RequestOf<typeof writeTxnMarkersApi>['markers'][number]
+
+export async function writeTxnMarkers(
+  broker: BrokerServices,
+  { request }: KafkaCall<typeof writeTxnMarkersApi>,
+  warnings: RateLimitedLog,
+): Promise<ResponseOf<typeof writeTxnMarkersApi>> {
+  checkPartitionsCount(
+    request.markers.flatMap(({ topics }) => topics.map(({ partitionIndexes }) => partitionIndexes)),
+  )
+  const abort = async (marker: RequestedMarker, target: NamedPartition): Promise<number> => {
+    try {
+      await abortIfHanging(broker, marker, target)
+      return KAFKA_ERRORS.NONE
+    } catch (error) {
+      // The response has no error message.
+      warnings.warn('kafka-transaction-request-refused', { api: 'WriteTxnMarkers', error }, 'WriteTxnMarkers')
+      return toKafkaError(error, 'admin').errorCode
+    }
+  }
+  const markers = []
+  for (const marker of request.markers) {
+    const results = []
+    // One at a time, because each asks all coordinators.
+    for (const { name: topic, partitionIndexes } of marker.topics)
+      for (const partitionIndex of partitionIndexes)
+        results.push({ topic, partitionIndex, errorCode: await abort(marker, { topic, partitionIndex }) })
+    markers.push({ producerId: marker.producerId, topics: groupRowsByTopic(results) })
+  }
+  return { markers }
+}
+
+/** Ignores the request's coordinator epoch, where too high a value would fence the producer's real coordinator. */
+async function abortIfHanging(
+  broker: BrokerServices,
+  { producerId, producerEpoch, transactionResult: isCommit }: RequestedMarker,
+  target: NamedPartition,
+): Promise<void> {
+  if (isCommit) throw new VltavaError('INVALID_REQUEST', 'Only its coordinator can commit a transaction.')
+  const { topicId, partition } = requirePartition(broker.image, target)
+  const { log } = broker.registry.require(partitionKey(topicId, partition)).requireLeader()
+  const open = log.transactions.openTransactionOf(producerId)
+  // A retry finds nothing to abort, and succeeds.
+  if (open === undefined) return
+  if (open.producerEpoch !== producerEpoch) {
+    throw new VltavaError(
+      'INVALID_PRODUCER_EPOCH',
+      `The open transaction of producer ${producerId} has the epoch ${open.producerEpoch}, not ${producerEpoch}.`,
+    )
+  }
+  if (!(await abortHangingTransaction(broker, { topicId, partition, firstOffset: open.firstOffset })))
+    throw new VltavaError(
+      'INVALID_TXN_STATE',
+      `The transaction of producer ${producerId} has just ended by itself.`,
+    )
+}
