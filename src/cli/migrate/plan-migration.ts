@@ -66,7 +66,7 @@ export function planMigration(
   if (inventory.hasTransactions)
     warnings.add(
       'transactions',
-      'Transactions have been used on the source. Committed records are copied, but Vltava refuses producers with a transactional.id.',
+      'Transactions have been used on the source. Committed records are copied, but transactional ids are not. Let each producer finish its transaction before the switch, and do not resume one from a Flink checkpoint.',
     )
   warnOfEach(
     warnings,
