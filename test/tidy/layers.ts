@@ -210,7 +210,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
   ['prom-client', ['src/server/metrics/']],
   ['jose', ['src/server/security/jwt-check.ts', 'src/server/security/provider-keys.ts']],
   ['yaml', ['src/server/', 'src/cli/apply/']],
-  ['re2js', ['src/kafka/groups/topic-patterns.ts']],
+  ['re2js', ['src/kafka/serving/regex.ts']],
   ['commander', ['src/cli/']],
   ['fflate', ['src/platform/web/']],
   ['zstd-napi', ['src/platform/node/']],
