@@ -14,8 +14,6 @@ import {
   isTransactional,
   leaderEpochOf,
   nextOffsetOf,
-  producerEpochOf,
-  producerIdOf,
   updateCrc,
   writeLastOffsetDelta,
   writeProducerFields,
@@ -109,9 +107,12 @@ function rewriteHeader(
   cpu: ChecksumsAndCodecs,
 ): void {
   writeLastOffsetDelta(batch, 0, nextOffset - baseOffset - 1)
-  if (lacksSequence(batch)) {
-    const producer = { producerId: producerIdOf(batch, 0), producerEpoch: producerEpochOf(batch, 0) }
-    writeProducerFields(batch, 0, { ...producer, baseSequence: 0 })
-  }
+  if (lacksSequence(batch))
+    writeProducerFields(batch, 0, {
+      producerId: -1,
+      producerEpoch: -1,
+      baseSequence: -1,
+      isTransactional: false,
+    })
   updateCrc(batch, cpu)
 }
