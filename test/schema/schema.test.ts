@@ -8,6 +8,7 @@ import {
   list,
   nullable,
   oneOf,
+  optional,
   type Schema,
   SchemaError,
   struct,
@@ -184,5 +185,17 @@ describe('schema', () => {
       }),
       { seed: 3, numRuns: 500 },
     )
+  })
+})
+
+describe('optional fields', () => {
+  const schema = struct({ id: integer(0, 9), rack: optional(text(5)), size: optional(integer(0, 9)) })
+
+  it.each([
+    [{ id: 1 }, [1]],
+    [{ id: 1, rack: 'a' }, [1, 'a']],
+    [{ id: 1, size: 0 }, [1, null, 0]],
+  ])('%j -> is written as %j, and read back', (value, written) => {
+    expect([schema.encode(value), schema.decode(written, 'value')]).toEqual([written, value])
   })
 })
