@@ -1,9 +1,15 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
 import { type ClusterImage, topicNamed } from '../../src/metadata/cluster-image.ts'
-import { decideOffsetsTopic } from '../../src/metadata/decisions/decide-coordinator-topic.ts'
+import { decideAlterTopicConfigs } from '../../src/metadata/decisions/decide-alter-configs.ts'
+import {
+  decideOffsetsTopic,
+  decideTransactionsTopic,
+} from '../../src/metadata/decisions/decide-coordinator-topic.ts'
 import { checkMetadataVersion, downgradeRecords } from '../../src/metadata/readable-records.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
+import { TRANSACTIONS_METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
+import { TRANSACTIONS_TOPIC } from '../../src/model/topic-name.ts'
 import { clusterOf, contextOf, decided } from './cluster-fixture.ts'
 
 const decide = (image: ClusterImage) =>
@@ -31,4 +37,32 @@ it('the internal topic: a node of 0.1.0 -> holds it back, or is refused after it
   expect(() => checkMetadataVersion(withGroups(image), { nodeId: 4, metadataVersion: 0 })).toThrow(
     'Start node 4',
   )
+})
+
+const decideTransactions = (image: ClusterImage) =>
+  decideTransactionsTopic(
+    { ...contextOf(image), random: seededRandom(1) },
+    { partitions: 2, replicationFactor: null },
+  )
+
+it('the transactions topic: a node without transactions -> holds it back, or is refused after it', () => {
+  const image = clusterOf([1, 2, 3])
+  const decision = decideTransactions(image)
+  const metadataVersion = TRANSACTIONS_METADATA_VERSION - 1
+  expect(() =>
+    downgradeRecords(decision.records, (version) => (version > metadataVersion ? [3] : [])),
+  ).toThrow(/Node 3 .* upgrade/)
+  expect(() => checkMetadataVersion(decided(image, decision), { nodeId: 4, metadataVersion })).toThrow(
+    'Start node 4',
+  )
+})
+
+it.each([
+  ['cleanup.policy', 'delete'],
+  ['unclean.leader.election.enable', 'true'],
+])('the transactions topic: %s=%s -> refused', (name, value) => {
+  const before = clusterOf([1, 2, 3])
+  const image = decided(before, decideTransactions(before))
+  const request = { topic: TRANSACTIONS_TOPIC, changes: [{ name, value }], validateOnly: false }
+  expect(() => decideAlterTopicConfigs(contextOf(image), request)).toThrow('transactions depend on it')
 })

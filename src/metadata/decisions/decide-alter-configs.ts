@@ -69,7 +69,10 @@ export function decideAlterTopicConfigs(
  * it loads the partition.
  */
 function checkCoordinatorTopicConfigs(topic: string, before: ConfigMap, after: ConfigMap): void {
-  for (const name of ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms']) {
+  const fixed = ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms']
+  // A lost decision would leave a transaction committed in some partitions and aborted in others.
+  if (topic !== OFFSETS_TOPIC) fixed.push('unclean.leader.election.enable')
+  for (const name of fixed) {
     if (before.get(name) !== after.get(name))
       throw new VltavaError(
         'INVALID_CONFIG',
