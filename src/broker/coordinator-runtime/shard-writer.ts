@@ -117,6 +117,17 @@ export class ShardWriter<R> {
     write.appends.push(() => this.#options.role.appendMarker(marker, version))
   }
 
+  /**
+   * Resolves once an append that began after this call is committed, which proves that no other broker had taken over before.
+   * @param noOp a record without effect, written only if no other record is waiting
+   * @throws VltavaError as `whenStored`
+   */
+  confirmLeadership(noOp: R): Promise<void> {
+    this.requireWritable()
+    if (this.#pendingWrite === null) this.#newBufferedWrite().records.push(noOp)
+    return this.#pendingWrite!.stored.promise
+  }
+
   hasUncommitted(key: WriteKey): boolean {
     return this.#lastWriteByKey.has(key)
   }

@@ -20,6 +20,7 @@ import type { PartitionSet } from '../../groups/partition-sets.ts'
 import { withGroupConfigs } from '../../metadata/settings/group-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex, TopicName, TopicPartition } from '../../model/ids.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type {
   TransactionalProducerIdentity,
   TransactionMarker,
@@ -266,6 +267,9 @@ export class GroupCoordinator {
     read: (group: Group, catalog: TopicCatalog) => T,
   ): Promise<T> {
     const { clock } = this.#options.environment
+    // A deposed coordinator would return an offset that transactions have passed, and their input would be processed again.
+    if (partitions?.length !== 0 && this.#options.registry.appliedImage.topicIds.has(TRANSACTIONS_TOPIC))
+      await this.#shards.forKey(groupId).confirmLeadership()
     const deadlineMs = clock.monotonicMs() + STABLE_OFFSETS_WAIT_MS
     while (clock.monotonicMs() < deadlineMs) {
       const shard = this.#shards.forKey(groupId)

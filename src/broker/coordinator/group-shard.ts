@@ -40,6 +40,8 @@ import { WaitingRequests } from './waiting-requests.ts'
 
 /** Session deadlines are rounded up to a multiple of this, so that members that fail together cause one rebalance. */
 const SESSION_EXPIRY_GRANULARITY_MS = 25
+/** A tombstone for an id that no group can have. */
+const NO_OP_RECORD: GroupRecord = { type: 'epoch', groupId: '', value: null }
 
 export interface GroupCounts {
   /** The number of committed offsets, not of commit requests. */
@@ -206,6 +208,10 @@ export class GroupShard {
     } finally {
       await this.#writer.whenStored(groupId)
     }
+  }
+
+  confirmLeadership(): Promise<void> {
+    return this.#writer.confirmLeadership(NO_OP_RECORD)
   }
 
   /** Resolves when a partition of some group has become stable, when the shard stops, or after the timeout. */
