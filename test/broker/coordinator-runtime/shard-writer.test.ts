@@ -1,0 +1,62 @@
+import { describe, expect, it } from 'vitest'
+import { GROUP_COORDINATOR_TOPIC } from '../../../src/broker/coordinator-runtime/coordinator-topic.ts'
+import { ShardWriter } from '../../../src/broker/coordinator-runtime/shard-writer.ts'
+import { forEachBatch, visitRecords } from '../../../src/record/batch-reader.ts'
+import { expectRefusal, WiredGroup } from '../coordinator/wired-group.ts'
+
+/** A writer of one-byte keys, on a partition to which no group writes. */
+async function start(): Promise<readonly [WiredGroup, ShardWriter<number>]> {
+  const group = await new WiredGroup().start()
+  const writer = new ShardWriter<number>({
+    environment: group.coordinator.server!.broker!.services.environment,
+    topic: GROUP_COORDINATOR_TOPIC,
+    role: group.store.replicaOn(group.coordinator)!.leader!,
+    commitTimeoutMs: 100,
+    encode: (byte) => ({ key: Uint8Array.of(byte), value: null }),
+  })
+  return [group, writer]
+}
+
+async function storedBatches({ virtual, store, coordinator }: WiredGroup): Promise<number[][]> {
+  const { log } = store.replicaOn(coordinator)!
+  const range = { offset: 0, endOffset: log.logEndOffset, maxBytes: 1e6, atLeastOneBatch: true }
+  const batches: number[][] = []
+  for (const bytes of await virtual.done(Promise.resolve(log.read(range))))
+    forEachBatch(bytes, (position, sizeBytes) => {
+      const keys: number[] = []
+      visitRecords(
+        bytes.subarray(position, position + sizeBytes),
+        (cursor) => void keys.push(cursor.key()![0]!),
+      )
+      batches.push(keys)
+    })
+  return batches
+}
+
+describe('ShardWriter', () => {
+  it('lazy writes and leadership checks -> share the next append in order, or get their own', async () => {
+    const [group, writer] = await start()
+    writer.writeLazily([1])
+    await group.virtual.pass(10)
+    writer.write('a', [2])
+    writer.writeLazily([3])
+    await group.virtual.done(writer.confirmLeadership(0))
+    writer.writeLazily([4])
+    await group.virtual.pass(100)
+    await group.virtual.done(Promise.all([writer.confirmLeadership(0), writer.confirmLeadership(0)]))
+    expect(await storedBatches(group)).toEqual([[1, 2, 3], [4], [0]])
+  })
+
+  it('a write times out -> whenCommitted still reports its commit, or the end of the leadership', async () => {
+    const [{ virtual, others }, writer] = await start()
+    for (const isCommitted of [true, false]) {
+      others[0]!.pause()
+      writer.write('a', [1])
+      const committed = writer.whenCommitted('a')
+      await expectRefusal(virtual.done(writer.whenStored('a')), 'COORDINATOR_NOT_AVAILABLE')
+      if (isCommitted) others[0]!.resume()
+      else writer.stop()
+      expect(await virtual.done(committed)).toBe(isCommitted)
+    }
+  })
+})
