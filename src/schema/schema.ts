@@ -171,7 +171,7 @@ export function withOmittedFallback<T>(
   return { ...inner, fallback: { value, isOmitted: true } }
 }
 
-interface OptionalSchema<T> extends Schema<T | undefined> {
+export interface OptionalSchema<T> extends Schema<T | undefined> {
   readonly isOptional: true
 }
 
