@@ -11,8 +11,10 @@ import {
   PARTITIONS_PER_REQUEST_MAX,
   READ_RECORDS_MAX,
 } from '../model/limits.ts'
+import { ISOLATION_LEVELS } from '../model/transactions/transaction.ts'
 import {
   boolean,
+  type Infer,
   integer,
   list,
   nullable,
@@ -26,7 +28,21 @@ import {
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 import { sessionRequestFields, sessionResponseFields } from './fetch-session.ts'
-import { isolationSchema, openTransactionSchema } from './transactions/isolation.ts'
+
+/** Absent means read_committed, so that clients from before transactions never see an aborted record. */
+export const isolationSchema = optional(oneOf(ISOLATION_LEVELS))
+
+/** It has no transactional id: partitions do not know it, and permission on a topic must not reveal it. */
+export const openTransactionSchema = struct({
+  /** The producer of the transaction. */
+  producerId: integer(0, Number.MAX_SAFE_INTEGER),
+  /** The offset of the transaction's first record in this partition. */
+  firstOffset: offsetSchema,
+  /** Milliseconds since that record was written. */
+  ageMs: integer(0, Number.MAX_SAFE_INTEGER),
+})
+
+export type OpenTransactionReport = Infer<typeof openTransactionSchema>
 
 export const fetch = defineApi({
   key: 1,

@@ -9,7 +9,7 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
 import { integer, list, nullable, optional, struct, union } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
-import { isolationSchema } from './transactions/isolation.ts'
+import { isolationSchema } from './fetch.ts'
 
 /** The log start offset, the high watermark, or the first record at or after a time. */
 export const offsetSpecSchema = union({

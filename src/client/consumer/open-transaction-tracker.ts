@@ -2,7 +2,7 @@
 // Most transactions end within milliseconds, so only those that last are looked up by name.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { TopicId } from '../../model/ids.ts'
-import type { OpenTransactionReport } from '../../protocol/transactions/isolation.ts'
+import type { OpenTransactionReport } from '../../protocol/fetch.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { findTransactionalIds } from '../reads/transactional-ids.ts'
 import type { PartitionState } from './partition-state.ts'

@@ -10,7 +10,7 @@ import {
   withOmittedFallback,
 } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
-import { openTransactionSchema } from '../transactions/isolation.ts'
+import { openTransactionSchema } from '../fetch.ts'
 
 export const measureLag = defineApi({
   key: 91,

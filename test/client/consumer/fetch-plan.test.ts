@@ -172,13 +172,19 @@ describe('start positions', () => {
     [{ offset: 7, leaderEpoch: 2 }, null, 7],
     ['beginning', 'earliest', 15],
     ['end', 'latest', 15],
-    [{ last: 3 }, 'latest', 17],
-    [{ last: 0 }, 'latest', 20],
+    [{ last: 3 }, 'latest', 15],
     [{ last: 50 }, 'latest', 10],
     [{ timestampMs: 5 }, 'timestamp', 15],
   ])('%j: asks for %s, starts at %d', (position, spec, offset) => {
     expect(toOffsetSpec(position)?.type ?? null).toBe(spec)
     expect(resolveStartOffset(position, bounds)).toBe(offset)
+  })
+
+  it.each([
+    [3, 17],
+    [0, 20],
+  ])('the last %i records, from a broker that ignores the count: starts at %i', (last, offset) => {
+    expect(resolveStartOffset({ last }, { ...bounds, offset: 20 })).toBe(offset)
   })
 
   it('a time after the last record: the end', () => {
