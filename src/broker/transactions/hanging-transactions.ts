@@ -2,15 +2,12 @@
 // A coordinator has a partition from before the first batch until the marker is committed. So a transaction hangs if it is open
 // both before and after every coordinator has denied having it.
 
-import type { ProducerEntry } from '../../log/producer-table.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/transactions/transaction.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
-import {
-  type listHangingTransactions,
-  TRANSACTIONS_PER_RESPONSE_MAX,
-} from '../../protocol/transactions/transaction-admin.ts'
+import type { listHangingTransactions } from '../../protocol/transactions/transaction-admin.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { MarkerWriter } from './marker-writer.ts'
@@ -29,8 +26,8 @@ interface Suspect extends TopicPartition {
   readonly producerEpoch: number
   readonly firstOffset: Offset
   readonly startedAtMs: number
-  /** Replaced by every batch of the producer. */
-  readonly entry: ProducerEntry | undefined
+  /** Compared by identity: the log replaces it at every batch of the producer. */
+  readonly entry: object | undefined
 }
 
 export async function findHangingTransactions(
@@ -50,7 +47,7 @@ export async function findHangingTransactions(
         topicId,
         partition,
         role,
-        entry: role.log.producers.state.entries.get(one.producerId),
+        entry: role.log.transactions.openTransactionOf(one.producerId),
       })
   }
   suspects.sort((a, b) => a.startedAtMs - b.startedAtMs)
@@ -84,7 +81,7 @@ export async function abortHangingTransaction(
     topicId,
     partition,
     role,
-    entry: role.log.producers.state.entries.get(open.producerId),
+    entry: role.log.transactions.openTransactionOf(open.producerId),
   }
   const [transactionalId] = await askCoordinators(options, [suspect])
   if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
@@ -112,7 +109,7 @@ async function askCoordinators(
 
 /** A new batch may belong to a transaction that began after the coordinators responded, and a marker would abort it too. */
 function hasGrown(suspect: Suspect): boolean {
-  return suspect.role.log.producers.state.entries.get(suspect.producerId) !== suspect.entry
+  return suspect.role.log.transactions.openTransactionOf(suspect.producerId) !== suspect.entry
 }
 
 function isStillOpen({ role, producerId, firstOffset }: Suspect): boolean {

@@ -18,6 +18,7 @@ import {
   showValue,
 } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
+import { ISOLATION_OPTION } from '../reads/isolation-option.ts'
 
 const INT32_MIN = -(2 ** 31)
 const INT32_MAX = 2 ** 31 - 1
@@ -90,7 +91,7 @@ export function resolveCreateTopic(input: CreateTopicOptions) {
 }
 
 const LIST_TOPICS_OPTIONS = {
-  /** Whether to list the internal topic `__consumer_offsets` too. Default false. */
+  /** Whether to list the internal topics `__consumer_offsets` and `__transaction_state` too. Default false. */
   internal: booleanOption(false),
   ...TIMEOUT_OPTIONS,
 } as const
@@ -153,7 +154,7 @@ export function resolveElectLeaders(input: ElectLeadersOptions) {
   return { topic, ...resolveOptions(ELECT_LEADERS_OPTIONS, rest, ELECT_LEADERS_SIGNATURE) }
 }
 
-/** `'beginning'`: the log start offset. `'end'`: the high watermark. `{ timestampMs }`: the first record at or after it. */
+/** `'beginning'`: the log start offset. `'end'`: where consumers stop. `{ timestampMs }`: the first record at or after it. */
 export type OffsetAt = 'beginning' | 'end' | { readonly timestampMs: number }
 
 const isOffsetAt = (value: unknown): boolean => {
@@ -169,6 +170,8 @@ const LIST_OFFSETS_OPTIONS = {
     allowed: '"beginning", "end" or { timestampMs: t }',
     check: isOffsetAt,
   }),
+  /** With the default `'read_committed'`, the end and `highWatermark` stop before the oldest open transaction. */
+  isolation: ISOLATION_OPTION,
   /** The partitions to query. Default (null): all. */
   partitions: partitionsOption,
   ...TIMEOUT_OPTIONS,

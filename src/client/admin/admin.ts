@@ -1,5 +1,4 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type {
   ClusterId,
   LeaderEpoch,
@@ -9,6 +8,7 @@ import type {
   PartitionIndex,
   TopicId,
 } from '../../model/ids.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
@@ -74,6 +74,7 @@ import {
 } from './reassign-calls.ts'
 import { fetchReplicaStates, type ReplicaState } from './replica-calls.ts'
 import { TokenAdmin } from './token-admin.ts'
+import { TransactionAdmin } from './transaction-admin.ts'
 import { UserAdmin } from './user-admin.ts'
 
 const METADATA_LOG_PAGE_BYTES = 1024 * 1024
@@ -107,7 +108,9 @@ export interface TopicListing extends MaybeStale {
 export interface PartitionDescription extends PartitionView {
   /** The first offset in the log. All offsets are null if the partition has no leader, or its leader did not respond. */
   readonly logStartOffset: Offset | null
-  /** The offset after the last committed record. Consumers read up to here. */
+  /** Where `read_committed` consumers stop: the start of the oldest open transaction, or else the high watermark. */
+  readonly lastStableOffset: Offset | null
+  /** The offset after the last record that all in-sync replicas have. */
   readonly highWatermark: Offset | null
   /** The log end offset of the leader. */
   readonly logEndOffset: Offset | null
@@ -201,6 +204,8 @@ export class Admin {
   readonly quotas: QuotaAdmin
   /** Manages consumer groups and their committed offsets. */
   readonly groups: GroupAdmin
+  /** Inspects and aborts transactions. */
+  readonly transactions: TransactionAdmin
 
   constructor(context: ClientContext) {
     this.#context = context
@@ -213,6 +218,7 @@ export class Admin {
     this.acls = new AclAdmin(context)
     this.quotas = new QuotaAdmin(context)
     this.groups = new GroupAdmin(context)
+    this.transactions = new TransactionAdmin(context)
   }
 
   /**
@@ -378,13 +384,13 @@ export class Admin {
     return await listMoves(calls, deadlineMs)
   }
 
-  /** Lists the topics, sorted by name. `__consumer_offsets` is included only with `internal: true`. */
+  /** Lists the topics, sorted by name. Internal topics such as `__consumer_offsets` are included only with `internal: true`. */
   async listTopics(options: ListTopicsOptions = {}): Promise<readonly TopicListing[]> {
     const { internal, ...rest } = resolveListTopics(options)
     const { context, deadlineMs } = startCall(this.#context, rest, 'listTopics')
     const metadata = await freshestMetadata(context, null, deadlineMs)
     const listings = metadata.topics.flatMap(({ error, name, topicId, partitions }) =>
-      error === null && topicId !== null && (internal || name !== OFFSETS_TOPIC)
+      error === null && topicId !== null && (internal || !isInternalTopicName(name))
         ? [{ ...staleFlag(metadata), name, id: topicId, partitions }]
         : [],
     )
@@ -419,6 +425,7 @@ export class Admin {
         ...view,
         replicaStates: states.get(view.partition) ?? [],
         logStartOffset: response?.logStartOffset ?? null,
+        lastStableOffset: response?.lastStableOffset ?? null,
         highWatermark: response?.highWatermark ?? null,
         logEndOffset: response?.logEndOffset ?? null,
       }
@@ -474,10 +481,11 @@ export class Admin {
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; LEADER_NOT_AVAILABLE and other retriable errors after `timeoutMs`
    */
   async listOffsets(options: ListOffsetsOptions): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
-    const { topic: name, at, partitions, ...rest } = resolveListOffsets(options)
+    const { topic: name, at, partitions, isolation, ...rest } = resolveListOffsets(options)
     const { calls, deadlineMs } = startCall(this.#context, rest, 'listOffsets')
     return calls.allOffsets(name, {
       deadlineMs,
+      isolation,
       queriesFor: (topic) => {
         const wanted = partitions ?? topic.partitions.map(({ partition }) => partition)
         for (const partition of wanted) requirePartitionExists(name, partition, topic.partitions.length)
@@ -509,7 +517,7 @@ export class Admin {
 
 async function endOffsets(calls: ClusterRequests, snapshot: TopicSnapshot): Promise<OffsetResults> {
   const queries = snapshot.topic.partitions.map(({ partition }) => [partition, offsetSpecAt('end')] as const)
-  return calls.offsets(snapshot, new Map(queries))
+  return calls.offsets(snapshot, new Map(queries), 'read_uncommitted')
 }
 
 /** Whether an immediate metadata refresh may help, as when the broker is no longer the leader. */

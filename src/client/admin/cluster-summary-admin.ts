@@ -32,7 +32,7 @@ export interface BrokerTraffic extends ResponseOf<typeof surveyTraffic> {
 export interface TopicHealthSnapshot {
   /** The metadata offset that the summary reflects. */
   readonly metadataOffset: MetadataOffset
-  /** Sorted by name, including the internal topic. */
+  /** Sorted by name, including the internal topics. */
   readonly topics: readonly TopicHealth[]
 }
 

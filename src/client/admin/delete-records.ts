@@ -19,7 +19,7 @@ export async function deletePartitionRecords(
 ): Promise<Offset> {
   // Resolve "end" only once: a retry must not delete records that arrived in the meantime.
   const beforeOffset =
-    before === 'end' ? await fetchHighWatermark(calls, { topic, partition, deadlineMs }) : before
+    before === 'end' ? await fetchLastStableOffset(calls, { topic, partition, deadlineMs }) : before
   return calls.sendToLeader({
     topic,
     partition,
@@ -39,12 +39,13 @@ export async function deletePartitionRecords(
   })
 }
 
-async function fetchHighWatermark(
+async function fetchLastStableOffset(
   calls: ClusterRequests,
   { topic, partition, deadlineMs }: Omit<RecordsDeletion, 'before'>,
 ): Promise<Offset> {
   const offsets = await calls.allOffsets(topic, {
     deadlineMs,
+    isolation: 'read_committed',
     queriesFor: ({ partitions }) => {
       requirePartitionExists(topic, partition, partitions.length)
       return new Map([[partition, { type: 'latest' as const }]])

@@ -12,6 +12,7 @@ import type { BrokerRequest } from '../cluster/any-broker.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
 import { retryTopicName } from '../group/dead-letter-format.ts'
+import { findTransactionalIds } from '../reads/transactional-ids.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import {
@@ -115,7 +116,12 @@ export class GroupAdmin {
       lags.push((await coordinator.send(request, deadlineMs)).lags)
     }
     const input = { group, coordinator: coordinator.brokerId!, response, groupOffsets, lags: lags.flat() }
-    return { ...staleness, ...buildGroupDescription(input) }
+    const blocked = input.lags.flatMap((lag, index) =>
+      lag?.openTransaction ? [{ ...groupOffsets[index]!, ...lag.openTransaction, index }] : [],
+    )
+    const ids = await findTransactionalIds(context, blocked, deadlineMs)
+    const transactionalIds = new Map(blocked.map(({ index }, i) => [index, ids[i] ?? null]))
+    return { ...staleness, ...buildGroupDescription({ ...input, transactionalIds }) }
   }
 
   /**

@@ -11,6 +11,7 @@ import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeGroup } from '../../protocol/groups/group-admin.ts'
 import type { measureLag } from '../../protocol/groups/measure-lag.ts'
+import { type BlockingTransaction, describeBlockingTransaction } from '../common/blocking-transaction.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import type { MaybeStale } from './metadata-freshness.ts'
 
@@ -23,7 +24,7 @@ const COMMITS_STALLED_AFTER_MS = 30_000
  * - `ok`: no record has waited for 10 s.
  * - `catching up`: a record has waited for 10 s, but the lag is not known to grow.
  * - `falling behind`: a record has waited for 10 s, and the lag grows.
- * - `stalled`: a record has waited for 30 s without a commit, or the partition cannot be read.
+ * - `stalled`: a record has waited for 30 s without a commit, a transaction has blocked it that long, or it cannot be read.
  * - `stopped`: no connected member consumes it.
  */
 export type GroupVerdict = (typeof GROUP_HEALTH_STATUSES)[number]
@@ -80,6 +81,8 @@ export interface GroupPartition extends TopicPartition {
   readonly verdict: GroupVerdict
   /** An explanation for `stalled` or `stopped`; otherwise null. */
   readonly reason: string | null
+  /** The open transaction that the group has reached, and waits for; otherwise null. */
+  readonly blockedBy: BlockingTransaction | null
 }
 
 /** The result of `groups.describe`. */
@@ -123,6 +126,8 @@ interface GroupDescriptionInput {
   readonly response: DescribeGroupResponse
   readonly groupOffsets: readonly GroupOffset[]
   readonly lags: PartitionLags
+  /** The ids of the open transactions in `lags`, by index, as far as they were looked up. */
+  readonly transactionalIds?: ReadonlyMap<number, string | null>
 }
 
 export function buildGroupDescription(input: GroupDescriptionInput): GroupDescription {
@@ -174,6 +179,7 @@ function describePartitions({
   response,
   groupOffsets,
   lags,
+  transactionalIds,
 }: GroupDescriptionInput): readonly GroupPartition[] {
   const { kind, members, nowMs, lagTrends } = response
   const owners = new Map(
@@ -197,7 +203,8 @@ function describePartitions({
     const measured = lags[i] ?? null
     const countsTowardLag = isIncludedInLag(kind, { committedAtMs })
     const { logStartOffset = null, highWatermark = null } = measured ?? {}
-    const { lag = null, lagMs = null } = (countsTowardLag ? measured : null) ?? {}
+    const { lag = null, lagMs = null, openTransaction: open } = (countsTowardLag ? measured : null) ?? {}
+    const blockedBy = open ? { transactionalId: transactionalIds?.get(i) ?? null, ...open } : null
     const position = committedAtMs === null ? null : offset
     // A partition has no owner for a moment while it moves to another member.
     const isConsumed = owner?.isConnected ?? (hasConnectedMember && subscribed.has(topic))
@@ -217,7 +224,9 @@ function describePartitions({
       lagSeconds: lagMs === null ? null : lagMs / 1_000,
       lagGrowthPerSecond,
       isFormerTopic,
+      blockedBy,
       ...partitionHealthStatus({
+        blockedBy,
         isConsumed,
         isFormerTopic,
         countsTowardLag,
@@ -240,6 +249,7 @@ function describeMember({ assignedAtMs: _assignedAtMs, assignment, ...member }: 
 }
 
 function partitionHealthStatus(partition: {
+  readonly blockedBy: BlockingTransaction | null
   readonly isConsumed: boolean
   readonly isFormerTopic: boolean
   readonly lagGrowthPerSecond: number | null
@@ -248,13 +258,18 @@ function partitionHealthStatus(partition: {
   readonly sinceCommitMs: number
   readonly measured: PartitionLags[number]
 }): Pick<GroupPartition, 'verdict' | 'reason'> {
-  const { isConsumed, countsTowardLag, position, sinceCommitMs, measured } = partition
+  const { isConsumed, countsTowardLag, position, sinceCommitMs, measured, blockedBy } = partition
   if (partition.isFormerTopic) return { verdict: 'stopped', reason: 'no member subscribes to the topic' }
   if (!isConsumed) return { verdict: 'stopped', reason: 'no connected member reads it' }
   if (measured === null) return { verdict: 'stalled', reason: 'no leader answers' }
   if (!countsTowardLag) return { verdict: 'ok', reason: null }
   if (position !== null && (position < measured.logStartOffset || position > measured.highWatermark))
     return { verdict: 'stalled', reason: 'the position is outside the log' }
+  // The members have processed all that they can get, so the age of the next record says nothing about them.
+  if (blockedBy !== null)
+    return blockedBy.ageMs < COMMITS_STALLED_AFTER_MS
+      ? { verdict: 'ok', reason: null }
+      : { verdict: 'stalled', reason: `waiting for ${describeBlockingTransaction(blockedBy)}` }
   // An old commit alone is not a stall: an idle partition needs no commits.
   const waitedMs = measured.lagMs ?? Number.POSITIVE_INFINITY
   if (Math.min(waitedMs, sinceCommitMs) >= COMMITS_STALLED_AFTER_MS)

@@ -128,8 +128,13 @@ async function planTopicOffsetResets(
     ? [...partitions.keys()]
     : [...new Set(namedPartitions)].toSorted((a, b) => a - b)
   const spec = (isShiftByTarget(to) ? null : toOffsetSpec(to)) ?? ({ type: 'latest' } as const)
+  // The end is before the oldest open transaction, whose records would otherwise be skipped. But a group that reads uncommitted
+  // records has valid offsets after that.
+  const namesOffset =
+    typeof to === 'number' || isShiftByTarget(to) || (typeof to === 'object' && 'offset' in to)
   const logBounds = await calls.allOffsets(topic, {
     deadlineMs,
+    isolation: namesOffset ? 'read_uncommitted' : 'read_committed',
     queriesFor: () => new Map(wanted.map((partition) => [partition, spec])),
   })
   const offsets = new Map(

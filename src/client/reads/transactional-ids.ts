@@ -1,8 +1,6 @@
+import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
 import type { RequestOf } from '../../protocol/api.ts'
-import {
-  identifyTransactions,
-  TRANSACTIONS_PER_RESPONSE_MAX,
-} from '../../protocol/transactions/transaction-admin.ts'
+import { identifyTransactions } from '../../protocol/transactions/transaction-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 
 const LOOKUP_TIMEOUT_MS = 3_000

@@ -190,6 +190,22 @@ export const surveyLags = defineApi({
             lag: nullable(nonNegativeInteger),
             /** The age of the oldest unprocessed record; null if unknown. */
             lagMs: nullable(nonNegativeInteger),
+            /** The oldest open transaction that stalls the group in this topic; null if none does. */
+            stalledBy: withOmittedFallback(
+              nullable(
+                struct({
+                  topicId: topicIdSchema,
+                  partition: partitionIndexSchema,
+                  /** The producer id in its batches. */
+                  producerId: nonNegativeInteger,
+                  /** The offset of its first record. */
+                  firstOffset: nonNegativeInteger,
+                  /** How long it has been open. */
+                  ageMs: nonNegativeInteger,
+                }),
+              ),
+              null,
+            ),
           }),
           LAG_METRIC_PARTITIONS_MAX,
         ),

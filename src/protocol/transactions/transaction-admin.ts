@@ -10,6 +10,7 @@ import {
   PARTITIONS_PER_TOPIC_MAX,
   PARTITIONS_PER_TRANSACTION_MAX,
   TOPIC_NAME_MAX_CHARACTERS,
+  TRANSACTIONS_PER_RESPONSE_MAX,
 } from '../../model/limits.ts'
 import { TRANSACTION_STATES } from '../../model/transactions/transaction.ts'
 import { boolean, integer, list, nullable, oneOf, struct, text, union } from '../../schema/schema.ts'
@@ -20,8 +21,6 @@ import {
   TRANSACTION_COORDINATOR_ERRORS,
   transactionalIdSchema,
 } from './transaction-schemas.ts'
-
-export const TRANSACTIONS_PER_RESPONSE_MAX = 1_000
 
 const millisecondsSchema = integer(0, Number.MAX_SAFE_INTEGER)
 

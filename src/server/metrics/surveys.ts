@@ -174,7 +174,7 @@ async function groupLags(broker: BrokerNode, views: Iterable<GroupView>): Promis
       state,
       members: members.length,
       verdict: verdict === 'falling behind' ? 'catching up' : verdict,
-      topics: lagsByTopic(description),
+      topics: lagsByTopic(broker, description),
       isFallingBehind: verdict === 'falling behind',
     }
   })
@@ -182,7 +182,10 @@ async function groupLags(broker: BrokerNode, views: Iterable<GroupView>): Promis
   return { groups, positions, isTruncated: report.isTruncated }
 }
 
-function lagsByTopic({ kind, partitions }: GroupDescription): GroupLagsResponse['groups'][number]['topics'] {
+function lagsByTopic(
+  { image }: BrokerNode,
+  { kind, partitions }: GroupDescription,
+): GroupLagsResponse['groups'][number]['topics'] {
   const byTopic = new Map<string, GroupPartition[]>()
   for (const partition of partitions) {
     if (partition.isFormerTopic || !isIncludedInLag(kind, partition)) continue
@@ -191,10 +194,19 @@ function lagsByTopic({ kind, partitions }: GroupDescription): GroupLagsResponse[
   }
   return [...byTopic].map(([topic, counted]) => {
     const seconds = largestLag(counted.map(({ lagSeconds }) => lagSeconds))
+    const topicId = image.topicIds.get(topic)
+    const [stalledBy = null] = counted
+      .flatMap(({ verdict, blockedBy, partition }) =>
+        verdict === 'stalled' && blockedBy !== null && topicId !== undefined
+          ? [{ ...blockedBy, topicId, partition }]
+          : [],
+      )
+      .sort((a, b) => b.ageMs - a.ageMs)
     return {
       topic,
       lag: sumOfLags(counted.map(({ lag }) => lag)),
       lagMs: seconds === null ? null : Math.round(seconds * 1_000),
+      stalledBy,
     }
   })
 }

@@ -52,7 +52,7 @@ describe('lists without a response of every broker', () => {
       ...listing,
       groupId,
       verdict: 'ok',
-      topics: lags.map((lag) => ({ topic: 't', lag, lagMs: null })),
+      topics: lags.map((lag) => ({ topic: 't', lag, lagMs: null, stalledBy: null })),
     })
     const response = { groups: [group('a', 1, 2), group('b', 1, null)], positions: 4, isTruncated: true }
     const lags = await surveyWithGaps(survey(response, new VltavaError('REQUEST_TIMED_OUT')), terminal)

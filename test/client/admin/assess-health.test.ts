@@ -14,7 +14,7 @@ const STATS = {
 } as BrokerStats
 const UP = { kind: 'serving', hasController: true, stats: STATS } as const
 const QUORUM = { leaderId: 1, voters: [1, 2, 9], silentVoters: [], olderNodes: [] }
-const GROUPS = { total: 1, stalled: [], fallingBehind: [], gap: null }
+const GROUPS = { total: 1, stalled: [], blocked: [], fallingBehind: [], gap: null }
 const TOPIC: TopicCounts = {
   ...{ name: 't', partitions: 3, condition: 'healthy', worstPartition: 0 },
   ...{ offline: 0, belowMinimum: 0, underReplicated: 0, atMinimum: 0 },

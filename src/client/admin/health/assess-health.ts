@@ -1,5 +1,6 @@
 // Turns what a health check saw into problems and a verdict. No I/O.
 import type { VltavaError } from '../../../model/errors.ts'
+import { describeBlockingTransaction } from '../../common/blocking-transaction.ts'
 import { plural } from '../../common/plural.ts'
 import type { BrokerStats } from '../cluster-summary-admin.ts'
 import {
@@ -10,6 +11,7 @@ import {
   partitionFindings,
   SILENT_VOTER_ADVICE,
   sumField,
+  transactionRemedy,
 } from './conditions.ts'
 import type {
   BrokerHealth,
@@ -18,12 +20,14 @@ import type {
   ClusterProblem,
   ClusterProblemCode,
 } from './health-report.ts'
-import type { Observation, ObservedBroker, ObservedCluster } from './observation.ts'
+import type { BlockedGroup, Observation, ObservedBroker, ObservedCluster } from './observation.ts'
 
 type Severity = ClusterProblem['severity']
 
 /** Worst first. A fault that was seen outranks what could not be seen. */
 const SEVERITIES: readonly Severity[] = ['unavailable', 'degraded', 'unknown', 'warning']
+
+const TRANSACTIONS_NAMED_MAX = 10
 
 const PARTITION_PROBLEMS = {
   offline: ['partitions-offline', 'unavailable'],
@@ -215,7 +219,7 @@ function* partitionProblems({ topics, quorum }: ObservedCluster): Iterable<Clust
   if (topics.hidesTopics) {
     yield problem('not-authorized', 'unknown', {
       message: 'ACLs hide some topics, so their partitions were not checked',
-      advice: 'Allow this user to describe all topics, including __consumer_offsets.',
+      advice: 'Allow this user to describe all topics, including __consumer_offsets and __transaction_state.',
     })
   }
   for (const { field, words, count, ...remedy } of partitionFindings(topics.topics)) {
@@ -243,11 +247,26 @@ function* versionProblems({ brokers, quorum }: ObservedCluster): Iterable<Cluste
   })
 }
 
+function transactionProblems(blocked: readonly BlockedGroup[]): readonly ClusterProblem[] {
+  const producerIds = [...new Set(blocked.map(({ producerId }) => producerId))]
+  return producerIds.slice(0, TRANSACTIONS_NAMED_MAX).map((producerId) => {
+    const entries = blocked.filter((one) => one.producerId === producerId)
+    const first = entries[0]!
+    const { size } = new Set(entries.map(({ group }) => group))
+    const subject =
+      size === 1 ? `Group ${JSON.stringify(first.group)} waits` : `${plural(size, 'group')} wait`
+    const message = `${subject} for ${describeBlockingTransaction(first)} of ${first.topic}/${first.partition}`
+    return problem('groups-blocked', 'warning', { message, ...transactionRemedy(first.transactionalId) })
+  })
+}
+
 /** Groups give warnings only: an application's fault is no reason to hold up a restart of the brokers. */
 function* groupProblems({ groups }: ObservedCluster): Iterable<ClusterProblem> {
   if (groups === null) return
+  yield* transactionProblems(groups.blocked)
+  const blocked = new Set(groups.blocked.map(({ group }) => group))
   const kinds = [
-    ['groups-stalled', 'stalled', groups.stalled],
+    ['groups-stalled', 'stalled', groups.stalled.filter((group) => !blocked.has(group))],
     ['groups-falling-behind', 'falling behind', groups.fallingBehind],
   ] as const
   for (const [code, verdict, names] of kinds) {

@@ -58,15 +58,29 @@ export function partitionFindings(topics: readonly TopicCounts[]): readonly Part
   })
 }
 
+/** A leading dash would read as an option, and quoting replaces control characters. */
+function isTypable(name: string): boolean {
+  return printableLine(name) === name && !name.startsWith('-')
+}
+
+export function transactionRemedy(transactionalId: string | null): Remedy {
+  return {
+    advice:
+      'Consumers cannot read past an open transaction. Check its producer; if that is gone for good, abort the transaction.',
+    command:
+      transactionalId !== null && isTypable(transactionalId)
+        ? `transaction describe ${shellQuote(transactionalId)}`
+        : 'transaction list',
+  }
+}
+
 export function groupRemedy(verdict: 'stalled' | 'falling behind', group: string): Remedy {
   const name = printableLine(group)
-  // A leading dash would read as an option, and quoting replaces control characters, so neither names the group.
-  const isTypable = name === group && !group.startsWith('-')
   return {
     advice:
       verdict === 'stalled'
         ? `Records wait for ${name}, but its members do not move on. Check their logs.`
         : `Records arrive faster than ${name} processes them. Add members, or make its handler faster.`,
-    command: isTypable ? `group describe ${shellQuote(group)}` : 'group list',
+    command: isTypable(group) ? `group describe ${shellQuote(group)}` : 'group list',
   }
 }

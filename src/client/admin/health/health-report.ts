@@ -30,6 +30,7 @@ export type ClusterProblemCode =
   | 'logs-offline'
   | 'mixed-versions'
   | 'groups-stalled'
+  | 'groups-blocked'
   | 'groups-falling-behind'
   | 'groups-unchecked'
 
@@ -78,7 +79,7 @@ export interface QuorumHealth {
 
 /** The numbers of partitions in the result of `cluster.health`. They exclude topics that ACLs hide. */
 export interface PartitionCounts {
-  /** All partitions, including those of `__consumer_offsets`. */
+  /** All partitions, including those of internal topics. */
   readonly total: number
   /** Partitions without a leader. */
   readonly offline: number

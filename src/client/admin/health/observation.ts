@@ -2,6 +2,8 @@
 import type { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../../model/ids.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
+import type { BlockingTransaction } from '../../common/blocking-transaction.ts'
+import type { TopicPartition } from '../../common/topic-partition.ts'
 import type { BrokerStats } from '../cluster-summary-admin.ts'
 import type { TopicCounts } from './conditions.ts'
 import type { GroupCounts, QuorumHealth } from './health-report.ts'
@@ -31,7 +33,13 @@ export interface ObservedTopics {
   readonly hidesTopics: boolean
 }
 
+export interface BlockedGroup extends BlockingTransaction, TopicPartition {
+  readonly group: string
+}
+
 export interface ObservedGroups extends GroupCounts {
+  /** The open transactions that stall groups, oldest first, with one entry for each group and topic. */
+  readonly blocked: readonly BlockedGroup[]
   /** Why groups may be missing; null if all were checked. */
   readonly gap: 'hidden' | 'truncated' | 'no response' | null
 }

@@ -5,6 +5,7 @@ import { PERMISSION_QUERY_RESOURCES_MAX } from '../../../model/limits.ts'
 import { surveyLags } from '../../../protocol/surveys/surveys.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
+import { findTransactionalIds } from '../../reads/transactional-ids.ts'
 import { TIMEOUT_MIN_MS } from '../admin-options.ts'
 import { queryBroker, remainingMs, unlessCallEnded } from '../broker-queries.ts'
 import { GroupAdmin } from '../group-admin.ts'
@@ -43,7 +44,14 @@ export async function observeGroups(
   if (!isComplete || surveys.length < supported.length) gap = 'no response'
   else if (surveys.some(({ isTruncated }) => isTruncated)) gap = 'truncated'
   else if (isRestricted) gap = await findHiddenGroups(context, new Set(byName.keys()), deadlineMs)
+  const blocked = groups
+    .flatMap(({ groupId: group, topics }) =>
+      topics.flatMap(({ topic, stalledBy }) => (stalledBy === null ? [] : [{ ...stalledBy, group, topic }])),
+    )
+    .sort((a, b) => b.ageMs - a.ageMs)
+  const ids = await findTransactionalIds(context, blocked, deadlineMs)
   return {
+    blocked: blocked.map((one, i) => ({ ...one, transactionalId: ids[i] ?? null })),
     total: groups.length,
     stalled: names(groups.filter(({ verdict }) => verdict === 'stalled')),
     fallingBehind: names(groups.filter(({ isFallingBehind }) => isFallingBehind)),
