@@ -94,6 +94,13 @@ groups:
         annotations:
           summary: "The lag of group {{ $labels.group }} keeps growing."
           description: "Add members, or make the handler faster. `vltava group describe` shows the rate."
+      - alert: VltavaTransactionOpenTooLong
+        expr: max by (job) (vltava_transaction_oldest_open_seconds{job=~"vltava.*"}) > 900
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A transaction has been open for {{ $value | humanizeDuration }}, and consumers cannot read past it."
+          description: "`vltava transaction list` names it. If not, try `vltava transaction list --hanging`."
       - alert: VltavaMemoryBudgetNearlyUsed
         expr: vltava_memory_used_bytes{job=~"vltava.*",budget=~"connections|replicas|groups|group_members|waiting_fetches"} / vltava_memory_limit_bytes > 0.9
         for: 5m

@@ -39,4 +39,15 @@ export const DISK_METRICS: readonly MetricDefinition[] = [
   brokerGauge('vltava_disk_full', '1 while the broker refuses records with DISK_FULL.', ({ services }) =>
     Number(services.directory.readOnlyReason !== null),
   ),
+  {
+    name: 'vltava_compaction_held_back_partitions',
+    help: 'Partitions whose expired tombstones or transaction markers stay, because that replica has not compacted past them. The reason "behind" is routine; "unavailable" is a replica that is down, unreachable or not upgraded.',
+    type: 'gauge',
+    labels: ['replica', 'reason'],
+    samples: ({ broker }) =>
+      (broker?.compactionBlockers ?? []).map(({ brokerId, reason, partitions }) => ({
+        labels: { replica: brokerId, reason },
+        value: partitions,
+      })),
+  },
 ]

@@ -16,12 +16,14 @@ import { MEMORY_METRICS } from './memory-metrics.ts'
 import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 import { PARTITION_METRICS } from './partition-metrics.ts'
 import { QUOTA_METRICS } from './quota-metrics.ts'
+import { TRANSACTION_METRICS } from './transaction-metrics.ts'
 
 export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...BROKER_METRICS,
   ...CLUSTER_METRICS,
   ...PARTITION_METRICS,
   ...GROUP_METRICS,
+  ...TRANSACTION_METRICS,
   ...AUDIT_METRICS,
   ...QUOTA_METRICS,
   ...DISK_METRICS,
