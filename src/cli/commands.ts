@@ -34,6 +34,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./group.ts')).addGroupCommands,
   },
   {
+    usage: 'transaction',
+    summary: 'list open and hanging transactions, describe them and abort them',
+    load: async () => (await import('./transaction.ts')).addTransactionCommands,
+  },
+  {
     usage: 'dlq',
     summary: 'list dead letters, replay them or skip them',
     load: async () => (await import('./dlq.ts')).addDlqCommands,

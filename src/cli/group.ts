@@ -2,8 +2,9 @@ import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { GroupLagSummary } from '../client/admin/cluster-summary-admin.ts'
 import type { GroupAdmin, GroupListing } from '../client/admin/group-admin.ts'
-import type { GroupDescription } from '../client/admin/group-description.ts'
+import type { GroupDescription, GroupPartition } from '../client/admin/group-description.ts'
 import type { ResetTarget } from '../client/admin/group-reset.ts'
+import { describeBlockingTransaction } from '../client/common/blocking-transaction.ts'
 import { configText } from '../client/common/config-text.ts'
 import { sumOfLags } from '../model/group-lag.ts'
 import {
@@ -46,7 +47,7 @@ Verdicts:
   ok              no record has waited for 10 s
   catching up     a record has waited that long, and the lag is not known to grow
   falling behind  a record has waited that long, and the lag grew in the last 30 s
-  stalled         a record has waited for 30 s without a commit, or cannot be read
+  stalled         a record has waited for 30 s without a commit or in an open transaction, or cannot be read
   stopped         no connected member is reading
 
 The lag and verdict of a group with members leave out the topics that none of them reads any more.
@@ -167,7 +168,7 @@ function formatGroupDescription(group: GroupDescription): string {
     one.lag,
     one.lagSeconds?.toFixed(1) ?? null,
     one.memberId,
-    one.verdict === 'stalled' || one.isFormerTopic ? `${one.verdict}: ${one.reason}` : one.verdict,
+    verdictText(one),
   ])
   const members = group.members.map((one) => [
     one.memberId,
@@ -185,6 +186,11 @@ function formatGroupDescription(group: GroupDescription): string {
   ]
     .filter((part) => part !== '')
     .join('\n')
+}
+
+function verdictText({ verdict, reason, isFormerTopic, blockedBy }: GroupPartition): string {
+  if (verdict === 'stalled' || isFormerTopic) return `${verdict}: ${reason}`
+  return blockedBy === null ? verdict : `${verdict}: waiting for ${describeBlockingTransaction(blockedBy)}`
 }
 
 function lagTrendText({ verdict, lagGrowthPerSecond: growth }: GroupDescription): string {

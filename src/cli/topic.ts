@@ -273,6 +273,7 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
       cutOff: partition.cutOff,
       observers: partition.observers,
       logStartOffset: partition.logStartOffset,
+      lastStableOffset: partition.lastStableOffset,
       highWatermark: partition.highWatermark,
       logEndOffset: partition.logEndOffset,
       replicaStates: partition.replicaStates,
@@ -302,6 +303,10 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
   for (const partition of topic.partitions) {
     if (partition.leader === null)
       terminal.stdout.write(`partition ${partition.partition}: ${offlineReason(partition)}\n`)
+    else if (partition.lastStableOffset !== partition.highWatermark)
+      terminal.stdout.write(
+        `partition ${partition.partition}: consumers wait at offset ${partition.lastStableOffset} for an open transaction\n`,
+      )
   }
   return EXIT.done
 }

@@ -9,8 +9,8 @@ import { toConfigMap } from '../../metadata/settings/topic-configs.ts'
 import { defaultNamesOf, isTopicDefault } from '../../metadata/settings/topic-default-settings.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
 import {
   type ActualState,
   type ActualTopic,
@@ -31,7 +31,7 @@ export async function fetchState(admin: Admin, listedTopics: readonly string[]):
       'NOT_CONTROLLER',
       'The metadata is stale, so the state of the cluster is not known. Try again when it has an active controller.',
     )
-  const visible = metadata.topics.filter(({ error, name }) => error === null && name !== OFFSETS_TOPIC)
+  const visible = metadata.topics.filter(({ error, name }) => error === null && !isInternalTopicName(name))
   const permissions = await fetchPermissions(admin, [
     ...new Set([...visible.map(({ name }) => name), ...listedTopics]),
   ])
