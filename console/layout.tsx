@@ -9,6 +9,7 @@ const SECTIONS = [
   ['Overview', []],
   ['Topics', ['topics']],
   ['Groups', ['groups']],
+  ['Transactions', ['transactions']],
   ['Brokers', ['brokers']],
   ['Access', ['access']],
 ] as const

@@ -5,19 +5,30 @@ import { lazy } from './ui/lazy.tsx'
 const loadTopic = async () => (await import('./topics/topic-page.tsx')).TopicPage
 const loadGroups = async () => (await import('./groups/groups-view.tsx')).GroupsView
 const loadGroup = async () => (await import('./groups/group-view.tsx')).GroupView
+const loadTransactions = async () => (await import('./transactions/transactions-view.tsx')).TransactionsView
 const loadBrokers = async () => (await import('./brokers/brokers-view.tsx')).BrokersView
 const loadAccess = async () => (await import('./access/access-view.tsx')).AccessView
 
 export const TopicPage = lazy(loadTopic)
 export const GroupsView = lazy(loadGroups)
 export const GroupView = lazy(loadGroup)
+export const TransactionsView = lazy(loadTransactions)
 export const BrokersView = lazy(loadBrokers)
 export const AccessView = lazy(loadAccess)
 
 /** Long enough for the first view to render. */
 const PRELOAD_AFTER_MS = 1_500
 
-const LOADERS = [loadTopic, loadRecords, loadGroups, loadGroup, loadDeadLetters, loadBrokers, loadAccess]
+const LOADERS = [
+  loadTopic,
+  loadRecords,
+  loadGroups,
+  loadGroup,
+  loadDeadLetters,
+  loadTransactions,
+  loadBrokers,
+  loadAccess,
+]
 
 async function loadAllViews(): Promise<void> {
   // Ignore errors here: a view reports its load failure when it is rendered.

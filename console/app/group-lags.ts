@@ -12,6 +12,8 @@ interface Lag {
 
 export interface GroupLag extends GroupListing, Lag {
   readonly verdict: GroupVerdict
+  /** Whether an open transaction stalls the group. */
+  readonly isBlocked: boolean
   readonly topics: readonly (Lag & { readonly topic: string })[]
 }
 
@@ -42,6 +44,7 @@ async function loadLags(client: Client): Promise<GroupLags> {
     groups.set(group, {
       group,
       ...row,
+      isBlocked: row.topics.some(({ stalledBy }) => stalledBy !== null),
       lag: sumOfLags(lags.map(({ lag }) => lag)),
       lagMs: largestLag(lags.map(({ lagMs }) => lagMs)),
     })

@@ -84,9 +84,14 @@ const partitionColumns = (readable: readonly string[]): Column<GroupPartition>[]
   {
     title: 'Verdict',
     sortBy: ({ verdict }) => VERDICTS[verdict].rank,
-    cell: ({ verdict, reason, isFormerTopic }) => (
+    cell: ({ verdict, reason, isFormerTopic, blockedBy }) => (
       <>
-        <Verdict verdict={verdict} /> {(verdict === 'stalled' || isFormerTopic) && <small>{reason}</small>}
+        <Verdict verdict={verdict} />{' '}
+        {blockedBy !== null && !isFormerTopic ? (
+          <small>waiting for a transaction</small>
+        ) : (
+          (verdict === 'stalled' || isFormerTopic) && <small>{reason}</small>
+        )}
       </>
     ),
   },

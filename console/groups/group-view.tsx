@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
 import {
   type Client,
   type GroupDescription,
@@ -129,6 +130,14 @@ function ResetNotice({ resets }: { readonly resets: readonly ResetEffect[] }): V
   )
 }
 
+function stallAdvice({ highWatermark, blockedBy }: GroupPartition): VNode | string {
+  if (highWatermark === null) return 'The overview tells which broker to start.'
+  if (blockedBy === null)
+    return 'Read the log of its member. To get past a record, stop the consumers and reset the position.'
+  const { transactionalId: id } = blockedBy
+  return <a href={href(id === null ? ['transactions'] : ['transactions', id])}>Show the transaction</a>
+}
+
 function Details({
   description,
   samples,
@@ -142,11 +151,10 @@ function Details({
       {stalled && (
         <div class="notice bad">
           <strong>
-            Partition {stalled.partition} of {stalled.topic} is stalled: {stalled.reason}.
+            Partition {stalled.partition} of {stalled.topic} is stalled: {printableLine(stalled.reason ?? '')}
+            .
           </strong>
-          {stalled.highWatermark === null
-            ? 'The overview tells which broker to start.'
-            : 'Read the log of its member. To get past a record, stop the consumers and reset the position.'}
+          {stallAdvice(stalled)}
         </div>
       )}
       {verdict === 'falling behind' && (

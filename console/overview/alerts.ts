@@ -9,6 +9,7 @@ import {
   OFFLINE_LOGS_ADVICE,
   partitionFindings,
   SILENT_VOTER_ADVICE,
+  transactionRemedy,
 } from '../../src/client/admin/health/conditions.ts'
 import type { QuorumMember } from '../../src/client/admin/quorum-admin.ts'
 import { byteSize, plural } from '../ui/format.ts'
@@ -33,6 +34,8 @@ export interface ClusterState {
   readonly topics: readonly TopicHealth[]
   readonly quorum?: readonly QuorumMember[]
   readonly stalledGroups: readonly string[]
+  /** The groups that an open transaction stalls. They are not among `stalledGroups`. */
+  readonly blockedGroups?: readonly string[]
   readonly fallingGroups?: readonly string[]
   /** The brokers for which a drain was planned and found able to finish. */
   readonly drainable?: readonly number[]
@@ -70,6 +73,10 @@ export function clusterAlerts(cluster: ClusterState): readonly Alert[] {
   alerts.push(...brokers.flatMap((broker) => [...brokerAlerts(broker, cluster)]))
   alerts.push(...partitions.filter(({ tone }) => tone === 'warn'))
   if (hasController) alerts.push(...voterAlerts(cluster))
+  if (cluster.blockedGroups?.length) {
+    const title = `${plural(cluster.blockedGroups.length, 'group')} waiting for a transaction`
+    alerts.push({ tone: 'warn', title, ...transactionRemedy(null) })
+  }
   alerts.push(...groupAlerts('stalled', cluster.stalledGroups))
   alerts.push(...groupAlerts('falling behind', cluster.fallingGroups ?? []))
   const bootstrap = bootstrapOption(cluster)

@@ -81,6 +81,7 @@ function withStaleness(cluster: Cluster, { isStale, isUnreachable }: Freshness):
 
 function Alerts({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
   const groups = useGroupLags().value?.groups ?? []
+  const blockedGroups = groups.filter(({ isBlocked }) => isBlocked).map(({ group }) => group)
   const groupsWith = (wanted: GroupVerdict): readonly string[] =>
     groups.filter(({ verdict }) => verdict === wanted).map(({ group }) => group)
   const { admin } = useClient()
@@ -102,7 +103,8 @@ function Alerts({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
     drainable,
     mayExplain: canDescribeQuorum && allowed.includes('describe-configs'),
     isTls: location.protocol === 'https:',
-    stalledGroups: groupsWith('stalled'),
+    stalledGroups: groupsWith('stalled').filter((group) => !blockedGroups.includes(group)),
+    blockedGroups,
     fallingGroups: groupsWith('falling behind'),
   })
   return (

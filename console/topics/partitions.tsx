@@ -36,7 +36,14 @@ const COLUMNS: readonly Column<Row>[] = [
     title: 'End offset',
     isNumber: true,
     sortBy: (row) => row.highWatermark ?? -1,
-    cell: (row) => count(row.highWatermark),
+    cell: ({ highWatermark, lastStableOffset }) => (
+      <>
+        {lastStableOffset !== highWatermark && (
+          <small>open transaction at {count(lastStableOffset)} · </small>
+        )}
+        {count(highWatermark)}
+      </>
+    ),
   },
   { title: 'Size', isNumber: true, sortBy: (row) => row.bytes ?? -1, cell: (row) => byteSize(row.bytes) },
 ]

@@ -106,7 +106,8 @@ export function EmptyTopic({ topic, onClose, onChanged }: TopicDialogProps): VNo
       onClose={onClose}
       onSubmit={() => deleteAllRecords(admin, topic).finally(onChanged)}
     >
-      This deletes all records for good. The topic and its settings stay.
+      This deletes all records for good, up to the oldest open transaction if there is one. The topic and its
+      settings stay.
     </ConfirmDialog>
   )
 }

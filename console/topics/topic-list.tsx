@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { TopicHealth, TopicHealthSnapshot } from '../../src/client/admin/cluster-summary-admin.ts'
-import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
+import { isInternalTopicName } from '../../src/model/topic-name.ts'
 import { PARTITION_CONDITIONS } from '../../src/protocol/surveys/surveys.ts'
 import { useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
@@ -86,7 +86,7 @@ export function TopicList(): VNode {
   ).value
   const lags = useGroupLags().value
   const all = useMemo(() => {
-    const topics = polled.value?.topics.filter(({ name }) => name !== OFFSETS_TOPIC)
+    const topics = polled.value?.topics.filter(({ name }) => !isInternalTopicName(name))
     return topicRows(topics ?? [], logs ?? [], lags?.groups ?? [])
   }, [polled.value, logs, lags])
   const matches = useSearch()

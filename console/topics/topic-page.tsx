@@ -2,7 +2,7 @@ import { Fragment, type VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import type { TopicHealthSnapshot } from '../../src/client/admin/cluster-summary-admin.ts'
 import { hasDeadLetterPrefix } from '../../src/client/dead-letters/dead-letter-names.ts'
-import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
+import { isInternalTopicName } from '../../src/model/topic-name.ts'
 import { useClient } from '../app/client.ts'
 import { useOperations } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
@@ -56,7 +56,7 @@ export function TopicPage({
   )
   const shown = tabs.find(({ path }) => path === tab) ?? tabs[0]
   const buttons = ACTIONS.filter(
-    ({ needs }) => found && topic !== OFFSETS_TOPIC && allowed.includes(needs),
+    ({ needs }) => found && !isInternalTopicName(topic) && allowed.includes(needs),
   ).map((one) => (
     <button
       key={one.label}

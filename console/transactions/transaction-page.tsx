@@ -1,0 +1,95 @@
+import type { VNode } from 'preact'
+import { useCallback, useState } from 'preact/hooks'
+import type { TransactionDescription } from '../../src/client/admin/transaction-types.ts'
+import type { TopicPartition } from '../../src/client/browser.ts'
+import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
+import { pollIntervalMs, usePoll } from '../app/poll.ts'
+import { href } from '../app/route.ts'
+import { FormDialog } from '../ui/dialog.tsx'
+import { duration } from '../ui/format.ts'
+import { Card, Page, Stat } from '../ui/page.tsx'
+import { Empty, Loaded } from '../ui/states.tsx'
+import { type Column, Table } from '../ui/table.tsx'
+import { ageTone } from './transaction-state.tsx'
+
+const COLUMNS: readonly Column<TopicPartition>[] = [
+  {
+    title: 'Topic',
+    cell: ({ topic }) => (
+      <a class="name" href={href(['topics', topic])}>
+        {topic}
+      </a>
+    ),
+  },
+  { title: 'Partition', isNumber: true, cell: ({ partition }) => partition },
+]
+
+export function TransactionPage({ transactionalId }: { readonly transactionalId: string }): VNode {
+  const { admin } = useClient()
+  const polled = usePoll(
+    useCallback(() => admin.transactions.describe(transactionalId, SHORT_TIMEOUT), [admin, transactionalId]),
+    ({ partitions }) => pollIntervalMs(partitions.length),
+  )
+  const [isAborting, setAborting] = useState(false)
+  const abort = async (): Promise<void> => {
+    const aborted = await admin.transactions.abort(transactionalId, SHORT_TIMEOUT).finally(polled.refresh)
+    if (!aborted) throw new Error('Nothing was aborted: the transaction has ended in the meantime.')
+  }
+  const actions = polled.value?.state === 'ongoing' && polled.value.mayAbort && (
+    <button type="button" class="danger" onClick={() => setAborting(true)}>
+      Abort…
+    </button>
+  )
+  return (
+    <Page
+      title={transactionalId}
+      parent={{ label: 'Transactions', href: href(['transactions']) }}
+      actions={actions}
+    >
+      <Loaded polled={polled}>{(description) => <Details {...description} />}</Loaded>
+      {isAborting && (
+        <FormDialog
+          title="Abort the transaction"
+          submit="Abort"
+          isDangerous
+          onSubmit={abort}
+          onClose={() => setAborting(false)}
+        >
+          <p>
+            The records and offsets of this id's open transaction are discarded, and its producer's commit
+            fails. A stopped Flink job loses data if its checkpoint refers to the transaction.
+          </p>
+        </FormDialog>
+      )}
+    </Page>
+  )
+}
+
+function Details(description: TransactionDescription): VNode {
+  const { state, ageMs, transactionTimeoutMs, producerId, producerEpoch, coordinator, partitions } =
+    description
+  return (
+    <>
+      <dl class="stats">
+        <Stat label="State" tone={ageTone(ageMs)}>
+          {state}
+        </Stat>
+        <Stat label="Open for">{duration(ageMs)}</Stat>
+        <Stat label="Timeout">{duration(transactionTimeoutMs)}</Stat>
+        <Stat label="Coordinator">Broker {coordinator}</Stat>
+      </dl>
+      <Card title="Partitions" actions={<small>{`Producer ${producerId}, epoch ${producerEpoch}`}</small>}>
+        {partitions.length === 0 ? (
+          <Empty title={ageMs === null ? 'No transaction is open' : 'No partition that you may see'} />
+        ) : (
+          <Table
+            label="Partitions"
+            columns={COLUMNS}
+            rows={partitions}
+            keyOf={({ topic, partition }) => `${topic}/${partition}`}
+          />
+        )}
+      </Card>
+    </>
+  )
+}
