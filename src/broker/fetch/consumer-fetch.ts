@@ -12,7 +12,12 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { hasTransactionalBatch } from '../partition/aborted-batches.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
-import { HIDDEN_SCAN_MAX_BYTES, mayHideOffsetsFrom, scanHiddenOffsets } from '../partition/hidden-offsets.ts'
+import {
+  HIDDEN_SCAN_MAX_BYTES,
+  mayHideOffsetsFrom,
+  ScanQueue,
+  scanHiddenOffsets,
+} from '../partition/hidden-offsets.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
 import {
@@ -108,6 +113,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   readonly #registry: PartitionRegistry
   readonly #counters: BrokerCounters
   readonly #environment: BrokerEnvironment
+  readonly #scans = new ScanQueue()
   readonly #readBuffers: ReadBuffers | undefined
 
   constructor({ environment, registry, counters, readBuffers }: ConsumerFetchOptions) {
@@ -169,9 +175,15 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
       return aborted === undefined ? dataResult(read) : { ...dataResult(read), aborted }
     if (!mayHideOffsetsFrom(replica, position.fetchOffset) && !hasTransactionalBatch(batches))
       return dataResult(read)
-    if (position.isolation !== undefined || offsetAfter(batches) >= bounds.lastStableOffset)
-      return this.#toView(read)
-    return endOfHiddenOffsetsAfter(replica, read).then((hiddenUntil) => this.#toView(read, hiddenUntil))
+    const { lastStableOffset } = bounds
+    const looksAhead =
+      position.isolation === undefined &&
+      offsetAfter(batches) < lastStableOffset &&
+      mayHideOffsetsFrom(replica, lastStableOffset - 1)
+    if (!looksAhead) return this.#toView(read)
+    return this.#scans
+      .run(() => endOfHiddenOffsetsAfter(replica, read))
+      .then((hiddenUntil) => this.#toView(read, hiddenUntil))
   }
 
   #toView(read: ReadResult, hiddenUntil?: Offset): PartitionData {

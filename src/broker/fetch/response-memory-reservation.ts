@@ -62,7 +62,14 @@ export class ResponseMemoryReservation {
 /** The memory that batches retain. A file read retains its whole buffer; the tail cache shares its buffers. */
 export function retainedBytes(batches: readonly Uint8Array[], source: 'file' | 'cache'): number {
   let bytes = 0
-  for (const view of batches)
-    bytes += BUFFER_VIEW_OVERHEAD_BYTES + (source === 'file' ? view.buffer.byteLength : view.length)
+  let previous: ArrayBufferLike | null = null
+  for (const view of batches) {
+    bytes += BUFFER_VIEW_OVERHEAD_BYTES
+    if (source === 'cache') bytes += view.length
+    else if (view.buffer !== previous) {
+      previous = view.buffer
+      bytes += previous.byteLength
+    }
+  }
   return bytes
 }

@@ -1,5 +1,6 @@
 // Counts the offsets that carry no record for a consumer: transaction markers, aborted records, and what compaction left of them.
 // No index has their number, so the batches are read, within a budget. Offsets that were not read count as records.
+import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 import { AbortedBatches } from './aborted-batches.ts'
@@ -29,6 +30,17 @@ export interface HiddenOffsets {
   readonly readBytes: number
 }
 
+/** Runs scans one after the other. No budget covers their memory, and a request can ask for one in thousands of partitions. */
+export class ScanQueue {
+  #last: Promise<unknown> = Promise.resolve()
+
+  run<Result>(scan: () => Promise<Result>): Promise<Result> {
+    const result = this.#last.then(scan)
+    this.#last = result.catch(() => {})
+    return result
+  }
+}
+
 /** Every aborted record precedes a marker, so a log without transactions is never scanned. */
 export function mayHideOffsetsFrom({ log }: Pick<Replica, 'log'>, offset: Offset): boolean {
   return offset <= log.transactions.lastMarkerOffset
@@ -41,6 +53,8 @@ export async function scanHiddenOffsets(replica: Replica, scan: HiddenScan): Pro
   let offset = fromOffset
   while (offset < endOffset && mayHideOffsetsFrom(replica, offset)) {
     if (found.readBytes >= (offset > found.runEndOffset ? maxBytesWithRecord : scan.maxBytes)) break
+    // The next role may have truncated the log below this one's bounds.
+    if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     const maxBytes = offset === fromOffset ? FIRST_READ_BYTES : READ_MAX_BYTES
     const read = await replica.read({ offset, isolation, maxBytes, atLeastOneBatch: true })
     if (read.batches.length === 0) break
@@ -72,7 +86,14 @@ export async function offsetOfLastRecords(
   let { endOffset, maxBytes, count } = search
   while (count > 0 && endOffset - count > log.logStartOffset) {
     const fromOffset = endOffset - count
-    const hidden = await scanHiddenOffsets(replica, { ...search, fromOffset, endOffset, maxBytes })
+    const hidden = await scanHiddenOffsets(replica, { ...search, fromOffset, endOffset, maxBytes }).catch(
+      (thrown: unknown) => {
+        if (thrown instanceof VltavaError && log.logStartOffset > fromOffset) return null
+        throw thrown
+      },
+    )
+    // Retention has overtaken the search, so all remaining records are wanted.
+    if (hidden === null) break
     maxBytes -= hidden.readBytes
     endOffset = hidden.runStartOffset
     count = hidden.count

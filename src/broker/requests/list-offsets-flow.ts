@@ -10,6 +10,7 @@ import {
   HIDDEN_SCAN_MAX_BYTES,
   mayHideOffsetsFrom,
   offsetOfLastRecords,
+  ScanQueue,
 } from '../partition/hidden-offsets.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
@@ -31,8 +32,7 @@ const REQUEST_SCAN_MAX_BYTES = 4 * HIDDEN_SCAN_MAX_BYTES
 /** Looks up the earliest or latest offset, or the offset for a timestamp, in partitions that this broker leads. */
 export class ListOffsetsHandler {
   readonly #registry: PartitionRegistry
-  /** Serializes the scans of all requests, so that only one read is in memory at a time. */
-  #scanQueue: Promise<unknown> = Promise.resolve()
+  readonly #scans = new ScanQueue()
 
   constructor(options: { readonly registry: PartitionRegistry }) {
     this.#registry = options.registry
@@ -79,9 +79,7 @@ export class ListOffsetsHandler {
   #findLastRecords(role: LeaderRole, search: Parameters<typeof offsetOfLastRecords>[1]): Promise<Offset> {
     const find = (): Promise<Offset> => offsetOfLastRecords(role, search)
     if (!mayHideOffsetsFrom(role, Math.max(0, search.endOffset - search.count))) return find()
-    const found = this.#scanQueue.then(find)
-    this.#scanQueue = found.catch(() => {})
-    return found
+    return this.#scans.run(find)
   }
 
   async #handlePartition(

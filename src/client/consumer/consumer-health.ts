@@ -109,8 +109,13 @@ export function partitionHealth(state: PartitionState, nowMs: number): Partition
   }
 }
 
-function blockingTransaction({ fetch, position }: PartitionState, nowMs: number): BlockingTransaction | null {
-  if (fetch.openTransaction === null || position.offset < fetch.openTransaction.firstOffset) return null
+/** A paused partition is not fetched, so what is known about it may be outdated. */
+function blockingTransaction(
+  { fetch, position, isPaused }: PartitionState,
+  nowMs: number,
+): BlockingTransaction | null {
+  if (isPaused || fetch.openTransaction === null || position.offset < fetch.openTransaction.firstOffset)
+    return null
   const { transactionalId, producerId, firstOffset, startedAtMs } = fetch.openTransaction
   return { transactionalId, producerId, firstOffset, ageMs: Math.round(nowMs - startedAtMs) }
 }
