@@ -24,6 +24,7 @@ export interface Api<Request, Response> {
   readonly respondsAfterApply?: true
   /** A one-way message has no response and fails silently; its response schema is never used. */
   readonly oneWay: boolean
+  /** `doc` and `errors` are only for the protocol reference. The build removes them, so nothing else may read them. */
   readonly doc: string
   readonly request: Schema<Request>
   readonly response: Schema<Response>
