@@ -171,7 +171,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     read: ReadResult,
   ): PartitionData | Promise<PartitionData> {
     const { batches, bounds, aborted } = read
-    if (position.isUnfiltered === true || batches.length === 0)
+    if (position.isUnfiltered === true || batches.length === 0 || !replica.log.transactions.isUsed)
       return aborted === undefined ? dataResult(read) : { ...dataResult(read), aborted }
     if (!mayHideOffsetsFrom(replica, position.fetchOffset) && !hasTransactionalBatch(batches))
       return dataResult(read)

@@ -94,7 +94,7 @@ export function readReplica(
   const endOffset = Math.min(limit, bounds[isolation])
   if (offset >= endOffset || maxBytes <= 0) return { batches: [], bounds }
   const read = log.read({ offset, endOffset, maxBytes, atLeastOneBatch })
-  const needsAborted = isolation === 'lastStableOffset'
+  const needsAborted = isolation === 'lastStableOffset' && log.transactions.isUsed
   if (!(read instanceof Promise) && !(needsAborted && hasTransactionalBatch(read)))
     return { batches: read, bounds }
   const start = { offset, bounds, truncations, abortedRevision: log.transactions.abortedRevision }
