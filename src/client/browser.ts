@@ -20,7 +20,7 @@ export { ERRORS, type ErrorName, type ErrorRow } from '../model/error-codes.ts'
 export { type EpochPosition, VltavaError, type VltavaErrorOptions } from '../model/errors.ts'
 export type { ClusterId, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../model/ids.ts'
 export type { Quota, QuotaEntity, QuotaName, QuotaValues } from '../model/quotas.ts'
-export type { IsolationLevel } from '../model/transactions/transaction.ts'
+export type { IsolationLevel, TransactionState } from '../model/transactions/transaction.ts'
 export type { ScramMechanism, UserListing } from '../model/users.ts'
 export type { RecordHeader } from '../record/batch-builder.ts'
 export type { AclAdmin, AclFilter, NewAcl } from './admin/acl-admin.ts'
@@ -111,6 +111,14 @@ export type {
   WantedReplicas as NewPartitionReassignment,
 } from './admin/reassign-calls.ts'
 export type { CreatedToken, CreateTokenOptions, TokenAdmin, TokenScope } from './admin/token-admin.ts'
+export type { TransactionAdmin } from './admin/transaction-admin.ts'
+export type {
+  HangingTransaction,
+  ListTransactionsOptions,
+  TransactionDescription,
+  TransactionList,
+  TransactionListing,
+} from './admin/transaction-types.ts'
 export type { UserAdmin, UserOptions } from './admin/user-admin.ts'
 export type { Client } from './client.ts'
 export type { BrokerView, PartitionView } from './cluster/cluster-view.ts'

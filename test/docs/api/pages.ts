@@ -27,7 +27,10 @@ export const RECEIVERS: Readonly<Record<string, string>> = {
   ScenarioCluster: 'sim.cluster',
   Simulation: 'sim',
   TokenAdmin: 'admin.tokens',
+  Transaction: 'tx',
+  TransactionAdmin: 'admin.transactions',
   UserAdmin: 'admin.users',
+  WorkerTransaction: 'tx',
 }
 
 const guide = (title: string, file: string): string => `[${title}](../../guides/${file}.md)`
@@ -82,6 +85,14 @@ export const PAGES: readonly Page[] = [
     main: ['Producer', 'ProducerOptions'],
   },
   {
+    file: 'transactions.md',
+    title: 'Transaction',
+    purpose: 'Write records and offsets atomically.',
+    intro: `[\`client.transaction()\`](client.md#clienttransaction) runs a transaction, and takes [these options](#transactionoptions). For a walkthrough, see ${guide('Transactions', 'transactions')}.`,
+    sources: /^src\/(?:client|model)\/transactions\//,
+    main: ['Transaction', 'TransactionOptions'],
+  },
+  {
     file: 'consumer.md',
     title: 'Consumer',
     purpose: 'Read one topic without a group, from a position that you choose.',
@@ -120,6 +131,14 @@ export const PAGES: readonly Page[] = [
     intro: '`client.admin.groups` does from code what `vltava group` does from a shell.',
     sources: /^src\/client\/admin\/group-/,
     main: ['GroupAdmin'],
+  },
+  {
+    file: 'admin-transactions.md',
+    title: 'Admin for transactions',
+    purpose: 'List open and hanging transactions, and abort them.',
+    intro: '`client.admin.transactions` does from code what `vltava transaction` does from a shell.',
+    sources: /^src\/client\/admin\/transaction-/,
+    main: ['TransactionAdmin'],
   },
   {
     file: 'admin-access.md',
@@ -197,6 +216,10 @@ const PAGE_BY_NAME: Readonly<Record<string, string>> = {
   ValidationError: 'errors.md',
   SchemaIssue: 'errors.md',
   ConsumerRecord: 'consumer.md',
+  BlockingTransaction: 'consumer.md',
+  IsolationLevel: 'consumer.md',
+  TransactionState: 'admin-transactions.md',
+  WorkerTransaction: 'worker.md',
 }
 
 export function pageOf({ name, path }: Export): Page | undefined {
