@@ -172,7 +172,7 @@ export const read = defineApi({
     verdicts: list(oneOf(['met', 'behind', 'lost', 'unwritten']), CONSISTENCY_TOKEN_EPOCHS_MAX),
     /** The replica's high watermark. For monotonic reads, pass it in the next request's `after`. */
     committed: logPositionSchema,
-    /** The offset at which the read started. The first batch may begin below it. */
+    /** Where the result begins: at `from`, or after the offsets without records that follow it. The first batch may begin below it. */
     firstOffset: offsetSchema,
     /** Set if the record before `from` was truncated: the last position at which the logs agree. No records are returned then. */
     divergence: nullable(logPositionSchema),

@@ -10,6 +10,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { read } from '../../protocol/fetch.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
 import { type ConsistencyTokenStatus, checkTokenPosition } from '../../replication/token-check.ts'
+import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
 import { hasTransactionalBatch } from '../partition/aborted-batches.ts'
 import { HIDDEN_SCAN_MAX_BYTES, offsetOfLastRecords } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -170,9 +171,9 @@ async function readNow(
   const located = resolveStartOffset(replica, request, endOffset)
   const firstOffset = typeof located === 'number' ? located : await located
   try {
-    const payload = await readBatches(replica, { ...request, firstOffset, endOffset, requireSameLog, cpu })
+    const page = await readBatches(replica, { ...request, firstOffset, endOffset, requireSameLog, cpu })
     requireSameLog()
-    return { body: { ...body, firstOffset }, payload }
+    return { body: { ...body, firstOffset: page.firstOffset }, payload: page.payload }
   } catch (error) {
     // If the leader changed during the read, report that instead of the error that it caused.
     if (error instanceof VltavaError) requireSameLog()
@@ -221,13 +222,12 @@ async function readBatches(
     readonly cpu: ChecksumsAndCodecs
     readonly requireSameLog: () => void
   },
-): Promise<readonly Uint8Array[]> {
+): Promise<{ readonly firstOffset: Offset; readonly payload: readonly Uint8Array[] }> {
   const parts: Uint8Array[] = []
   const { endOffset, cpu } = range
   const isolation = consumerBound(range.isolation)
   let hiddenBytes = 0
-  let hasRecords = false
-  let { firstOffset: offset, limit: recordsLeft, maxBytes: bytesLeft } = range
+  let { firstOffset, firstOffset: offset, limit: recordsLeft, maxBytes: bytesLeft } = range
   for (
     let stepBytes = FIRST_READ_BYTES;
     recordsLeft > 0 && bytesLeft > 0 && offset < endOffset && hiddenBytes < HIDDEN_SCAN_MAX_BYTES;
@@ -238,22 +238,28 @@ async function readBatches(
     // When reading the last N records, read at least one batch so that it is validated. A corrupt length field would otherwise
     // look like a batch that exceeds `maxBytes`, and no later page would expose it.
     const verifies = range.from.type === 'last' && maxBytes === bytesLeft
-    const atLeastOneBatch = !hasRecords || verifies
+    const atLeastOneBatch = parts.length === 0 || verifies
     const read = await replica.read({ offset, endOffset, isolation, maxBytes, atLeastOneBatch })
     const chunks = hasTransactionalBatch(read.batches) ? toConsumerView(read, { cpu }) : read.batches
     hiddenBytes += totalBytes(read.batches) - totalBytes(chunks)
-    if (hasRecords && totalBytes(chunks) > bytesLeft) break
+    if (parts.length > 0 && totalBytes(chunks) > bytesLeft) break
     if (chunks.length === 0 && maxBytes === bytesLeft) break
+    // Empty batches before the first record are left out, or they could fill the page.
+    if (parts.length === 0 && chunks.length > 0 && countRecords(chunks) === 0) {
+      hiddenBytes += totalBytes(chunks)
+      offset = offsetAfter(chunks)
+      firstOffset = offset
+      continue
+    }
     for (const chunk of chunks) {
       let end = 0
       for (; end < chunk.length && recordsLeft > 0; end += batchSizeOf(chunk, end)) {
         recordsLeft -= Math.max(0, recordsCountOf(chunk, end) - (offset - baseOffsetOf(chunk, end)))
-        hasRecords ||= recordsCountOf(chunk, end) > 0
         offset = nextOffsetOf(chunk, end)
       }
       if (end > 0) parts.push(chunk.subarray(0, end))
       bytesLeft -= end
     }
   }
-  return parts
+  return { firstOffset, payload: parts }
 }

@@ -128,7 +128,7 @@ describe('the end of the log', () => {
 
   it('lies after many aborted bytes -> they count for minBytes, and a point read goes past them', () =>
     playScript(
-      'A9 A9 A9 A9 A- p9',
+      `${'A2 '.repeat(20)}A- p9`,
       { valueBytes: 9_000, settings: FROM_FILES.settings },
       async ({ client, log }) => {
         const consumer = client.consumer({
