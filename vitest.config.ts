@@ -18,12 +18,12 @@ const GROUPS: readonly Group[] = [
     files: [
       'browser/*',
       'end-to-end/*',
-      'console/{access-views,broker-views,cluster-views,layout-and-json,records-and-groups}',
+      'console/{access-views,broker-views,cluster-views,layout-and-json,records-and-groups,transaction-views}',
     ],
     slow: [
       'browser/*',
       'end-to-end/!(one-failover)',
-      'console/{access-views,broker-views,cluster-views,layout-and-json,records-and-groups}',
+      'console/{access-views,broker-views,cluster-views,layout-and-json,records-and-groups,transaction-views}',
     ],
     isolate: true,
   },
@@ -69,6 +69,7 @@ const GROUPS: readonly Group[] = [
       'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
       'cli/{kafka-client/reading,migrate/commands}',
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
+      'client/dead-letters/exactly-once',
       'client/producer/producer-idempotence',
       'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
       'guard/{acl/clients,authentication/locked-cluster,quotas/clients}',
