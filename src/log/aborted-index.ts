@@ -24,6 +24,8 @@ export interface AbortedIndexFile {
 export interface AbortedIndexSnapshot {
   readonly files: readonly AbortedIndexFile[]
   readonly recent: readonly AbortedTransaction[]
+  /** The log start offset, below which the index need not cover the records. */
+  readonly startOffset: Offset
 }
 
 /** About 15 KB, which a fetch of old records reads whole. */
@@ -34,8 +36,12 @@ export const RECENT_ABORTS_MIN = 128
 export class AbortedIndex {
   #files: readonly AbortedIndexFile[]
   #recent: AbortedTransaction[]
+  startOffset: Offset
 
-  constructor({ files, recent }: AbortedIndexSnapshot = { files: [], recent: [] }) {
+  constructor(
+    { files, recent, startOffset }: AbortedIndexSnapshot = { files: [], recent: [], startOffset: 0 },
+  ) {
+    this.startOffset = startOffset
     this.#files = files
     this.#recent = [...recent]
   }
@@ -49,7 +55,7 @@ export class AbortedIndex {
   }
 
   snapshot(): AbortedIndexSnapshot {
-    return { files: this.#files, recent: [...this.#recent] }
+    return { files: this.#files, recent: [...this.#recent], startOffset: this.startOffset }
   }
 
   add(aborted: AbortedTransaction): void {

@@ -9,7 +9,7 @@ export interface TransactionRange {
   readonly producerId: number
   readonly producerEpoch: number
   readonly firstOffset: Offset
-  /** The marker of an ended transaction. For an open one, no batch of it starts beyond this offset. */
+  /** The marker of an ended transaction. For an open one, none of its records is beyond this offset. */
   readonly lastOffset: Offset
   /** The wall time at which this replica applied the first batch. Record timestamps are not trusted for an age. */
   readonly startedAtMs: number

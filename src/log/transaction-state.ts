@@ -7,6 +7,7 @@ import {
   batchSizeOf,
   isControl,
   isTransactional,
+  nextOffsetOf,
   producerEpochOf,
   producerIdOf,
 } from '../record/batch-format.ts'
@@ -124,7 +125,7 @@ export class TransactionState {
     return this.#firstOffsetOpenAt(highWatermark)
   }
 
-  /** Counts queued appends. */
+  /** Counts queued appends. The object is replaced for each batch of the producer, but not for those of others. */
   openOf(producerId: number): OpenTransaction | undefined {
     const queued = this.#queued.get(producerId)
     return queued === undefined ? this.open.get(producerId) : queued.open
@@ -197,7 +198,7 @@ export class TransactionState {
 
   /**
    * Call if the leader has deleted the batches below `offset`, and they may have differed from this log's. A transaction without
-   * a later batch may then never get a marker, so it is dropped with its records. Returns whether anything changed.
+   * a later record may then never get a marker, so it is dropped with its records. Returns whether anything changed.
    */
   markUnconfirmedBelow(offset: Offset): boolean {
     if (offset <= this.#unconfirmedBelow) return false
@@ -211,6 +212,7 @@ export class TransactionState {
     for (const { producerId, lastOffset } of open.values())
       if (lastOffset < Math.min(startOffset, this.#unconfirmedBelow)) open.delete(producerId)
     this.#ended.removeBelow(startOffset)
+    this.aborted.startOffset = startOffset
     return this.aborted.removeBelow(startOffset)
   }
 
@@ -247,12 +249,11 @@ function withBatch(
   open: OpenTransaction | undefined,
   { bytes, at, wallMs }: { readonly bytes: Uint8Array; readonly at: number; readonly wallMs: number },
 ): TransactionRange {
-  const offset = baseOffsetOf(bytes, at)
   return {
     producerId: producerIdOf(bytes, at),
     producerEpoch: producerEpochOf(bytes, at),
-    firstOffset: open?.firstOffset ?? offset,
-    lastOffset: offset,
+    firstOffset: open?.firstOffset ?? baseOffsetOf(bytes, at),
+    lastOffset: nextOffsetOf(bytes, at) - 1,
     startedAtMs: open?.startedAtMs ?? Math.max(0, Math.floor(wallMs)),
   }
 }

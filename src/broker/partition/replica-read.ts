@@ -39,7 +39,7 @@ export function blockingTransaction(
   { lastStableOffset, highWatermark }: ReplicaBounds,
   wallMs: number,
 ): OpenTransactionReport | undefined {
-  const oldest = lastStableOffset < highWatermark ? log.transactions.openTransactions()[0] : undefined
+  const oldest = lastStableOffset < highWatermark ? log.transactions.oldestOpenTransaction : undefined
   if (oldest === undefined || oldest.firstOffset > lastStableOffset) return undefined
   const { producerId, firstOffset, startedAtMs } = oldest
   return { producerId, firstOffset, ageMs: Math.max(0, Math.round(wallMs - startedAtMs)) }

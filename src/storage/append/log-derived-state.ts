@@ -27,6 +27,8 @@ export interface SnapshotId {
 
 export interface LogDerivedState {
   readonly isEmpty: boolean
+  /** Whether even a few new batches are worth a periodic snapshot, and one at a clean stop. */
+  readonly avoidsReplay?: boolean
   /** Applies whole batches, in offset order. */
   apply(batches: Uint8Array): void
   /** Applies one batch out of order, perhaps for the second time. */
@@ -187,9 +189,9 @@ export class LogDerivedStateManager {
     return this.#snapshotEndOffset < offset && (this.#hasSnapshotFile || !this.#state.isEmpty)
   }
 
-  /** True if many bytes were appended, or a segment was rolled, since the last snapshot. */
+  /** True if enough bytes were appended, or a segment was rolled, since the last snapshot. */
   get #isSnapshotWorthSaving(): boolean {
-    if (this.#bytesSinceSnapshot >= SNAPSHOT_MIN_APPENDED_BYTES) return true
+    if (this.#bytesSinceSnapshot >= (this.#state.avoidsReplay ? 1 : SNAPSHOT_MIN_APPENDED_BYTES)) return true
     const { first, active } = this.#options.segments
     return (
       first !== active &&

@@ -18,7 +18,7 @@ import type { TransactionsFlag } from './transactions-flag.ts'
 export interface TransactionUpkeep {
   onIndexFileDue(): void
   onCleared(): void
-  maintain(): Promise<void>
+  maintainInBackground(): void
 }
 
 export class LogProducers implements LogDerivedState {
@@ -55,15 +55,13 @@ export class LogProducers implements LogDerivedState {
     this.snapshotManager.markSnapshotStale()
   }
 
-  async checkpoint(expirationMs: number): Promise<void> {
-    if (this.state.transactions !== null) await this.transactionUpkeep?.maintain()
+  checkpoint(expirationMs: number): Promise<void> {
+    this.transactionUpkeep?.maintainInBackground()
     this.state.expire(this.#clock.monotonicMs() - expirationMs)
-    await this.snapshotManager.checkpoint()
+    return this.snapshotManager.checkpoint()
   }
 
   close(options: { readonly save: boolean }): Promise<void> {
-    // A replay would reset the age of the open transactions.
-    if (this.state.transactions?.open.size) this.snapshotManager.markSnapshotStale()
     const closed = this.snapshotManager.close(options)
     this.state.release()
     return closed
@@ -71,6 +69,11 @@ export class LogProducers implements LogDerivedState {
 
   get isEmpty(): boolean {
     return this.state.isEmpty
+  }
+
+  /** A replay resets the age of open transactions, and holds back the last stable offset if it meets a corrupt batch. */
+  get avoidsReplay(): boolean {
+    return this.state.transactions !== null
   }
 
   apply(batches: Uint8Array): void {

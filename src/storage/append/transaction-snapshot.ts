@@ -1,12 +1,16 @@
 // The formats of a log's transactions on disk: the `transactions` field of the `producer-state` file, and the `.txnindex` files.
 // Each list is stored as rows of integers, in the order of the columns below.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { AbortedTransaction } from '../../log/aborted-index.ts'
+import type { AbortedIndexFile, AbortedTransaction } from '../../log/aborted-index.ts'
 import type { TransactionSnapshot } from '../../log/transaction-state.ts'
 import type { Offset } from '../../model/ids.ts'
 import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
-import { joinPath } from '../files/file-system.ts'
+import { isTransientError, joinPath } from '../files/file-system.ts'
 import { formatBaseOffset } from '../segment/segment-files.ts'
+
+export const ABORTED_INDEX_FORMAT = { format: 'aborted-transactions', version: 1 } as const
+
+type LogLocation = FileDependencies & { readonly directory: string }
 
 const RANGE_COLUMNS = ['producerId', 'producerEpoch', 'firstOffset', 'lastOffset', 'startedAtMs'] as const
 const ABORT_COLUMNS = ['producerId', 'firstOffset', 'lastOffset'] as const
@@ -20,6 +24,7 @@ export function encodeTransactions(snapshot: TransactionSnapshot): unknown {
     ended: encodeRows(ended, RANGE_COLUMNS),
     aborted: encodeAborts(aborted.recent),
     indexFiles: encodeRows(aborted.files, FILE_COLUMNS),
+    indexStartOffset: aborted.startOffset,
     rebuild: encodeRows(pendingRebuild === null ? [] : [pendingRebuild], REBUILD_COLUMNS),
     unconfirmedBelow,
     lastMarkerOffset,
@@ -38,7 +43,13 @@ export function decodeTransactions(data: unknown): TransactionSnapshot | null {
     unconfirmedBelow,
     lastMarkerOffset,
   } = data
-  if (!isStoredInteger(unconfirmedBelow) || !isStoredInteger(lastMarkerOffset)) return null
+  const { indexStartOffset: startOffset } = data
+  if (
+    !isStoredInteger(startOffset) ||
+    !isStoredInteger(unconfirmedBelow) ||
+    !isStoredInteger(lastMarkerOffset)
+  )
+    return null
   const open = decodeRows(openRows, RANGE_COLUMNS)
   const ended = decodeRows(endedRows, RANGE_COLUMNS)
   const recent = decodeAborts(aborted)
@@ -48,7 +59,7 @@ export function decodeTransactions(data: unknown): TransactionSnapshot | null {
   return {
     open,
     ended,
-    aborted: { recent, files },
+    aborted: { recent, files, startOffset },
     pendingRebuild: rebuilds[0] ?? null,
     unconfirmedBelow,
     lastMarkerOffset,
@@ -68,11 +79,26 @@ export function checksumOfAborts(entries: readonly AbortedTransaction[], cpu: Ch
 }
 
 export function abortedIndexFile(
-  { fileSystem, cpu, directory }: FileDependencies & { readonly directory: string },
+  { fileSystem, cpu, directory }: LogLocation,
   baseOffset: Offset,
 ): AtomicFile {
   const path = joinPath(directory, `${formatBaseOffset(baseOffset)}.txnindex`)
-  return new AtomicFile({ fileSystem, cpu, path, format: 'aborted-transactions', version: 1 })
+  return new AtomicFile({ fileSystem, cpu, path, ...ABORTED_INDEX_FORMAT })
+}
+
+/** Returns null if the file is missing, unreadable, or not the one that the index lists. Throws transient errors. */
+export async function readAbortedIndexFile(
+  location: LogLocation,
+  file: AbortedIndexFile,
+): Promise<AbortedTransaction[] | null> {
+  const stored = abortedIndexFile(location, file.baseOffset)
+  const content = await stored.read().catch((error: unknown) => {
+    if (isTransientError(error)) throw error
+    return null
+  })
+  const entries = content?.status === 'ok' ? decodeAborts(content.data) : null
+  if (entries === null || checksumOfAborts(entries, location.cpu) !== file.checksum) return null
+  return entries.filter(({ lastOffset }) => lastOffset < file.endOffset)
 }
 
 /** Also for the temporary file of an interrupted write. */

@@ -344,7 +344,8 @@ export class PartitionLog {
    */
   truncateTo(offset: Offset): Promise<void> {
     assert(offset >= this.logStartOffset, `a truncation to ${offset}, below the log start`)
-    return this.#thenMaintainTransactions(this.#truncation.truncateTo(offset))
+    const truncated = this.#truncation.truncateTo(offset)
+    return this.transactions.isUsed ? truncated.then(() => this.transactions.maintain()) : truncated
   }
 
   /**
@@ -352,7 +353,7 @@ export class PartitionLog {
    * @param options `keepsStart`: keep the current log start offset, which lies inside the batch to be fetched at `offset`.
    */
   truncateFullyAndStartAt(offset: Offset, { keepsStart = false } = {}): Promise<void> {
-    return this.#thenMaintainTransactions(this.#truncation.truncateFully(offset, { keepsStart }))
+    return this.#truncation.truncateFully(offset, { keepsStart })
   }
 
   /**
@@ -360,14 +361,12 @@ export class PartitionLog {
    * @param offset the caller must keep it at or below the high watermark.
    */
   deleteRecordsBefore(offset: Offset): Promise<void> {
-    return this.#thenMaintainTransactions(this.#runBetweenWrites(() => this.#advanceLogStart(offset)))
+    return this.#runBetweenWrites(() => this.#advanceLogStart(offset))
   }
 
   /** Like `deleteRecordsBefore`, but deletes whole segments only, so the log may start below `offset`. */
   deleteSegmentsBefore(offset: Offset): Promise<void> {
-    return this.#thenMaintainTransactions(
-      this.#runBetweenWrites(() => this.#advanceLogStart(this.#localLog.floor(offset)?.baseOffset ?? 0)),
-    )
+    return this.#runBetweenWrites(() => this.#advanceLogStart(this.#localLog.floor(offset)?.baseOffset ?? 0))
   }
 
   rollIfOld(): Promise<void> {
@@ -470,14 +469,10 @@ export class PartitionLog {
       if (startOffset > before) {
         this.transactions.onLogStartAdvanced(startOffset)
         this.health.onLogStartAdvanced(startOffset)
+        this.transactions.maintainInBackground()
         this.#observer.onLogStartAdvanced?.(startOffset)
       }
     }
-  }
-
-  /** Removing batches can require a rebuild of the transactions, or remove the corrupt range that one waits for. */
-  #thenMaintainTransactions(removal: Promise<void>): Promise<void> {
-    return this.transactions.isUsed ? removal.then(() => this.transactions.maintain()) : removal
   }
 
   /** Changes the segments while no write is in flight. Does nothing once the log is closed. */

@@ -27,6 +27,7 @@ export async function replayState(
   const replayStart = (await derived.load(logStartOffset)) ?? (transactionsFlag.isSet ? logStartOffset : null)
   let offset = replayStart ?? Math.max(logStartOffset, await findReplayStart(segments))
   let firstSkippedOffset = replayStart === null && offset > logStartOffset ? logStartOffset : null
+  if (transactionsFlag.isSet || state.transactions !== null) reconcileTransactions(log, offset)
   while (offset < endOffset) {
     const parts = await readValidBatches(log, offset)
     if (parts.length === 0) {
@@ -49,6 +50,18 @@ export async function replayState(
     }
     await log.transactions.writeDueIndexFiles()
   }
+}
+
+/** Requires a rebuild if the log has changed since the snapshot in a way that a replay would not notice. */
+function reconcileTransactions(log: PartitionLog, replayStart: Offset): void {
+  const { logStartOffset, logEndOffset, compaction } = log
+  const transactions = log.producers.state.useTransactions()
+  // Deleted records reappear if the `log-start-offsets` file is lost.
+  if (transactions.aborted.startOffset > logStartOffset) transactions.invalidateFrom(logStartOffset)
+  transactions.aborted.startOffset = logStartOffset
+  // Compaction may have removed the marker of a transaction that is open in the snapshot.
+  if (transactions.open.size > 0 && replayStart < Math.min(compaction.compactedBelow, logEndOffset))
+    transactions.invalidateFrom(replayStart)
 }
 
 /** @returns no batches if the offset is in a corrupt range. */

@@ -7,11 +7,10 @@ import type { LogProducers } from '../append/log-producers.ts'
 import {
   abortedIndexFile,
   checksumOfAborts,
-  decodeAborts,
   encodeAborts,
+  readAbortedIndexFile,
 } from '../append/transaction-snapshot.ts'
 import { removeIfPresent } from '../files/file-io.ts'
-import { isTransientError } from '../files/file-system.ts'
 import type { LocalLogContext } from '../segment/local-log.ts'
 
 type Entries = readonly AbortedTransaction[]
@@ -96,17 +95,11 @@ export class AbortedIndexFiles {
 
   async #readOrRebuild(file: AbortedIndexFile): Promise<Entries> {
     const { context, scan } = this.#options
-    const stored = abortedIndexFile(context, file.baseOffset)
-    const content = await stored.read().catch((error: unknown) => {
-      if (isTransientError(error)) throw error
-      return null
-    })
-    const found = content?.status === 'ok' ? decodeAborts(content.data) : null
-    if (found !== null && checksumOfAborts(found, context.cpu) === file.checksum)
-      return found.filter(({ lastOffset }) => lastOffset < file.endOffset)
+    const stored = await readAbortedIndexFile(context, file)
+    if (stored !== null) return stored
     const entries = await scan(file)
     if (this.#index?.files.includes(file)) {
-      context.log.warn('index-rebuilt', { path: stored.path })
+      context.log.warn('index-rebuilt', { path: abortedIndexFile(context, file.baseOffset).path })
       this.#rebuilt = { file, entries }
       await this.update()
     }

@@ -29,6 +29,7 @@ interface ReadableLog {
   readonly logEndOffset: Offset
   readonly producers: LogProducers
   readonly health: LogCorruptionTracker
+  readonly compaction: { readonly compactedBelow: Offset }
   read(range: ReadRange): Uint8Array[] | Promise<Uint8Array[]>
 }
 
@@ -85,10 +86,28 @@ export class LogTransactions implements TransactionUpkeep {
     )
   }
 
+  /**
+   * The limit for retention and DeleteRecords: the last stable offset, or the end of the corrupt segment for which it waits.
+   * Deleting a corrupt range is the only way on if no replica can repair it. Each remaining record still has its own marker.
+   */
+  deletableBelow(highWatermark: Offset): Offset {
+    const stableOffset = this.lastStableOffset(highWatermark)
+    const corrupt = this.#state?.pendingRebuild ? this.#log.health.corruptRanges.at(-1) : undefined
+    if (corrupt === undefined || corrupt.endOffset <= stableOffset) return stableOffset
+    return Math.min(
+      highWatermark,
+      this.#options.localLog.floor(corrupt.endOffset - 1)?.endOffset ?? stableOffset,
+    )
+  }
+
   /** Counts queued appends. Finds none while a rebuild is pending, so that the leader asks the coordinator about each batch. */
   openTransactionOf(producerId: number): OpenTransaction | undefined {
     const state = this.#state
     return state?.pendingRebuild === null ? state.openOf(producerId) : undefined
+  }
+
+  get oldestOpenTransaction(): OpenTransaction | undefined {
+    return this.#state?.open.values().next().value
   }
 
   /** Oldest first, without queued appends. A first offset may be below the log start offset. */
@@ -185,6 +204,12 @@ export class LogTransactions implements TransactionUpkeep {
     await this.#indexFiles?.update()
   }
 
+  /** For callers that serve all logs in turn, and so must not wait for a long rebuild. */
+  maintainInBackground(): void {
+    if (this.#runningRebuild !== null || (!this.#state?.pendingRebuild && this.#indexFiles === null)) return
+    this.maintain().catch((error: unknown) => this.#options.localLog.context.failure.markFailed(error))
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#indexFiles?.close()
@@ -234,7 +259,11 @@ export class LogTransactions implements TransactionUpkeep {
       offset: Math.max(file.firstOffset, this.#log.firstReadableOffset),
       endOffset: file.endOffset,
     }
-    await this.#scan(scan, range, () => localLog.generation === generation)
+    // Retention alone does not end the scan, which could otherwise never finish in a long log with few aborts.
+    const isCurrent = (): boolean =>
+      localLog.generation === generation ||
+      (this.#log.compaction.compactedBelow === 0 && this.#state?.aborted.files.includes(file) === true)
+    await this.#scan(scan, range, isCurrent)
     this.#abortedRevision++
     return entries
   }
