@@ -80,6 +80,7 @@ function asJson(item: DumpItem): string {
       return JSON.stringify({ type: 'record', ...recordFields(item.record) })
     case 'offset-entry':
     case 'time-entry':
+    case 'aborted-transaction':
       return JSON.stringify({ type: item.type, ...item.entry })
     case 'small-file':
       return JSON.stringify({ type: item.type, name: item.name, ...item.content })
@@ -90,12 +91,16 @@ function asJson(item: DumpItem): string {
   }
 }
 
-function batchFields({ header, isCrcRight, isFromJournal }: BatchItem) {
+function batchFields({ header, marker, isCrcRight, isFromJournal }: BatchItem) {
   const { crc, lastOffsetDelta, baseOffset, ...rest } = header
   return {
     baseOffset,
     lastOffset: baseOffset + lastOffsetDelta,
     ...rest,
+    ...(marker !== null && {
+      marker: marker.commit ? 'commit' : 'abort',
+      coordinatorEpoch: marker.coordinatorEpoch,
+    }),
     crc: crc.toString(16).padStart(8, '0'),
     isCrcRight,
     isFromJournal,
@@ -137,6 +142,8 @@ function asText(item: DumpItem): string {
       return `offset ${item.entry.offset}  position ${item.entry.position}`
     case 'time-entry':
       return `before offset ${item.entry.offset}  no later than ${formatTime(item.entry.timestampMs)}`
+    case 'aborted-transaction':
+      return `producer ${item.entry.producerId}  aborted offsets ${item.entry.firstOffset}..${item.entry.lastOffset}`
     case 'small-file':
       return smallFileAsText(item.name, item.content)
     case 'lock':
@@ -156,7 +163,7 @@ function journalEntryAsText({ sequence, entry, isVoid }: JournalEntryItem): stri
   return `${start}  segment ${entry.segmentBaseOffset}${isVoid ? '  void' : ''}`
 }
 
-function batchAsText({ position, header, isCrcRight, isFromJournal }: BatchItem): string {
+function batchAsText({ position, header, marker, isCrcRight, isFromJournal }: BatchItem): string {
   const { baseOffset, lastOffsetDelta, leaderEpoch, sizeBytes, compression, recordsCount } = header
   const { baseTimestampMs, maxTimestampMs, producerId, producerEpoch, baseSequence } = header
   const times =
@@ -175,6 +182,9 @@ function batchAsText({ position, header, isCrcRight, isFromJournal }: BatchItem)
     ...(producerId < 0 ? [] : [`producer ${producerId}/${producerEpoch} sequence ${baseSequence}`]),
     ...(header.isTransactional ? ['transactional'] : []),
     ...(header.isControl ? ['control'] : []),
+    ...(marker === null
+      ? []
+      : [marker.commit ? 'COMMIT' : 'ABORT', `coordinator epoch ${marker.coordinatorEpoch}`]),
     ...(header.isLogAppendTime ? ['append time'] : []),
     ...(isFromJournal ? ['from the journal'] : []),
   ].join('  ')

@@ -10,7 +10,7 @@ export function addLogCommands(log: Command, terminal: Terminal, run: RunAction)
     .command('dump')
     .argument(
       '<path>',
-      'a data directory, the directory of a partition, or a file in them (.log, .index, .timeindex, meta.json, recovery-points, leader-epochs and so on)',
+      'a data directory, the directory of a partition, or a file in them (.log, .index, .timeindex, .txnindex, meta.json, recovery-points, leader-epochs and so on)',
     )
     .description('print the contents of a segment, an index, a state file or a directory')
     .option('--records', 'print each record of the batches as well')

@@ -1,9 +1,14 @@
 // Implements `log dump`: yields the content of a file or directory item by item. The broker may be running.
+
+import type { AbortedTransaction } from '../../log/aborted-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import { type BatchHeader, type RecordView, readBatchHeader, readRecords } from '../../record/batch-reader.ts'
+import { readMarker } from '../../record/transaction-marker.ts'
+import { ABORTED_INDEX_FORMAT, decodeAborts } from '../append/transaction-snapshot.ts'
 import { isLockName } from '../directory/directory-lock.ts'
-import type { FileDependencies } from '../files/atomic-file.ts'
+import { AtomicFile, type FileDependencies } from '../files/atomic-file.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import {
   directoryOf,
@@ -36,6 +41,7 @@ export type DumpItem =
       readonly type: 'batch'
       readonly position: number
       readonly header: BatchHeader
+      readonly marker: TransactionMarker | null
       readonly isCrcRight: boolean
       readonly isFromJournal: boolean
     }
@@ -45,6 +51,7 @@ export type DumpItem =
   | { readonly type: 'garbage'; readonly position: number; readonly bytes: number; readonly reason: string }
   | { readonly type: 'offset-entry'; readonly entry: OffsetPosition }
   | { readonly type: 'time-entry'; readonly entry: TimeIndexEntry }
+  | { readonly type: 'aborted-transaction'; readonly entry: AbortedTransaction }
   | { readonly type: 'small-file'; readonly name: string; readonly content: StateFile }
   | { readonly type: 'lock'; readonly text: string }
   | { readonly type: 'directory'; readonly overview: DirectoryOverview }
@@ -61,7 +68,7 @@ export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
   const directory = directoryOf(path)
   const name = path.slice(path.lastIndexOf('/') + 1)
   const plainName = name.replace(/\.(tmp|corrupt|deleted)$/, '')
-  const segment = /^(\d{20})\.(log|index|timeindex)$/.exec(plainName)
+  const segment = /^(\d{20})\.(log|index|timeindex|txnindex)$/.exec(plainName)
   const baseOffset = Number(segment?.[1])
   if (segment?.[2] === 'log') yield* dumpSegment({ ...options, fileSystem }, baseOffset)
   else if (segment?.[2] === 'index') {
@@ -72,7 +79,8 @@ export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
     for (const entry of parseTimeEntries(await readOrEmpty(fileSystem, path), baseOffset)) {
       if (entry.offset >= fromOffset) yield { type: 'time-entry', entry }
     }
-  } else if (plainName === JOURNAL_FILE) yield* dumpJournal({ ...options, fileSystem })
+  } else if (segment?.[2] === 'txnindex') yield* dumpAbortedIndex({ ...options, fileSystem }, name)
+  else if (plainName === JOURNAL_FILE) yield* dumpJournal({ ...options, fileSystem })
   else if (isStateFile(plainName)) {
     yield {
       type: 'small-file',
@@ -88,7 +96,7 @@ function unknownFileError(path: string): VltavaError {
   return new VltavaError(
     'INVALID_ARGUMENT',
     `${path}: the name is none of a file of Vltava's. Files are told apart by their names: <base offset in 20 digits>.log, ` +
-      '.index or .timeindex, meta.json, recovery-points, high-watermarks, leader-epochs, clean-shutdown, broker-epoch, ' +
+      '.index, .timeindex or .txnindex, meta.json, recovery-points, high-watermarks, leader-epochs, clean-shutdown, broker-epoch, ' +
       'formation, hard-state, journal, lock. Give a copy the name of the original.',
   )
 }
@@ -105,6 +113,21 @@ async function isDirectory(fileSystem: FileSystem, path: string): Promise<boolea
 
 async function readOrEmpty(fileSystem: FileSystem, path: string): Promise<Uint8Array> {
   return (await readSmallFile(fileSystem, path)) ?? new Uint8Array(0)
+}
+
+async function* dumpAbortedIndex(
+  { fileSystem, cpu, path, fromOffset }: DumpOptions,
+  name: string,
+): AsyncGenerator<DumpItem> {
+  const content = await new AtomicFile({ fileSystem, cpu, path, ...ABORTED_INDEX_FORMAT }).read()
+  const entries = content.status === 'ok' ? decodeAborts(content.data) : null
+  if (entries !== null) {
+    for (const entry of entries)
+      if (entry.lastOffset >= fromOffset) yield { type: 'aborted-transaction', entry }
+  } else if (content.status === 'damaged') {
+    const whenDamaged = 'The first read that needs it rebuilds it from the log; nothing to do.'
+    yield { type: 'small-file', name, content: { ...content, isVital: false, whenDamaged } }
+  } else yield { type: 'small-file', name, content }
 }
 
 /** The batches of the file, followed by those that only the journal has. */
@@ -191,7 +214,14 @@ function* batchItems(
 ): Generator<DumpItem> {
   const { bytes, at, position, isCrcRight } = found
   try {
-    yield { type: 'batch', position, header: readBatchHeader(bytes, at), isCrcRight, isFromJournal }
+    yield {
+      type: 'batch',
+      position,
+      header: readBatchHeader(bytes, at),
+      marker: readMarker(bytes, at),
+      isCrcRight,
+      isFromJournal,
+    }
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
     yield { type: 'garbage', position, bytes: bytes.length, reason: error.message }

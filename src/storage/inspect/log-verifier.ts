@@ -1,7 +1,8 @@
-// Verifies the directory of one log: its segments, every batch in them, and the leader epochs.
+// Verifies the directory of one log: its segments, every batch in them, the leader epochs and the transactions.
 import { type EpochEntry, EpochHistory } from '../../log/epoch-history.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decodeEpochs } from '../append/leader-epochs-file.ts'
+import { TRANSACTIONS_FLAG_FILE } from '../append/transactions-flag.ts'
 import { fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
 import {
@@ -13,6 +14,7 @@ import {
   verifySegment,
 } from './segment-check.ts'
 import { isStateFile, readStateFile } from './state-files.ts'
+import { TransactionCheck } from './transaction-check.ts'
 
 interface LogToVerify {
   readonly directory: string
@@ -38,15 +40,18 @@ export async function verifyLog(context: VerifyContext, log: LogToVerify): Promi
 class LogVerifier {
   readonly #context: VerifyContext
   readonly #log: LogToVerify
+  readonly #transactions: TransactionCheck
 
   constructor(context: VerifyContext, log: LogToVerify) {
     this.#context = context
     this.#log = log
+    this.#transactions = new TransactionCheck(context, log.directory)
   }
 
   async run(): Promise<VerifiedLog> {
     const baseOffsets = await this.#findSegments()
     const stored = await this.#readEpochs()
+    await this.#transactions.readIndex(stored)
     const epochRanges: LeaderEpochBatchRange[] = []
     let endOffset = baseOffsets[0] ?? 0
     let leaderEpoch = -1
@@ -57,6 +62,7 @@ class LogVerifier {
         leaderEpoch,
         epochs: stored,
       })
+      await this.#transactions.finishSegment()
       if (checked === null) {
         endOffset = baseOffsets[i + 1] ?? endOffset
         continue
@@ -65,6 +71,7 @@ class LogVerifier {
       endOffset = checked.endOffset
       leaderEpoch = checked.leaderEpoch
     }
+    await this.#transactions.checkIndexFiles(baseOffsets[0] ?? 0)
     endOffset = Math.max(endOffset, this.#log.journalEndOffset)
     // Re-read the epochs if a broker is running: it may have started an epoch since, and writes the file before the batches.
     this.#checkEpochs(
@@ -103,6 +110,7 @@ class LogVerifier {
     name: string,
     { isDirectory, logs }: { readonly isDirectory: boolean; readonly logs: ReadonlySet<Offset> },
   ): string | null {
+    if (!isDirectory && (name === TRANSACTIONS_FLAG_FILE || /^\d{20}\.txnindex$/.test(name))) return null
     const stem = /^(\d{20})\.(index|timeindex)$/.exec(name)?.[1]
     if (!isDirectory && stem !== undefined) {
       return logs.has(Number(stem)) ? null : 'an index without its log file; no process reads it'
@@ -130,8 +138,12 @@ class LogVerifier {
   ): Promise<CheckedSegment | null> {
     const { directory, recoveryPoint } = this.#log
     const files = segmentFiles(directory, segment.baseOffset)
+    const onBatch: VerifyContext['onBatch'] = (batch) => {
+      this.#transactions.addBatch(batch, files.log)
+      this.#context.onBatch(batch)
+    }
     try {
-      return await verifySegment({ ...this.#context, ...segment, files, recoveryPoint })
+      return await verifySegment({ ...this.#context, ...segment, files, recoveryPoint, onBatch })
     } catch (error) {
       if (isNotFound(error)) {
         this.#reportInfoNote(files.log.slice(directory.length + 1), 'was removed while the check ran')
