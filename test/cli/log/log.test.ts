@@ -18,6 +18,7 @@ import { NodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
 import { accessContext, userChange } from '../../metadata/security/fixtures.ts'
 import { openDirectory, P0 } from '../../storage/directory-fixtures.ts'
 import { cpu, segmentPath, TOPIC_ID } from '../../storage/fixtures.ts'
+import { aborts, commit, replicate } from '../../storage/transactions/transaction-fixtures.ts'
 
 interface Ran {
   readonly code: number
@@ -82,6 +83,33 @@ afterEach(async () => {
 const SEGMENT = segmentPath(0, 'log', '')
 
 describe('vltava log dump', () => {
+  it('a log with transactions -> the outcome of each marker, and the entries of the index', async () => {
+    const { directory } = await openDirectory(new NodeFileSystem(), { path: data })
+    const opened = await directory.openPartition(P0, { create: false, settings: LOG_SETTINGS_DEFAULT })
+    await replicate(opened, [...aborts(700), commit(2, { coordinatorEpoch: 8 })], 4)
+    await opened.transactions.maintain()
+    await opened.producers.snapshotManager.saveNow()
+    await directory.close({ cleanBrokerEpoch: 9, highWatermarks: new Map() })
+    const dumpFrom = async (path: string, ...args: string[]) =>
+      (await run(['dump', path, '--from', ...args])).stdout
+    const index = segmentPath(5, 'txnindex', log)
+
+    expect(await dumpFrom(join(log, SEGMENT), '1403')).toMatch(
+      / ABORT +coordinator epoch 0\n.* COMMIT +coordinator epoch 8\n$/,
+    )
+    expect(JSON.parse(await dumpFrom(join(log, SEGMENT), '1404', '--json'))).toMatchObject({
+      marker: 'commit',
+      coordinatorEpoch: 8,
+    })
+    expect(await dumpFrom(index, '1026')).toBe('producer 1  aborted offsets 1026..1027\n')
+    writeFileSync(index, 'garbage')
+    expect((await run(['dump', index])).code).toBe(1)
+    expect(await run(['verify', data])).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('txnindex'),
+    })
+  })
+
   it('a segment -> its batches; --records -> each record, text quoted and everything else as base64', async () => {
     const { code, stdout, stderr } = await run(['dump', join(log, SEGMENT), '--records'])
     expect([code, stderr]).toEqual([0, ''])
