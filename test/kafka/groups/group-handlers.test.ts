@@ -325,7 +325,7 @@ it('an unknown group, or a name that no group can have -> Dead, from version 6 w
 it('bad requests -> their codes, and no group', async () => {
   const [group, kafka] = await start()
   const answers = [
-    await kafka.ask(findCoordinatorApi, { key: 'txn', keyType: 1 }, 1),
+    await kafka.ask(findCoordinatorApi, { key: '', keyType: 1 }, 1),
     await kafka.ask(findCoordinatorApi, { key: 'share', keyType: 2 }, 1),
     await kafka.ask(joinGroupApi, { ...JOIN, groupInstanceId: 'x'.repeat(250) }),
     await kafka.ask(joinGroupApi, { ...JOIN, protocols: Array.from({ length: 17 }, () => ({ name: 'p' })) }),
@@ -335,7 +335,7 @@ it('bad requests -> their codes, and no group', async () => {
     await kafka.ask(joinGroupApi, { ...JOIN, sessionTimeoutMs: 1 }),
     await kafka.ask(leaveGroupApi, { groupId, memberId: 'a' }, 0),
   ]
-  expect(codes(answers)).toEqual([53, 42, 42, 42, 42, 42, 112, 26, 25])
+  expect(codes(answers)).toEqual([42, 42, 42, 42, 42, 42, 112, 26, 25])
   expect(await kafka.commit('', -1, { partitionIndex: -1 })).toBe(3)
   expect(await kafka.commit('', -1, { committedMetadata: 'x'.repeat(4_097) })).toBe(12)
   expect(await kafka.commit('', -1, { committedOffset: 2 ** 60 })).toBe(1)
