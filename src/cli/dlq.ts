@@ -69,7 +69,7 @@ export function addDlqCommands(dlq: Command, terminal: Terminal, run: RunAction)
     .option('--json', 'print each letter as a line of JSON, with value and headers; the topics as one array')
     .action((name: string | undefined, options: ListOptions) => run(() => list(name, options, terminal)))
   withRunOptions(
-    subcommand('replay', 'deliver the pending letters again, to the group that failed').option(
+    subcommand('replay', 'deliver the pending letters again, exactly once, to the group that failed').option(
       '--to-source',
       'write them to their source topic instead, for every group',
     ),
@@ -215,7 +215,7 @@ async function advance(
     throw new UsageError(
       'skipped letters are not replayed; add --yes if you mean it, or --letter for a single one',
     )
-  // An interrupt must not close the client: the replay still has to commit its progress.
+  // An interrupt must not close the client: the replay still has to end its transaction.
   const uninterrupted = { ...terminal, interrupted: new AbortController().signal }
   const result = await withClient(options, uninterrupted, async (client) => {
     const selected = { ...(await select(client, address, options)), ...common }

@@ -20,6 +20,7 @@ import {
   STREAM_OPTIONS,
   type StreamDeadLettersOptions,
 } from './dead-letter-options.ts'
+import { countLetters } from './letter-count.ts'
 import {
   type DeadLetter,
   type DeadLetterCall,
@@ -32,7 +33,7 @@ import { topicProgressGroup } from './progress-groups.ts'
 import type { ReplayResult } from './replay-result.ts'
 import { type ReplayPlan, ReplayRun } from './replay-run.ts'
 
-/** The counts of a whole dead-letter topic. They count offsets, so a compacted topic has fewer records. */
+/** The counts of a whole dead-letter topic. In a large topic with transactions or compaction, they are upper bounds. */
 export interface DeadLetterTopicDescription {
   /** The name of the dead-letter topic. */
   readonly name: string
@@ -137,10 +138,12 @@ export class DeadLetters {
    * Copies the pending letters to the retry topic of the group that failed, or with `toSource` to their source topic. Letters with
    * the same key keep their order. Letters that arrive during the call wait for the next one.
    *
-   * Progress is committed once the copies are acknowledged. After a failure the next call resumes, and may repeat some letters.
+   * The copies and the progress commit together in transactions. After any failure the next call resumes, and repeats no letter.
    * @throws VltavaError UNRELEASED_INSTANCE_ID while another replay of the topic runs; UNKNOWN_TOPIC_OR_PARTITION, also if a letter
    * has no retry topic; OFFSET_OUT_OF_RANGE if `letter` does not exist; TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED,
-   * ABORTED; or the error of a send. The message names the letter that failed, and says what was done until then.
+   * TRANSACTIONAL_ID_AUTHORIZATION_FAILED; UNSUPPORTED_VERSION until every node supports transactions; TRANSACTION_ABORTED,
+   * TRANSACTION_OUTCOME_UNKNOWN, ABORTED; or the error of a send.
+   * The message names the letter that failed, and says what was done until then.
    */
   async replay(options: ReplayDeadLettersOptions): Promise<ReplayResult> {
     const plan = resolveSelection(REPLAY_OPTIONS, options, 'deadLetters.replay')
@@ -185,7 +188,6 @@ async function listProgressGroups({ admin, abort }: DeadLetterCall): Promise<rea
   return (await abort.step(() => admin.groups.list())).map(({ group }) => group).filter(isProgressGroup)
 }
 
-/** Reads the letters only if sources have their own progress. Otherwise the offsets say it all. */
 async function describeTopic(
   call: DeadLetterCall,
   name: string,
@@ -198,12 +200,15 @@ async function describeTopic(
   for (const scanned of scan.partitions) {
     const { logStartOffset, committedOffset, endOffset } = scanned
     const from = Math.max(logStartOffset, committedOffset)
-    counts.total += endOffset - logStartOffset
+    const done = await countLetters(scan, scanned, {
+      from: logStartOffset,
+      to: Math.min(from, endOffset),
+      readsAll: false,
+    })
+    const rest = await countLetters(scan, scanned, { from, to: endOffset, readsAll: hasSourceProgress })
+    counts.total += done.total + rest.total
     counts.expired += from - committedOffset
-    counts.pending += Math.max(0, endOffset - from)
-    if (!hasSourceProgress) continue
-    for await (const { letters } of scan.pages(scanned, { from, to: endOffset }))
-      counts.pending -= letters.filter(({ isPending }) => !isPending).length
+    counts.pending += rest.total - rest.done
   }
   return { name, ...counts }
 }

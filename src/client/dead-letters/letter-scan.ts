@@ -16,7 +16,7 @@ import type { ReadOptions } from '../session/read-options.ts'
 import type { Selection } from './dead-letter-options.ts'
 import { sourceProgressGroup, topicProgressGroup } from './progress-groups.ts'
 
-/** A replay commits after each page, so this is also the most that a crash makes it repeat. */
+/** A replay commits one transaction for each page. */
 const PAGE_RECORDS = 500
 
 /** A record of a dead-letter topic. Its `topic`, `partition`, `offset` and `timestampMs` are those in that topic. */
@@ -103,7 +103,8 @@ export class LetterScan {
       const letters: DeadLetter[] = []
       for (const record of page.records)
         if (record.offset < to) letters.push(await this.#toLetter(record, committedOffset))
-      offset = Math.min(page.nextOffset, to)
+      // This may pass `to`, so that the progress does not stop before the marker of the last letter's transaction.
+      offset = page.records[letters.length]?.offset ?? page.nextOffset
       yield { letters, nextOffset: offset, expired: 0 }
     }
   }
@@ -147,7 +148,10 @@ export class LetterScan {
   }
 }
 
-/** Fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end. */
+/**
+ * Fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end. A replay needs no
+ * stable offsets: fencing its predecessor has completed that one's transaction in every partition.
+ */
 export async function startScan(call: DeadLetterCall, topic: TopicView): Promise<LetterScan> {
   const group = topicProgressGroup(topic.name)
   const committed = await fetchCommittedOffsets(call, topic, group)

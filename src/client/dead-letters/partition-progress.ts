@@ -5,7 +5,7 @@ export class PartitionProgress {
   #topicOffset: Offset
   #hasPendingRecord = false
   readonly #sourcesWithPendingLetter = new Set<string>()
-  #sourceOffsets = new Map<string, Offset>()
+  readonly #sourceOffsets = new Map<string, Offset>()
 
   constructor(committedOffset: Offset) {
     this.#topicOffset = committedOffset
@@ -34,10 +34,15 @@ export class PartitionProgress {
     return true
   }
 
-  /** The offsets of sources' groups that have moved since the last call. */
-  takeSourceOffsets(): ReadonlyMap<string, Offset> {
-    const offsets = this.#sourceOffsets
-    this.#sourceOffsets = new Map()
-    return offsets
+  /** The offsets of sources' groups that have moved since this object was made. */
+  get sourceOffsets(): ReadonlyMap<string, Offset> {
+    return this.#sourceOffsets
+  }
+
+  /** A draft for the next transaction, which may abort. */
+  copy(): PartitionProgress {
+    const copy = new PartitionProgress(this.#topicOffset)
+    for (const sourceGroup of this.#sourcesWithPendingLetter) copy.leavePending(sourceGroup)
+    return copy
   }
 }

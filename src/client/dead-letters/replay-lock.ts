@@ -6,12 +6,9 @@ import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
 import { groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
-import { commitPositions } from '../../protocol/groups/positions.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
@@ -53,31 +50,18 @@ export class ReplayLock {
 
   acquire(): Promise<void> {
     this.#heartbeatLoop = this.#runHeartbeatLoop().catch((thrown: unknown) => {
-      const error = this.#explain(thrown)
+      const error = this.explain(thrown)
       this.#acquired.reject(error)
       if (!this.#sleeper.isStopped) this.#onLost(error)
     })
     return this.#acquired.promise
   }
 
-  /** Commits offsets of the topic's progress group, or of a source's group, which has no members. Never moves one backwards. */
-  async commit(groupId: string, offsets: ReadonlyMap<PartitionIndex, Offset>): Promise<void> {
-    const { topicId } = this.#topic
-    const positions = [...offsets].map(([partition, offset]) => {
-      return { topicId, partition, offset, leaderEpoch: -1, rewind: false }
-    })
-    const isOwn = groupId === this.#groupId
-    const member = isOwn ? { memberId: this.#memberId, memberEpoch: this.#lastHeartbeat!.memberEpoch } : null
-    const coordinator = isOwn ? this.#coordinator : new Coordinator(this.#context, groupId, { create: true })
-    try {
-      await coordinator.send(async (connection, timeoutMs) => {
-        const request = { groupId, member, initial: false, positions, transaction: null }
-        const { body } = await connection.request(commitPositions, request, { timeoutMs })
-        for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
-      }, this.#context.calls.deadlineMs())
-    } catch (thrown) {
-      throw this.#explain(thrown)
-    }
+  /** The member to commit as. The groups of sources have none. */
+  memberIn(groupId: string): { readonly memberId: string; readonly memberEpoch: number } | null {
+    return groupId === this.#groupId
+      ? { memberId: this.#memberId, memberEpoch: this.#lastHeartbeat!.memberEpoch }
+      : null
   }
 
   /** Never rejects. */
@@ -141,14 +125,16 @@ export class ReplayLock {
     return (await connection.request(groupHeartbeat, request, { timeoutMs })).body
   }
 
-  #explain(thrown: unknown): VltavaError {
+  /** Restates the errors that mean another replay has the lock. */
+  explain(thrown: unknown): VltavaError {
     const cause = toVltavaError(thrown)
     const { name } = this.#topic
     if (cause.code === 'UNRELEASED_INSTANCE_ID') {
       const detail = `Another replay of "${name}" is running. Wait until it ends; "vltava group describe ${this.#groupId}" shows its host.`
       return new VltavaError(cause.code, detail, { cause, retriable: true })
     }
-    if (!/^(FENCED_INSTANCE_ID|FENCED_MEMBER_EPOCH|UNKNOWN_MEMBER_ID)$/.test(cause.code)) return cause
+    if (!/^(FENCED_INSTANCE_ID|FENCED_MEMBER_EPOCH|UNKNOWN_MEMBER_ID|PRODUCER_FENCED)$/.test(cause.code))
+      return cause
     const detail = `This replay of "${name}" lost contact with the cluster, and another may have taken over. Run it again.`
     return new VltavaError(cause.code, detail, { cause })
   }

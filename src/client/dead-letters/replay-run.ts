@@ -1,18 +1,13 @@
-// One call of `replay` or `skip`. It takes the lock, scans each partition from the progress to the end, sends the copies in
-// rounds, and commits after each page, never past a letter whose copy is unacknowledged.
-// A round holds each key at most once, and the next round starts only if all its sends succeeded. So no letter overtakes an
-// earlier one with its key, even if that one fails or is sent again compressed.
+// One call of `replay` or `skip`. It takes the lock and scans each partition from the progress to the end. The copies of a page
+// and the progress past it commit in one transaction, so no failure copies a letter twice or out of order.
 
-import { deferred } from '../../base/async/deferred.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
 import { operand, withOptions } from '../../base/printable.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Offset } from '../../model/ids.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { REPLAY_REPORTED_RECORDS_MAX } from '../../model/limits.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
-import type { DeadLetterInfo } from '../group/dead-letter-format.ts'
-import { FittingProducer } from '../group/fitting-producer.ts'
+import type { ProducerRecord } from '../common/records.ts'
 import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
 import { LetterCopier } from './letter-copier.ts'
 import {
@@ -25,11 +20,8 @@ import {
 } from './letter-scan.ts'
 import { PartitionProgress } from './partition-progress.ts'
 import { sourceProgressGroup, topicProgressGroup } from './progress-groups.ts'
-import { ReplayLock } from './replay-lock.ts'
 import { describeReplay, type ReplayResult } from './replay-result.ts'
-
-/** How long a stopped replay waits for its sends in flight, and then for its last commit. Giving up only causes duplicates. */
-const STOP_GRACE_MS = 2_000
+import { ReplayWriter } from './replay-writer.ts'
 
 export interface ReplayPlan extends Selection {
   readonly action: 'to-group' | 'to-source' | 'skip'
@@ -38,11 +30,12 @@ export interface ReplayPlan extends Selection {
   readonly dryRun: boolean
 }
 
-interface Round {
-  /** The scanned records in offset order. One stays pending unless `isDone` is true when the round ends. */
-  readonly entries: { readonly letter: DeadLetter; isDone: boolean }[]
-  readonly sends: Promise<void>[]
-  readonly keys: Set<number>
+/** What to do with one scanned record. */
+interface Step {
+  readonly letter: DeadLetter
+  /** Whether this call replays or skips it. */
+  readonly isWanted: boolean
+  readonly copy: ProducerRecord | null
 }
 
 export class ReplayRun {
@@ -50,12 +43,10 @@ export class ReplayRun {
   readonly #plan: ReplayPlan
   readonly #topic: TopicView
   readonly #copier: LetterCopier
-  readonly #producer: FittingProducer
   /** null in a dry run. */
-  readonly #lock: ReplayLock | null
-  readonly #lockLost = deferred<void>()
-  #failure: VltavaError | null = null
-  #round: Round = newRound()
+  readonly #writer: ReplayWriter | null
+  /** The committed progress in the partition that is being scanned. */
+  #progress = new PartitionProgress(0)
   #started = 0
   readonly #destinations = new Map<string, number>()
   readonly #result = { count: 0, hasMore: false, staysPending: false, expired: 0, unrecognized: 0 }
@@ -66,23 +57,12 @@ export class ReplayRun {
     this.#plan = plan
     this.#topic = topic
     this.#copier = new LetterCopier(call, plan.action === 'to-source')
-    this.#producer = new FittingProducer(call.context)
-    const onLost = (error: VltavaError): void => {
-      this.#failure ??= error
-      this.#lockLost.resolve()
-    }
-    this.#lock = plan.dryRun ? null : new ReplayLock(call.context, topic, onLost)
+    this.#writer = plan.dryRun ? null : new ReplayWriter(call, topic)
   }
 
   async run(): Promise<ReplayResult> {
-    try {
-      await this.#run()
-    } catch (thrown) {
-      this.#failure ??= toVltavaError(thrown)
-    }
-    const failure = this.#failure
-    await this.#producer.close()
-    await this.#lock?.release()
+    const failure = await this.#run().then(() => null, toVltavaError)
+    await this.#writer?.close()
     const { deadLetterTopic, dryRun } = this.#plan
     const destinations = [...this.#destinations].map(([topic, count]) => ({ topic, count }))
     const result = {
@@ -112,18 +92,16 @@ export class ReplayRun {
 
   async #run(): Promise<void> {
     const { letter } = this.#plan
-    const lock = this.#lock
     if (letter !== null)
       requirePartitionExists(this.#topic.name, letter.partition, this.#topic.partitions.length)
-    if (lock !== null) await this.#call.abort.step(() => lock.acquire())
+    await this.#writer?.open()
     const scan = await startScan(this.#call, this.#topic)
     // Committing every partition restarts the retention of the offsets, and gives each partition a lag metric.
     const offsets = new Map(scan.partitions.map((one) => [one.partition, one.committedOffset]))
-    if (lock !== null)
-      await this.#call.abort.step(() => lock.commit(topicProgressGroup(this.#topic.name), offsets))
+    await this.#writer?.commit([], new Map([[topicProgressGroup(this.#topic.name), offsets]]))
     if (letter !== null) return await this.#runOneLetter(scan, letter)
     for (const scanned of scan.partitions)
-      if (!this.#isStopped)
+      if (!this.#result.hasMore)
         await this.#runPartition(scan, scanned, scanned.committedOffset, scanned.endOffset)
   }
 
@@ -148,101 +126,90 @@ export class ReplayRun {
     }
   }
 
-  get #isStopped(): boolean {
-    return this.#failure !== null || this.#result.hasMore
-  }
-
   async #runPartition(scan: LetterScan, scanned: ScannedPartition, from: Offset, to: Offset): Promise<void> {
-    const progress = new PartitionProgress(scanned.committedOffset)
+    this.#progress = new PartitionProgress(scanned.committedOffset)
     for await (const { letters, nextOffset, expired } of scan.pages(scanned, { from, to })) {
       this.#result.expired += expired
-      for (const letter of letters) if (!this.#isStopped) await this.#add(letter, progress)
-      await this.#endRound(progress)
-      if (!this.#isStopped) progress.reach(nextOffset)
-      await this.#awaitUnlessStopped([this.#commit(scanned, progress)])
-      if (this.#isStopped) return
+      const { steps, failure } = await this.#planPage(letters)
+      await this.#commit(scanned.partition, steps, letters[steps.length]?.offset ?? nextOffset)
+      if (failure !== null) throw failure
+      if (this.#result.hasMore) return
     }
   }
 
-  async #add(letter: DeadLetter, progress: PartitionProgress): Promise<void> {
-    const { source, isPending, offset, key } = letter
-    const { letter: single, limit } = this.#plan
-    const isWanted =
-      isSelected(letter, this.#plan) && (single === null ? isPending : offset === single.offset)
-    if (source === null || !isWanted) {
-      this.#round.entries.push({ letter, isDone: source === null || !isPending })
-      return
+  /** Stops at the limit, or at a letter that has no destination. */
+  async #planPage(letters: readonly DeadLetter[]): Promise<{ steps: Step[]; failure: VltavaError | null }> {
+    const { letter: single, limit, action } = this.#plan
+    const steps: Step[] = []
+    for (const letter of letters) {
+      const { source, isPending, offset } = letter
+      const isWanted =
+        source !== null &&
+        isSelected(letter, this.#plan) &&
+        (single === null ? isPending : offset === single.offset)
+      this.#result.hasMore = isWanted && this.#started === limit
+      if (this.#result.hasMore) break
+      const copy =
+        isWanted && action !== 'skip' ? await this.#copier.copyOf(letter, source).catch(toVltavaError) : null
+      if (copy instanceof VltavaError) return { steps, failure: letterError(letter, copy) }
+      if (isWanted) this.#started++
+      steps.push({ letter, isWanted, copy })
     }
-    this.#result.hasMore = this.#started === limit
-    // Keys with the same checksum only cost an extra round.
-    const keyHash = key === null ? null : this.#call.context.environment.cpu.crc32c(key)
-    if (keyHash !== null && this.#round.keys.has(keyHash)) await this.#endRound(progress)
-    if (this.#isStopped) return
-    if (keyHash !== null) this.#round.keys.add(keyHash)
-    await this.#start(letter, source).catch((thrown: unknown) => this.#failAt(letter, thrown))
+    return { steps, failure: null }
   }
 
-  async #start(letter: DeadLetter, source: DeadLetterInfo): Promise<void> {
-    const copy = this.#plan.action === 'skip' ? null : await this.#copier.copyOf(letter, source)
-    this.#call.abort.throwIfAborted()
-    const entry = { letter, isDone: false }
-    const onDone = (): void => {
-      entry.isDone = true
-      this.#result.count++
-      if (copy !== null) this.#destinations.set(copy.topic, (this.#destinations.get(copy.topic) ?? 0) + 1)
-    }
-    this.#started++
-    this.#round.entries.push(entry)
-    if (copy === null || this.#plan.dryRun) onDone()
-    else
-      this.#round.sends.push(this.#producer.send(copy).then(onDone, (thrown) => this.#failAt(letter, thrown)))
-  }
-
-  async #endRound(progress: PartitionProgress): Promise<void> {
-    const { entries, sends } = this.#round
-    this.#round = newRound()
-    await this.#awaitUnlessStopped(sends)
-    for (const { letter, isDone } of entries) {
-      const { source, isPending, partition, offset } = letter
-      if (source === null && isPending && this.#result.unrecognized++ < REPLAY_REPORTED_RECORDS_MAX)
-        this.#unrecognizedAt.push({ partition, offset })
-      if (source === null || !isPending) progress.reach(offset + 1)
-      else if (!isDone) progress.leavePending(sourceProgressGroup(letter.topic, source))
-      else if (!progress.finish(sourceProgressGroup(letter.topic, source), offset))
-        this.#result.staysPending = this.#plan.letter !== null
-    }
-  }
-
-  /** Commits the topic's group first, even if it has not moved: that commit fails if another replay has taken over. */
-  async #commit({ partition }: ScannedPartition, progress: PartitionProgress): Promise<void> {
+  /**
+   * One refused copy fails all sends of its transaction. Halving the steps finds that letter, and commits everything before it, so
+   * that it can be skipped.
+   */
+  async #commit(partition: PartitionIndex, steps: readonly Step[], nextOffset: Offset): Promise<void> {
+    const progress = this.#progress.copy()
+    const staysPending = advance(progress, steps, nextOffset)
+    // The topic's group commits even if it has not moved: that commit fails if another replay has taken over.
     const offsets = [
       [topicProgressGroup(this.#topic.name), progress.topicOffset] as const,
-      ...progress.takeSourceOffsets(),
+      ...progress.sourceOffsets,
     ]
-    for (const [group, offset] of offsets) await this.#lock?.commit(group, new Map([[partition, offset]]))
-  }
-
-  /** Waits for the work, but only briefly once the signal has aborted or the lock is lost. Records any error as the failure. */
-  async #awaitUnlessStopped(work: readonly Promise<void>[]): Promise<void> {
-    const fail = (thrown: unknown): void => {
-      this.#failure ??= toVltavaError(thrown)
+    const refusal = await this.#writer?.commit(
+      steps.flatMap(({ copy }) => copy ?? []),
+      new Map(offsets.map(([group, offset]) => [group, new Map([[partition, offset]])])),
+    )
+    if (refusal) {
+      if (steps.length === 1) throw letterError(steps[0]!.letter, refusal)
+      const half = Math.ceil(steps.length / 2)
+      await this.#commit(partition, steps.slice(0, half), steps[half]!.letter.offset)
+      return await this.#commit(partition, steps.slice(half), nextOffset)
     }
-    const all = Promise.all(work).catch(fail)
-    await this.#call.abort.step(() => Promise.race([all, this.#lockLost.promise])).catch(fail)
-    if (this.#failure !== null)
-      await settledWithin(this.#call.context.environment.clock, [all], STOP_GRACE_MS)
+    this.#progress = progress
+    this.#result.staysPending ||= staysPending && this.#plan.letter !== null
+    for (const step of steps) this.#count(step)
   }
 
-  #failAt({ topic, partition, offset }: DeadLetter, thrown: unknown): void {
-    const cause = toVltavaError(thrown)
-    const skip = withOptions(`dlq skip ${operand(topic)}`, ` --letter ${partition}/${offset}`)
-    const detail = `The dead letter at offset ${offset} of partition ${partition} in "${topic}" was not replayed, and stays pending. ${cause.message} To give it up: "vltava ${skip}".`
-    const { code, definite } = cause
-    this.#failure ??=
-      code === 'ABORTED' || code === 'CLOSED' ? cause : new VltavaError(code, detail, { cause, definite })
+  #count({ letter: { source, isPending, partition, offset }, isWanted, copy }: Step): void {
+    if (isWanted) this.#result.count++
+    if (copy !== null) this.#destinations.set(copy.topic, (this.#destinations.get(copy.topic) ?? 0) + 1)
+    if (source === null && isPending && this.#result.unrecognized++ < REPLAY_REPORTED_RECORDS_MAX)
+      this.#unrecognizedAt.push({ partition, offset })
   }
 }
 
-function newRound(): Round {
-  return { entries: [], sends: [], keys: new Set() }
+/** @returns whether a wanted letter stays pending, because an earlier one of its source does */
+function advance(progress: PartitionProgress, steps: readonly Step[], nextOffset: Offset): boolean {
+  let staysPending = false
+  for (const { letter, isWanted } of steps) {
+    const { topic, source, isPending, offset } = letter
+    progress.reach(offset)
+    if (source === null || !isPending) continue
+    if (!isWanted) progress.leavePending(sourceProgressGroup(topic, source))
+    else if (!progress.finish(sourceProgressGroup(topic, source), offset)) staysPending = true
+  }
+  progress.reach(nextOffset)
+  return staysPending
+}
+
+function letterError({ topic, partition, offset }: DeadLetter, cause: VltavaError): VltavaError {
+  if (cause.code === 'ABORTED' || cause.code === 'CLOSED') return cause
+  const skip = withOptions(`dlq skip ${operand(topic)}`, ` --letter ${partition}/${offset}`)
+  const detail = `The dead letter at offset ${offset} of partition ${partition} in "${topic}" was not replayed, and stays pending. ${cause.message} To give it up: "vltava ${skip}".`
+  return new VltavaError(cause.code, detail, { cause, definite: true })
 }

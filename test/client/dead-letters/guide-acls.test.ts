@@ -6,7 +6,7 @@ import { readDocument } from '../../docs/documents.ts'
 
 const ROWS = [
   ...readDocument('docs/guides/dead-letters.md').matchAll(
-    /^\| (worker|replay) \| `(\w+)` \| (\w+) \| `(\S+)` \|/gm,
+    /^\| (worker|replay) \| `(\w+)` \| ([\w-]+) \| `(\S+)` \|/gm,
   ),
 ].map((match) => match.slice(1) as [who: string, operation: string, resource: string, name: string])
 
@@ -15,7 +15,12 @@ let root: Client
 let runs = 0
 
 beforeAll(async () => {
-  const settings = { login: 'required', authorizer: 'on', 'offsets.topic.num.partitions': 1 }
+  const settings = {
+    login: 'required',
+    authorizer: 'on',
+    'offsets.topic.num.partitions': 1,
+    'transaction.state.log.num.partitions': 1,
+  }
   cluster = await startCluster({ brokers: 1, settings })
   root = cluster.client()
   for (const name of ['worker', 'replay', 'lister'])
@@ -76,7 +81,7 @@ async function run(rows: readonly (typeof ROWS)[number][]): Promise<readonly str
 }
 
 it('the listed ACLs -> a failed record returns through the retry topic, another through the source', async () => {
-  expect(ROWS).toHaveLength(10)
+  expect(ROWS).toHaveLength(11)
   expect(
     await run([
       ...ROWS,

@@ -1,0 +1,103 @@
+// The transactions of one replay. All replays of a topic share one transactional id. Taking it ends the transaction of a replay
+// that crashed, and keeps one that only seemed dead from committing, so the progress that is read afterwards is final.
+import { deferred } from '../../base/async/deferred.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
+import type { ProducerRecord } from '../common/records.ts'
+import type { TransactionOptions } from '../transactions/transaction-options.ts'
+import { TransactionPool } from '../transactions/transaction-pool.ts'
+import type { DeadLetterCall } from './letter-scan.ts'
+import { topicProgressGroup } from './progress-groups.ts'
+import { ReplayLock } from './replay-lock.ts'
+
+/** After a crash, consumers of the destinations wait this long, unless the next replay starts sooner. */
+const TRANSACTION_TIMEOUT_MS = 30_000
+/** How long a stopped replay waits for its transaction, so that it can report an exact count. */
+const STOP_GRACE_MS = 2_000
+
+/** Errors that concern one copy or its destination, so that other letters can succeed. */
+const REFUSALS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'INVALID_ARGUMENT',
+  'INVALID_RECORD',
+  'INVALID_TIMESTAMP',
+  'MESSAGE_TOO_LARGE',
+  'RECORD_TOO_LARGE',
+  'TOPIC_AUTHORIZATION_FAILED',
+])
+
+type OffsetsByGroup = ReadonlyMap<string, ReadonlyMap<PartitionIndex, Offset>>
+
+export class ReplayWriter {
+  readonly #call: DeadLetterCall
+  readonly #topic: TopicView
+  readonly #lock: ReplayLock
+  readonly #lockLost = deferred<never>()
+  readonly #pool: TransactionPool
+  readonly #options: TransactionOptions
+
+  constructor(call: DeadLetterCall, topic: TopicView) {
+    this.#call = call
+    this.#topic = topic
+    this.#lock = new ReplayLock(call.context, topic, this.#lockLost.reject)
+    this.#pool = new TransactionPool(call.context, { compressToFit: true })
+    this.#options = { transactionalId: topicProgressGroup(topic.name), timeoutMs: TRANSACTION_TIMEOUT_MS }
+  }
+
+  /** The lock comes first, so that a second replay is refused instead of fencing one that runs. */
+  async open(): Promise<void> {
+    await this.#unlessStopped(() => this.#lock.acquire())
+    await this.#unlessStopped(() => this.#pool.prepare(this.#options))
+  }
+
+  /** Returns null once all is committed, or the error of a refused copy, after which nothing is. Throws any other failure. */
+  async commit(copies: readonly ProducerRecord[], offsets: OffsetsByGroup): Promise<VltavaError | null> {
+    this.#call.abort.throwIfAborted()
+    const committing = this.#commit(copies, offsets)
+    try {
+      return await this.#unlessStopped(() => committing)
+    } catch (stop) {
+      await this.#pool.close(STOP_GRACE_MS)
+      const error = await committing.catch(toVltavaError)
+      if (error?.code === 'TRANSACTION_OUTCOME_UNKNOWN') throw error
+      if (error !== null) throw stop
+      return null
+    }
+  }
+
+  /** Never rejects. */
+  async close(): Promise<void> {
+    await this.#pool.close(0)
+    await this.#lock.release()
+  }
+
+  async #commit(copies: readonly ProducerRecord[], offsets: OffsetsByGroup): Promise<VltavaError | null> {
+    const { topicId } = this.#topic
+    let areCopiesStored = copies.length === 0
+    try {
+      await this.#pool.run(async (tx) => {
+        await Promise.all(copies.map((copy) => tx.send(copy)))
+        areCopiesStored = true
+        for (const [groupId, byPartition] of offsets) {
+          const positions = [...byPartition].map(([partition, offset]) => {
+            return { topicId, partition, offset, leaderEpoch: -1, rewind: false }
+          })
+          await tx.commitGroupOffsets({ groupId, member: this.#lock.memberIn(groupId), positions })
+        }
+      }, this.#options)
+      return null
+    } catch (thrown) {
+      const cause = this.#lock.explain(thrown)
+      if (!areCopiesStored && REFUSALS.has(cause.code)) return cause
+      if (cause.code !== 'TRANSACTION_OUTCOME_UNKNOWN') throw cause
+      const detail =
+        'The last commit was not confirmed, so more letters may be done. Replaying the pending letters again causes no duplicates.'
+      throw new VltavaError(cause.code, detail, { cause })
+    }
+  }
+
+  #unlessStopped<T>(start: () => Promise<T>): Promise<T> {
+    return this.#call.abort.step(() => Promise.race([this.#lockLost.promise, start()]))
+  }
+}
