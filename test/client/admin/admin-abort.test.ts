@@ -44,6 +44,9 @@ const READS: Readonly<Record<string, Call>> = {
   'surveys.topics': ({ surveys }, options) => surveys.topics(null, options),
   // Brokers store nothing about a token.
   'tokens.create': ({ tokens }, options) => tokens.create({ scopes, ...options }),
+  'transactions.describe': ({ transactions }, options) => transactions.describe('x', options),
+  'transactions.list': ({ transactions }, options) => transactions.list(options),
+  'transactions.listHanging': ({ transactions }, options) => transactions.listHanging(options),
   'users.list': ({ users }, options) => users.list(options),
 }
 
@@ -78,6 +81,9 @@ const CHANGES: Readonly<Record<string, Call>> = {
   'quorum.transferController': ({ quorum }, options) => quorum.transferController({ nodeId: 9, ...options }),
   'quotas.set': ({ quotas }, options) =>
     quotas.set({ user: 'ada' }, { producer_byte_rate: 1_000_000 }, options),
+  'transactions.abort': ({ transactions }, options) => transactions.abort('x', options),
+  'transactions.abortHanging': ({ transactions }, options) =>
+    transactions.abortHanging({ topic: 't', partition: 0, firstOffset: 0 }, options),
   'users.create': ({ users }, options) => users.create({ ...user, ...options }),
   'users.delete': ({ users }, options) => users.delete('ada', options),
   'users.setPassword': ({ users }, options) => users.setPassword({ ...user, ...options }),
@@ -94,15 +100,22 @@ let sent: string[]
 let onSent: () => void
 
 beforeEach(async () => {
-  virtual = new VirtualCluster({ seed: 1, nodes: 3, settings: { 'offsets.topic.num.partitions': 1 } })
+  virtual = new VirtualCluster({
+    seed: 1,
+    nodes: 3,
+    settings: { 'offsets.topic.num.partitions': 1, 'transaction.state.log.num.partitions': 1 },
+  })
   for (const node of virtual.cluster.nodes) node.start()
   await virtual.untilAllReady()
   onSent = () => {}
   sent = []
   recordRequests()
-  admin = virtual.cluster.client().client.admin
+  const { client } = virtual.cluster.client()
+  admin = client.admin
   for (const name of ['t', 'old']) await virtual.done(admin.createTopic({ name, partitions: 2 }))
   await virtual.done(admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] }))
+  const offsets = [{ topic: 't', partition: 0, offset: 0 }]
+  await virtual.done(client.transaction((tx) => tx.commitOffsets('g', offsets), { transactionalId: 'x' }))
   sent = []
 })
 

@@ -1,0 +1,93 @@
+import { describe, expect, it, vi } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
+import {
+  abortHangingTransaction,
+  findHangingTransactions,
+} from '../../../src/broker/transactions/hanging-transactions.ts'
+import { identifyLocally } from '../../../src/broker/transactions/transaction-lookup.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
+import { withLostMarkers } from '../../client/admin/held-transaction.ts'
+import { servicesOf, transactionalId, WiredTransaction } from './wired-transaction.ts'
+
+const abort = (tx: WiredTransaction, leader = tx.leader) =>
+  abortHangingTransaction(leader, { ...tx.target, firstOffset: 0 })
+const find = async (tx: WiredTransaction, leader = tx.leader) =>
+  (await findHangingTransactions(leader, () => true)).transactions
+
+async function begun(version: 1 | 2): Promise<WiredTransaction> {
+  const tx = await new WiredTransaction(version).start()
+  await tx.begin('a')
+  return tx
+}
+
+const commit = (tx: WiredTransaction) => tx.end(true).then(() => tx.untilComplete())
+
+describe.each([1, 2] as const)('hanging transactions of version %d', (version) => {
+  it('ongoing, or committed with its marker in flight -> not listed, and the abort is refused', async () => {
+    const tx = await begun(version)
+    vi.spyOn(tx.leader.markers, 'write').mockRejectedValue(new VltavaError('NOT_ENOUGH_REPLICAS'))
+    for (const state of ['ongoing', 'prepare-commit']) {
+      if (state !== 'ongoing') await tx.end(true)
+      expect([await tx.state(), await tx.virtual.done(find(tx))]).toEqual([state, []])
+      await expect(tx.virtual.done(abort(tx))).rejects.toMatchObject({ code: 'INVALID_TXN_STATE' })
+    }
+  })
+
+  it('its producer has a new transaction elsewhere -> hanging all the same, and only it is aborted', async () => {
+    const tx = await begun(version)
+    await withLostMarkers(tx.leader, () => commit(tx))
+    const partitions = [{ ...tx.target, partition: 1 - tx.target.partition }]
+    await tx.virtual.done(tx.coordinator.addPartitions({ ...tx.producer, partitions }))
+    expect(await tx.virtual.done(find(tx))).toMatchObject([{ topic: 'orders', firstOffset: 0 }])
+    expect(await tx.virtual.done(abort(tx))).toBe(true)
+    expect([await tx.log(), tx.unstableOffsets, await tx.state()]).toEqual([['a', 'ABORT'], 0, 'ongoing'])
+  })
+
+  it('its producer writes again after the coordinator denied it -> the abort is refused', async () => {
+    const tx = await begun(version)
+    await withLostMarkers(tx.leader, () => commit(tx))
+    const denial = deferred<unknown>()
+    const aborting = abort(tx, {
+      ...tx.leader,
+      connect: async () => ({ request: () => denial.promise }) as never,
+    })
+    await tx.begin('b', version === 1 ? 1 : 0)
+    denial.resolve({ body: { transactionalIds: [null] } })
+    await expect(aborting).rejects.toMatchObject({ code: 'INVALID_TXN_STATE' })
+  })
+})
+
+describe('the check for hanging transactions', () => {
+  it('the transaction ends while the coordinator is being asked -> neither listed nor aborted', async () => {
+    const tx = await begun(2)
+    const released = deferred<void>()
+    const slow = { ...tx.leader, connect: (id: number) => released.promise.then(() => tx.leader.connect(id)) }
+    const results = Promise.all([find(tx, slow), abort(tx, slow)])
+    await commit(tx)
+    released.resolve()
+    expect([await tx.virtual.done(results), await tx.log()]).toEqual([
+      [[], false],
+      ['a', 'COMMIT'],
+    ])
+  })
+
+  it('the coordinator is outdated or dead -> an error instead of a verdict', async () => {
+    const tx = await begun(2)
+    const newer = [{ partition: 0, leaderEpoch: tx.store.image.leaderEpoch + 1 }]
+    expect(() => identifyLocally(servicesOf(tx.coordinatorNode), [], newer)).toThrow('has not loaded')
+    tx.coordinatorNode.kill()
+    const refused = { reason: { code: 'COORDINATOR_NOT_AVAILABLE' } }
+    expect(await tx.virtual.done(Promise.allSettled([find(tx), abort(tx)]))).toMatchObject([refused, refused])
+  })
+})
+
+it('an abort by id with an unknown outcome -> reported as such, and not repeated', async () => {
+  const tx = await begun(2)
+  const spy = vi.spyOn(tx.coordinator, 'abort').mockRejectedValue(new VltavaError('NOT_COORDINATOR'))
+  const aborting = tx.virtual.cluster.client().client.admin.transactions.abort(transactionalId)
+  await expect(tx.virtual.done(aborting)).rejects.toMatchObject({
+    definite: false,
+    message: expect.stringContaining('not confirmed'),
+  })
+  expect(spy).toHaveBeenCalledTimes(1)
+})
