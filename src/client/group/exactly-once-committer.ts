@@ -27,6 +27,11 @@ const RELOAD_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'UNKNOWN_TOPIC_ID',
 ])
 
+/** Below 2, or a size that has just timed out would be tried again after one commit. */
+const TRANSACTION_GROWTH_FACTOR = 1.25
+
+const isRefusal = ({ retriable, code }: VltavaError): boolean => !retriable && !RELOAD_ERRORS.has(code)
+
 /** A transaction tracks the outcomes of its records itself. */
 const ignoreOutcome = (): void => {}
 
@@ -37,7 +42,7 @@ export class ExactlyOnceCommitter {
   readonly #transactionOptions: TransactionOptions
   readonly #offsets: TransactionalOffsets
   readonly #pool: TransactionPool
-  /** Halved after an abort and doubled after a commit, so that a slow link or a quota cannot make every transaction time out. */
+  /** Halved after an abort and raised after a commit, so that a slow link or a quota cannot make every transaction time out. */
   #transactionMaxBytes: number
   #preparing: Promise<void> | null = null
   #timer: Timer | null = null
@@ -130,19 +135,20 @@ export class ExactlyOnceCommitter {
       const positions = this.#offsets.uncommittedPositions()
       const { outputs, bytes } = this.outputs.peek(maxBytes, positions)
       if (bytes < this.outputs.bytes) this.#isCommitDue = true
+      // Stays in force only if this transaction fails.
       if (bytes > 0) this.#transactionMaxBytes = bytes / 2
       await Promise.all([this.#offsets.add(tx, positions, 'keep'), writeOutputs(tx, outputs)])
       return outputs.length
     }, this.#transactionOptions)
     this.outputs.remove(committedCount)
-    this.#transactionMaxBytes = Math.min(2 * maxBytes, maxBufferedBytes)
+    this.#transactionMaxBytes = Math.min(TRANSACTION_GROWTH_FACTOR * maxBytes, maxBufferedBytes)
   }
 
   async #handleFailure(error: VltavaError): Promise<void> {
     const { options, clock, log } = this.#context
     const { code, message: detail } = error
     // One refusal may come from stale metadata, which the producer has refreshed by the next try.
-    const isRefusedAgain = !error.retriable && this.#retryState?.error.code === code
+    const isRefusedAgain = isRefusal(error) && this.#retryState !== null && isRefusal(this.#retryState.error)
     this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
     this.#isCommitDue = true
     log.warn('transaction-failed', { group: options.group, code, detail })

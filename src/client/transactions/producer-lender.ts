@@ -7,7 +7,7 @@ import type { ResolvedTransactionOptions } from './transaction-options.ts'
 import type { TransactionalProducer } from './transactional-producer.ts'
 
 /** Concurrent transactions of one client with automatic ids. Each has a producer's buffer. */
-export const AUTOMATIC_IDS_MAX = 64
+const AUTOMATIC_IDS_MAX = 64
 
 type Waiter = (outcome: TransactionalProducer | VltavaError) => void
 
@@ -53,7 +53,7 @@ export class ProducerLender {
   dropStale(): void {
     this.#idle = this.#idle.filter((producer) => {
       if (!producer.isStale) return true
-      producer.discardProducer()
+      producer.suspend()
       if (this.#explicitId !== null) return true
       this.#all.delete(producer)
       return false

@@ -41,6 +41,11 @@ export function timedOutError(timeoutMs: number, cause: VltavaError | null): Vlt
   return new VltavaError('TRANSACTION_ABORTED', detail, { retriable: true, cause: cause ?? undefined })
 }
 
+export function automaticIdDeniedError(cause: VltavaError): VltavaError {
+  const detail = `${cause.message} The client generated this id, so grant write on its prefix, which the option transactionalIdPrefix sets.`
+  return new VltavaError(cause.code, detail, { cause })
+}
+
 export function fencedError(transactionalId: string, cause: VltavaError): VltavaError {
   const detail = `Another producer has taken the transactional id "${transactionalId}", so this client can no longer use it. Stop this instance, or give each instance its own id.`
   return new VltavaError('PRODUCER_FENCED', detail, { cause })

@@ -15,7 +15,7 @@ import { closedError } from '../common/options.ts'
 import type { ProducerIdAndEpoch as BatchEpoch, TransactionalEpochs } from '../producer/partition-sequence.ts'
 import { Producer } from '../producer/producer.ts'
 import type { ResolvedProducerOptions } from '../producer/producer-options.ts'
-import { fencedError, outcomeUnknownError } from './transaction-errors.ts'
+import { automaticIdDeniedError, fencedError, outcomeUnknownError } from './transaction-errors.ts'
 import type { ResolvedTransactionOptions } from './transaction-options.ts'
 
 /** After this long without a transaction, an automatic id is dropped and an explicit one is initialized again. */
@@ -96,7 +96,7 @@ export class TransactionalProducer implements TransactionalEpochs {
   /** Throws UNSUPPORTED_COMPRESSION_TYPE. */
   producerWith(options: ResolvedProducerOptions): Producer {
     if (this.#producer !== null && isSame(this.#producer.options, options)) return this.#producer.instance
-    this.discardProducer()
+    this.#discardProducer()
     const { compressToFit } = this.#options
     const instance = new Producer(this.#context, {
       options,
@@ -170,18 +170,24 @@ export class TransactionalProducer implements TransactionalEpochs {
 
   /** No batch of an aborted transaction may stay queued, or it would be sent with the epoch of the next. */
   failUnsentRecords(error: VltavaError): void {
-    if (this.#producer !== null && !Producer.isEmpty(this.#producer.instance)) this.discardProducer(error)
+    if (this.#producer !== null && !Producer.isEmpty(this.#producer.instance)) this.#discardProducer(error)
   }
 
-  discardProducer(error?: VltavaError): void {
+  #discardProducer(error?: VltavaError): void {
     const producer = this.#producer
     this.#producer = null
     this.#onAssigned = null
     if (producer !== null) Producer.discard(producer.instance, error ?? closedError('producer'))
   }
 
+  /** Frees everything but the epoch. The id stays usable. */
+  suspend(): void {
+    this.#discardProducer()
+    this.#context.transactionCoordinators.delete(this.#coordinator)
+  }
+
   close(): void {
-    this.discardProducer()
+    this.suspend()
     this.#coordinator.close()
     this.#groupCoordinator?.coordinator.close()
   }
@@ -204,6 +210,8 @@ export class TransactionalProducer implements TransactionalEpochs {
       const error = toVltavaError(thrown)
       if (error.code === 'PRODUCER_FENCED' && !automatic)
         this.#fencedError = fencedError(transactionalId, error)
+      if (error.code === 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED' && automatic)
+        throw automaticIdDeniedError(error)
       throw this.#fencedError ?? error
     }
   }
@@ -238,7 +246,6 @@ export class TransactionalProducer implements TransactionalEpochs {
       this.#onAssigned = null
     } finally {
       isOver = true
-      transactionCoordinators.delete(this.#coordinator)
     }
   }
 }
