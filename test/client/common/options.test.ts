@@ -86,6 +86,7 @@ describe('consumer options', () => {
       after: null,
       causal: false,
       causalWaitMs: 10_000,
+      isolation: 'read_committed',
       reuseBuffers: false,
       readFrom: 'leader',
       from: 'end',
@@ -157,6 +158,7 @@ describe('client options', () => {
     expect(resolveClientSettings({})).toEqual({
       auth: null,
       rack: null,
+      transactionalIdPrefix: 'vltava-',
       clientId: 'vltava-client',
       connectTimeoutMs: 5_000,
       bootstrapTimeoutMs: 10_000,
@@ -219,6 +221,7 @@ describe('admin options', () => {
     expect(resolveListOffsets({ topic: 't' })).toEqual({
       topic: 't',
       at: 'end',
+      isolation: 'read_committed',
       partitions: null,
       timeoutMs: 30_000,
       signal: null,

@@ -136,6 +136,8 @@ export function staged(
   const topics = ['orders', 'refunds'].map((name) => ({ name, partitions }))
   const settings = { 'offsets.topic.num.partitions': 1, ...given }
   return async () => {
-    await simulate({ seed: 1, brokers, topics, settings, faults: [] }, (sim) => scenario(new Stage(sim), sim))
+    await simulate({ seed: 1, brokers, topics, settings, faults: [], limitMs: 400_000 }, (sim) =>
+      scenario(new Stage(sim), sim),
+    )
   }
 }

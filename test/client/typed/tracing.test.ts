@@ -18,11 +18,12 @@ function startSdk() {
 async function start(options = {}) {
   const cluster = await startCluster({ brokers: 1 })
   onTestFinished(() => cluster.stop())
-  const orders = ordersOf({ client: cluster.client(options) })
+  const client = cluster.client(options)
+  const orders = ordersOf({ client })
   await orders.create()
   const storedHeaders = async () =>
     (await toArray(orders.records({ follow: false }))).map(({ headers }) => headers)
-  return { orders, storedHeaders }
+  return { client, orders, storedHeaders }
 }
 
 afterEach(() => {
@@ -30,6 +31,22 @@ afterEach(() => {
 })
 
 describe('tracing', () => {
+  it('a send in a transaction, and the output of an exactlyOnce handler -> one trace', async () => {
+    const { client, orders, storedHeaders } = await start()
+    const spans = startSdk()
+    await client.transaction((tx) => orders.sendAll(withIds(1), { tx }))
+    const finished = new AbortController()
+    await orders.consume('billing', ({ tx }) => orders.send({ id: 2 }, { tx }).then(() => finished.abort()), {
+      from: 'beginning',
+      exactlyOnce: true,
+      signal: finished.signal,
+    }).done
+    const [input, output] = spans('send orders').map((span) => span.spanContext())
+    expect(await storedHeaders()).toEqual(
+      [input, output].map((span) => ({ traceparent: `00-${input!.traceId}-${span!.spanId}-01` })),
+    )
+  })
+
   it('a request, its send, each attempt and the work in the handler -> one trace', async () => {
     const { orders } = await start({ clientId: 'shop' })
     const spans = startSdk()

@@ -137,7 +137,7 @@ export const PAGES: readonly Page[] = [
     title: 'Admin for transactions',
     purpose: 'List open and hanging transactions, and abort them.',
     intro: '`client.admin.transactions` does from code what `vltava transaction` does from a shell.',
-    sources: /^src\/client\/admin\/transaction-/,
+    sources: /^src\/client\/admin\/transaction/,
     main: ['TransactionAdmin'],
   },
   {
