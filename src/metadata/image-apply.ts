@@ -71,12 +71,9 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'topic-configs-changed':
       draft.setOverrides(record.topicId, toConfigMap(record.configs))
       return
-    case 'topic-deleted': {
-      const topic = draft.topic(record.topicId)
-      assert(topic !== undefined, `deleted topic ${record.topicId} does not exist`)
-      draft.removeTopic(topic, metadataOffset)
+    case 'topic-deleted':
+      applyTopicDeleted(draft, record, metadataOffset)
       return
-    }
     case 'broker-configs-changed':
       draft.setBrokerConfigs(record.brokerId, toConfigMap(record.configs))
       return
@@ -101,6 +98,16 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     default:
       unreachable(record)
   }
+}
+
+function applyTopicDeleted(
+  draft: ImageDraft,
+  record: MetadataRecordOf<'topic-deleted'>,
+  metadataOffset: MetadataOffset,
+): void {
+  const topic = draft.topic(record.topicId)
+  assert(topic !== undefined, `deleted topic ${record.topicId} does not exist`)
+  draft.removeTopic(topic, metadataOffset)
 }
 
 function applyTopicCreated(draft: ImageDraft, record: MetadataRecordOf<'topic-created'>): void {
