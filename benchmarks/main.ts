@@ -13,6 +13,7 @@ import { benchmarkIdle } from './groups/idle.js'
 import { benchmarkMemory } from './groups/memory.js'
 import { benchmarkRebalance } from './groups/rebalance.js'
 import { benchmarkKafka } from './kafka/kafka.js'
+import { benchmarkTransactions } from './kafka/transactions.js'
 import { benchmarkLogin } from './login.js'
 import { benchmarkBrokerMemory } from './memory/memory.js'
 import { benchmarkPartitions } from './partitions.js'
@@ -69,11 +70,13 @@ async function main(args: readonly string[]): Promise<void> {
   const { values, positionals: names } = parseArgs({ args: [...args], options, allowPositionals: true })
   const { small } = values
   // Validate the flags before running any benchmark.
-  if (!names.includes('kafka')) planOf(values)
+  if (!names.includes('kafka') && !names.includes('transactions')) planOf(values)
   const all: typeof BENCHMARKS = {
     ...BENCHMARKS,
     kafka: ({ print }) => benchmarkKafka(names.includes('kafka') ? values : { small }, print),
     peers: ({ print }) => benchmarkPeers(planOf(values), print),
+    transactions: ({ print }) =>
+      benchmarkTransactions(names.includes('transactions') ? values : { small }, print),
   }
   const unknown = names.filter((name) => !Object.keys(all).some((other) => matchesName(other, name)))
   if (unknown.length > 0)

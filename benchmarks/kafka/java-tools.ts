@@ -8,7 +8,13 @@ import { javaWithKafka } from '../peers/servers/kafka.js'
 const REQUEST_MS = 240_000
 
 interface ToolRequest {
-  readonly verb: 'ProducerPerformance' | 'ConsumerPerformance' | 'controller' | 'start-probe' | 'stop-probe'
+  readonly verb:
+    | 'ProducerPerformance'
+    | 'ConsumerPerformance'
+    | 'controller'
+    | 'start-probe'
+    | 'stop-probe'
+    | 'transactions'
   readonly bootstrap: string
   readonly args: readonly string[]
 }

@@ -23,7 +23,12 @@ const BUDGET_MS = 265_000
 type Print = (line: string) => void
 type Result = Readonly<Record<string, unknown>>
 
-export async function benchmarkKafka(flags: Flags, print: Print): Promise<Result> {
+export function benchmarkKafka(flags: Flags, print: Print): Promise<Result> {
+  return withProcessGroups((group) => run(flags, group, print))
+}
+
+/** Ends every group that the task has made, also after a signal. */
+export async function withProcessGroups(task: (group: () => Processes) => Promise<Result>): Promise<Result> {
   const groups: Processes[] = []
   const group = (): Processes => {
     groups.push(new Processes(resolve(process.env['BENCH_DIR'] ?? tmpdir())))
@@ -36,7 +41,7 @@ export async function benchmarkKafka(flags: Flags, print: Print): Promise<Result
   process.on('exit', end)
   for (const signal of SIGNALS) process.on(signal, interrupt)
   try {
-    return await run(flags, group, print)
+    return await task(group)
   } finally {
     end()
     process.off('exit', end)
@@ -99,7 +104,7 @@ async function run(flags: Flags, group: () => Processes, print: Print): Promise<
   return { results: figures.rows }
 }
 
-async function javaIfInstalled(processes: Processes, print: Print): Promise<JavaTools | null> {
+export async function javaIfInstalled(processes: Processes, print: Print): Promise<JavaTools | null> {
   try {
     await versionOf('java', '17')
     return await startJavaTools(processes)

@@ -21,6 +21,8 @@ export interface System {
 }
 
 export interface Vltava extends System {
+  /** For Vltava's own client. */
+  readonly bootstrap: LocalCluster['bootstrap']
   /** Starts the brokers that were killed. */
   revive(): Promise<void>
 }
@@ -39,13 +41,17 @@ export async function startVltava(processes: Processes): Promise<Vltava> {
     version: `Node ${process.versions.node}`,
     brokers: cluster.nodes.map((node) => kafkaAddressOf(node)!),
     pids: () => cluster.nodes.map((node) => node.process!.pid),
+    bootstrap: cluster.bootstrap,
     revive,
   }
 }
 
-export async function startApacheKafka(processes: Processes): Promise<System> {
+export async function startApacheKafka(
+  processes: Processes,
+  extraConfig: readonly string[] = [],
+): Promise<System> {
   // The session has Kafka's default, because it decides the time of a failover.
-  const config = ['broker.session.timeout.ms=9000']
+  const config = ['broker.session.timeout.ms=9000', ...extraConfig]
   const {
     ports,
     pids,

@@ -13,6 +13,7 @@ class KafkaTools {
 
   static volatile boolean isStopping;
   static FutureTask<Long> longestGapMs;
+  static final Map<String, Producer<byte[], byte[]>> transactionalProducers = new HashMap<>();
 
   public static void main(String[] none) {
     var responses = System.out;
@@ -36,6 +37,7 @@ class KafkaTools {
         isStopping = true;
         yield longestGapMs.get().toString();
       }
+      case "transactions" -> transactionsPerSecond(request);
       default -> outputOfTool(request);
     };
   }
@@ -54,6 +56,26 @@ class KafkaTools {
     try (var admin = Admin.create(Map.of("bootstrap.servers", request.bootstrap))) {
       return String.valueOf(admin.describeMetadataQuorum().quorumInfo().get().leaderId());
     }
+  }
+
+  /** As `transactionsPerSecond` of kafka/transaction-loads.ts. The arguments are the topic and the duration in milliseconds. */
+  static String transactionsPerSecond(ClientRequest request) {
+    var topic = request.args.get(0);
+    var producer = transactionalProducers.computeIfAbsent(topic, id -> {
+      Map<String, Object> config = Map.of("bootstrap.servers", request.bootstrap, "transactional.id", id);
+      var created = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
+      created.initTransactions();
+      return created;
+    });
+    long startNs = System.nanoTime();
+    long durationNs = Long.parseLong(request.args.get(1)) * 1_000_000;
+    int count = 0;
+    for (; System.nanoTime() - startNs < durationNs; count++) {
+      producer.beginTransaction();
+      for (int i = 0; i < 10; i++) producer.send(new ProducerRecord<>(topic, i % 3, null, new byte[100]));
+      producer.commitTransaction();
+    }
+    return String.valueOf(count * 1e9 / (System.nanoTime() - startNs));
   }
 
   /** As `startProbe` of kafka/failover.ts. */
