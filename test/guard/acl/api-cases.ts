@@ -28,6 +28,7 @@ export function nativeCases(topicId: string): readonly Case[] {
   const reading = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, isolation: 'read_committed' }
   const position = { ...place, fetchOffset: 0, maxBytes: 1, lastFetchedEpoch: -1, fromReplica: false }
   const stored = { ...place, offset: 0, leaderEpoch: -1, rewind: false }
+  const produce = { acks: 1, timeoutMs, partitions: [{ ...place, batchesBytes: 0, pipelined: false }] }
   const member = {
     groupId,
     memberId: 'm',
@@ -38,16 +39,8 @@ export function nativeCases(topicId: string): readonly Case[] {
     assignor: null,
   }
   return [
-    [
-      'produce',
-      ['write topic'],
-      {
-        acks: 1,
-        timeoutMs,
-        transactionalId: null,
-        partitions: [{ ...place, batchesBytes: 0, pipelined: false }],
-      },
-    ],
+    ['produce', ['write topic'], { ...produce, transactionalId: null }],
+    ['produce', ['write transactional-id', 'write topic'], { ...produce, transactionalId }],
     ['fetch', ['read topic'], { ...reading, partitions: [position], session: null, forgotten: [] }],
     [
       'fetch',
@@ -80,11 +73,6 @@ export function nativeCases(topicId: string): readonly Case[] {
       'fetch-positions',
       ['describe group', 'describe topic'],
       { groupId, topics: [{ topicId, partitions: [0] }], requireStable: false },
-    ],
-    [
-      'produce',
-      ['write transactional-id', 'write topic'],
-      { acks: -1, timeoutMs, transactionalId, partitions: [{ ...place, batchesBytes: 0, pipelined: false }] },
     ],
     [
       'commit-positions',
