@@ -107,6 +107,7 @@ export const CLIENTS: Readonly<Record<string, KafkaClient>> = {
   },
   'franz-go': {
     title: 'franz-go',
+    commitsOnlyRecords: true,
     protocols: ['classic', 'consumer'],
     install: async () =>
       library(pinnedIn('go.mod', 'franz-go v'), [await goDriver()], (ask) => ({

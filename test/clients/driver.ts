@@ -8,6 +8,8 @@ export type GroupProtocol = 'classic' | 'consumer'
 export interface Membership {
   readonly group: string
   readonly protocol: GroupProtocol
+  /** Reads with read_committed, and this limit for each partition of a fetch. Default: the client's own settings. */
+  readonly readCommitted?: { readonly fetchBytes: number }
   readonly onRecord: (record: StoredRecord) => void
 }
 
@@ -32,11 +34,18 @@ export interface Driver {
   join(membership: Membership): Promise<unknown> | undefined
   /** Closes all members. */
   leave(): Promise<unknown>
+  /**
+   * Runs a transaction for each outcome, with one producer. Transaction n, counted from 1, writes the value n to each partition,
+   * and commits offset n of partition 0 for the group.
+   */
+  transact?(group: string, outcomes: readonly ('commit' | 'abort')[]): Promise<unknown>
   reset?(group: string, offset: number): Promise<unknown>
   /** Deletes the groups and the topic. */
   delete?(groups: readonly string[]): Promise<unknown>
   /** Further checks by name. They run before the deletion. */
   readonly more?: Readonly<Record<string, () => Promise<void>>>
+  /** Further checks by name, after the steps of transactions. */
+  readonly withTransactions?: Readonly<Record<string, () => Promise<void>>>
 }
 
 export interface Installed {
@@ -61,6 +70,8 @@ export interface KafkaClient {
   readonly mechanisms?: readonly SaslLogin['mechanism'][]
   /** The client's words for a wrong password and for a missing rule. Only for drivers that outlive an error. */
   readonly refusals?: readonly [RegExp, RegExp]
+  /** It commits the offset after the last record that it delivered, instead of its position after markers. */
+  readonly commitsOnlyRecords?: true
   readonly note?: string
   /** The client is skipped if this fails. */
   install(): Promise<Installed>

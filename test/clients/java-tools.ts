@@ -1,10 +1,13 @@
 // The classes behind the scripts in bin/ of a Kafka release.
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import type { CommandLine } from '../../benchmarks/peers/processes.ts'
+import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import type { Driver, SaslLogin } from './driver.ts'
 import type { Program } from './programs.ts'
 import { parseHeaders, type StoredRecord, type TestRecord } from './records.ts'
 import { PARTITIONS, type Stage, TOPIC } from './stage.ts'
+import { startProducer } from './transaction-scenario.ts'
 
 const GROUPS = 'consumer.group.ConsumerGroupCommand'
 const PRINTED = /^CreateTime:(\d+)\tPartition:(\d+)\tOffset:(\d+)\t(?:NO_HEADERS)?(.*)\t(.*)\t(.*)$/
@@ -73,12 +76,17 @@ export function javaTools(stage: Stage, java: CommandLine): Driver {
       const words = `ConsoleProducer --topic ${TOPIC} --compression-codec ${codec} --request-timeout-ms 30000 --message-send-max-retries 100 ${reader}`
       return programs.run(command(words), records.map(lineOf).join(''))
     },
-    join({ group, protocol, onRecord }) {
+    join({ group, protocol, readCommitted, onRecord }) {
       const fields = ['timestamp', 'partition', 'offset', 'headers', 'key'].map(
         (field) => `print.${field}=true`,
       )
       const settings = [`group.protocol=${protocol}`, 'auto.commit.interval.ms=500']
       if (protocol === 'classic') settings.push('heartbeat.interval.ms=500')
+      if (readCommitted)
+        settings.push(
+          'isolation.level=read_committed',
+          `max.partition.fetch.bytes=${readCommitted.fetchBytes}`,
+        )
       const options = `${each('--formatter-property', [...fields, 'null.literal=NULL'])} ${each('--command-property', settings)}`
       const words = `consumer.ConsoleConsumer --topic ${TOPIC} --group ${group} --from-beginning ${options}`
       members.push(
@@ -103,6 +111,7 @@ export function javaTools(stage: Stage, java: CommandLine): Driver {
       await tool(`${GROUPS} --delete ${each('--group', groups)}`)
       await tool(`TopicCommand --delete --topic ${TOPIC}`)
     },
+    withTransactions: { 'kafka-transactions': () => administerTransaction(stage, java) },
     more: {
       'kafka-configs': () => configure(stage, tool),
       'kafka-reassign-partitions': () => reassign(stage, tool),
@@ -143,6 +152,27 @@ function accessCalls(tool: Tool): Pick<Driver, 'grant' | 'revoke'> {
       await configs(user, '--alter --delete-config SCRAM-SHA-512')
     },
   }
+}
+
+async function administerTransaction(stage: Stage, java: CommandLine): Promise<void> {
+  const tool = (words: string): Promise<string> =>
+    stage.programs.run([
+      ...java,
+      ...`org.apache.kafka.tools.TransactionsCommand --bootstrap-server ${stage.brokers} ${words}`.split(' '),
+    ])
+  const socket = await KafkaSocket.open(stage.brokers)
+  const producer = await startProducer(stage, socket, 'stuck')
+  await producer.write('lost')
+  assert.match(await tool('list'), new RegExp(`stuck\\s+1\\s+${producer.identity.producerId}\\s+Ongoing`))
+  assert.match(await tool('describe --transactional-id stuck'), new RegExp(`Ongoing.*${TOPIC}-0`))
+  // The tool finds the producer with DescribeProducers. Its transaction is not hanging, so the marker is refused.
+  await assert.rejects(tool(`abort --topic ${TOPIC} --partition 0 --start-offset 0`))
+  await stage.until('the broker has logged the reason', () =>
+    readFileSync(stage.cluster.node(1).logFile, 'utf8').includes('is not hanging'),
+  )
+  await tool('forceTerminateTransaction --transactionalId stuck')
+  assert.equal(await producer.end('commit'), 90)
+  socket.close()
 }
 
 async function configure(stage: Stage, tool: Tool): Promise<void> {

@@ -55,7 +55,7 @@ export function kcat(stage: Stage): Driver {
         ),
       )
     },
-    join({ group, onRecord }) {
+    join({ group, readCommitted, onRecord }) {
       // Without -E, kcat ends when all brokers that it has connected to are down.
       const options = [
         '-E',
@@ -64,6 +64,9 @@ export function kcat(stage: Stage): Driver {
         FORMAT,
         '-Xauto.offset.reset=earliest',
         '-Xheartbeat.interval.ms=500',
+        ...(readCommitted
+          ? [`-Xmax.partition.fetch.bytes=${readCommitted.fetchBytes}`, '-Xauto.commit.interval.ms=500']
+          : []),
       ]
       members.push(
         programs.start([...command, ...options, '-G', group, TOPIC], (line) => onRecord(recordOf(line))),

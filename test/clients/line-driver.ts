@@ -1,8 +1,8 @@
 // Drives a library through its program in drivers/. The last arguments are the brokers, the topic and its number of partitions.
 // The program reads one command a line and answers each with `done`; an error ends it.
 //
-//   create | produce CODEC FILE | join GROUP PROTOCOL MEMBER | leave | reset GROUP OFFSET | delete GROUP...
-//   login MECHANISM USER SECRET CA-FILE
+//   create | produce CODEC FILE | join GROUP PROTOCOL MEMBER [FETCH-BYTES] | leave | reset GROUP OFFSET | delete GROUP...
+//   login MECHANISM USER SECRET CA-FILE | transact GROUP OUTCOME...
 //
 // A record is the line `TIMESTAMP KEY VALUE NAME=VALUE...`, with bytes in hex and `-` for null. Members print each record
 // behind `MEMBER PARTITION OFFSET`.
@@ -55,7 +55,15 @@ export function lineDriver(stage: Stage, command: CommandLine, own?: OwnCalls): 
     login: ({ mechanism, user, secret }) => ask('login', mechanism, user, secret, stage.caFile),
     create: () => ask('create'),
     produce: (codec, records) => ask('produce', codec, stage.file('records', records.map(lineOf).join('\n'))),
-    join: (member) => ask('join', member.group, member.protocol, members.push(member) - 1),
+    join: (member) =>
+      ask(
+        'join',
+        member.group,
+        member.protocol,
+        members.push(member) - 1,
+        ...(member.readCommitted ? [member.readCommitted.fetchBytes] : []),
+      ),
+    transact: (group, outcomes) => ask('transact', group, ...outcomes),
     leave: () => ask('leave'),
     reset: (group, offset) => ask('reset', group, offset),
     delete: (groups) => ask('delete', ...groups),

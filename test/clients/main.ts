@@ -1,5 +1,5 @@
 // npm run test:clients: Kafka's clients and tools against real brokers.
-import { Argument, Command, InvalidArgumentError } from 'commander'
+import { Argument, Command, InvalidArgumentError, Option } from 'commander'
 import { CLIENTS } from './clients.ts'
 import { compareCodecs } from './codec/compare.ts'
 import type { Installed } from './driver.ts'
@@ -7,6 +7,15 @@ import { lockedStepsOf } from './locked-scenario.ts'
 import { type Outcome, publish, type Result, tableOf } from './report.ts'
 import { stepsOf } from './scenario.ts'
 import { Stage } from './stage.ts'
+import { transactionStepsOf } from './transaction-scenario.ts'
+
+/** Each has brokers of its own. */
+const SCENARIOS = {
+  groups: { brokers: 3, isLocked: false, stepsOf },
+  transactions: { brokers: 1, isLocked: false, stepsOf: transactionStepsOf },
+  logins: { brokers: 1, isLocked: true, stepsOf: lockedStepsOf },
+} as const
+type Scenario = (typeof SCENARIOS)[keyof typeof SCENARIOS]
 
 const between =
   (min: number, max: number) =>
@@ -20,7 +29,7 @@ const command = new Command('npm run test:clients --')
   .option('--records <count>', 'keyed records of each client', between(500, 1_000_000), 100_000)
   .option('--jobs <count>', 'clients at a time, each with three brokers', between(1, 8), 3)
   .option('--step-seconds <seconds>', 'the deadline of each step', between(1, 3_600), 300)
-  .option('--only-logins', 'only the steps with TLS, logins and rules')
+  .addOption(new Option('--only <scenario>', 'default: all').choices(Object.keys(SCENARIOS)))
   .option('--verbose', 'print the logs of the clients')
   .option('--publish', 'write the table into docs/guides/kafka-clients.md; needs all clients')
   .parse()
@@ -28,26 +37,25 @@ const options = command.opts<{
   records: number
   jobs: number
   stepSeconds: number
-  onlyLogins?: true
+  only?: keyof typeof SCENARIOS
   verbose?: true
   publish?: true
 }>()
-const isPart = command.args.length > 0 || options.onlyLogins === true
+const isPart = command.args.length > 0 || options.only !== undefined
 if (options.publish && isPart) command.error('--publish writes the whole table: run all clients and steps.')
 const names = Object.keys(CLIENTS).filter((name) => command.args.length === 0 || command.args.includes(name))
 
-async function play(name: string, installed: Installed, isLocked: boolean): Promise<Result['steps']> {
+async function play(name: string, installed: Installed, scenario: Scenario): Promise<Result['steps']> {
   const client = CLIENTS[name]!
   const stage = await Stage.create({
     records: options.records,
     stepMs: options.stepSeconds * 1_000,
     verbose: options.verbose === true,
-    isLocked,
+    brokers: scenario.brokers,
+    isLocked: scenario.isLocked,
   })
   await stage.startBrokers()
-  const works = Object.entries(
-    (isLocked ? lockedStepsOf : stepsOf)({ stage, client, driver: installed.start(stage) }),
-  )
+  const works = Object.entries(scenario.stepsOf({ stage, client, driver: installed.start(stage) }))
   const steps = new Map<string, Outcome>(works.map(([step]) => [step, 'not run']))
   for (const [step, work] of works) {
     const startMs = performance.now()
@@ -68,8 +76,9 @@ async function play(name: string, installed: Installed, isLocked: boolean): Prom
 }
 
 async function run(name: string, installed: Installed): Promise<Result> {
-  const open = options.onlyLogins ? [] : await play(name, installed, false)
-  const steps = new Map([...open, ...(await play(name, installed, true))])
+  const steps = new Map<string, Outcome>()
+  for (const scenario of options.only ? [SCENARIOS[options.only]] : Object.values(SCENARIOS))
+    for (const [step, outcome] of await play(name, installed, scenario)) steps.set(step, outcome)
   return { client: CLIENTS[name]!, version: installed.version, steps }
 }
 

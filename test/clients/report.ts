@@ -10,6 +10,8 @@ const COLUMNS = [
   'create',
   'produce',
   ...Object.values(GROUP_STEPS),
+  'transactions',
+  'read_committed',
   'reset',
   'delete',
   'login',

@@ -19,13 +19,15 @@ import { bufferOf, bytesOf, type TestRecord } from './records.ts'
 
 export const TOPIC = 'orders'
 export const PARTITIONS = 6
-const BROKERS = 3
 const POLL_MS = 200
 
 const SETTINGS: Readonly<Record<string, string>> = {
   'num.partitions': String(PARTITIONS),
   'offsets.topic.num.partitions': '3',
-  // These two only shorten the run.
+  'transaction.state.log.num.partitions': '3',
+  // These four only shorten the run.
+  'log.retention.check.interval.ms': '500',
+  'log.cleaner.backoff.ms': '200',
   'group.consumer.heartbeat.interval.ms': '500',
   'group.consumer.session.timeout.ms': '10000',
   // Only the kill moves a coordinator, even on a busy machine.
@@ -38,7 +40,8 @@ export interface StageOptions {
   /** The deadline of each step: against hangs, not a measure of speed. */
   readonly stepMs: number
   readonly verbose: boolean
-  /** One broker as `cluster up --locked` starts it, in place of three open ones. */
+  readonly brokers: number
+  /** As `cluster up --locked` starts them. */
   readonly isLocked: boolean
 }
 
@@ -69,7 +72,7 @@ export class Stage {
   }
 
   static async create(options: StageOptions): Promise<Stage> {
-    const brokers = options.isLocked ? 1 : BROKERS
+    const { brokers } = options
     const [ports, kafkaPorts] = [await stablePorts(brokers), await stablePorts(brokers)]
     const dataDir = mkdtempSync(join(tmpdir(), 'vltava-clients-'))
     const cluster = LocalCluster.create({ dataDir, brokers, ports })

@@ -1,5 +1,5 @@
 import { brokers, load, partitions, serve, topic } from './commands.mjs'
-import { commonCommands, connected, messagesOf, printBatch } from './kafkajs-api.mjs'
+import { commonCommands, connected, messagesOf, printBatch, transact } from './kafkajs-api.mjs'
 
 const { Kafka } = load('@confluentinc/kafka-javascript').KafkaJS
 let kafka = new Kafka({ 'bootstrap.servers': brokers.join(',') })
@@ -26,13 +26,18 @@ await serve({
         await Promise.all([...messagesOf(file)].map((messages) => producer.send({ topic, messages })))
       },
     ),
-  async join(group, protocol, member) {
+  transact: (group, ...outcomes) =>
+    connected(kafka.consumer({ 'group.id': group }), (consumer) =>
+      transact(kafka.producer({ 'transactional.id': 'writer' }), { consumer }, outcomes),
+    ),
+  async join(group, protocol, member, fetchBytes) {
     const consumer = kafka.consumer({
       'group.id': group,
       'group.protocol': protocol,
       'auto.offset.reset': 'earliest',
       'auto.commit.interval.ms': 500,
       ...(protocol === 'classic' && { 'heartbeat.interval.ms': 500 }),
+      ...(fetchBytes && { 'max.partition.fetch.bytes': Number(fetchBytes) }),
     })
     members.push(consumer)
     await consumer.connect()

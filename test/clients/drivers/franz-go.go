@@ -53,8 +53,10 @@ func main() {
 			must(admin.CreateTopic(ctx, partitions, 3, nil, topic))
 		case "produce":
 			produce(words[1], words[2])
+		case "transact":
+			transact(words[1], words[2:])
 		case "join":
-			member := join(words[1], words[2])
+			member := join(words[1], words[2], words[4:])
 			members = append(members, member)
 			go consume(member, words[3])
 		case "leave":
@@ -76,10 +78,14 @@ func main() {
 }
 
 func connect(options ...kgo.Opt) *kgo.Client {
-	return must(kgo.NewClient(append(append(options, security...),
+	return must(kgo.NewClient(withCommon(options...)...))
+}
+
+func withCommon(options ...kgo.Opt) []kgo.Opt {
+	return append(append(options, security...),
 		kgo.SeedBrokers(strings.Split(os.Args[1], ",")...),
 		kgo.MetadataMinAge(500*time.Millisecond),
-		kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)))...))
+		kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)))
 }
 
 func login(mechanism, user, secret, ca string) {
@@ -144,7 +150,25 @@ func produce(codec, file string) {
 	check(client.ProduceSync(ctx, records...).FirstErr())
 }
 
-func join(group, protocol string) *kgo.Client {
+// A session commits only offsets that it has polled. So it reads its own uncommitted records and markers, one offset at a time.
+func transact(group string, outcomes []string) {
+	session := must(kgo.NewGroupTransactSession(withCommon(
+		kgo.TransactionalID("writer"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond))...))
+	defer session.Close()
+	for i, outcome := range outcomes {
+		check(session.Begin())
+		for partition := range partitions {
+			check(session.ProduceSync(ctx, &kgo.Record{Topic: topic, Partition: partition, Value: []byte(strconv.Itoa(i + 1))}).FirstErr())
+		}
+		for reached := false; !reached; {
+			session.PollRecords(ctx, 1).EachRecord(func(r *kgo.Record) { reached = r.Partition == 0 && r.Offset == int64(i) })
+		}
+		must(session.End(ctx, kgo.TransactionEndTry(outcome == "commit")))
+	}
+}
+
+func join(group, protocol string, fetchBytes []string) *kgo.Client {
 	const often = 500 * time.Millisecond
 	options := []kgo.Opt{
 		kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic),
@@ -152,6 +176,9 @@ func join(group, protocol string) *kgo.Client {
 	}
 	if protocol == "consumer" {
 		options = append(options, kgo.ServerSideBalancer())
+	}
+	if len(fetchBytes) > 0 {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxPartitionBytes(int32(number(fetchBytes[0]))))
 	}
 	return connect(options...)
 }

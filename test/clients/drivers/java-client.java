@@ -51,8 +51,9 @@ class JavaClient {
       }
       case "create" -> admin().createTopics(List.of(new NewTopic(topic, partitions, (short) 3))).all().get();
       case "produce" -> produce(words[1], Path.of(words[2]));
+      case "transact" -> transact(words[1], List.of(words).subList(2, words.length));
       case "join" -> {
-        var member = new Thread(() -> consume(words[1], words[2], words[3]));
+        var member = new Thread(() -> consume(words[1], words[2], words[3], words.length > 4 ? words[4] : null));
         members.add(member);
         member.start();
       }
@@ -93,13 +94,33 @@ class JavaClient {
     }
   }
 
-  static void consume(String group, String protocol, String member) {
+  static void transact(String group, List<String> outcomes) {
+    var settings = with(Map.of("transactional.id", "writer", "group.id", group));
+    try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
+        var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+      producer.initTransactions();
+      for (int number = 1; number <= outcomes.size(); number++) {
+        producer.beginTransaction();
+        for (int partition = 0; partition < partitions; partition++) {
+          producer.send(new ProducerRecord<>(topic, partition, null, Integer.toString(number)));
+        }
+        producer.flush();
+        var offsets = Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(number));
+        producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata());
+        if (outcomes.get(number - 1).equals("commit")) producer.commitTransaction();
+        else producer.abortTransaction();
+      }
+    }
+  }
+
+  static void consume(String group, String protocol, String member, String fetchBytes) {
     var settings = with(Map.of(
         "group.id", group,
         "group.protocol", protocol,
         "auto.offset.reset", "earliest",
         "auto.commit.interval.ms", 500));
     if (protocol.equals("classic")) settings.put("heartbeat.interval.ms", 500);
+    if (fetchBytes != null) settings.putAll(Map.of("isolation.level", "read_committed", "max.partition.fetch.bytes", fetchBytes));
     try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
       consumer.subscribe(List.of(topic));
       while (!leaving) {

@@ -63,10 +63,27 @@ def produce(codec: str, path: str) -> None:
             future.get()
 
 
-def consume(group: str, member: str) -> None:
+def transact(group: str, *outcomes: str) -> None:
+    with closing(KafkaProducer(**common, transactional_id="writer")) as producer:
+        producer.init_transactions()
+        for number, outcome in enumerate(outcomes, start=1):
+            producer.begin_transaction()
+            for partition in range(PARTITIONS):
+                producer.send(TOPIC, str(number).encode(), partition=partition)
+            producer.flush()
+            producer.send_offsets_to_transaction({TopicPartition(TOPIC, 0): OffsetAndMetadata(number, "", -1)}, group)
+            if outcome == "commit":
+                producer.commit_transaction()
+            else:
+                producer.abort_transaction()
+
+
+def consume(group: str, member: str, fetch_bytes: str | None) -> None:
+    limits = {"isolation_level": "read_committed", "max_partition_fetch_bytes": int(fetch_bytes)} if fetch_bytes else {}
     consumer = KafkaConsumer(
         TOPIC,
         **common,
+        **limits,
         group_id=group,
         auto_offset_reset="earliest",
         auto_commit_interval_ms=500,
@@ -82,8 +99,8 @@ def consume(group: str, member: str) -> None:
                 ))
 
 
-def join(group: str, _protocol: str, member: str) -> None:
-    members.append(threading.Thread(target=consume, args=(group, member), daemon=True))
+def join(group: str, _protocol: str, member: str, fetch_bytes: str | None = None) -> None:
+    members.append(threading.Thread(target=consume, args=(group, member, fetch_bytes), daemon=True))
     members[-1].start()
 
 
@@ -113,7 +130,7 @@ def fail(failure: threading.ExceptHookArgs) -> None:
 
 threading.excepthook = fail
 logging.basicConfig(level=logging.WARNING)
-COMMANDS = {command.__name__: command for command in (login, create, produce, join, leave, reset, delete)}
+COMMANDS = {command.__name__: command for command in (login, create, produce, transact, join, leave, reset, delete)}
 for order in sys.stdin:
     word, *arguments = order.split()
     COMMANDS[word](*arguments)

@@ -27,6 +27,22 @@ export function printBatch(member, { partition, messages }) {
   }
 }
 
+/** `group` has the fields with which the client's `sendOffsets` names a group. */
+export function transact(producer, group, outcomes) {
+  return connected(producer, async () => {
+    for (const [i, outcome] of outcomes.entries()) {
+      const value = `${i + 1}`
+      const transaction = await producer.transaction()
+      await transaction.send({ topic, messages: partitions.map((partition) => ({ partition, value })) })
+      await transaction.sendOffsets({
+        ...group,
+        topics: [{ topic, partitions: [{ partition: 0, offset: value }] }],
+      })
+      await transaction[outcome]()
+    }
+  })
+}
+
 export function commonCommands(kafka, members) {
   const topics = [{ topic, numPartitions: partitions.length, replicationFactor: 3 }]
   return {

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import zlib from 'node:zlib'
 import { brokers, load, partitions, serve, topic } from './commands.mjs'
-import { commonCommands, connected, messagesOf, printBatch } from './kafkajs-api.mjs'
+import { commonCommands, connected, messagesOf, printBatch, transact } from './kafkajs-api.mjs'
 
 const { CompressionCodecs, Kafka, logLevel, Partitioners } = load('kafkajs')
 const wasm = load('@platformatic/wasm-utils')
@@ -38,13 +38,24 @@ await serve({
           await producer.send({ topic, messages, compression: CODECS.indexOf(codec) })
       },
     ),
-  async join(groupId, _protocol, member) {
+  transact: (consumerGroupId, ...outcomes) =>
+    transact(
+      kafka.producer({
+        transactionalId: 'writer',
+        idempotent: true,
+        createPartitioner: Partitioners.DefaultPartitioner,
+      }),
+      { consumerGroupId },
+      outcomes,
+    ),
+  async join(groupId, _protocol, member, fetchBytes) {
     // When the coordinator dies, kafkajs comes back as a new member and waits for the session of the old one.
     const consumer = kafka.consumer({
       groupId,
       sessionTimeout: 10_000,
       heartbeatInterval: 500,
       maxWaitTimeInMs: 500,
+      ...(fetchBytes && { maxBytesPerPartition: Number(fetchBytes) }),
     })
     members.push(consumer)
     await consumer.connect()

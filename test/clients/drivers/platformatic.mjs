@@ -26,20 +26,53 @@ async function abandon(consumer) {
  * The client repeats a fetch at a dead broker if its partitions went to different leaders, and keeps a coordinator that the
  * metadata lacks. Only a new consumer gets over both.
  */
-function join(groupId, groupProtocol, member) {
+function join(groupId, groupProtocol, member, fetchBytes) {
   const classic = groupProtocol === 'classic' && { heartbeatInterval: 500, sessionTimeout: 10_000 }
-  const consumer = new Consumer({ ...common, ...classic, groupId, groupProtocol, maxWaitTime: 500 })
+  const limits = fetchBytes && { maxBytesPerPartition: Number(fetchBytes) }
+  const consumer = new Consumer({
+    ...common,
+    ...classic,
+    ...limits,
+    groupId,
+    groupProtocol,
+    maxWaitTime: 500,
+  })
   members.add(consumer)
   const replace = (error) => {
     if (!members.delete(consumer)) return
     console.error(`member ${member} starts again: ${error.message} ${error.errors?.at(-1)?.message}`)
     abandon(consumer).catch(console.error)
-    join(groupId, groupProtocol, member)
+    join(groupId, groupProtocol, member, fetchBytes)
   }
   consumer.on('error', replace).on('consumer:heartbeat:error', ({ error }) => replace(error))
   consumer
     .consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' })
     .then((stream) => stream.on('data', (message) => print(member, message)).on('error', replace), replace)
+}
+
+/** `addOffset` takes a consumed message, so this builds one of a consumer outside the group. */
+async function transact(groupId, ...outcomes) {
+  const consumer = new Consumer({ ...common, groupId })
+  const metadata = {
+    consumer: {
+      groupId,
+      generationId: -1,
+      memberId: '',
+      coordinatorId: await consumer.findGroupCoordinator(),
+    },
+  }
+  await using(new Producer({ ...common, idempotent: true, transactionalId: 'writer' }), async (producer) => {
+    for (const [i, outcome] of outcomes.entries()) {
+      const transaction = await producer.beginTransaction()
+      await transaction.send({
+        messages: partitions.map((partition) => ({ topic, partition, value: Buffer.from(`${i + 1}`) })),
+      })
+      await transaction.addConsumer(consumer)
+      await transaction.addOffset({ topic, partition: 0, offset: BigInt(i), metadata })
+      await transaction[outcome]()
+    }
+  })
+  await consumer.close()
 }
 
 await serve({
@@ -65,6 +98,7 @@ await serve({
         await producer.send({ messages })
       }
     }),
+  transact,
   join,
   leave() {
     const leaving = [...members]
