@@ -25,7 +25,7 @@ export const deleteRecords = defineApi({
         topicId: topicIdSchema,
         partition: partitionIndexSchema,
         currentLeaderEpoch: leaderEpochOrNoneSchema,
-        /** The first offset to keep, at most the high watermark; null: deletes all committed records. */
+        /** The first offset to keep, at most the last stable offset; null: deletes all records below that. */
         beforeOffset: nullable(offsetSchema),
       }),
       PARTITIONS_PER_REQUEST_MAX,
