@@ -67,18 +67,19 @@ export function planRetention(
   log: {
     readonly segments: readonly SegmentRetentionInfo[]
     readonly logStartOffset: Offset
-    readonly lastStableOffset: Offset
+    /** The last stable offset, unless that waits for the repair of corrupt records. */
+    readonly deletableBelow: Offset
   },
   limits: RetentionLimits & { readonly time: RetentionClockReading },
 ): RetentionPlan | null {
-  const { segments, lastStableOffset, logStartOffset } = log
+  const { segments, deletableBelow, logStartOffset } = log
   const { retentionBytes } = limits
   let leftBytes = segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   let plan: RetentionPlan | null = null
   let deletedBytes = 0
   for (const [i, segment] of segments.entries()) {
     const { baseOffset, endOffset, sizeBytes } = segment
-    if (endOffset > lastStableOffset || baseOffset === endOffset) break
+    if (endOffset > deletableBelow || baseOffset === endOffset) break
     leftBytes -= sizeBytes
     const isOld = isExpired(segment, { retentionMs: limits.retentionMs, time: limits.time })
     const exceedsSize = retentionBytes !== null && leftBytes >= retentionBytes

@@ -27,13 +27,13 @@ function segmentsOf(ages: readonly number[]): SegmentRetentionInfo[] {
 function plan(
   segments: readonly SegmentRetentionInfo[],
   limits: Partial<RetentionLimits> & {
-    readonly lastStableOffset?: number
+    readonly deletableBelow?: number
     readonly logStartOffset?: number
     readonly time?: RetentionClockReading
   },
 ) {
-  const { lastStableOffset = 1_000, logStartOffset = 0, time = NOW, ...rest } = limits
-  return planRetention({ segments, logStartOffset, lastStableOffset }, { ...NO_LIMITS, ...rest, time })
+  const { deletableBelow = 1_000, logStartOffset = 0, time = NOW, ...rest } = limits
+  return planRetention({ segments, logStartOffset, deletableBelow }, { ...NO_LIMITS, ...rest, time })
 }
 
 describe('retention plan: by time', () => {
@@ -64,10 +64,10 @@ describe('retention plan: by time', () => {
   })
 
   it('STO-29: a segment that reaches beyond the last stable offset -> stays, however old', () => {
-    expect(
-      plan(segmentsOf([900, 900, 900]), { retentionMs: 500, lastStableOffset: 19 })?.logStartOffset,
-    ).toBe(10)
-    expect(plan(segmentsOf([900]), { retentionMs: 500, lastStableOffset: 9 })).toBeNull()
+    expect(plan(segmentsOf([900, 900, 900]), { retentionMs: 500, deletableBelow: 19 })?.logStartOffset).toBe(
+      10,
+    )
+    expect(plan(segmentsOf([900]), { retentionMs: 500, deletableBelow: 9 })).toBeNull()
   })
 
   it('STO-39: a record later than now -> its age is negative and it stays', () => {
@@ -132,7 +132,7 @@ describe('retention plan: by size', () => {
   })
 
   it('STO-29: above the last stable offset -> stays, however large', () => {
-    expect(plan(segmentsOf([0, 0, 0]), { retentionBytes: 1, lastStableOffset: 10 })?.logStartOffset).toBe(10)
+    expect(plan(segmentsOf([0, 0, 0]), { retentionBytes: 1, deletableBelow: 10 })?.logStartOffset).toBe(10)
   })
 
   it('both limits -> what either of them takes goes', () => {
@@ -164,7 +164,7 @@ it('STO-29: any segments and limits -> a start at a segment end, committed, neve
       fc.record({
         retentionMs: fc.option(fc.nat(1_500)),
         retentionBytes: fc.option(fc.nat(1_000)),
-        lastStableOffset: fc.nat(130),
+        deletableBelow: fc.nat(130),
         logStartOffset: fc.nat(120),
       }),
       (drawn, limits) => {
@@ -175,7 +175,7 @@ it('STO-29: any segments and limits -> a start at a segment end, committed, neve
         const made = plan(segments, limits)
         if (made === null) return
         expect(segments.map(({ endOffset }) => endOffset)).toContain(made.logStartOffset)
-        expect(made.logStartOffset).toBeLessThanOrEqual(limits.lastStableOffset)
+        expect(made.logStartOffset).toBeLessThanOrEqual(limits.deletableBelow)
         expect(made.logStartOffset).toBeGreaterThan(limits.logStartOffset)
         const gone = segments.filter(({ endOffset }) => endOffset <= made.logStartOffset)
         const kept = segments.slice(gone.length).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)

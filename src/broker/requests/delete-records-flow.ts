@@ -88,11 +88,12 @@ function deletionOffset(role: LeaderRole, beforeOffset: Offset | null): Offset {
   const isCommitted =
     beforeOffset === null ? stateMachine.isHighWatermarkCurrent : beforeOffset <= highWatermark
   if (isCommitted) {
-    if (beforeOffset === null || beforeOffset <= lastStableOffset) return beforeOffset ?? lastStableOffset
+    const deletableBelow = role.log.transactions.deletableBelow(highWatermark)
+    if (beforeOffset === null || beforeOffset <= deletableBelow) return beforeOffset ?? deletableBelow
     throw new VltavaError(
       'OFFSET_NOT_AVAILABLE',
-      `Records below offset ${beforeOffset} cannot be deleted yet: a transaction is open from offset ${lastStableOffset} on. ` +
-        `Name an offset up to ${lastStableOffset}, or try again when it has ended (see "vltava transaction list").`,
+      `Records below offset ${beforeOffset} cannot be deleted yet: a transaction may be open from offset ${lastStableOffset} on. ` +
+        `Name an offset up to ${deletableBelow}, or try again when it has ended (see "vltava transaction list").`,
     )
   }
   const range = describeBounds(bounds)

@@ -76,10 +76,10 @@ export class RetentionCheck {
       needsNext: (segment) => isExpired(segment, { retentionMs, time }),
     })
     if (partition.leader !== leader) return
-    const { lastStableOffset } = leader.bounds
+    const deletableBelow = log.transactions.deletableBelow(leader.highWatermark)
     const { logStartOffset } = log
     const limits = { retentionMs, retentionBytes, time }
-    const plan = planRetention({ segments, logStartOffset, lastStableOffset }, limits)
+    const plan = planRetention({ segments, logStartOffset, deletableBelow }, limits)
     if (plan === null) return
     const { topicId, partition: index } = partition
     this.#options.environment.log.info('log-retention', { topicId, partition: index, ...plan })
