@@ -206,7 +206,7 @@ export function resolveReadMetadataLog(input: ReadMetadataLogOptions) {
 
 /** The options of `admin.deleteRecords`. */
 export interface DeleteRecordsOptions extends TimeoutOptions, TopicPartition {
-  /** The first offset to keep, at most the high watermark; `'end'` deletes all committed records. */
+  /** The first offset to keep, at most the last stable offset; `'end'` deletes all records before any open transaction. */
   readonly before: Offset | 'end'
 }
 

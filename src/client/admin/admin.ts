@@ -499,6 +499,7 @@ export class Admin {
    * call with the same offset is harmless.
    * @returns the new log start offset
    * @throws VltavaError OFFSET_OUT_OF_RANGE beyond the high watermark, POLICY_VIOLATION for a compact-only topic,
+   * OFFSET_NOT_AVAILABLE if a transaction before the offset stays open,
    * REQUEST_TIMED_OUT if a replica has not deleted them yet (it will), UNKNOWN_TOPIC_OR_PARTITION
    */
   async deleteRecords(options: DeleteRecordsOptions): Promise<{ readonly logStartOffset: Offset }> {

@@ -66,7 +66,7 @@ export interface GroupPartition extends TopicPartition {
   readonly logStartOffset: Offset | null
   /** The offset after the last committed record. */
   readonly highWatermark: Offset | null
-  /** The lag in offsets. A compacted topic has fewer records than that. */
+  /** The lag in offsets, less the markers and aborted records of the next 256 KiB. A compacted topic has fewer records than that. */
   readonly lag: number | null
   /** The age of the first unprocessed record, by its timestamp; also null if the leader cannot determine it. */
   readonly lagSeconds: number | null

@@ -21,9 +21,8 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import { type AdminCall, startCall } from './admin-call.ts'
+import { type AdminCall, queryBroker, remainingMs, startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
-import { queryBroker, remainingMs } from './broker-queries.ts'
 import {
   type HangingTransaction,
   LIST_TRANSACTIONS_OPTIONS,

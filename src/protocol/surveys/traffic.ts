@@ -18,7 +18,7 @@ export const surveyTraffic = defineApi({
   oneWay: false,
   doc: 'Reports the traffic of this broker in the last hour, in total or for one topic.',
   request: struct({
-    /** A topic name; null for all topics except `__consumer_offsets`, including deleted ones. */
+    /** A topic name; null for all topics except the internal ones, including deleted ones. */
     topic: nullable(text(TOPIC_NAME_MAX_CHARACTERS)),
   }),
   response: struct({

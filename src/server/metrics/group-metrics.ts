@@ -98,7 +98,11 @@ export const GROUP_METRICS: readonly MetricDefinition[] = [
     'Sum of the committed offsets.',
     sumByTopic(({ position }) => position ?? 0),
   ),
-  gauge('lag', 'Offsets from the committed offset to the high watermark.', byPartition(offsetLag)),
+  gauge(
+    'lag',
+    'Offsets from the committed offset to the high watermark, less transaction markers and aborted records.',
+    byPartition(offsetLag),
+  ),
   gauge('lag_sum', 'Sum of the lags in the topic.', sumByTopic(offsetLag)),
   gauge('group_lag', 'The same as kafka_consumergroup_lag.', byPartition(offsetLag)),
   gauge('group_lag_seconds', 'Age of the first waiting record, by its timestamp.', byPartition(timeLag)),

@@ -4,7 +4,7 @@ import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
 import { surveyTopics } from '../../../protocol/surveys/surveys.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
-import { queryBroker } from '../broker-queries.ts'
+import { queryBroker } from '../admin-call.ts'
 import type { TopicCounts } from './conditions.ts'
 import type { ObservedTopics } from './observation.ts'
 
