@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import type { HangingTransaction } from '../../src/client/admin/transaction-types.ts'
+import type { HangingTransaction } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { usePermissions } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'

@@ -1,7 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import type { TransactionDescription } from '../../src/client/admin/transaction-types.ts'
-import type { TopicPartition } from '../../src/client/browser.ts'
+import type { TopicPartition, TransactionDescription } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'

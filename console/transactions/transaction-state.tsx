@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import type { TransactionListing } from '../../src/client/admin/transaction-types.ts'
+import type { TransactionListing } from '../../src/client/browser.ts'
 import { Badge, type Tone } from '../ui/page.tsx'
 
 /** From this age on, a group that waits for the transaction counts as stalled. */

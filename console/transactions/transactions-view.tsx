@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
-import type { TransactionList, TransactionListing } from '../../src/client/admin/transaction-types.ts'
+import type { TransactionList, TransactionListing } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { href, useRoute } from '../app/route.ts'
@@ -28,7 +28,6 @@ const COLUMNS: readonly Column<TransactionListing>[] = [
   { title: 'Open for', isNumber: true, sortBy: (row) => row.ageMs ?? -1, cell: (row) => duration(row.ageMs) },
   { title: 'Timeout', isNumber: true, cell: (row) => duration(row.transactionTimeoutMs) },
   { title: 'Producer id', isNumber: true, cell: (row) => row.producerId },
-  { title: 'Coordinator', cell: (row) => `Broker ${row.coordinator}` },
 ]
 
 export function TransactionsView(): VNode {
