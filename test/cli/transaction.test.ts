@@ -73,6 +73,18 @@ describe('vltava transaction', () => {
     expect(await textOf('transaction list --hanging')).toBe('No hanging transaction was found.\n')
   })
 
+  it('offsets hang in __consumer_offsets -> after the abort, the group starts from its old offset', async () => {
+    await client.admin.createTopic({ name: 'input' })
+    await client.producer().send({ topic: 'input', value: 'first' })
+    await client.admin.groups.reset({ group: 'h', topics: ['input'], to: 'beginning' })
+    await withLostMarkers(cluster.server(1).broker!.services, () =>
+      client.transaction((tx) => tx.commitOffsets('h', [{ topic: 'input', partition: 0, offset: 1 }])),
+    )
+    const [place] = /__consumer_offsets\S+/.exec(await textOf('transaction list --hanging'))!
+    expect((await vltava(`transaction abort --hanging ${place} --yes`)).code).toBe(EXIT.done)
+    expect(await textOf('consume input --group h -e')).toContain('first\n')
+  })
+
   it.each([
     ['abort x', '--yes'],
     ['abort --hanging t/0@0', '--yes'],

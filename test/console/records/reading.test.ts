@@ -6,6 +6,7 @@ import type { ReaderOptions, RecordReader } from '../../../console/records/logic
 import { Search } from '../../../console/records/logic/search.ts'
 import { Tail } from '../../../console/records/logic/tail.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
+import { holdTransaction } from '../../client/admin/held-transaction.ts'
 
 const numbers = (start: number, end: number): number[] =>
   Array.from({ length: end - start }, (_, i) => start + i)
@@ -50,6 +51,25 @@ async function withRecords(replicationFactor: number, task: (scene: Scene) => Pr
 }
 
 describe('search', () => {
+  it('a committed, a long aborted and an open transaction -> only committed records, in both directions', () =>
+    withRecords(1, async ({ options, page }) => {
+      const { client } = options
+      const hold = (values: readonly number[]) =>
+        holdTransaction(
+          client,
+          'x',
+          values.map((n) => ({ topic: 't', partition: 0, value: String(n) })),
+        )
+      await (await hold([150]))()
+      const end = await hold(numbers(200, 900))
+      await client.admin.transactions.abort('x')
+      await end()
+      const commit = await hold([999])
+      expect(await page(new Search(options, 'end'))).toEqual(numbers(51, 151).reverse())
+      expect(await page(new Search(options, 49))).toEqual(numbers(147, 151))
+      await commit()
+    }))
+
   it('each kind of start -> its records in the order of time', () =>
     withRecords(3, async ({ options, baseMs, page }) => {
       expect(await page(new Search(options, 'end'))).toEqual(numbers(50, 150).reverse())

@@ -81,6 +81,20 @@ describe('the check for hanging transactions', () => {
   })
 })
 
+it('a listing of 200,000 ids in the worst order -> the first page', async () => {
+  const tx = await begun(2)
+  const view = await tx.virtual.done(tx.coordinator.describe(transactionalId))
+  const ids = Array.from({ length: 200_000 }, (_, i) => String(999_999 - i))
+  vi.spyOn(tx.coordinator, 'list').mockResolvedValue(ids.map((id) => ({ ...view, transactionalId: id })))
+  const { transactions, hasMore } = await tx.virtual.done(
+    tx.virtual.cluster.client().client.admin.transactions.list({ all: true }),
+  )
+  expect([transactions.map((one) => one.transactionalId), hasMore]).toEqual([
+    ids.slice(-1_000).reverse(),
+    true,
+  ])
+})
+
 it('an abort by id with an unknown outcome -> reported as such, and not repeated', async () => {
   const tx = await begun(2)
   const spy = vi.spyOn(tx.coordinator, 'abort').mockRejectedValue(new VltavaError('NOT_COORDINATOR'))
