@@ -102,7 +102,7 @@ groups:
           summary: "A transaction has been open for {{ $value | humanizeDuration }}, and consumers cannot read past it."
           description: "`vltava transaction list` names it. If not, try `vltava transaction list --hanging`."
       - alert: VltavaMemoryBudgetNearlyUsed
-        expr: vltava_memory_used_bytes{job=~"vltava.*",budget=~"connections|replicas|groups|group_members|waiting_fetches"} / vltava_memory_limit_bytes > 0.9
+        expr: vltava_memory_used_bytes{job=~"vltava.*",budget=~"connections|replicas|groups|group_members|transactions|waiting_fetches"} / vltava_memory_limit_bytes > 0.9
         for: 5m
         labels: { severity: warning }
         annotations:
