@@ -75,6 +75,39 @@ export const REQUIRED_MARKS: readonly string[] = [
   'log client-throttled',
 ]
 
-export function missingMarks(marks: ReadonlyMap<string, number>): readonly string[] {
-  return REQUIRED_MARKS.filter((name) => !marks.has(name))
+/** Seeds with transactions from which on each of their marks has to be hit. */
+export const TRANSACTION_SEEDS_FOR_COVERAGE = 50
+
+export const TRANSACTION_MARKS: readonly string[] = [
+  'transaction committed',
+  'transaction aborted',
+  'transaction abandoned',
+  'transaction aborted by an operator',
+  'transaction PRODUCER_FENCED',
+  'commit of a dead producer was committed',
+  'commit of a dead producer was aborted',
+  'committed record read by token',
+  'exactly-once worker dies',
+  'exactly-once worker freezes',
+  'exactly-once worker gave up partitions',
+  'exactly-once worker lost partitions',
+  'input processed again',
+  'failed attempt: retry',
+  'failed attempt: dead-letter',
+  'TX-06 commit marker repeated',
+  'TX-07 completed by another coordinator',
+  'TX-07 completed by a re-elected coordinator',
+  'TX-13 unknown outcome was committed',
+  'TX-13 unknown outcome was aborted',
+  'TX-18 aborted records compacted after a restart',
+  'TX-18 compacted with a transaction open',
+  'TX-20 marker compacted away',
+  'TX-22 marker truncated',
+]
+
+export function missingMarks(
+  marks: ReadonlyMap<string, number>,
+  required = REQUIRED_MARKS,
+): readonly string[] {
+  return required.filter((name) => !marks.has(name))
 }

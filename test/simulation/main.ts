@@ -2,21 +2,29 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { FAULT_NAMES, type FaultName } from '../../src/testing/simulation/nemesis.ts'
-import { missingMarks, RUNS_FOR_COVERAGE } from './coverage.ts'
+import {
+  missingMarks,
+  REQUIRED_MARKS,
+  RUNS_FOR_COVERAGE,
+  TRANSACTION_MARKS,
+  TRANSACTION_SEEDS_FOR_COVERAGE,
+} from './coverage.ts'
 import { Lanes } from './lanes.ts'
 import type { RunReport } from './messages.ts'
 import { commitOf, describeDivergence, describeFailure, Totals } from './report.ts'
 import { runSeed } from './run-seed.ts'
 import { freshSeeds, regressionSeeds, seedsFrom } from './seeds.ts'
 import { shrink } from './shrink.ts'
+import { FIRST_TRANSACTION_SEED } from './transactions/transaction-plan.ts'
 import { orUsageError, reportUsageError, UsageError } from './usage.ts'
 import { PLAIN, UNDER_PRESSURE, Worker } from './worker-pool.ts'
 
 const SEED_MAX = 2 ** 32 - 1
-const FIXED_SEEDS = 270
+const FIXED_SEEDS = 220
+const FIXED_TRANSACTION_SEEDS = 60
 const FRESH_SEEDS = 5
 /** A second run only checks determinism and finds no other bug, so CI repeats only the first of its fixed seeds. */
-const FIXED_SEEDS_RUN_TWICE = 50
+const FIXED_SEEDS_RUN_TWICE = 35
 /** Of the measurement of speed: enough that compiling does not count. */
 const MEASURED_SEEDS = 40
 
@@ -24,9 +32,10 @@ const USAGE = `npm run sim -- [options]
 
   --minutes N       fresh seeds on all cores for so long (default: 1)
   --seeds N         N fresh seeds instead
+  --transactions    take fresh seeds that run transactions: those from ${FIRST_TRANSACTION_SEED} on
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
-  --ci              what CI runs: ${FIXED_SEEDS} fixed seeds, all regressions and ${FRESH_SEEDS} fresh ones; most fixed seeds once, the others twice
+  --ci              what CI runs: ${FIXED_SEEDS + FIXED_TRANSACTION_SEEDS} fixed seeds, all regressions and ${2 * FRESH_SEEDS} fresh ones; most fixed seeds once, the others twice
   --seed S          one seed, in this process
     --verbose       print its trace
     --until E       stop it after E events
@@ -67,6 +76,7 @@ interface Flags {
   readonly until?: number
   readonly faults?: readonly FaultName[]
   readonly twice: boolean
+  readonly transactions: boolean
   readonly ci: boolean
   readonly verbose: boolean
   readonly invariants: boolean
@@ -85,6 +95,7 @@ const OPTIONS = {
   until: TEXT,
   faults: TEXT,
   twice: FLAG,
+  transactions: FLAG,
   ci: FLAG,
   verbose: FLAG,
   'no-invariants': FLAG,
@@ -101,13 +112,15 @@ function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: 
 /** Options that mean something only with a seed, or only without one. */
 function checkTogether(values: ReturnType<typeof parse>): void {
   const withSeed = (['until', 'verbose', 'shrink', 'no-invariants'] as const).filter((name) => values[name])
-  const withoutSeed = (['minutes', 'seeds', 'from', 'twice', 'ci', 'marks'] as const).filter(
+  const withoutSeed = (['minutes', 'seeds', 'from', 'twice', 'ci', 'marks', 'transactions'] as const).filter(
     (name) => values[name],
   )
   if (values.seed === undefined && withSeed.some((name) => name !== 'no-invariants'))
     throw new UsageError(`--${withSeed[0]}: needs --seed`)
   if (values.seed !== undefined && withoutSeed.length > 0)
     throw new UsageError(`--${withoutSeed[0]}: does not go with --seed, which runs one seed once`)
+  if (values.transactions && (values.from !== undefined || values.ci))
+    throw new UsageError('--transactions: does not go with --from or --ci, which choose the seeds themselves')
 }
 
 function readFlags(args: readonly string[]): Flags | null {
@@ -123,10 +136,11 @@ function readFlags(args: readonly string[]): Flags | null {
   }
   const given = Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined))
   checkTogether(values)
-  const { twice, ci, verbose, measure, marks, shrink: shrinks } = values
+  const { twice, transactions, ci, verbose, measure, marks, shrink: shrinks } = values
   return {
     ...given,
     twice: twice || ci,
+    transactions,
     ci,
     verbose,
     measure,
@@ -148,16 +162,18 @@ interface ChosenSeeds {
 function chooseSeeds(flags: Flags): ChosenSeeds {
   if (!flags.ci) {
     const count = flags.seeds ?? 1_000_000
-    const seeds = flags.from === undefined ? freshSeeds(count) : seedsFrom(flags.from, count)
+    const seeds = flags.from === undefined ? freshSeeds(count, flags) : seedsFrom(flags.from, count)
     const described = `${flags.seeds ?? 'all'} seeds from ${seeds[0]} on${flags.twice ? ', each twice' : ''}`
     return { seeds, isCompared: () => flags.twice, described }
   }
   const regressions = regressionSeeds().map(({ seed }) => seed)
-  const fresh = freshSeeds(FRESH_SEEDS)
+  const fresh = [false, true].flatMap((transactions) => freshSeeds(FRESH_SEEDS, { transactions }))
+  const fixed = [...seedsFrom(1, FIXED_SEEDS), ...seedsFrom(FIRST_TRANSACTION_SEED, FIXED_TRANSACTION_SEEDS)]
+  const once = new Set(fixed.slice(FIXED_SEEDS_RUN_TWICE))
   return {
-    seeds: [...new Set([...regressions, ...seedsFrom(1, FIXED_SEEDS), ...fresh])],
-    isCompared: (seed) => seed <= FIXED_SEEDS_RUN_TWICE || seed > FIXED_SEEDS,
-    described: `seeds 1 to ${FIXED_SEEDS}, ${regressions.length} regressions, and ${FRESH_SEEDS} fresh ones from ${fresh[0]} on, each twice except ${FIXED_SEEDS_RUN_TWICE + 1} to ${FIXED_SEEDS}`,
+    seeds: [...new Set([...regressions, ...fixed, ...fresh])],
+    isCompared: (seed) => !once.has(seed),
+    described: `seeds 1 to ${FIXED_SEEDS}, ${FIXED_TRANSACTION_SEEDS} from ${FIRST_TRANSACTION_SEED} on, ${regressions.length} regressions, and ${FRESH_SEEDS} fresh ones each from ${fresh[0]} and ${fresh[FRESH_SEEDS]} on, each twice except the fixed ones after ${FIXED_SEEDS_RUN_TWICE}`,
   }
 }
 
@@ -169,6 +185,8 @@ class Runner {
   readonly #workers = new Set<Worker>()
   readonly #startMs = performance.now()
   #lastSaidMs = performance.now()
+  #plainRuns = 0
+  #transactionSeeds = 0
 
   constructor(flags: Flags) {
     this.#flags = flags
@@ -210,6 +228,8 @@ class Runner {
   #judge(reports: readonly RunReport[]): void {
     const failed = reports.find(({ failure }) => failure !== null)
     const [a, b] = reports
+    if (a!.seed < FIRST_TRANSACTION_SEED) this.#plainRuns += reports.length
+    else this.#transactionSeeds++
     if (failed !== undefined) this.#problem(describeFailure(failed, this.#commit))
     else if (b !== undefined && a!.digest !== b.digest) this.#problem(describeDivergence(a!, b))
   }
@@ -229,10 +249,11 @@ class Runner {
   }
 
   #conclude(): boolean {
-    const missing =
-      this.#totals.runs >= RUNS_FOR_COVERAGE && this.#flags.faults === undefined
-        ? missingMarks(this.#totals.marks)
-        : []
+    const required = [
+      ...(this.#plainRuns >= RUNS_FOR_COVERAGE ? REQUIRED_MARKS : []),
+      ...(this.#transactionSeeds >= TRANSACTION_SEEDS_FOR_COVERAGE ? TRANSACTION_MARKS : []),
+    ]
+    const missing = this.#flags.faults === undefined ? missingMarks(this.#totals.marks, required) : []
     if (this.#flags.marks) {
       const sorted = [...this.#totals.marks].sort(([a], [b]) => (a < b ? -1 : 1))
       for (const [name, count] of sorted) console.log(`  ${name}: ${count}`)

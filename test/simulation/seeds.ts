@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { FIRST_TRANSACTION_SEED } from './transactions/transaction-plan.ts'
 
 /** A seed that once found something. */
 export interface RegressionSeed {
@@ -17,8 +18,10 @@ export function regressionSeeds(): readonly RegressionSeed[] {
 }
 
 /** This many seeds one after the other, from a start that was never used before, as far as chance goes. */
-export function freshSeeds(count: number): readonly number[] {
-  const start = randomInt(SEED_LIMIT - count)
+export function freshSeeds(count: number, { transactions = false } = {}): readonly number[] {
+  const start = transactions
+    ? randomInt(FIRST_TRANSACTION_SEED, SEED_LIMIT - count)
+    : randomInt(FIRST_TRANSACTION_SEED - count)
   return seedsFrom(start, count)
 }
 

@@ -22,6 +22,7 @@
 // - GRAY: a partition that can do without a lost link or a full disk acknowledges within 8 s
 // - OWN-WRITES, MONOTONIC, CAUSAL, FALSE-LOSS: the promises to sessions (session-promises.ts)
 // - TXN-12, TXN-15, ONE-OWNER, AT-LEAST-ONCE: the promises of a group (group-promises.ts)
+// - ATOMICITY, ABORTED-READ, EXACTLY-ONCE, HANGING, STABLE-OFFSET, TX-18, TX-20: the promises of transactions (../transactions/)
 // - JEP-4: no process ends itself or logs an error without a reason
 // - LIVENESS: the recovery and the end of a run take no longer than they may
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'

@@ -7,19 +7,34 @@ import { readRecords } from '../../../src/record/batch-reader.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { type BufferedTail, segmentBytes } from './replica-log.ts'
 
-/**
- * @param log the replica, and the range of offsets to read; `to` is exclusive
- * @returns the offset and the value of each key, as text. Records without a key are left out.
- */
+/** A replica, and the range of offsets to read; `to` is exclusive. */
+type LogRange = TopicPartition & { readonly dataDir: string; readonly from: number; readonly to: number }
+
+/** @returns the offset and the value of each key, as text. Records without a key are left out. */
 export function latestRecords(
   fileSystem: MemoryFileSystem,
-  log: TopicPartition & { readonly dataDir: string; readonly from: number; readonly to: number },
+  log: LogRange,
   tail: BufferedTail,
 ): ReadonlyMap<string, string> {
   const latest = new Map<string, string>()
-  const path = `${log.dataDir}/topics/${log.topicId}/${log.partition}`
   const cpu = createNodeCpu()
-  let endOffset = 0
+  for (const batch of storedBatches(fileSystem, log, tail)) {
+    for (const { key, value, offset } of readRecords(batch, { cpu })) {
+      if (key === null || offset < log.from) continue
+      latest.set(toBase64Url(key), `${offset} ${value === null ? 'deleted' : toBase64Url(value)}`)
+    }
+  }
+  return latest
+}
+
+/** The batches that end within the range, in order. */
+export function* storedBatches(
+  fileSystem: MemoryFileSystem,
+  log: LogRange,
+  tail: BufferedTail,
+): Iterable<Uint8Array> {
+  const path = `${log.dataDir}/topics/${log.topicId}/${log.partition}`
+  let endOffset = log.from
   for (const name of fileSystem.peekNames(path).filter((file) => file.endsWith('.log'))) {
     const bytesAt = segmentBytes(fileSystem, `${path}/${name}`, tail)!
     for (let position = 0, bytes = bytesAt(0); bytes.length >= HEADER_BYTES; bytes = bytesAt(position)) {
@@ -29,14 +44,9 @@ export function latestRecords(
       if (nextOffset > log.to) break
       if (nextOffset > endOffset) {
         endOffset = nextOffset
-        for (const record of readRecords(bytes.subarray(0, sizeBytes), { cpu })) {
-          const { key, value } = record
-          if (key === null || record.offset < log.from) continue
-          latest.set(toBase64Url(key), `${record.offset} ${value === null ? 'deleted' : toBase64Url(value)}`)
-        }
+        yield bytes.subarray(0, sizeBytes)
       }
       position += sizeBytes
     }
   }
-  return latest
 }

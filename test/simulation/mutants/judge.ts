@@ -8,7 +8,7 @@ import { failedTests } from './test-runner.ts'
 /** Seeds in one process: starting one takes longer than running a seed. */
 const SEEDS_PER_PROCESS = 10
 /** The seed that another one follows in the same process, for the twice rule. */
-const SEED_BEFORE = 4_000_000_000
+const SEED_BEFORE = 3_000_000_000
 
 export type Verdict =
   | ({ readonly kind: 'killed' } & RecordedKill)
@@ -164,7 +164,7 @@ function outcomeOf(failure: string | null, { expected }: SimulationKiller): Outc
 /** The invariant or check that a failure begins with; the whole first line where it begins with none. */
 export function nameOf(failure: string): string {
   const named =
-    /\b(?:INV|CHK|SIM|JEP|REP|STO|TXN)-\d+\b|\b(?:AT-LEAST-ONCE|BLACKOUT|CAUSAL|CRASH|GRAY|LIVENESS|MONOTONIC|ONE-OWNER|OWN-WRITES|RACKS|REMOVAL)\b/.exec(
+    /\b(?:INV|CHK|SIM|JEP|REP|STO|TXN?)-\d+\b|\b(?:ABORTED-READ|AT-LEAST-ONCE|ATOMICITY|BLACKOUT|CAUSAL|CRASH|EXACTLY-ONCE|GRAY|HANGING|LIVENESS|MONOTONIC|ONE-OWNER|OWN-WRITES|RACKS|REMOVAL|STABLE-OFFSET)\b/.exec(
       failure,
     )
   const line = failure.split('\n')[0]!.slice(0, 160)

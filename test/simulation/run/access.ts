@@ -3,6 +3,7 @@ import type { NewAcl } from '../../../src/client/admin/acl-admin.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { Auth } from '../../../src/client/common/auth.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
+import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { operatorToken } from '../../../src/server/security/operator-token.ts'
 import { randomElement, randomExponential } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
@@ -37,6 +38,11 @@ const RULES: readonly NewAcl[] = [
   ),
 ]
 
+const TRANSACTION_RULES: readonly NewAcl[] = [
+  { principal: 'User:admin', operation: 'all', resource: 'transactional-id', name: '*' },
+  { principal: 'User:admin', operation: 'read', resource: 'topic', name: OFFSETS_TOPIC },
+]
+
 /** The clocks of nodes may be years ahead. */
 const FAR_FUTURE_MS = 1e14
 const INTRUDER_THINK_MS = 500
@@ -50,13 +56,14 @@ export function loginOf({ access }: SimulationPlan, user: User): { readonly auth
 }
 
 /** The rules come first: then a broker that knows a user knows its rules too, however far it lags. */
-export async function prepareAccess(cluster: SimulatedCluster, bytesPerSecond: number | null): Promise<void> {
+export async function prepareAccess(cluster: SimulatedCluster, plan: SimulationPlan): Promise<void> {
+  const { bytesPerSecond } = plan.access!
   const auth = { token: () => operatorToken(simulatedSecret(), FAR_FUTURE_MS) }
   const { client, clock } = cluster.client({ options: { auth } })
   const { acls, quotas, users } = client.admin
   const limit = { timeoutMs: TIMEOUT_MS }
   const steps = [
-    () => acls.add(RULES, limit),
+    () => acls.add(plan.transactions === undefined ? RULES : [...RULES, ...TRANSACTION_RULES], limit),
     () => quotas.set({ user: 'writer' }, { producer_byte_rate: bytesPerSecond }, limit),
     () => quotas.set({ user: 'reader' }, { consumer_byte_rate: bytesPerSecond }, limit),
     ...USERS.map(

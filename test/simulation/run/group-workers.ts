@@ -16,10 +16,10 @@ import { GroupPromises } from '../invariants/group-promises.ts'
 import { loginOf } from './access.ts'
 import { sleep } from './operator.ts'
 import type { SideLoadOptions } from './side-load.ts'
+import { type Supervised, supervise } from './supervisor.ts'
 
 const GROUP = 'workers'
 const WORKERS = 3
-const FATE_EVERY_MS = 3_000
 const TIMEOUT_MS = 3_000
 
 /** Has the internal topic made, before an operator can take away the brokers that it needs. */
@@ -39,13 +39,10 @@ export async function prepareGroups({ client, clock }: SimulatedClient, topic: s
   }
 }
 
-interface Worker {
-  readonly process: SimulatedClient
+interface Worker extends Supervised {
   readonly consumer: GroupConsumer
   /** For seeks and failures of handlers. A stream of its own leaves the other draws of a seed unchanged. */
   readonly handlerRandom: Random
-  /** Whether its loop has ended with an error. */
-  hasFailed: boolean
 }
 
 export class GroupWorkers {
@@ -96,40 +93,12 @@ export class GroupWorkers {
     this.#isDone = true
   }
 
-  async #supervise(name: string): Promise<void> {
-    const { network, isCalm, onMark, onTrace } = this.#options
+  #supervise(name: string): Promise<void> {
     const { clock } = this.#supervisor
     const random = this.#options.random(name)
     const instanceId = randomChance(random, 20) ? name : null
-    while (!this.#isDone) {
-      const worker = this.#start(name, { instanceId, random })
-      const { process } = worker
-      const fate = await this.#live(worker, random)
-      onMark(`worker ${fate}`)
-      onTrace(`${name} ${fate}`)
-      if (fate === 'leaves') await process.client.close()
-      else {
-        process.clock.halt()
-        network.onProcessKilled(name)
-      }
-      await sleep(clock, isCalm() ? 100 : 1_000 * randomExponential(random))
-    }
-  }
-
-  async #live(worker: Worker, random: Random): Promise<'leaves' | 'dies'> {
-    const { isCalm, onMark } = this.#options
-    const { clock } = this.#supervisor
-    while (!this.#isDone && !worker.hasFailed) {
-      await sleep(clock, 100)
-      if (isCalm() || random.below(FATE_EVERY_MS) >= 100) continue
-      const fate = randomElement(random, ['leaves', 'dies', 'freezes'] as const)
-      if (fate !== 'freezes') return fate
-      onMark('worker freezes')
-      worker.process.clock.pause()
-      await sleep(clock, randomIntBetween(random, 100, 5_000))
-      worker.process.clock.resume()
-    }
-    return 'leaves'
+    const options = { ...this.#options, role: 'worker', clock, random, isDone: () => this.#isDone }
+    return supervise(options, () => this.#start(name, { instanceId, random }))
   }
 
   #start(
@@ -171,10 +140,10 @@ export class GroupWorkers {
       process,
       consumer,
       handlerRandom: this.#options.random(`${member} handlers`),
-      hasFailed: false,
+      hasEnded: false,
     }
     this.#work(worker, random).catch((error: unknown) => {
-      worker.hasFailed = true
+      worker.hasEnded = true
       if (error instanceof VltavaError && error.code !== 'UNKNOWN_SERVER_ERROR')
         onTrace(`${member} fails: ${error.code} ${error.message}`)
       else onFailure(error)

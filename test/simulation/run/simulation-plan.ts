@@ -5,6 +5,7 @@ import type { Random } from '../../../src/base/random.ts'
 import { FAULT_NAMES, type FaultName } from '../../../src/testing/cluster/faults.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import type { EnvironmentConfig } from '../../../src/testing/simulation/simulation-environment.ts'
+import type { TransactionsPlan } from '../transactions/transaction-plan.ts'
 
 /** Faults that were added later. They are drawn last. */
 const LATER_FAULTS: readonly FaultName[] = ['dead-flip', 'stop-power-loss', 'foreign-files', 'blackout']
@@ -19,7 +20,7 @@ export interface TopicPlan {
   readonly observers?: number
   readonly configs: Readonly<Record<string, string>>
   /** Absent: the recorded producers and consumers use the topic. */
-  readonly usedBy?: 'sessions' | 'groups'
+  readonly usedBy?: 'sessions' | 'groups' | 'transactions'
 }
 
 export interface SimulationPlan extends EnvironmentConfig {
@@ -63,6 +64,8 @@ export interface SimulationPlan extends EnvironmentConfig {
   readonly failsGrayly?: boolean
   /** Clients log in and are bound by rules, and by this quota unless it is null; absent: the cluster is open. */
   readonly access?: { readonly bytesPerSecond: number | null }
+  /** Absent: the run has no transactions. */
+  readonly transactions?: TransactionsPlan
 }
 
 /**

@@ -22,6 +22,7 @@ import type {
   StopReason,
 } from '../../../src/testing/simulation/simulation-kernel.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
+import { FIRST_TRANSACTION_SEED, withTransactions } from '../transactions/transaction-plan.ts'
 import { accessSettings, loginOf } from './access.ts'
 import { BitFlips } from './bit-flips.ts'
 import { ClusterAtRest } from './cluster-at-rest.ts'
@@ -116,7 +117,11 @@ class SimulationRun {
   constructor(options: SimulationOptions) {
     this.#options = options
     this.#streams = new RandomStreams(options.seed)
-    this.#plan = planOf(this.#streams, options.faults)
+    const plan = planOf(this.#streams, options.faults)
+    this.#plan =
+      options.seed < FIRST_TRANSACTION_SEED
+        ? plan
+        : withTransactions(plan, this.#streams.stream('transactions'))
     this.#world = this.#newWorld()
     this.#kernel = this.#world.kernel
     this.#network = this.#world.network
@@ -203,7 +208,9 @@ class SimulationRun {
     }
     this.#inTurn(() => this.#workload.start())
     // Most clusters form without faults. The others must survive faults during their formation.
-    if (randomChance(random, 70)) await this.#advance(3_000)
+    if (this.#plan.transactions === undefined) {
+      if (randomChance(random, 70)) await this.#advance(3_000)
+    } else if (randomChance(random, 90)) await this.#whenDone('the set-up', () => this.#workload.ready)
     this.#inTurn(() => this.#world.nemesis.start())
     await this.#advance(this.#plan.safetyMs)
   }
@@ -229,7 +236,8 @@ class SimulationRun {
       budgetMs: HEAL_BUDGET_MS,
       what: () => `the replicas do not become equal: ${rest.whyNotLevel()}`,
     })
-    if (this.#plan.faults.includes('blackout')) await this.#cutAllLinks()
+    const { transactions } = this.#workload
+    if (this.#plan.faults.includes('blackout') && transactions === null) await this.#cutAllLinks()
     await this.#until(() => this.#bitFlips.left.length === 0, {
       budgetMs: HEAL_BUDGET_MS,
       what: () => `STO-05: flipped bits stay: ${this.#bitFlips.left.join('; ')}`,
@@ -240,7 +248,8 @@ class SimulationRun {
     })
     this.#invariants.checkDeep(this.#cluster.runningNodes())
     rest.checkEqual()
-    rest.checkLatest()
+    if (transactions === null) rest.checkLatest()
+    else transactions.logs.checkFiles(this.#cluster.runningNodes())
     rest.checkTopics(this.#workload.extraTopics)
     rest.checkPartitions(this.#workload.partitionCounts)
     this.#foreignFiles.check()
@@ -292,6 +301,9 @@ class SimulationRun {
   }
 
   async #finalPhase(): Promise<void> {
+    const { transactions } = this.#workload
+    if (transactions !== null)
+      return this.#whenDone('every replica is read', () => transactions.checkAtRest())
     const ends = this.#committedEnds()
     const behind = await this.#whenDone('everything is read once more', () => this.#workload.readAll(ends))
     if (behind.length > 0) throw new Error(`LIVENESS: not everything could be read: ${behind.join('; ')}`)
@@ -338,6 +350,8 @@ class SimulationRun {
     const nodes = this.#cluster.runningNodes()
     if (changed?.size !== 0) this.#noteLogStarts(nodes)
     if (checks) this.#invariants.check(nodes, changed)
+    for (const node of nodes)
+      if (changed?.has(node.id) ?? true) this.#workload.transactions?.logs.observe(node)
   }
 
   #noteLogStarts(nodes: readonly RunningNodeView[]): void {

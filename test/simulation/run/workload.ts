@@ -26,6 +26,8 @@ import { consumeLoop, produceLoop } from '../../../src/testing/recording/workloa
 import type { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 import type { SimulatedClient, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulationKernel } from '../../../src/testing/simulation/simulation-kernel.ts'
+import { TransactionLoad } from '../transactions/transaction-load.ts'
+import { BALANCES } from '../transactions/transaction-plan.ts'
 import { intrude, loginOf, prepareAccess } from './access.ts'
 import { removeBrokers } from './broker-operator.ts'
 import { GroupWorkers, prepareGroups } from './group-workers.ts'
@@ -81,6 +83,10 @@ export class Workload {
   readonly extraTopics = new Map<string, ExtraTopic>()
   /** The smallest number of partitions that each topic of the plan must have at the end. */
   readonly partitionCounts = new Map<string, number>()
+  /** null in a run without transactions. */
+  readonly transactions: TransactionLoad | null
+  /** After `start`: resolves when the users and topics exist. */
+  ready = Promise.resolve()
   readonly #options: WorkloadOptions
   /** All keys. The list grows when topics get more partitions. */
   readonly #keys: TopicPartitionKey[]
@@ -95,19 +101,29 @@ export class Workload {
 
   constructor(options: WorkloadOptions) {
     this.#options = options
-    const { topics, valuePadding } = options.plan
+    const { topics, valuePadding, transactions } = options.plan
     this.#keys = topics
       .filter(({ usedBy }) => usedBy === undefined)
       .flatMap(({ name, partitions }) =>
         Array.from({ length: partitions }, (_, partition) => topicPartitionKey(name, partition)),
       )
     this.#codec = paddedCodec(valuePadding)
+    this.transactions =
+      transactions === undefined
+        ? null
+        : new TransactionLoad({
+            ...this.#sideLoad(topics[0]!),
+            ...this.#recording(),
+            transactions,
+            onAcknowledged: options.onAcknowledged,
+          })
   }
 
   /** Starts all clients. They run until `stop`. */
   start(): void {
     const { plan, cluster } = this.#options
     const setUp = this.#setUp(cluster.client())
+    this.ready = setUp
     this.#running.push(setUp)
     for (let i = 1; i <= plan.producers; i++)
       this.#running.push(
@@ -140,8 +156,11 @@ export class Workload {
       this.#running.push(
         setUp.then(() => intrude(this.#sideLoad(plan.topics[0]!))).catch(this.#options.onFailure),
       )
+    const { transactions } = this
+    if (transactions !== null)
+      this.#running.push(setUp.then(() => transactions.run()).catch(this.#options.onFailure))
     for (const topic of plan.topics) {
-      if (topic.usedBy === undefined) continue
+      if (topic.usedBy === undefined || topic.usedBy === 'transactions') continue
       const Load = topic.usedBy === 'sessions' ? SessionUsers : GroupWorkers
       const load = setUp.then(() => new Load(this.#sideLoad(topic)).run())
       this.#running.push(load.catch(this.#options.onFailure))
@@ -221,11 +240,12 @@ export class Workload {
 
   async #setUp(operator: SimulatedClient): Promise<void> {
     const { cluster, plan } = this.#options
-    if (plan.access !== undefined) await prepareAccess(cluster, plan.access.bytesPerSecond)
+    if (plan.access !== undefined) await prepareAccess(cluster, plan)
     for (const { usedBy, ...topic } of plan.topics) {
       await this.#createSurely(operator, topic)
       if (usedBy === 'groups') await prepareGroups(operator, topic.name)
     }
+    if (this.transactions !== null) await this.transactions.prepare(operator)
   }
 
   async #createSurely({ client, clock }: SimulatedClient, topic: TopicPlan): Promise<void> {
@@ -404,7 +424,8 @@ export class Workload {
     const { onDeleted, onTrace, onMark, plan } = this.#options
     while (!this.#isStopping) {
       await sleep(clock, Math.max(20 * plan.thinkMs, this.#thinkMsMin) * randomExponential(random))
-      const key = randomElement(random, this.#keys)
+      const key =
+        this.transactions === null ? randomElement(random, this.#keys) : topicPartitionKey(BALANCES, 0)
       const { topic, partition } = parseTopicPartitionKey(key)
       const options = { topic, partition, timeoutMs: ADMIN_TIMEOUT_MS }
       try {

@@ -1,0 +1,54 @@
+// What the clients of a run with transactions share.
+import type { Random } from '../../../src/base/random.ts'
+import type { ProducerRecord } from '../../../src/client/common/records.ts'
+import type { TopicPartitionKey } from '../../../src/history/history.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
+import { randomChance } from '../../../src/testing/process/random-choices.ts'
+import type { RecordedProcessOptions } from '../../../src/testing/recording/recorded-process.ts'
+import type { SideLoadOptions } from '../run/side-load.ts'
+import type { LogObserver } from './log-observer.ts'
+import { idHeaders } from './record-ids.ts'
+import { BALANCES, PARTITIONS, SCRATCH, type TransactionsPlan } from './transaction-plan.ts'
+
+export const REQUEST_TIMEOUT_MS = 3_000
+
+export interface LoadContext extends SideLoadOptions, RecordedProcessOptions {
+  readonly transactions: TransactionsPlan
+  readonly logs: LogObserver
+  readonly onAcknowledged: (key: TopicPartitionKey, offset: number) => void
+}
+
+export type PlannedRecord = ProducerRecord & { readonly partition: number }
+
+export function randomRecord(
+  { plan, transactions }: LoadContext,
+  random: Random,
+  { topic, id }: { readonly topic: string; readonly id: string },
+): PlannedRecord {
+  return {
+    topic,
+    partition: topic === SCRATCH ? 0 : random.below(PARTITIONS),
+    key: `k${random.below(transactions.recordKeys)}`,
+    value: topic === BALANCES && randomChance(random, 25) ? null : id.padEnd(plan.valuePadding),
+    headers: idHeaders(id),
+  }
+}
+
+/** Errors that no fault explains. */
+const BUGS: readonly VltavaError['code'][] = [
+  'UNKNOWN_SERVER_ERROR',
+  'INVALID_ARGUMENT',
+  'INVALID_REQUEST',
+  'INVALID_RECORD',
+  'INVALID_CONFIG',
+  'LOG_TRUNCATED',
+  'TOKEN_TRUNCATED',
+  'OUT_OF_ORDER_SEQUENCE_NUMBER',
+]
+
+/** Writes an error that faults can cause into the trace, and throws any other. */
+export function tolerate({ onTrace }: LoadContext, who: string, error: unknown): VltavaError {
+  if (!(error instanceof VltavaError) || BUGS.includes(error.code)) throw error
+  onTrace(`${who}: ${error.code} ${error.message}`)
+  return error
+}

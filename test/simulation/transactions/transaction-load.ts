@@ -1,0 +1,203 @@
+// The clients of a run with transactions, and the order of its checks once the faults are over.
+import type { Random } from '../../../src/base/random.ts'
+import { checkHistory } from '../../../src/history/check-history.ts'
+import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
+import { TRANSACTIONS_TOPIC } from '../../../src/model/transactions/transaction.ts'
+import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { demand } from '../invariants/violation.ts'
+import { prepareGroups } from '../run/group-workers.ts'
+import { sleep } from '../run/operator.ts'
+import { supervise } from '../run/supervisor.ts'
+import { type LoadContext, REQUEST_TIMEOUT_MS, tolerate } from './load-context.ts'
+import { LogObserver } from './log-observer.ts'
+import { moveLeadersAndAbort, recreateTopic } from './operators.ts'
+import { outcomeOf } from './partition-model.ts'
+import { ProducerProcess } from './producers.ts'
+import { follow, readAnywhere, readReplica } from './readers.ts'
+import { idHeaders } from './record-ids.ts'
+import { BALANCES, GROUP, ORDERS, PARTITIONS, SCRATCH, TINY_SEGMENTS } from './transaction-plan.ts'
+import { type Attempt, checkAtomicity, checkResults, type SentTransaction } from './transaction-promises.ts'
+import { runWorker } from './workers.ts'
+
+/** For each step of the recovery, in a cluster that is whole. Many times the longest transaction timeout. */
+const SETTLE_MAX_MS = 45_000
+const POLL_MS = 100
+
+export class TransactionLoad {
+  readonly logs: LogObserver
+  readonly #context: LoadContext
+  readonly #supervisor: SimulatedClient
+  readonly #sent: SentTransaction[] = []
+  readonly #attempts: Attempt[] = []
+  #markerCount = 0
+
+  constructor(options: Omit<LoadContext, 'logs'>) {
+    this.logs = new LogObserver(options.onMark, (leaderId) => this.#onMarkerAppended(leaderId))
+    this.#context = { ...options, logs: this.logs }
+    this.#supervisor = options.cluster.client()
+  }
+
+  /** Has the internal topics created before an operator can remove the brokers that they need, and makes them compact often. */
+  async prepare(operator: SimulatedClient): Promise<void> {
+    const { client, clock } = operator
+    const hasGroup = this.#context.transactions.workers > 0
+    if (hasGroup) await prepareGroups(operator, ORDERS)
+    for (;;) {
+      try {
+        const first = { topic: BALANCES, key: 'first', value: 'first', headers: idHeaders('first') }
+        await client.transaction((tx) => tx.send(first), { timeoutMs: REQUEST_TIMEOUT_MS })
+        for (const topic of [TRANSACTIONS_TOPIC, ...(hasGroup ? [OFFSETS_TOPIC] : [])])
+          await client.admin.alterConfigs({
+            topic,
+            set: { ...TINY_SEGMENTS, 'segment.ms': '2000' },
+            timeoutMs: REQUEST_TIMEOUT_MS,
+          })
+        return
+      } catch (error) {
+        tolerate(this.#context, 'set-up', error)
+        await sleep(clock, POLL_MS)
+      }
+    }
+  }
+
+  async run(): Promise<void> {
+    const context = this.#context
+    const { workers, hasOperator, recreatesTopic } = context.transactions
+    const done = new AbortController()
+    await Promise.all([
+      this.#produceAndDrain().then(() => done.abort()),
+      ...Array.from({ length: workers }, (_, i) =>
+        this.#supervise(
+          { role: 'exactly-once worker', name: `worker-${i + 1}`, isDone: () => done.signal.aborted },
+          (process, random) => runWorker(context, { process, random, attempts: this.#attempts }),
+        ),
+      ),
+      follow(context, done.signal),
+      readAnywhere(context),
+      hasOperator && moveLeadersAndAbort(context),
+      recreatesTopic && recreateTopic(context),
+    ])
+    await this.#awaitAllFinished()
+    if (workers > 0) await this.#checkCommittedOffsets()
+  }
+
+  /** Reads every replica, so that all must agree on what is aborted. @throws InvariantViolation */
+  async checkAtRest(): Promise<void> {
+    const context = this.#context
+    const { cluster, recorder, nowMs, onMark } = context
+    await this.#awaitAllFinished()
+    checkAtomicity(this.logs.models, this.#sent, onMark)
+    checkResults(this.logs.models, this.#attempts)
+    recorder.record({ process: recorder.newProcess(), timeMs: nowMs(), operation: { f: 'final-phase' } })
+    const replicas = this.logs
+      .replicas(cluster.runningNodes())
+      .filter(({ model }) => model.topic !== SCRATCH && model.transactions.length > 0)
+    const reader = cluster.client()
+    await Promise.all(replicas.map((replica) => readReplica(context, reader, replica)))
+    for (const { isAllowed, check, message } of checkHistory(recorder.events).findings)
+      demand(isAllowed, check, () => message)
+  }
+
+  async #produceAndDrain(): Promise<void> {
+    const context = this.#context
+    const { producerIds, workers } = context.transactions
+    const sent = this.#sent
+    await Promise.all(
+      producerIds.map((transactionalId, i) =>
+        this.#supervise(
+          { role: 'producer', name: `producer-${i + 1}`, isDone: context.isCalm },
+          (process, random) => new ProducerProcess(context, { process, random, transactionalId, sent }).run(),
+        ),
+      ),
+    )
+    while (!context.isStopping()) await sleep(this.#supervisor.clock, POLL_MS)
+    // Abandoned transactions must end by themselves, before a new instance of their producer would abort them.
+    await this.#awaitAllFinished()
+    const successor = new ProducerProcess(context, {
+      process: this.#supervisor,
+      random: context.random('successor'),
+      transactionalId: producerIds.at(-1)!,
+      sent,
+    })
+    await this.#settle('LIVENESS', async () =>
+      (await successor.transact()) ? null : 'no transaction commits',
+    )
+    await this.#awaitAllFinished()
+    if (workers === 0) return
+    await this.#settle('EXACTLY-ONCE', () => {
+      const missing = checkResults(this.logs.models, this.#attempts)
+      return missing.length === 0 ? null : `${missing.join(', ')} have no result`
+    })
+  }
+
+  /** A new member gets its start offsets only when none is pending (TX-24), and must start after every processed input. */
+  async #checkCommittedOffsets(): Promise<void> {
+    const member = this.#supervisor.client.consumer({
+      group: GROUP,
+      topics: [ORDERS],
+      from: 'beginning',
+      autoCommit: false,
+    })
+    const joined = member.ready().catch(this.#context.onFailure)
+    const started = () =>
+      member
+        .health()
+        .partitions.filter(({ partition, committed }) => partition < PARTITIONS && committed !== null)
+    await this.#settle('HANGING', () =>
+      started().length === PARTITIONS ? null : 'a new member gets no stable offsets',
+    )
+    for (const { partition, committed } of started()) {
+      const again = this.logs
+        .model(ORDERS, partition)!
+        .records(committed!)
+        .find((record) => outcomeOf(record) === 'committed')
+      demand(
+        again === undefined,
+        'EXACTLY-ONCE',
+        () => `${ORDERS}/${partition}: ${again!.id} has a result, but the committed offset is ${committed}`,
+      )
+    }
+    await joined
+    await member.close()
+  }
+
+  /** Random faults rarely hit the moment in which only the leader has a marker (TX-22). */
+  #onMarkerAppended(leaderId: number): void {
+    const { transactions, plan, cluster, network, isCalm, onTrace } = this.#context
+    if (++this.#markerCount !== transactions.isolatesLeaderAtMarker || isCalm()) return
+    const { name } = cluster.node(leaderId)
+    onTrace(`${name} is isolated with a new marker`)
+    network.partition([[name], cluster.hostNames.filter((host) => host !== name)])
+    this.#supervisor.clock.setTimer(plan.settings['broker.session.timeout.ms']! + 1_000, () => network.heal())
+  }
+
+  #awaitAllFinished(): Promise<void> {
+    return this.#settle('HANGING', () => this.logs.whyUnfinished(this.#context.cluster.runningNodes()))
+  }
+
+  async #settle(invariant: string, whyNot: () => string | null | Promise<string | null>): Promise<void> {
+    const { clock } = this.#supervisor
+    const deadlineMs = clock.monotonicMs() + SETTLE_MAX_MS
+    for (;;) {
+      const why = await whyNot()
+      if (why === null) return
+      demand(clock.monotonicMs() < deadlineMs, invariant, () => why)
+      await sleep(clock, POLL_MS)
+    }
+  }
+
+  #supervise(
+    { role, name, isDone }: { readonly role: string; readonly name: string; readonly isDone: () => boolean },
+    main: (process: SimulatedClient, random: Random) => Promise<void>,
+  ): Promise<void> {
+    const context = this.#context
+    const random = context.random(name)
+    return supervise({ ...context, role, clock: this.#supervisor.clock, random, isDone }, () => {
+      const supervised = { process: context.cluster.client({ name }), hasEnded: false }
+      main(supervised.process, random).then(() => {
+        supervised.hasEnded = true
+      }, context.onFailure)
+      return supervised
+    })
+  }
+}
