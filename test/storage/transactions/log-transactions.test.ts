@@ -78,7 +78,7 @@ describe('appends', () => {
     expect(log.logEndOffset).toBe(1)
   })
 
-  it('the disk counts as full -> only markers are accepted, so that retention can go on', async () => {
+  it('the disk counts as full -> only markers are accepted', async () => {
     const gated = new GatedDisk()
     const log = await (await openDirectory(gated.disk)).directory.openPartition(P0, CREATE)
     await replicate(log, [data(1), data(2)])

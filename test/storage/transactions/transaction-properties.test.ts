@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Random } from '../../../src/base/random.ts'
+import { baseOffsetOf, batchSizeOf } from '../../../src/record/batch-format.ts'
 import { MemoryFileSystem, randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import { P0, PATH } from '../directory-fixtures.ts'
@@ -28,9 +29,22 @@ async function loseDerivedFiles(disk: MemoryFileSystem, random: Random): Promise
   }
 }
 
+/** Flips a bit in the first batch of a sealed segment, if there is one. Returns that batch as another replica has it. */
+function corruptOneBatch(disk: MemoryFileSystem, random: Random): Uint8Array | null {
+  const sealed = disk
+    .peekNames(DIRECTORY)
+    .filter((name) => name.endsWith('.log'))
+    .slice(1, -1)
+  if (sealed.length === 0) return null
+  const path = `${DIRECTORY}/${sealed[random.below(sealed.length)]}`
+  const bytes = disk.peek(path)!
+  const intact = bytes.slice(0, batchSizeOf(bytes, 0))
+  return disk.flip(path, 65, 1) ? intact : null
+}
+
 describe('the transactions of a log', () => {
   it.each(SEEDS)(
-    'TX-17, TX-22: rolls, truncations, deletions, crashes and lost files, seed %i -> as in the model',
+    'TX-17, TX-22: rolls, truncations, deletions, crashes, repairs and lost files, seed %i -> as in the model',
     async (seed) => {
       const random = seededRandom(seed)
       const options = {
@@ -61,7 +75,13 @@ describe('the transactions of a log', () => {
           if (choice === 12) await log.producers.snapshotManager.saveNow()
           disk = choice === 13 ? disk.afterKill() : disk.afterPowerLoss(randomPowerLoss(random))
           await loseDerivedFiles(disk, random)
+          const bytes = choice === 13 ? corruptOneBatch(disk, random) : null
           log = await (await openJournaled(disk, options)).open(P0)
+          if (bytes !== null) {
+            await log.health.scrub(async () => {})
+            const range = log.health.corruptRanges.find(({ offset }) => offset === baseOffsetOf(bytes, 0))!
+            await log.repair.repair(range, async () => ({ bytes, compactedBelow: 0 }))
+          }
           // A follower drops what a power loss has torn.
           const [torn] = log.health.corruptRanges
           if (torn !== undefined) await log.truncateTo(torn.offset)
