@@ -92,6 +92,21 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return replicaBounds(this.log, this.highWatermark)
   }
 
+  /**
+   * The limit for retention and DeleteRecords. They do not wait for an open transaction while the disk of a replica is full,
+   * because the coordinator may need free space to end it.
+   */
+  get deletableBelow(): Offset {
+    const { log, highWatermark, stateMachine } = this
+    const offset = log.transactions.deletableBelow(highWatermark)
+    if (offset === highWatermark || log.isDiskFull) return highWatermark
+    const { followerLiveness } = this.#options
+    const isFollowerFull = stateMachine
+      .describeReplicas()
+      .some(({ replicaId }) => followerLiveness.isDiskFull(replicaId))
+    return isFollowerFull ? highWatermark : offset
+  }
+
   checkPosition({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | DivergingEpoch | null {
     return this.stateMachine.checkRead(fetchOffset, lastFetchedEpoch)
   }

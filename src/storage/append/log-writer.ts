@@ -92,6 +92,10 @@ export class LogWriter {
     return this.#latestEpochWithQueued
   }
 
+  get isDiskFull(): boolean {
+    return this.#options.diskSpace.rejectionReason !== null
+  }
+
   get settings(): LogSettings {
     return this.#settings
   }
@@ -107,7 +111,7 @@ export class LogWriter {
   reserveAppendSpace(batches: Uint8Array): void {
     this.#options.failure.throwIfFailed()
     this.#requireQueueCapacity(batches.length)
-    // Markers may use the reserved disk space: retention cannot free any beyond an open transaction.
+    // Markers may use the reserved disk space: they are tiny, and read_committed consumers wait for them.
     if (!hasOnlyMarkers(batches)) this.#options.diskSpace.reserve(batches.length)
   }
 

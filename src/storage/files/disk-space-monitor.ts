@@ -25,13 +25,15 @@ export const DISK_SPACE_SETTINGS_DEFAULT: DiskSpaceSettings = {
 }
 
 export interface DiskSpaceLimit {
+  /** Why appends are rejected; null while they are accepted. */
+  readonly rejectionReason: string | null
   /** Counts the bytes as used. Throws DISK_FULL (definite, retriable) if the disk is too full. */
   reserve(bytes: number): void
   /** Reports a failed write. Only ENOSPC and EDQUOT have an effect. */
   writeFailed(thrown: unknown): void
 }
 
-export const NO_SPACE_LIMIT: DiskSpaceLimit = { reserve() {}, writeFailed() {} }
+export const NO_SPACE_LIMIT: DiskSpaceLimit = { rejectionReason: null, reserve() {}, writeFailed() {} }
 
 interface DiskSpaceMonitorOptions {
   readonly fileSystem: Pick<FileSystem, 'space'>
@@ -92,7 +94,6 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     return this.#currentUsageLevel !== 'low'
   }
 
-  /** Why appends are rejected; null while they are accepted. */
   get rejectionReason(): string | null {
     return this.#currentUsageLevel === 'full' ? this.#rejectionMessage() : null
   }

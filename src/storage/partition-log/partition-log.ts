@@ -197,6 +197,10 @@ export class PartitionLog {
     return this.#localLog.all.length
   }
 
+  get isDiskFull(): boolean {
+    return this.#writer.isDiskFull
+  }
+
   get settings(): LogSettings {
     return this.#writer.settings
   }
