@@ -6,7 +6,7 @@ import type {
 } from '../model/transactions/transaction.ts'
 
 /** The highest epoch that a producer is given. The one above is reserved for the markers of its last transaction. */
-export const PRODUCER_EPOCH_MAX = 32_766
+export const ASSIGNED_EPOCH_MAX = 32_766
 
 export interface TransactionPartition extends TopicPartition {
   readonly topic: TopicName

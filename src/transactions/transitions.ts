@@ -14,10 +14,10 @@ import type {
   TransactionVersion,
 } from '../model/transactions/transaction.ts'
 import {
+  ASSIGNED_EPOCH_MAX,
   currentProducer,
   isOpen,
   isPrepared,
-  PRODUCER_EPOCH_MAX,
   type PreviousProducer,
   type TransactionMetadata,
   type TransactionPartition,
@@ -199,7 +199,7 @@ function repeatOutcome(
         : `The transaction of ${quotedId(stored)} was already ${commit ? 'aborted' : 'committed'}.`
     throw new VltavaError('INVALID_TXN_STATE', detail)
   }
-  if (currentProducer(stored).producerEpoch <= PRODUCER_EPOCH_MAX) return { kind: 'respond', next: stored }
+  if (currentProducer(stored).producerEpoch <= ASSIGNED_EPOCH_MAX) return { kind: 'respond', next: stored }
   // The coordinator aborted at the last epoch. It allocates no id then, so that a timeout never waits for the controller.
   if (isPrepared(stored)) return { kind: 'await-markers', next: stored }
   const producer = nextProducer(stored, ctx)
@@ -208,7 +208,7 @@ function repeatOutcome(
 
 /** null if a new producer id is needed, and none is at hand. */
 function nextProducer(stored: Stored, { newProducerId }: TransitionContext): ProducerIdAndEpoch | null {
-  if (stored !== undefined && stored.producerEpoch < PRODUCER_EPOCH_MAX)
+  if (stored !== undefined && stored.producerEpoch < ASSIGNED_EPOCH_MAX)
     return { producerId: stored.producerId, producerEpoch: stored.producerEpoch + 1 }
   return newProducerId === null ? null : { producerId: newProducerId, producerEpoch: 0 }
 }
@@ -249,7 +249,7 @@ function requireCurrent(stored: Stored, request: TransactionalProducerIdentity):
 }
 
 function isCurrent(stored: TransactionMetadata, producer: ProducerIdAndEpoch): boolean {
-  return producer.producerEpoch <= PRODUCER_EPOCH_MAX && isSameProducer(currentProducer(stored), producer)
+  return producer.producerEpoch <= ASSIGNED_EPOCH_MAX && isSameProducer(currentProducer(stored), producer)
 }
 
 function isSameProducer(a: ProducerIdAndEpoch | null, b: ProducerIdAndEpoch): boolean {

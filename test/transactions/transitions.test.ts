@@ -11,9 +11,9 @@ import type { ProducerIdAndEpoch } from '../../src/model/transactions/transactio
 import { randomElement } from '../../src/testing/process/random-choices.ts'
 import { decodeTransactionRecord, encodeTransactionRecord } from '../../src/transactions/record-format.ts'
 import {
+  ASSIGNED_EPOCH_MAX,
   currentProducer,
   isPrepared,
-  PRODUCER_EPOCH_MAX,
   type TransactionMetadata,
 } from '../../src/transactions/transaction-metadata.ts'
 import {
@@ -180,7 +180,7 @@ describe('requests', () => {
     let commits = 0
     for (let seed = 1; seed <= 100; seed++) {
       const random = seededRandom(seed)
-      const coordinator = new Coordinator(PRODUCER_EPOCH_MAX - 2)
+      const coordinator = new Coordinator(ASSIGNED_EPOCH_MAX - 2)
       const issued = new Set([show(coordinator.stored)])
       const committed = new Map<string, boolean>()
       for (let i = 0; i < 40; i++) {

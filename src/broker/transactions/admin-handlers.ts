@@ -9,7 +9,7 @@ import {
   listHangingTransactions,
   listTransactions,
 } from '../../protocol/transactions/transaction-admin.ts'
-import type { TransactionView } from '../../transactions/transaction-metadata.ts'
+import { isOpen, type TransactionView } from '../../transactions/transaction-metadata.ts'
 import {
   abortHangingTransaction,
   findHangingTransactions,
@@ -103,16 +103,13 @@ async function listLocalTransactions(
 
 function summarize(view: TransactionView, nowMs: number): ListResponse['transactions'][number] {
   const { transactionalId, producerId, producerEpoch, state, timeoutMs, startedAtMs, updatedAtMs } = view
-  const isOpen = state === 'ongoing' || state === 'prepare-commit' || state === 'prepare-abort'
-  // The abort of a transaction without writes has no start.
-  const sinceMs = startedAtMs < 0 ? updatedAtMs : startedAtMs
   return {
     transactionalId,
     producerId,
     producerEpoch,
     state,
     transactionTimeoutMs: timeoutMs,
-    ageMs: isOpen ? Math.max(0, Math.round(nowMs - sinceMs)) : null,
+    ageMs: isOpen(view) ? Math.max(0, Math.round(nowMs - startedAtMs)) : null,
     updatedAtMs: Math.max(0, Math.round(updatedAtMs)),
   }
 }

@@ -384,7 +384,7 @@ export class Admin {
     return await listMoves(calls, deadlineMs)
   }
 
-  /** Lists the topics, sorted by name. Internal topics such as `__consumer_offsets` are included only with `internal: true`. */
+  /** Lists the topics, sorted by name. `__consumer_offsets` and `__transaction_state` are included only with `internal: true`. */
   async listTopics(options: ListTopicsOptions = {}): Promise<readonly TopicListing[]> {
     const { internal, ...rest } = resolveListTopics(options)
     const { context, deadlineMs } = startCall(this.#context, rest, 'listTopics')
