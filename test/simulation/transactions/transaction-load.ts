@@ -124,7 +124,9 @@ export class TransactionLoad {
     )
     await this.#awaitAllFinished()
     if (workers === 0) return
-    await this.#settle('EXACTLY-ONCE', () => {
+    await this.#settle('EXACTLY-ONCE', async () => {
+      // While its markers are in flight, a transaction is committed in only some partitions.
+      await this.#awaitAllFinished()
       const missing = checkResults(this.logs.models, this.#attempts)
       return missing.length === 0 ? null : `${missing.join(', ')} have no result`
     })
