@@ -88,7 +88,7 @@ function deletionOffset(role: LeaderRole, beforeOffset: Offset | null): Offset {
   const isCommitted =
     beforeOffset === null ? stateMachine.isHighWatermarkCurrent : beforeOffset <= highWatermark
   if (isCommitted) {
-    const deletableBelow = role.log.transactions.deletableBelow(highWatermark)
+    const { deletableBelow } = role
     if (beforeOffset === null || beforeOffset <= deletableBelow) return beforeOffset ?? deletableBelow
     throw new VltavaError(
       'OFFSET_NOT_AVAILABLE',

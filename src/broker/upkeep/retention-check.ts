@@ -76,7 +76,7 @@ export class RetentionCheck {
       needsNext: (segment) => isExpired(segment, { retentionMs, time }),
     })
     if (partition.leader !== leader) return
-    const deletableBelow = log.transactions.deletableBelow(leader.highWatermark)
+    const { deletableBelow } = leader
     const { logStartOffset } = log
     const limits = { retentionMs, retentionBytes, time }
     const plan = planRetention({ segments, logStartOffset, deletableBelow }, limits)
