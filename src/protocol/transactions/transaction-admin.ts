@@ -107,7 +107,9 @@ export const abortTransaction = defineApi({
   request: struct({
     /** `id` goes to the coordinator. `hanging` goes to the leader of the partition, which checks that no coordinator has it. */
     target: union({
+      /** The open transaction of an id. */
       id: struct({ transactionalId: transactionalIdSchema }),
+      /** A transaction in one partition. */
       hanging: struct({
         topicId: topicIdSchema,
         partition: partitionIndexSchema,
