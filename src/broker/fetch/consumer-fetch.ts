@@ -1,4 +1,5 @@
 import type { AuthorizedPartition } from '../../guard/acl/native-policies.ts'
+import { hasTransactionalBatch } from '../../log/aborted-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
@@ -10,7 +11,6 @@ import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
-import { hasTransactionalBatch } from '../partition/aborted-batches.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import {
   HIDDEN_SCAN_MAX_BYTES,

@@ -5,6 +5,7 @@
 // A loop that waits for a batch to reach the end of the log then ends with its last record. The batch must be of their leader
 // epoch, or the consumer's next fetch would look like a divergence.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { AbortedBatches } from '../../log/aborted-batches.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import {
   baseOffsetOf,
@@ -20,7 +21,6 @@ import {
 } from '../../record/batch-format.ts'
 import { EMPTY_BATCH_OFFSETS_MAX, emptyBatch } from '../../record/empty-batch.ts'
 import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
-import { AbortedBatches } from '../partition/aborted-batches.ts'
 import type { ReadResult } from '../partition/replica-read.ts'
 
 export interface ConsumerViewOptions {

@@ -1,6 +1,7 @@
 // Handles the `read` API: waits until this replica has the records that the client's consistency token requires, then reads.
 
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { hasTransactionalBatch } from '../../log/aborted-batches.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
@@ -11,7 +12,6 @@ import type { read } from '../../protocol/fetch.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
 import { type ConsistencyTokenStatus, checkTokenPosition } from '../../replication/token-check.ts'
 import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
-import { hasTransactionalBatch } from '../partition/aborted-batches.ts'
 import { HIDDEN_SCAN_MAX_BYTES, offsetOfLastRecords } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'

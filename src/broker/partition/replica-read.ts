@@ -1,6 +1,7 @@
 // The single path by which a broker reads record batches from a log: for consumers, followers, point reads and repairs.
 // A read never waits for new records, so it has no deadline. Waiting is up to the request, which may span many partitions.
 
+import { abortedInBatches, hasTransactionalBatch } from '../../log/aborted-batches.ts'
 import type { AbortedTransaction } from '../../log/aborted-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -8,7 +9,6 @@ import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { OpenTransactionReport } from '../../protocol/fetch.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
-import { abortedInBatches, hasTransactionalBatch } from './aborted-batches.ts'
 
 /** The offsets that delimit a replica's log at one moment. The upper bounds are exclusive. */
 export interface ReplicaBounds {

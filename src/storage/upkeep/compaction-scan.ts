@@ -1,11 +1,11 @@
 // Reads the batches of sealed segments in small chunks, so that compaction never blocks the event loop or the disk for long.
 
-import { AbortedBatches } from '../../log/compaction-aborts.ts'
+import { AbortedBatches } from '../../log/aborted-batches.ts'
 import { hasCompactableKey, keySlice } from '../../log/compaction-record-filter.ts'
 import type { KeyMap } from '../../log/key-map.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { baseOffsetOf, isControl, isTransactional, producerIdOf } from '../../record/batch-format.ts'
+import { isControl, isTransactional, nextOffsetOf } from '../../record/batch-format.ts'
 import { decompressStoredBatch } from '../../record/batch-validation.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import {
@@ -18,6 +18,13 @@ import {
 } from '../segment/batch-scan.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 
+export interface AbortedRange {
+  /** The index starts with the log, so the outcome of transactional batches that end before this offset is unknown. */
+  readonly fromOffset: Offset
+  readonly endOffset: Offset
+  readonly batches: AbortedBatches
+}
+
 export interface CompactionScanContext {
   readonly validation: ValidationContext
   /** Awaited after each chunk, with its size, to throttle the compaction. */
@@ -25,7 +32,7 @@ export interface CompactionScanContext {
   /** Throws if the segment has been removed from the log. */
   readonly throwIfAborted: (segment: LogSegment) => void
   /** Loads the aborted transactions of a range of offsets, or of its first part. */
-  readonly loadAborted: (fromOffset: Offset, endOffset: Offset) => Promise<AbortedBatches>
+  readonly loadAborted: (fromOffset: Offset, endOffset: Offset) => Promise<AbortedRange>
 }
 
 export interface ScannedRecords {
@@ -57,7 +64,7 @@ export async function scanSegment(
   const { scan, visit, afterChunk } = options
   let start: BatchScanPosition = { position: 0, offset: segment.baseOffset, leaderEpoch: -1 }
   let maxBytes = FIRST_CHUNK_BYTES
-  let aborted = new AbortedBatches([], 0)
+  let aborted: AbortedRange = { fromOffset: 0, endOffset: 0, batches: new AbortedBatches() }
   for (let isDone = false; !isDone; maxBytes = Math.min(CHUNK_BYTES, 2 * maxBytes)) {
     scan.throwIfAborted(segment)
     let needsAborted = false
@@ -95,9 +102,10 @@ export async function scanSegment(
   }
 }
 
-function classify(batch: Uint8Array, aborted: AbortedBatches, { cpu }: ValidationContext): ScannedRecords {
+function classify(batch: Uint8Array, aborted: AbortedRange, { cpu }: ValidationContext): ScannedRecords {
   if (isControl(batch, 0)) return { kind: 'marker', decompressed: undefined }
-  if (isTransactional(batch, 0) && aborted.has(producerIdOf(batch, 0), baseOffsetOf(batch, 0)))
+  const isDeleted = isTransactional(batch, 0) && nextOffsetOf(batch, 0) <= aborted.fromOffset
+  if (isDeleted || aborted.batches.transactionOf(batch, 0) !== undefined)
     return { kind: 'aborted', decompressed: undefined }
   const stored = decompressStoredBatch(batch, cpu)
   return stored instanceof VltavaError

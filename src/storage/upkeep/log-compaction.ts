@@ -6,7 +6,7 @@
 // the swap runs in the LogWriter's queue, exclusively of appends and truncations, and only if the old segments still exist.
 //
 // Aborted batches are dropped, and committed ones become plain batches. A marker then expires like a tombstone (ADR 58).
-import { AbortedBatches } from '../../log/compaction-aborts.ts'
+import { AbortedBatches } from '../../log/aborted-batches.ts'
 import { type CompactionLevel, removedBelowForAppend } from '../../log/compaction-mixing.ts'
 import {
   type CleanableSegment,
@@ -25,7 +25,7 @@ import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import { SegmentRemovedError } from '../segment/pooled-file.ts'
-import { buildKeyOffsetMap, type CompactionScanContext } from './compaction-scan.ts'
+import { type AbortedRange, buildKeyOffsetMap, type CompactionScanContext } from './compaction-scan.ts'
 import type { CompactionState } from './compaction-state.ts'
 import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
 import type { LogTransactions } from './log-transactions.ts'
@@ -368,13 +368,13 @@ export class LogCompaction {
     }
   }
 
-  async #loadAborted(offset: Offset, limit: Offset): Promise<AbortedBatches> {
+  async #loadAborted(offset: Offset, limit: Offset): Promise<AbortedRange> {
     const { transactions, corruptionTracker } = this.#options
-    // The index starts with the log. Nobody reads the batches before that, and they cannot replace a later record.
     const fromOffset = Math.max(offset, corruptionTracker.firstReadableOffset)
     const endOffset = Math.min(limit, fromOffset + ABORTED_RANGE_OFFSETS)
     try {
-      return new AbortedBatches(await transactions.abortedIn(fromOffset, endOffset), endOffset)
+      const batches = new AbortedBatches(await transactions.abortedIn(fromOffset, endOffset))
+      return { fromOffset, endOffset, batches }
     } catch (error) {
       const code = error instanceof VltavaError ? error.code : null
       if (code !== 'OFFSET_OUT_OF_RANGE' && code !== 'OFFSET_NOT_AVAILABLE') throw error

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { toConsumerView } from '../../../src/broker/fetch/consumer-view.ts'
-import { abortedInBatches } from '../../../src/broker/partition/aborted-batches.ts'
 import { RefCountedResponseBuffer, readFetchedBatches } from '../../../src/client/consumer/fetched-batches.ts'
+import { abortedInBatches } from '../../../src/log/aborted-batches.ts'
 import { producerIdOf, recordsCountOf, writeBaseOffsetAndEpoch } from '../../../src/record/batch-format.ts'
 import { emptyBatch } from '../../../src/record/empty-batch.ts'
 import { buildMarker } from '../../../src/record/transaction-marker.ts'

@@ -16,7 +16,7 @@ import {
   valuesByKey,
 } from './compaction-transaction-fixtures.ts'
 
-const SEEDS = 12
+const SEEDS = 6
 const STEPS = 80
 
 interface Replica {

@@ -172,7 +172,7 @@ describe('compaction of transactions', () => {
       plain('z', '.'.repeat(300)),
     )
     await log.deleteRecordsBefore(3)
-    expect(await compact(log)).toMatchObject({ cleanedBelow: 5 })
+    expect(await compact(log)).toMatchObject({ cleanedBelow: 5, keys: 0 })
     expect(Object.keys(await values(log))).toEqual(['z'])
   })
 

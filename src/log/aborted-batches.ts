@@ -1,5 +1,5 @@
 // Matches the batches of a read with the entries of the aborted-transaction index.
-import type { AbortedTransaction } from '../../log/aborted-index.ts'
+
 import {
   baseOffsetOf,
   batchSizeOf,
@@ -7,8 +7,9 @@ import {
   isTransactional,
   nextOffsetOf,
   producerIdOf,
-} from '../../record/batch-format.ts'
-import { isEmptyBatch } from '../../record/empty-batch.ts'
+} from '../record/batch-format.ts'
+import { isEmptyBatch } from '../record/empty-batch.ts'
+import type { AbortedTransaction } from './aborted-index.ts'
 
 /** Ask about batches in offset order. */
 export class AbortedBatches {
