@@ -79,13 +79,17 @@ const GROUPS: readonly Group[] = [
       'scenarios/faults/{last-node-stops,restart-order,starting-cluster,storage-faults}',
       'scenarios/links/*',
       'scenarios/operations/!(reassignment|topic-settings)',
-      'scenarios/{reads/causal,reads/point-reads,retention,virtual-time}',
+      'scenarios/{compacted-transactions,reads/causal,reads/point-reads,retention,virtual-time}',
       'server/secured-network',
       'simulation/**/*',
       'testing/{cluster/start-cluster,scenario/simulate,simulation/nemesis}',
     ],
   },
-  { name: 'unit', files: ['**/*'], slow: ['storage/journal/journal-sweep'] },
+  {
+    name: 'unit',
+    files: ['**/*'],
+    slow: ['storage/journal/journal-sweep', 'storage/upkeep/compaction-replicas'],
+  },
 ]
 
 const toPaths = (globs: readonly string[]): string[] => globs.map((glob) => `test/${glob}.test.ts`)
