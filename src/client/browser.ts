@@ -200,6 +200,7 @@ export type {
 } from './typed/worker-handler.ts'
 export type {
   ExactlyOnceOptions,
+  ExactlyOnceWorkerOptions,
   FailedAttempt,
   WorkerOptions,
   WorkerRetryOptions,

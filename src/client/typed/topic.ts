@@ -20,7 +20,7 @@ import { TopicSender } from './topic-sender.ts'
 import type { Tracing } from './tracing.ts'
 import { Worker } from './worker.ts'
 import { type ExactlyOnceHandler, toRecordHandler, type WorkerHandler } from './worker-handler.ts'
-import { type ExactlyOnceOptions, resolveWorkerOptions, type WorkerOptions } from './worker-options.ts'
+import { type ExactlyOnceWorkerOptions, resolveWorkerOptions, type WorkerOptions } from './worker-options.ts'
 
 /** The options of `client.topic()`. Only `value` is required. */
 export interface TopicOptions<
@@ -153,11 +153,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   }
 
   /** Starts a worker that commits what its handler sends with `tx` together with the offsets of the handled records. */
-  consume(
-    group: string,
-    handler: ExactlyOnceHandler<Value, Key>,
-    options: WorkerOptions & { readonly exactlyOnce: true | ExactlyOnceOptions },
-  ): Worker
+  consume(group: string, handler: ExactlyOnceHandler<Value, Key>, options: ExactlyOnceWorkerOptions): Worker
   /**
    * Starts a worker, which calls the handler for each record. The workers of one group share the partitions.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.

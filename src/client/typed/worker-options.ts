@@ -66,7 +66,7 @@ const EXACTLY_ONCE_OPTIONS = {
 } as const
 
 /** How a worker with `exactlyOnce` runs its transactions. All are optional. */
-export type ExactlyOnceOptions = OptionsInput<typeof EXACTLY_ONCE_OPTIONS>
+export interface ExactlyOnceOptions extends OptionsInput<typeof EXACTLY_ONCE_OPTIONS> {}
 
 /** Shorter than a plain worker's, because the output is invisible until its commit. */
 const EXACTLY_ONCE_COMMIT_INTERVAL_MS = 100
@@ -136,6 +136,12 @@ const WORKER_OPTIONS = {
 
 /** The options of `topic.consume()`. All are optional. */
 export type WorkerOptions = OptionsInput<typeof WORKER_OPTIONS>
+
+/** The options of `topic.consume()` with which the handler gets a `tx`. */
+export interface ExactlyOnceWorkerOptions extends WorkerOptions {
+  /** `true`, or the options of the worker's transactions. */
+  readonly exactlyOnce: true | ExactlyOnceOptions
+}
 
 export interface ResolvedWorkerOptions {
   readonly topic: string

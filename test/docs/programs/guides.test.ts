@@ -120,6 +120,9 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     'Increase throughput and apply backpressure': stores('readings', 10_000),
   },
   'docs/guides/consuming.md': CONSUMING,
+  'docs/guides/transactions.md': {
+    'Use transactions and exactly-once processing': prints(/^(ada -500\nbob 500|bob 500\nada -500)\n$/),
+  },
   'docs/guides/reading-from-replicas.md': {
     'Read your own writes': prints('1\n'),
     'Use a session for each user': prints('1\n'),
