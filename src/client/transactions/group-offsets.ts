@@ -71,9 +71,11 @@ export async function sendGroupOffsets(
     throw new VltavaError('PROTOCOL_VIOLATION', detail)
   }
   for (const { error } of body.positions) {
+    if (error === null) continue
+    const cause = fromWireError(error)
     // A deleted topic does not come back, and retries would keep the transaction open until its timeout.
-    if (error?.code === 'UNKNOWN_TOPIC_ID')
-      throw new VltavaError(error.code, error.detail, { retriable: false })
-    if (error !== null) throw fromWireError(error)
+    throw cause.code === 'UNKNOWN_TOPIC_ID'
+      ? new VltavaError(cause.code, cause.message, { retriable: false })
+      : cause
   }
 }

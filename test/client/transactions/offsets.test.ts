@@ -102,3 +102,18 @@ it(
     })
   }),
 )
+
+it(
+  'TX-27: the input topic is deleted before its offsets are sent -> the transaction aborts without a retry',
+  withTransactions({}, async (stage) => {
+    const requests = new Requests()
+    requests.once('commit-positions', (send) => stage.client.admin.deleteTopic('orders').then(send))
+    const running = stage.client.transaction((tx) => [
+      tx.send(refund('x')),
+      tx.commitOffsets('billing', [{ ...ORDERS_0, offset: 0 }]),
+    ])
+    expect(await errorOf(running)).toMatchObject({ code: 'UNKNOWN_TOPIC_ID', definite: true })
+    expect(requests.names.filter((name) => name === 'commit-positions')).toHaveLength(1)
+    expect(await valuesOf(stage.client)).toEqual([])
+  }),
+)
