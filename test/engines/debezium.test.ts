@@ -44,7 +44,7 @@ it('Debezium: a snapshot, then changes, with heartbeats -> the topic follows the
   )
   const plugins = join(bed.directory, 'plugins')
   cpSync(await jarDirectory('debezium'), join(plugins, 'debezium'), { recursive: true })
-  const worker = await startWorker(bed, vltava, plugins)
+  const worker = await startWorker(bed, vltava, { 'plugin.path': plugins })
   await worker.add('shop', {
     'connector.class': 'io.debezium.connector.postgresql.PostgresConnector',
     'plugin.name': 'pgoutput',

@@ -1,5 +1,5 @@
-// A Flink job in a local cluster: copies the topic "words" to "uppercase", at least once, and commits offsets at each checkpoint.
-// Argument: bootstrap servers.
+// A Flink job in a local cluster: copies the topic "words" to "uppercase", and commits offsets at each checkpoint.
+// Arguments: bootstrap servers, delivery guarantee.
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.serialization.SimpleStringSchema;
 import org.apache.flink.api.common.typeinfo.Types;
@@ -28,7 +28,8 @@ class Main {
         .build();
     KafkaSink<String> sink = KafkaSink.<String>builder()
         .setBootstrapServers(args[0])
-        .setDeliveryGuarantee(DeliveryGuarantee.AT_LEAST_ONCE)
+        .setDeliveryGuarantee(DeliveryGuarantee.valueOf(args[1]))
+        .setTransactionalIdPrefix("uppercase")
         .setRecordSerializer(KafkaRecordSerializationSchema.<String>builder()
             .setTopic("uppercase")
             .setValueSerializationSchema(new SimpleStringSchema())

@@ -11,7 +11,11 @@ export interface ConnectWorker {
 }
 
 /** A later worker continues with the connectors and offsets that an earlier one stored in the cluster. */
-export async function startWorker(bed: Testbed, vltava: Vltava, pluginPath?: string): Promise<ConnectWorker> {
+export async function startWorker(
+  bed: Testbed,
+  vltava: Vltava,
+  properties: Readonly<Record<string, string>> = {},
+): Promise<ConnectWorker> {
   const url = `http://127.0.0.1:${await bed.port()}`
   const config = bed.properties('connect', {
     'bootstrap.servers': vltava.kafkaBootstrap,
@@ -23,7 +27,7 @@ export async function startWorker(bed: Testbed, vltava: Vltava, pluginPath?: str
     'config.storage.topic': 'connect-configs',
     'offset.storage.topic': 'connect-offsets',
     'status.storage.topic': 'connect-status',
-    ...(pluginPath !== undefined && { 'plugin.path': pluginPath }),
+    ...properties,
     // These only shorten the test.
     'plugin.discovery': 'service_load',
     'offset.flush.interval.ms': 1_000,

@@ -20,16 +20,23 @@ export async function write(
   await producer.close()
 }
 
-/** The records that a topic has now, partition by partition. */
+/** The committed records that a topic has now, partition by partition. */
 export async function read(client: Client, topic: string): Promise<readonly TextRecord[]> {
   const offsets = [...(await client.admin.listOffsets({ topic }))]
   const text = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(bytes).toString()
   const records: TextRecord[] = []
-  for (const [partition, { logStartOffset, highWatermark }] of offsets) {
-    if (logStartOffset === highWatermark) continue
-    for await (const record of client.consumer({ topic, partitions: [partition], from: 'beginning' })) {
-      records.push({ key: text(record.key), value: text(record.value), timestampMs: record.timestampMs })
-      if (record.offset + 1 >= highWatermark) break
+  for (const [partition, { logStartOffset }] of offsets) {
+    const consumer = client.consumer({ topic, partitions: [partition], from: 'beginning' })
+    try {
+      const endOffset = (await consumer.endOffsets()).get(partition)!
+      if (endOffset === logStartOffset) continue
+      for await (const batch of consumer.batches()) {
+        for (const { key, value, timestampMs } of batch.records)
+          records.push({ key: text(key), value: text(value), timestampMs })
+        if (batch.nextOffset >= endOffset) break
+      }
+    } finally {
+      await consumer.close()
     }
   }
   return records
