@@ -56,6 +56,7 @@ export const CLIENTS: Readonly<Record<string, KafkaClient>> = {
   },
   confluent: {
     title: 'confluent-kafka-javascript',
+    commitsOnlyRecords: true,
     protocols: ['classic', 'consumer'],
     cannotWrite: ['null header values'],
     cannotRead: ['null header values'],

@@ -76,7 +76,7 @@ export function nativeCases(topicId: string): readonly Case[] {
     ],
     [
       'commit-positions',
-      ['write transactional-id', 'read group', 'read topic'],
+      ['read group', 'write transactional-id'],
       { groupId, member: null, initial: false, positions: [stored], transaction: producer },
     ],
     ['abort-transaction', ['alter cluster'], { target: { type: 'hanging', ...place, firstOffset: 0 } }],

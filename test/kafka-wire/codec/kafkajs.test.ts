@@ -29,6 +29,7 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   assignment: ['memberAssignment'],
   assignments: ['groupAssignment', 'replicaAssignment'],
   brokerIds: ['replicas'],
+  committed: ['transactionResult'],
   committedMetadata: ['metadata'],
   committedOffset: ['offset'],
   configs: ['configEntries'],
@@ -51,6 +52,10 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   resourceType: ['type'],
   topicNames: ['topics'],
   topics: ['topicPartitions'],
+  v3AndBelowProducerEpoch: ['producerEpoch'],
+  v3AndBelowProducerId: ['producerId'],
+  v3AndBelowTopics: ['topics'],
+  v3AndBelowTransactionalId: ['transactionalId'],
 }
 
 const all = (list: unknown): Message[] => list as Message[]
