@@ -69,7 +69,7 @@ const GROUPS: readonly Group[] = [
       'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
       'cli/{kafka-client/reading,migrate/commands}',
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
-      'client/dead-letters/exactly-once',
+      'client/{dead-letters,transactions}/exactly-once',
       'client/producer/producer-idempotence',
       'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
       'guard/{acl/clients,authentication/locked-cluster,quotas/clients}',

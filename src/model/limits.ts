@@ -305,6 +305,10 @@ export const TOPICS_PER_TRANSACTION_MAX = 2_000
 export const OPEN_TRANSACTIONS_PER_PARTITION_MAX = 10_000
 /** An id that a client generated ends with its process, so it is kept only for the retries of its last commit. */
 export const AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS = 15 * 60_000
+/** Concurrent transactions of one client with automatic ids. Each has a producer's buffer. */
+export const AUTOMATIC_TRANSACTIONAL_IDS_MAX = 64
+/** A client must remember the epoch of every explicit id that it has used, to stay fenced. */
+export const EXPLICIT_TRANSACTIONAL_IDS_MAX = 10_000
 /** Producer epochs for which a broker remembers the newest connection, to refuse a late EndTxn. The least recently used is dropped. */
 export const KAFKA_TRACKED_PRODUCER_EPOCHS_MAX = 20_000
 /** Transactions in one listing or lookup. With the longest ids they fit into a response header. */

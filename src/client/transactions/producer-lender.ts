@@ -1,13 +1,12 @@
 // Lends a bounded set of transactional producers, in the order of the requests: all automatic ids, or one explicit id.
+
 import type { Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { AUTOMATIC_TRANSACTIONAL_IDS_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
 import type { ResolvedTransactionOptions } from './transaction-options.ts'
 import type { TransactionalProducer } from './transactional-producer.ts'
-
-/** Concurrent transactions of one client with automatic ids. Each has a producer's buffer. */
-const AUTOMATIC_IDS_MAX = 64
 
 type Waiter = (outcome: TransactionalProducer | VltavaError) => void
 
@@ -35,7 +34,7 @@ export class ProducerLender {
     // An id without an epoch may have left a transaction open, which its next one aborts.
     const unused = this.#idle.findLastIndex(({ hasEpoch }) => !hasEpoch)
     if (unused >= 0) return Promise.resolve(this.#idle.splice(unused, 1)[0]!)
-    if (this.#all.size >= (this.#explicitId === null ? AUTOMATIC_IDS_MAX : 1))
+    if (this.#all.size >= (this.#explicitId === null ? AUTOMATIC_TRANSACTIONAL_IDS_MAX : 1))
       return this.#idle.length > 0 ? Promise.resolve(this.#idle.shift()!) : this.#wait(options)
     const created = this.#create()
     this.#all.add(created)
@@ -95,7 +94,7 @@ export class ProducerLender {
   #busyError(maxWaitMs: number): VltavaError {
     const busy =
       this.#explicitId === null
-        ? `all ${AUTOMATIC_IDS_MAX} automatic transactional ids`
+        ? `all ${AUTOMATIC_TRANSACTIONAL_IDS_MAX} automatic transactional ids`
         : `the transactional id "${this.#explicitId}"`
     const detail = `transaction: ${busy} stayed in use for ${maxWaitMs} ms. If this call is nested in another transaction, use that one's tx instead; otherwise raise maxWaitMs.`
     return new VltavaError('CONCURRENT_TRANSACTIONS', detail)

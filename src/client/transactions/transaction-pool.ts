@@ -1,6 +1,8 @@
 // Runs the transactions of a client, a worker or a replay, each on a transactional id that no other uses meanwhile.
+
 import { toBase64Url } from '../../base/bytes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { EXPLICIT_TRANSACTIONAL_IDS_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { abortedError } from '../common/abort.ts'
 import { TRANSACTIONAL_ID_PREFIX_DEFAULT } from '../common/client-options.ts'
@@ -16,8 +18,6 @@ import {
 } from './transaction-options.ts'
 import { TransactionalProducer } from './transactional-producer.ts'
 
-/** A client must remember the epoch of every explicit id that it has used, to stay fenced. */
-const EXPLICIT_IDS_MAX = 10_000
 /** How often the producers of idle ids are freed. A transaction triggers it, so that no timer keeps the process alive. */
 const SWEEP_INTERVAL_MS = 60_000
 /** How long `close` waits for its aborts. Failing that, the transactions time out. */
@@ -150,8 +150,11 @@ export class TransactionPool {
   }
 
   #addLender(explicitId: string | null): ProducerLender {
-    if (explicitId !== null && this.#lenders.size - Number(this.#lenders.has(null)) >= EXPLICIT_IDS_MAX) {
-      const detail = `transaction: a client can use ${EXPLICIT_IDS_MAX} values of transactionalId. The id names a producer, not a transaction: reuse it, or leave it out.`
+    if (
+      explicitId !== null &&
+      this.#lenders.size - Number(this.#lenders.has(null)) >= EXPLICIT_TRANSACTIONAL_IDS_MAX
+    ) {
+      const detail = `transaction: a client can use ${EXPLICIT_TRANSACTIONAL_IDS_MAX} values of transactionalId. The id names a producer, not a transaction: reuse it, or leave it out.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     const { compressToFit = false } = this.#options
