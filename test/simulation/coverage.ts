@@ -84,7 +84,6 @@ export const TRANSACTION_MARKS: readonly string[] = [
   'transaction abandoned',
   'transaction aborted by an operator',
   'transaction PRODUCER_FENCED',
-  'commit of a dead producer was committed',
   'commit of a dead producer was aborted',
   'committed record read by token',
   'exactly-once worker dies',

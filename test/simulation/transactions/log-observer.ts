@@ -85,7 +85,7 @@ export class LogObserver {
       const { log, highWatermark } = partition
       if (highWatermark > model.endOffset)
         for (const batch of batchesOf(seen, model.endOffset)) this.#addBatch(seen, batch)
-      model.logStartOffset = Math.max(model.logStartOffset, log.logStartOffset)
+      model.logStartOffset = Math.max(model.logStartOffset, log.firstReadableOffset)
       const lastStableOffset = log.transactions.lastStableOffset(highWatermark)
       if (lastStableOffset !== seen.lastStableOffset)
         model.checkLastStableOffset(`node ${node.id}`, lastStableOffset, highWatermark)

@@ -31,7 +31,7 @@ export class PartitionModel {
   readonly topic: string
   readonly name: string
   readonly transactions: ModelTransaction[] = []
-  /** The largest log start offset of any replica. */
+  /** The largest log start offset of any replica, counting deletions in progress. */
   logStartOffset = 0
   readonly #isCompacted: boolean
   /** By offset; null for a marker. */

@@ -102,9 +102,9 @@ export class ProducerProcess {
     const state = await this.#outcomeOf(
       process.client.transaction(
         async (tx) => {
-          await this.#send(tx, records, receipts)
+          const sends = await this.#send(tx, records, receipts)
           if (randomChance(random, 10)) poll = await readTail(this.#context, process, random)
-          await this.#misbehave(tx)
+          await this.#misbehave(tx, sends)
           transaction.state = 'committing'
         },
         { transactionalId, timeoutMs: transactions.timeoutMs, producer: { ...LIMITS, ...this.#batching } },
@@ -119,8 +119,13 @@ export class ProducerProcess {
     return state === 'committed'
   }
 
-  async #send(tx: Transaction, records: readonly PlannedRecord[], receipts: Receipt[]): Promise<void> {
+  async #send(
+    tx: Transaction,
+    records: readonly PlannedRecord[],
+    receipts: Receipt[],
+  ): Promise<readonly Promise<void>[]> {
     const { process, random } = this.#options
+    const sends: Promise<void>[] = []
     for (const [i, record] of records.entries()) {
       // A failed send is swallowed on purpose: the client must still refuse to commit.
       const sending = tx.send(record).then(
@@ -130,12 +135,14 @@ export class ProducerProcess {
         },
         () => {},
       )
+      sends.push(sending)
       if (randomChance(random, 25)) await sending
       if (randomChance(random, 25)) await sleep(process.clock, 50 * randomExponential(random))
     }
+    return sends
   }
 
-  async #misbehave(tx: Transaction): Promise<void> {
+  async #misbehave(tx: Transaction, sends: readonly Promise<void>[]): Promise<void> {
     const { transactions, isCalm } = this.#context
     const { process, random } = this.#options
     if (isCalm()) return
@@ -144,17 +151,20 @@ export class ProducerProcess {
     if (randomChance(random, 4))
       await sleep(process.clock, transactions.timeoutMs * randomExponential(random))
     if (randomChance(random, 25)) throw new Declined()
-    if (randomChance(random, 15)) this.#disturbCommit()
+    if (!randomChance(random, 15)) return
+    await Promise.all(sends)
+    this.#disturbCommit()
   }
 
-  /** Loses the commit or its response, and sometimes closes the client before it can find out which (TX-13). */
+  /** Loses the commit or its response, and sometimes cuts off and closes the client before it can find out which (TX-13). */
   #disturbCommit(): void {
     const { plan, cluster, network, onFailure } = this.#context
     const { process, random } = this.#options
-    const commitMs = 10 * plan.latency.meanMs + 3 * plan.disk.syncMs
-    process.clock.setTimer(commitMs * randomExponential(random), () => {
+    process.clock.setTimer(plan.latency.meanMs * randomExponential(random), () => {
       for (const { name } of cluster.nodes) network.breakChannels(process.name, name)
-      if (randomChance(random, 30)) process.client.close({ timeoutMs: 0 }).catch(onFailure)
+      if (!randomChance(random, 25)) return
+      for (const { name } of cluster.nodes) network.blockOneWay(process.name, name)
+      process.client.close({ timeoutMs: 0 }).then(() => network.heal(), onFailure)
     })
   }
 

@@ -144,19 +144,19 @@ export class TransactionLoad {
     const started = () =>
       member
         .health()
-        .partitions.filter(({ partition, committed }) => partition < PARTITIONS && committed !== null)
+        .partitions.filter(({ partition, position }) => partition < PARTITIONS && position !== null)
     await this.#settle('HANGING', () =>
       started().length === PARTITIONS ? null : 'a new member gets no stable offsets',
     )
-    for (const { partition, committed } of started()) {
+    for (const { partition, position } of started()) {
       const again = this.logs
         .model(ORDERS, partition)!
-        .records(committed!)
+        .records(position!)
         .find((record) => outcomeOf(record) === 'committed')
       demand(
         again === undefined,
         'EXACTLY-ONCE',
-        () => `${ORDERS}/${partition}: ${again!.id} has a result, but the committed offset is ${committed}`,
+        () => `${ORDERS}/${partition}: ${again!.id} has a result, but a new member starts at ${position}`,
       )
     }
     await joined

@@ -8,6 +8,7 @@ import {
   randomIntBetween,
 } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { demand } from '../invariants/violation.ts'
 import { sleep } from '../run/operator.ts'
 import { type LoadContext, REQUEST_TIMEOUT_MS, randomRecord, tolerate } from './load-context.ts'
 import { BALANCES, DEAD_LETTERS, GROUP, ORDERS } from './transaction-plan.ts'
@@ -27,10 +28,12 @@ export async function runWorker(
 ): Promise<void> {
   const { transactions, isCalm, onMark, onTrace } = context
   const { client, clock, name } = process
+  let hasStarted = false
   const failurePercent = randomElement(random, [5, 40])
   const worker = client.topic(ORDERS, { value: text() }).consume(
     GROUP,
     async ({ value, tx }) => {
+      hasStarted = true
       const inputId = value.trimEnd()
       const outputIds = Array.from(
         { length: randomIntBetween(random, 1, 2) },
@@ -70,7 +73,13 @@ export async function runWorker(
       },
     },
   )
-  await worker.done.catch((error: unknown) =>
-    onMark(`exactly-once worker ${tolerate(context, name, error).code}`),
-  )
+  await worker.done.catch((error: unknown) => {
+    const { code, message } = tolerate(context, name, error)
+    // A delayed request of its predecessor can fence an explicit id. A running worker must outlast every other fault.
+    demand(
+      !hasStarted || code === 'PRODUCER_FENCED',
+      'LIVENESS',
+      () => `${name} stopped with ${code}: ${message}`,
+    )
+  })
 }
