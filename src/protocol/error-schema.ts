@@ -7,7 +7,7 @@ export const DETAIL_MAX_CHARACTERS = 4_096
 
 /** The error of one partition or topic inside a response that carries several. */
 const errorSchema = struct({
-  code: integer(-1, 1_000_000),
+  code: integer<number>(-1, 1_000_000),
   detail: text(DETAIL_MAX_CHARACTERS),
 })
 

@@ -143,7 +143,8 @@ export class StartOffsetResolver {
     if (starts.length === 0) return
     const { body } = await this.#sendInitialCommit(starts)
     for (const { error } of body.positions)
-      if (error !== null && !TOPIC_NOT_SUBSCRIBED_ERRORS.has(error.code)) throw fromWireError(error)
+      if (error !== null && !TOPIC_NOT_SUBSCRIBED_ERRORS.has(fromWireError(error).code))
+        throw fromWireError(error)
   }
 
   async #lookUpMatchedTopic(topic: string): Promise<readonly PartitionStart[]> {

@@ -1,5 +1,6 @@
 import { runInNewContext } from 'node:vm'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { GroupCoordinator } from '../../../src/broker/coordinator/group-coordinator.ts'
 import type { GroupConsumerOptions } from '../../../src/index.ts'
 import { TOPICS_PER_GROUP_MAX } from '../../../src/model/limits.ts'
 import { simulate } from '../../../src/testing/index.ts'
@@ -310,5 +311,22 @@ describe('GroupConsumer: a pattern in a group that starts from the end', () => {
         expect(workers.map(({ consumer }) => consumer.health().live)).toEqual([true, true])
       })
     },
+  )
+})
+
+describe('GroupConsumer: the first commit of a pattern', () => {
+  it(
+    'a match is gone by then -> the consumer starts',
+    staged({}, async (stage, sim) => {
+      const commit = vi
+        .spyOn(GroupCoordinator.prototype, 'commit')
+        .mockResolvedValueOnce([{ code: 'UNKNOWN_TOPIC_OR_PARTITION', detail: 'gone' }])
+      onTestFinished(() => commit.mockRestore())
+      const { consumer, done } = work(sim.client().consumer({ group: 'billing', topics: ORDERS }))
+      await consumer.ready()
+      await stage.fill(1)
+      await sim.until(() => done.length > 0)
+      expect([commit.mock.calls[0]![1].initial, done]).toEqual([true, ['orders/0@0']])
+    }),
   )
 })
