@@ -88,7 +88,11 @@ const GROUPS: readonly Group[] = [
   {
     name: 'unit',
     files: ['**/*'],
-    slow: ['storage/journal/journal-sweep', 'storage/upkeep/compaction-replicas'],
+    slow: [
+      'storage/journal/journal-sweep',
+      'storage/transactions/transaction-properties',
+      'storage/upkeep/compaction-replicas',
+    ],
   },
 ]
 
