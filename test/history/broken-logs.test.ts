@@ -9,6 +9,7 @@ import type { SeenRecord, SendMicroOp } from '../../src/history/history.ts'
 import { KEYS, MemoryLog } from './memory-log.ts'
 
 const KEY = KEYS[0]!
+const SEED_WITH_EMPTY_PARTITION = -2064468523
 
 interface BrokenLog {
   /** The findings, no more and no less. */
@@ -58,6 +59,8 @@ const BROKEN_LOGS: Readonly<Record<string, BrokenLog>> = {
   'loses the end of the log after it was read': {
     finds: ['unseen'],
     after: (log) => {
+      // The random work can leave this partition empty, and the checker needs a final read that returns a record.
+      log.send(KEY)
       const record = log.send(KEY)
       log.poll(log.recorder.newProcess(), { [KEY]: [record] })
       log.logs.get(KEY)!.pop()
@@ -302,13 +305,17 @@ describe('checkHistory', () => {
     }
   })
 
+  it('SIM-27: the example seed -> leaves a partition empty', () => {
+    expect(historyOf(SEED_WITH_EMPTY_PARTITION, { finds: [] }).logs.get(KEY)).toEqual([])
+  })
+
   for (const [what, broken] of Object.entries(BROKEN_LOGS)) {
     it(`SIM-27: a log that ${what} -> ${broken.finds.join(', ')}`, () => {
       fc.assert(
         fc.property(fc.integer(), (seed) => {
           expect(errorsOf(historyOf(seed, broken), broken.options)).toEqual(broken.finds.toSorted())
         }),
-        { numRuns: 25 },
+        { numRuns: 25, examples: [[SEED_WITH_EMPTY_PARTITION]] },
       )
     })
   }
