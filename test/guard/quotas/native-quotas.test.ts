@@ -190,6 +190,10 @@ describe('request time', () => {
       'group-heartbeat': 'priority',
       'leave-group': 'priority',
       'commit-positions': 'priority',
+      'find-transaction-coordinator': 'priority',
+      'init-transactions': 'priority',
+      'end-transaction': 'priority',
+      'abort-transaction': 'priority',
       'fetch-positions': 'priority',
       'alter-quotas': 'priority',
     })
