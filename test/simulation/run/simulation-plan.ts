@@ -5,7 +5,6 @@ import type { Random } from '../../../src/base/random.ts'
 import { FAULT_NAMES, type FaultName } from '../../../src/testing/cluster/faults.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import type { EnvironmentConfig } from '../../../src/testing/simulation/simulation-environment.ts'
-import type { TransactionsPlan } from '../transactions/transaction-plan.ts'
 
 /** Faults that were added later. They are drawn last. */
 const LATER_FAULTS: readonly FaultName[] = ['dead-flip', 'stop-power-loss', 'foreign-files', 'blackout']
@@ -21,6 +20,19 @@ export interface TopicPlan {
   readonly configs: Readonly<Record<string, string>>
   /** Absent: the recorded producers and consumers use the topic. */
   readonly usedBy?: 'sessions' | 'groups' | 'transactions'
+}
+
+export interface TransactionsPlan {
+  /** The transactional id of each producer; null for automatic ids. */
+  readonly producerIds: readonly (string | null)[]
+  readonly workers: number
+  readonly timeoutMs: number
+  readonly recordKeys: number
+  /** Whether an operator moves leaders and coordinators, and aborts transactions. */
+  readonly hasOperator: boolean
+  readonly recreatesTopic: boolean
+  /** The leader that appends the nth marker of the run loses its links; null for none. */
+  readonly isolatesLeaderAtMarker: number | null
 }
 
 export interface SimulationPlan extends EnvironmentConfig {

@@ -18,19 +18,6 @@ export const SCRATCH = 'tx-scratch'
 export const PARTITIONS = 2
 export const GROUP = 'billing'
 
-export interface TransactionsPlan {
-  /** The transactional id of each producer; null for automatic ids. */
-  readonly producerIds: readonly (string | null)[]
-  readonly workers: number
-  readonly timeoutMs: number
-  readonly recordKeys: number
-  /** Whether an operator moves leaders and coordinators, and aborts transactions. */
-  readonly hasOperator: boolean
-  readonly recreatesTopic: boolean
-  /** The leader that appends the nth marker of the run loses its links; null for none. */
-  readonly isolatesLeaderAtMarker: number | null
-}
-
 /** Segments roll by age, since a run writes too little to fill many of the smallest size. */
 export const TINY_SEGMENTS = {
   'segment.bytes': '16384',
