@@ -112,20 +112,22 @@ export function javaTools(stage: Stage, java: CommandLine): Driver {
       await tool(`TopicCommand --delete --topic ${TOPIC}`)
     },
     withTransactions: { 'kafka-transactions': () => administerTransaction(stage, java) },
-    more: {
-      'kafka-configs': () => configure(stage, tool),
-      'kafka-reassign-partitions': () => reassign(stage, tool),
-      'kafka-producer-perf-test': async () => {
-        const words = `ProducerPerformance --topic ${TOPIC} --num-records ${stage.records} --record-size 100 --throughput -1`
-        assert.match(await tool(words), new RegExp(`^${stage.records} records sent.*99.9th`, 'm'))
-      },
-      'kafka-consumer-perf-test': async () => {
-        const all = stage.log.flat().length + stage.records
-        const printed = await tool(
-          `ConsumerPerformance --topic ${TOPIC} --num-records ${all} --timeout 120000`,
-        )
-        assert.match(printed, new RegExp(`, ${all}, `))
-      },
+    more: furtherTools(stage, tool),
+  }
+}
+
+function furtherTools(stage: Stage, tool: Tool): NonNullable<Driver['more']> {
+  return {
+    'kafka-configs': () => configure(stage, tool),
+    'kafka-reassign-partitions': () => reassign(stage, tool),
+    'kafka-producer-perf-test': async () => {
+      const words = `ProducerPerformance --topic ${TOPIC} --num-records ${stage.records} --record-size 100 --throughput -1`
+      assert.match(await tool(words), new RegExp(`^${stage.records} records sent.*99.9th`, 'm'))
+    },
+    'kafka-consumer-perf-test': async () => {
+      const all = stage.log.flat().length + stage.records
+      const printed = await tool(`ConsumerPerformance --topic ${TOPIC} --num-records ${all} --timeout 120000`)
+      assert.match(printed, new RegExp(`, ${all}, `))
     },
   }
 }

@@ -110,6 +110,7 @@ const PLATFORMATIC_FAULTS: readonly string[] = [
   'ConsumerGroupDescribe v0',
   'DescribeClientQuotas v0',
   'AlterUserScramCredentials v0',
+  'ListTransactions v2',
 ]
 /** It has no arguments for these fields. */
 const PLATFORMATIC_CONSTANTS: Readonly<Record<string, Message>> = {
@@ -121,6 +122,10 @@ const PLATFORMATIC_NAMES: Readonly<Record<string, string>> = {
   topicId: 'topic',
   entity: 'entities',
   patternTypeFilter: 'resourcePatternType',
+  v3AndBelowTransactionalId: 'transactionalId',
+  v3AndBelowProducerId: 'producerId',
+  v3AndBelowProducerEpoch: 'producerEpoch',
+  v3AndBelowTopics: 'topics',
 }
 
 /** A request that the library can express, and its arguments for it. */
@@ -145,6 +150,7 @@ function platformaticCall(row: ApiVersion): { readonly request: Message; readonl
   ]) as Message
   if (api.name === 'Metadata') named['topics'] = (named['topics'] as Message[]).map(({ name }) => name)
   if (api.name === 'DescribeAcls') return { request, args: [named] }
+  if (api.name === 'AddPartitionsToTxn') return { request, args: [[named]] }
   // All versions take the fields of the newest one.
   return {
     request,

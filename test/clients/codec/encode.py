@@ -11,6 +11,8 @@ CLASSES = {name: value for module in (admin, consumer, metadata, producer, sasl)
 
 def build(cls, message, **options):
     fields = {name.replace("_", ""): field for name, field in cls.fields.items()}
+    # Its TxnOffsetCommit has the name from before Kafka 4.4.
+    fields.setdefault("generationidormemberepoch", fields.get("generationid"))
     # It has one name for the authorized operations of topics, groups and the cluster.
     pairs = [(fields.get(name.lower()) or fields[name.lower()[-len("authorizedoperations"):]], value) for name, value in message.items()]
     return cls(**{field.name: convert(field, value) for field, value in pairs}, **options)

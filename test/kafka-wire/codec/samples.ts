@@ -58,7 +58,7 @@ function presentValuesOf(field: Field, version: number, variety: Variety): fc.Ar
     case 'int8':
       return signed(7)
     case 'int16':
-      return isPlain && field.name === 'errorCode' ? fc.constant(0) : signed(15)
+      return isPlain && /errorCode$/i.test(field.name) ? fc.constant(0) : signed(15)
     case 'uint16':
       return fc.nat(0xffff)
     case 'int32':
