@@ -104,7 +104,7 @@ describe('npm run mutants: options', () => {
   it.each([
     ['--porve', "Unknown option '--porve'"],
     ['--jobs', "'--jobs <value>' argument missing"],
-    ['--seeds=many', '--seeds: must be an integer from 0 to 999999999, got "many"'],
+    ['--seeds=many', '--seeds: must be an integer from 0 to 4294967295, got "many"'],
     ['M0', 'There is no mutant M0; there are M1, '],
   ])('%s -> named, the usage, exit code 2', async (arg, message) => {
     const { exitCode, err: text } = await mutants(arg)

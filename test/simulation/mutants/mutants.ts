@@ -10,6 +10,7 @@ import { RAFT_MUTANTS } from './raft-mutants.ts'
 import { READ_MUTANTS } from './read-mutants.ts'
 import { REPLICATION_MUTANTS } from './replication-mutants.ts'
 import { JOURNAL_MUTANTS, STORAGE_MUTANTS } from './storage-mutants.ts'
+import { TRANSACTION_MUTANTS } from './transaction-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
   ...REPLICATION_MUTANTS,
@@ -22,6 +23,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...GROUP_MUTANTS,
   ...PLACEMENT_MUTANTS,
   ...GRAY_MUTANTS,
+  ...TRANSACTION_MUTANTS,
   ...CANARIES,
 ]
 

@@ -7,9 +7,11 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: "a replica answers as soon as it holds a token's record, before it knows that to be committed",
     item: 'OWN-WRITES',
     edit: {
-      file: 'src/replication/token-check.ts',
-      text: "isCommitted ? 'met' : 'behind'",
-      replacement: "'met'",
+      file: 'src/broker/fetch/point-read.ts',
+      text: 'checkTokenPosition(position, state))',
+      replacement: `checkTokenPosition(position, { ...state, highWatermark: logEndOffset }))
+  if (after.length > 0 && tokenCheckResults.every((result) => result === 'met'))
+    return { replica, tokenCheckResults, divergence: null }`,
     },
     killer: { kind: 'simulation', expected: /OWN-WRITES|MONOTONIC/ },
   },

@@ -1,12 +1,14 @@
 // npm run mutants: proves that the mutants are noticed.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
+import { FIRST_TRANSACTION_SEED } from '../transactions/transaction-plan.ts'
 import { orUsageError, reportUsageError, UsageError } from '../usage.ts'
 import { Judge, type Verdict } from './judge.ts'
 import type { Mutant } from './mutant.ts'
 import { MUTANTS, mutantOf } from './mutants.ts'
 import { mutantsTable } from './mutants-table.ts'
 import { RECORDED_MAX, type RecordedSeeds, readRecordedSeeds, writeRecordedSeeds } from './recorded-seeds.ts'
+import { TRANSACTION_MUTANTS } from './transaction-mutants.ts'
 
 const PROOF_SEEDS = 200
 
@@ -16,7 +18,7 @@ Proves that the tests notice faults that are put into the product on purpose. Wi
 its recorded seeds or its tests, as in CI. Without a <mutant>, such as M1, all of them run.
 
   --prove           search for seeds instead, until ${RECORDED_MAX} have noticed the mutant
-    --from S        begin with seed S (default: 1)
+    --from S        begin with seed S (default: 1, or ${FIRST_TRANSACTION_SEED} for a mutant of transactions)
     --seeds N       try at most N seeds for each mutant (default: ${PROOF_SEEDS})
   --record          write the seeds that noticed into killing-seeds.json
   --jobs N          run N processes at once (default: one for each core)
@@ -27,7 +29,7 @@ interface Options {
   readonly proves: boolean
   readonly records: boolean
   readonly isTable: boolean
-  readonly from: number
+  readonly from: number | null
   readonly seedsMax: number
   readonly jobs: number
 }
@@ -45,7 +47,7 @@ function readOptions(args: readonly string[]): Options | null {
         prove: { type: 'boolean', default: false },
         record: { type: 'boolean', default: false },
         table: { type: 'boolean', default: false },
-        from: { type: 'string', default: '1' },
+        from: { type: 'string' },
         seeds: { type: 'string', default: String(PROOF_SEEDS) },
         jobs: { type: 'string', default: String(availableParallelism()) },
         help: { type: 'boolean', default: false },
@@ -58,15 +60,15 @@ function readOptions(args: readonly string[]): Options | null {
     proves: values.prove,
     records: values.record,
     isTable: values.table,
-    from: wholeNumber('from', values.from),
+    from: values.from === undefined ? null : wholeNumber('from', values.from),
     seedsMax: wholeNumber('seeds', values.seeds),
     jobs: wholeNumber('jobs', values.jobs),
   }
 }
 
 function wholeNumber(name: string, text: string): number {
-  if (/^\d{1,9}$/.test(text)) return Number(text)
-  throw new UsageError(`--${name}: must be an integer from 0 to 999999999, got ${JSON.stringify(text)}`)
+  if (/^\d+$/.test(text) && Number(text) < 2 ** 32) return Number(text)
+  throw new UsageError(`--${name}: must be an integer from 0 to ${2 ** 32 - 1}, got ${JSON.stringify(text)}`)
 }
 
 async function main(options: Options): Promise<boolean> {
@@ -81,7 +83,7 @@ async function main(options: Options): Promise<boolean> {
   const work = async (): Promise<void> => {
     for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
       const verdict = options.proves
-        ? await judge.prove(mutant, options)
+        ? await judge.prove(mutant, { ...options, from: options.from ?? firstSeedFor(mutant) })
         : await judge.confirm(mutant, recorded[mutant.id])
       verdicts.set(mutant, verdict)
       console.log(lineOf(mutant, verdict))
@@ -93,6 +95,10 @@ async function main(options: Options): Promise<boolean> {
   const survivors = options.mutants.filter((mutant) => verdicts.get(mutant)!.kind === 'survived')
   if (survivors.length > 0) console.log(`Survived: ${survivors.map(({ id }) => id).join(', ')}`)
   return survivors.length === 0
+}
+
+function firstSeedFor(mutant: Mutant): number {
+  return TRANSACTION_MUTANTS.includes(mutant) ? FIRST_TRANSACTION_SEED : 1
 }
 
 function lineOf({ id, name }: Mutant, verdict: Verdict): string {

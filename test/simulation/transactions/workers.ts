@@ -30,6 +30,8 @@ export async function runWorker(
   const { client, clock, name } = process
   let hasStarted = false
   const failurePercent = randomElement(random, [5, 40])
+  // Stalls leave finished records behind an unfinished one when a partition moves.
+  const stallPercent = randomElement(random, [2, 20])
   const worker = client.topic(ORDERS, { value: text() }).consume(
     GROUP,
     async ({ value, tx }) => {
@@ -45,7 +47,7 @@ export async function runWorker(
       attempts.push(attempt)
       for (const id of outputIds) {
         await tx.send(randomRecord(context, random, { topic: BALANCES, id }))
-        const stalls = !isCalm() && randomChance(random, 2)
+        const stalls = !isCalm() && randomChance(random, stallPercent)
         await sleep(clock, (stalls ? 2_000 : 10) * randomExponential(random))
       }
       attempt.state = randomChance(random, failurePercent) ? 'threw' : 'returned'
@@ -58,7 +60,7 @@ export async function runWorker(
         transactionalId: randomChance(random, 25) ? name : null,
       },
       from: 'beginning',
-      concurrency: randomElement(random, [1, 4]),
+      concurrency: randomElement(random, [1, 4, 4]),
       maxAheadRecords: randomElement(random, [4, 1_000]),
       retry: { attempts: 2, backoff: randomElement(random, ['1ms', '200ms'] as const) },
       deadLetter: DEAD_LETTERS,
