@@ -263,7 +263,12 @@ describe('deletion with an open transaction', () => {
     await write(plain('a', '1'), producer.data(['a', '2']), plain('a', '3'))
     expect(await deleteBefore(2)).toContain('a transaction may be open from offset 1')
     expect([await deleteBefore(null), await deleteBefore(1)]).toEqual([1, 1])
+    const beforeMarker = node(1).server!.broker!.services.deleteRecords.handle({
+      timeoutMs: 5_000,
+      partitions: [{ topicId: topic.id, partition: 0, currentLeaderEpoch: -1, beforeOffset: 2 }],
+    })
     await write(producer.end('commit'))
-    expect([await deleteBefore(2), await deleteBefore(null)]).toEqual([2, 4])
+    expect((await virtual.done(beforeMarker)).partitions).toEqual([{ error: null, logStartOffset: 2 }])
+    expect(await deleteBefore(null)).toBe(4)
   })
 })

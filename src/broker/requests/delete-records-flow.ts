@@ -14,6 +14,10 @@ type PartitionRequest = Request['partitions'][number]
 type Response = ResponseOf<typeof deleteRecords>
 type PartitionResponse = Response['partitions'][number]
 
+/** Kafka's EndTxn responds before the markers are written, so a deletion right after a commit still finds the transaction open. */
+const MARKER_WAIT_MAX_MS = 2_000
+const MARKER_POLL_MS = 20
+
 /** Deletes the records below an offset, and responds once all ISR members have durably deleted them. */
 export class DeleteRecordsHandler {
   readonly #environment: BrokerEnvironment
@@ -41,6 +45,8 @@ export class DeleteRecordsHandler {
           'The topic is compacted only (cleanup.policy=compact), so its records cannot be deleted by offset; write ' +
             'tombstones instead, or create the topic with cleanup.policy=compact,delete.',
         )
+      await this.#waitForMarkers(role, request.beforeOffset, deadlineMs)
+      if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
       const offset = deletionOffset(role, request.beforeOffset)
       // There must be no await between the leader check and this call.
       await log.deleteRecordsBefore(offset)
@@ -54,6 +60,14 @@ export class DeleteRecordsHandler {
     } catch (thrown) {
       return { error: toPartitionError(thrown), logStartOffset: 0 }
     }
+  }
+
+  async #waitForMarkers(role: LeaderRole, beforeOffset: Offset | null, deadlineMs: number): Promise<void> {
+    if (beforeOffset === null || beforeOffset > role.highWatermark) return
+    const { clock } = this.#environment
+    const untilMs = Math.min(deadlineMs, clock.monotonicMs() + MARKER_WAIT_MAX_MS)
+    while (!role.hasEnded && role.deletableBelow < beforeOffset && clock.monotonicMs() < untilMs)
+      await new Promise<void>((resolve) => clock.setTimer(MARKER_POLL_MS, resolve))
   }
 
   #whenDeleted(role: LeaderRole, offset: Offset, deadlineMs: number): Promise<void> {
