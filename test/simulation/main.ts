@@ -20,11 +20,11 @@ import { orUsageError, reportUsageError, UsageError } from './usage.ts'
 import { PLAIN, UNDER_PRESSURE, Worker } from './worker-pool.ts'
 
 const SEED_MAX = 2 ** 32 - 1
-const FIXED_SEEDS = 220
+const FIXED_SEEDS = 270
 const FIXED_TRANSACTION_SEEDS = 60
 const FRESH_SEEDS = 5
 /** A second run only checks determinism and finds no other bug, so CI repeats only the first of its fixed seeds. */
-const FIXED_SEEDS_RUN_TWICE = 35
+const FIXED_SEEDS_RUN_TWICE = 50
 /** Of the measurement of speed: enough that compiling does not count. */
 const MEASURED_SEEDS = 40
 
