@@ -191,7 +191,11 @@ async function consume(
 
 async function highWatermarksOf(client: Client, topic: string): Promise<OffsetsByPartition> {
   const consumer = client.consumer({ topic, isolation: 'read_uncommitted' })
-  return await consumer.endOffsets().finally(() => consumer.close())
+  try {
+    return await consumer.endOffsets()
+  } finally {
+    await consumer.close()
+  }
 }
 
 function exitCodeOf(terminal: Terminal): number {

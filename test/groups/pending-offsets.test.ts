@@ -108,11 +108,11 @@ function start(): readonly [TransactionalGroup, TestGroup] {
 describe('pending offsets', () => {
   it('TX-25: plain and transactional commits, deletions, loads and compactions in any order -> the last committed record wins', () => {
     for (let seed = 1; seed <= 100; seed++) {
-      const { below } = seededRandom(seed)
+      const random = seededRandom(seed)
       const [group, core] = start()
       const history = new Set<RecordEntry>()
       for (let step = 1; step <= 60; step++) {
-        const [producerId, partition, choice] = [below(3), below(2), below(14)]
+        const [producerId, partition, choice] = [random.below(3), random.below(2), random.below(14)]
         if (choice < 5) group.commit(producerId, { [partition]: step })
         else if (choice < 9) group.end(producerId, choice < 8)
         else if (choice === 9) core.commit(null, { [partition]: step })

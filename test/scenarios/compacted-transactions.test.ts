@@ -60,7 +60,7 @@ async function start(configs: Readonly<Record<string, string>> = COMPACTED) {
     logOf,
     reassign,
     /** Appends at the leader, past the coordinator, and waits for the commit. */
-    async write(...batches: Uint8Array[]): Promise<void> {
+    write: async (...batches: Uint8Array[]): Promise<void> => {
       const leader = topic.replicaOn(node(1))!.requireLeader()
       for (const batch of batches) {
         // Nodes do not trust a clock that is decades ahead of their newest record.

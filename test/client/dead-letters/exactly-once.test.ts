@@ -130,7 +130,7 @@ describe('deadLetters.replay in transactions', () => {
   it('the broker refuses one copy among many -> those before it commit, and the error names it', () =>
     scenario(1, async (client) => {
       await client.admin.alterConfigs({ topic: RETRY, set: { 'cleanup.policy': 'compact' } })
-      const values = [...'0123456789']
+      const values = '0123456789'.split('')
       await sendAll(
         client,
         values.map((value) => letter(value, { key: value === '6' ? null : value })),

@@ -76,7 +76,7 @@ describe('attempts', () => {
   it(
     'a record backs off while later ones finish -> only the prefix is written, and no transaction is open',
     withTransactions({}, async (stage, sim) => {
-      await stage.fill([...'abcb'])
+      await stage.fill('abcb'.split(''))
       const worker = start(
         stage.client,
         async ({ offset, attempt, tx }) => {
@@ -321,7 +321,7 @@ describe('changes of the owner', () => {
         expect([
           await valuesOf(stage.client),
           await valuesOf(stage.client, 'refunds', 'read_uncommitted'),
-        ]).toEqual([[...'01'], [...'0101']])
+        ]).toEqual(['01'.split(''), '0101'.split('')])
       })(),
   )
 
@@ -393,9 +393,9 @@ it.each([1, 2])(
       const [input, output] = [await numbersOf('orders'), await numbersOf('refunds')]
       expect(input.length).toBeGreaterThan(60)
       expect(output.filter((id) => id % 10 !== 0)).toEqual(input.filter((id) => id % 10 !== 0))
-      expect(output.toSorted()).toEqual(input.toSorted())
-      expect((await numbersOf(DEAD_LETTERS)).toSorted()).toEqual(
-        input.filter((id) => id % 10 === 0).toSorted(),
+      expect(output.toSorted((a, b) => a - b)).toEqual(input.toSorted((a, b) => a - b))
+      expect((await numbersOf(DEAD_LETTERS)).toSorted((a, b) => a - b)).toEqual(
+        input.filter((id) => id % 10 === 0).toSorted((a, b) => a - b),
       )
     })
   },

@@ -47,7 +47,7 @@ it.each([
       if (batch.nextOffset === 4) break
     }
     expect(codes[0]).toBe('TRANSACTION_OUTCOME_UNKNOWN')
-    expect([await valuesOf(client), stage.committed]).toEqual([[...'0123'], { 'orders/0': 4 }])
+    expect([await valuesOf(client), stage.committed]).toEqual(['0123'.split(''), { 'orders/0': 4 }])
   })(),
 )
 

@@ -47,7 +47,7 @@ export class Requests {
 
   constructor() {
     const { names, interceptors } = this
-    const original = Connection.prototype.request
+    const original = Reflect.get(Connection.prototype, 'request')
     Connection.prototype.request = function (this: Connection, ...args: Parameters<typeof original>) {
       const [api, body] = args
       const send = (): Promise<unknown> => original.apply(this, args)

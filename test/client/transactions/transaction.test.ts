@@ -47,7 +47,7 @@ describe('the callback', () => {
       const orders = client.topic('orders', { value: slow })
       const large = Array.from({ length: 30 }, (_, i) => String(i).padEnd(10_000))
       await client.transaction(
-        (tx) => [
+        (tx): unknown => [
           tx.enqueue(refund('first'), () => {}),
           large.map((value) => tx.send(refund(value))),
           orders.send('a', { tx }),
@@ -112,17 +112,20 @@ describe('the callback', () => {
     'writes nothing -> no request; writes ten records -> one produce and one commit, despite lingerMs',
     withTransactions({ partitions: 3 }, async ({ client }) => {
       const { names } = new Requests()
-      await client.transaction((tx) => [
+      await client.transaction((tx): unknown => [
         textTopic(client, 'orders').sendAll([], { tx }),
         tx.commitOffsets('billing', []),
       ])
       await errorOf(client.transaction(() => Promise.reject(new Error('no')), LEDGER))
       expect(names).toEqual([])
       const writeTen = () =>
-        client.transaction((tx) => Array.from({ length: 10 }, (_, i) => tx.send(refund('a', i % 3))), {
-          timeoutMs: 1_000,
-          producer: { lingerMs: 60_000 },
-        })
+        client.transaction(
+          (tx): unknown => Array.from({ length: 10 }, (_, i) => tx.send(refund('a', i % 3))),
+          {
+            timeoutMs: 1_000,
+            producer: { lingerMs: 60_000 },
+          },
+        )
       await writeTen()
       names.length = 0
       await writeTen()
@@ -153,12 +156,14 @@ describe('ids', () => {
     withTransactions({}, async ({ client }, sim) => {
       const options = { ...LEDGER, maxWaitMs: 1_000 }
       await Promise.all(
-        [...'abcd'].map((value) =>
-          client.transaction(
-            async (tx) => [tx.send(refund(value)), await sim.sleep(600), tx.send(refund(value))],
-            options,
+        'abcd'
+          .split('')
+          .map((value) =>
+            client.transaction(
+              async (tx) => [tx.send(refund(value)), await sim.sleep(600), tx.send(refund(value))],
+              options,
+            ),
           ),
-        ),
       )
       const nested = await errorOf(
         client.transaction(() => client.transaction(sending('x'), options), options),
@@ -226,7 +231,7 @@ describe('ids', () => {
           })
           await client.transaction(sending('a'), options)
         }
-        expect(await valuesOf(client)).toEqual([...'aaaa'])
+        expect(await valuesOf(client)).toEqual('aaaa'.split(''))
       })(),
   )
 })

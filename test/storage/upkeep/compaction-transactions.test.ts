@@ -88,7 +88,7 @@ describe('compaction of transactions', () => {
       const producer = new TransactionalBatches(7, options)
       const log = await open()
       for (const outcome of ['commit', 'abort'] as const) {
-        const batches = [...'abc'].map((key) => producer.data([key, outcome.repeat(50)]))
+        const batches = 'abc'.split('').map((key) => producer.data([key, outcome.repeat(50)]))
         await append(
           log,
           ...batches.map((batch) =>
