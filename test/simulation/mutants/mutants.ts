@@ -10,7 +10,7 @@ import { RAFT_MUTANTS } from './raft-mutants.ts'
 import { READ_MUTANTS } from './read-mutants.ts'
 import { REPLICATION_MUTANTS } from './replication-mutants.ts'
 import { JOURNAL_MUTANTS, STORAGE_MUTANTS } from './storage-mutants.ts'
-import { TRANSACTION_MUTANTS } from './transaction-mutants.ts'
+import { TRANSACTION_MUTANTS } from './transactions/transaction-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
   ...REPLICATION_MUTANTS,

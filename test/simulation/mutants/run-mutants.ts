@@ -8,7 +8,7 @@ import type { Mutant } from './mutant.ts'
 import { MUTANTS, mutantOf } from './mutants.ts'
 import { mutantsTable } from './mutants-table.ts'
 import { RECORDED_MAX, type RecordedSeeds, readRecordedSeeds, writeRecordedSeeds } from './recorded-seeds.ts'
-import { TRANSACTION_MUTANTS } from './transaction-mutants.ts'
+import { TRANSACTION_MUTANTS } from './transactions/transaction-mutants.ts'
 
 const PROOF_SEEDS = 200
 

@@ -1,5 +1,5 @@
 // Bugs in transactions. Only the seeds that run transactions can detect them.
-import type { Mutant } from './mutant.ts'
+import type { Mutant } from '../mutant.ts'
 
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
