@@ -44,7 +44,7 @@ export class ShardLoader {
     this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
   }
 
-  /** Whether the first attempt is under way. */
+  /** Whether the first attempt is in progress. */
   get isLoading(): boolean {
     return !this.#isLoaded && this.#loadError === null
   }

@@ -1,5 +1,5 @@
 // The transactions that write offsets to one group shard. The shard's memory runs ahead of its log and is never rolled back, so
-// whatever the log would refuse is refused here first. A producer has one write under way at a time: the log's state of that
+// whatever the log would refuse is refused here first. A producer has one write in flight at a time: the log's state of that
 // producer is then current when it is checked, and stays so until the append.
 
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'

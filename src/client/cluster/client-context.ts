@@ -19,7 +19,7 @@ export interface ClientContext {
   readonly fetchSessionIds: FetchSessionIds
   readonly abortListeners: SharedAbortListeners
   readonly groupMemberListeners: Map<string, MemberListener>
-  /** Told of leader changes, so that a request to a deposed coordinator does not wait for its timeout. */
+  /** Notified of leader changes, so that a request to a deposed coordinator does not wait for its timeout. */
   readonly transactionCoordinators: Set<Pick<MemberListener, 'applyMetadataChange'>>
 }
 

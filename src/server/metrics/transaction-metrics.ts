@@ -10,7 +10,7 @@ function oldestOpenSeconds(broker: BrokerNode): number {
   for (const { startedAtMs } of broker.transactions.openTransactions())
     if (startedAtMs >= 0) oldestMs = Math.min(oldestMs, startedAtMs)
   for (const { role } of leaderPartitions(broker))
-    oldestMs = Math.min(oldestMs, role.log.transactions.openTransactions()[0]?.startedAtMs ?? nowMs)
+    oldestMs = Math.min(oldestMs, role.log.transactions.oldestOpenTransaction?.startedAtMs ?? nowMs)
   return (nowMs - oldestMs) / 1_000
 }
 

@@ -100,7 +100,7 @@ export class LogTransactions implements TransactionUpkeep {
     )
   }
 
-  /** Counts queued appends. Finds none while a rebuild is pending, so that the leader asks the coordinator about each batch. */
+  /** Counts queued appends. Finds none while a rebuild is pending, so that no transaction is taken for a hanging one. */
   openTransactionOf(producerId: number): OpenTransaction | undefined {
     const state = this.#state
     return state?.pendingRebuild === null ? state.openOf(producerId) : undefined
