@@ -16,7 +16,12 @@ const RELEASES = [
   { version: '0.2.0', commit: 'b656656d15db2040d8cd4350978171e87ac2f471' },
 ]
 const PRESENT = fileURLToPath(new URL('../..', import.meta.url))
-const SETTINGS = ['offsets.topic.num.partitions=1', 'transaction.state.log.num.partitions=1']
+const SETTINGS = [
+  'offsets.topic.num.partitions=1',
+  'transaction.state.log.num.partitions=1',
+  // Leadership would move back 5 s after the upgrade, in whichever test runs then. The last test shows what that does.
+  'leader.imbalance.check.interval.seconds=0',
+]
 const topic = 'orders'
 /** Larger than the smallest fetch, so that a marker does not fit into the response with its records. */
 const value = 'x'.repeat(2_000)
@@ -147,6 +152,32 @@ describe.skipIf(!isThere).each(RELEASES)(
         await expectOldReaders([0, 1, 2, 6, 10])
       })
       expect([await inside.promise, cluster.endings]).toEqual([[12], []])
+    })
+
+    it('the leader changes between a record and its marker -> an old loop ends only with the next record', async () => {
+      await transact(async () => {
+        const { leader } = (await client.admin.describeTopic(topic)).partitions[0]!
+        const replica = cluster.ids.find((id) => id !== leader)!
+        expect(
+          await client.admin.electLeaders({ topic, election: { kind: 'replica', replica } }),
+        ).toMatchObject([{ error: null }])
+        await eventually('the former leader has stepped down', async () => {
+          await using direct = createClient({
+            bootstrap: cluster.bootstrap.split(',')[leader! - 1]!,
+            log: null,
+          })
+          const { partitions } = await direct.admin.describeTopic(topic)
+          return partitions[0]!.leader === replica || null
+        })
+      })
+      const consumer = oldClient.consumer({ topic, from: 14 })
+      const read = readToEnd(consumer)
+      await eventually(
+        'it has passed the marker',
+        async () => (await consumer.positions()).get(0)! > 15 || null,
+      )
+      const { offset } = await client.producer().send({ topic, value })
+      expect(await read).toEqual([14, offset])
     })
   },
 )

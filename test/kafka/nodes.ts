@@ -26,6 +26,8 @@ export class Nodes {
       'kafka.listener.port': 0,
       'broker.session.timeout.ms': CALM_MS,
       'broker.heartbeat.interval.ms': 50,
+      // The controller would undo a test's elections 5 s after the start, in whichever test runs then.
+      'leader.imbalance.check.interval.seconds': 0,
       ...given,
     }
     const config = readConfig({ flags, environment: {}, file: null })

@@ -43,7 +43,7 @@ beforeAll(async () => {
   const settings = {
     'broker.session.timeout.ms': 20_000,
     'controller.quorum.election.timeout.ms': 2_000,
-    'leader.imbalance.check.interval.seconds': 3_600,
+    'leader.imbalance.check.interval.seconds': 0,
   }
   cluster = await startCluster({ sockets: true, settings })
   kafka = new kafkajs.Kafka({
