@@ -60,7 +60,11 @@ await serve({
     members.push(consumer)
     await consumer.connect()
     await consumer.subscribe({ topic, fromBeginning: true })
-    await consumer.run({ eachBatch: async ({ batch }) => printBatch(member, batch) })
+    await consumer.run({
+      // Otherwise kafkajs commits an offset after markers only with the next record of some partition.
+      ...(fetchBytes && { autoCommitThreshold: 1 }),
+      eachBatch: async ({ batch }) => printBatch(member, batch),
+    })
   },
   reset: (groupId, offset) =>
     connected(kafka.admin(), (admin) =>
