@@ -82,7 +82,7 @@ export function checkUnreadValues(
   const reread = finalPhaseReads(history)
   let unseenCount = 0
   for (const log of history.logsByPartition.values()) {
-    const finalReads = reread.get(log)
+    const finalReads = reread.get(log.key)
     const unseen: { readonly value: HistoryValue; readonly event: number }[] = []
     for (const [value, writer] of log.writerByValue) {
       if (!writer.isCommitted) continue
@@ -115,20 +115,15 @@ export function checkUnreadValues(
 function finalPhaseReads({
   operations,
   finalReadsStartEvent,
-}: HistoryIndex): ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>> {
-  const keys = new Set<string>()
-  const reread = new Map<ObservedLog, Set<HistoryValue>>()
+}: HistoryIndex): ReadonlyMap<string, ReadonlySet<HistoryValue>> {
+  const reread = new Map<string, Set<HistoryValue>>()
   if (finalReadsStartEvent === null) return reread
   for (const { invocationEvent, operation, type, reads } of operations) {
     if (invocationEvent.index < finalReadsStartEvent.index || type !== 'ok') continue
-    if ('keys' in operation && operation.seekToBeginning === true)
-      for (const key of operation.keys) keys.add(key)
-    for (const { log, records } of reads) {
-      if (!keys.has(log.key)) continue
-      const values = reread.get(log) ?? new Set()
-      reread.set(log, values)
-      for (const [, value] of records) values.add(value)
-    }
+    const rewound = 'keys' in operation && operation.seekToBeginning === true ? operation.keys : []
+    // A partition that has lost all its records appears in no read.
+    for (const key of rewound) if (!reread.has(key)) reread.set(key, new Set())
+    for (const { log, records } of reads) for (const [, value] of records) reread.get(log.key)?.add(value)
   }
   return reread
 }

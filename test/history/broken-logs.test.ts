@@ -59,8 +59,6 @@ const BROKEN_LOGS: Readonly<Record<string, BrokenLog>> = {
   'loses the end of the log after it was read': {
     finds: ['unseen'],
     after: (log) => {
-      // The random work can leave this partition empty, and the checker needs a final read that returns a record.
-      log.send(KEY)
       const record = log.send(KEY)
       log.poll(log.recorder.newProcess(), { [KEY]: [record] })
       log.logs.get(KEY)!.pop()

@@ -240,7 +240,9 @@ describe('checkHistory: the final phase', () => {
   it('CHK-13: read before, but not in the final phase from the beginning -> unseen: it has gone away', () => {
     const script = sent(2).poll('ok', { x: [record(0), record(1)] })
     expect(found(script.finalPhase())).toEqual([])
-    script.assign(0, ['x'], true).poll('ok', { x: [record(0)] }, 0)
+    script.assign(0, ['x'], true).poll('ok', {}, 0)
+    expect(first(script)).toMatchObject({ name: 'unseen', evidence: { count: 2 } })
+    script.poll('ok', { x: [record(0)] }, 0)
     expect(first(script)).toMatchObject({ name: 'unseen', evidence: { values: [{ value: 'v1' }] } })
     expect(found(script.poll('ok', { x: [record(1)] }, 0))).toEqual([])
   })
