@@ -250,7 +250,7 @@ describe('deletion with an open transaction', () => {
   })
 
   it('DeleteRecords -> up to the last stable offset, and beyond it once the transaction ends', async () => {
-    const { virtual, write, node, topic } = await start({ 'retention.ms': '-1' })
+    const { virtual, write, node, topic, logOf } = await start({ 'retention.ms': '-1' })
     const producer = new TransactionalBatches(1)
     const deleteBefore = async (beforeOffset: number | null) => {
       const partitions = [
@@ -268,6 +268,8 @@ describe('deletion with an open transaction', () => {
       partitions: [{ topicId: topic.id, partition: 0, currentLeaderEpoch: -1, beforeOffset: 2 }],
     })
     await write(producer.end('commit'))
+    await virtual.pass(500)
+    expect(logOf(1).logStartOffset, 'the marker ends the wait').toBe(2)
     expect((await virtual.done(beforeMarker)).partitions).toEqual([{ error: null, logStartOffset: 2 }])
     expect(await deleteBefore(null)).toBe(4)
   })

@@ -1,10 +1,11 @@
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { deleteRecords } from '../../protocol/delete-records.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
-import type { PendingDeletion } from '../partition/delayed-requests.ts'
+import type { ParkedFetches, PendingDeletion } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { describeBounds } from '../partition/replica-read.ts'
@@ -16,7 +17,6 @@ type PartitionResponse = Response['partitions'][number]
 
 /** Kafka's EndTxn responds before the markers are written, so a deletion right after a commit still finds the transaction open. */
 const MARKER_WAIT_MAX_MS = 2_000
-const MARKER_POLL_MS = 20
 
 /** Deletes the records below an offset, and responds once all ISR members have durably deleted them. */
 export class DeleteRecordsHandler {
@@ -36,7 +36,8 @@ export class DeleteRecordsHandler {
 
   async #delete(request: PartitionRequest, deadlineMs: number): Promise<PartitionResponse> {
     try {
-      const role = this.#registry.require(partitionKey(request.topicId, request.partition)).requireLeader()
+      const partition = this.#registry.require(partitionKey(request.topicId, request.partition))
+      const role = partition.requireLeader()
       role.checkEpoch(request.currentLeaderEpoch)
       const { log } = role
       if (log.settings.cleanupCompacts && !log.settings.cleanupDeletes)
@@ -45,7 +46,7 @@ export class DeleteRecordsHandler {
           'The topic is compacted only (cleanup.policy=compact), so its records cannot be deleted by offset; write ' +
             'tombstones instead, or create the topic with cleanup.policy=compact,delete.',
         )
-      await this.#waitForMarkers(role, request.beforeOffset, deadlineMs)
+      await this.#waitForMarkers(role, partition.highWatermarkWaiters, request.beforeOffset, deadlineMs)
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
       const offset = deletionOffset(role, request.beforeOffset)
       // There must be no await between the leader check and this call.
@@ -62,12 +63,21 @@ export class DeleteRecordsHandler {
     }
   }
 
-  async #waitForMarkers(role: LeaderRole, beforeOffset: Offset | null, deadlineMs: number): Promise<void> {
+  async #waitForMarkers(
+    role: LeaderRole,
+    waiters: ParkedFetches,
+    beforeOffset: Offset | null,
+    deadlineMs: number,
+  ): Promise<void> {
     if (beforeOffset === null || beforeOffset > role.highWatermark) return
     const { clock } = this.#environment
     const untilMs = Math.min(deadlineMs, clock.monotonicMs() + MARKER_WAIT_MAX_MS)
-    while (!role.hasEnded && role.deletableBelow < beforeOffset && clock.monotonicMs() < untilMs)
-      await new Promise<void>((resolve) => clock.setTimer(MARKER_POLL_MS, resolve))
+    const sleeper = new InterruptibleSleep(clock)
+    while (!role.hasEnded && role.deletableBelow < beforeOffset && clock.monotonicMs() < untilMs) {
+      waiters.add(sleeper)
+      await sleeper.sleep(Math.ceil(untilMs - clock.monotonicMs()))
+      waiters.remove(sleeper)
+    }
   }
 
   #whenDeleted(role: LeaderRole, offset: Offset, deadlineMs: number): Promise<void> {
