@@ -1,40 +1,20 @@
-// The broker role of a node: constructs its components and registers a handler for each API. `requests/` and `fetch/` serve
+// The broker role of a node: constructs, connects, starts and stops its components. `requests/` and `fetch/` serve
 // clients and followers, `partition/` hosts the replicas, `following/` fetches from leaders, `cluster/` talks to the controller
 // and other brokers, `upkeep/` maintains the logs, `coordinator/` serves consumer groups, and `transactions/` transactions.
 
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import type { Timer } from '../base/clock.ts'
-import { permissionsHandler } from '../guard/acl/native-authorization.ts'
 import type { SecurityServices } from '../guard/guard.ts'
 import { type ClusterImage, isBrokerUnfenced } from '../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
-import { type MetadataOffset, type NodeId, partitionKey } from '../model/ids.ts'
+import type { MetadataOffset, NodeId } from '../model/ids.ts'
 import type { MemoryUse } from '../model/memory-budgets.ts'
 import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import type { Connection } from '../net/connection.ts'
 import type { Router } from '../net/router.ts'
-import type { AnyApi } from '../protocol/api.ts'
-import { clusterMetadata } from '../protocol/cluster-metadata.ts'
-import { describeConfigs } from '../protocol/configs.ts'
-import { deleteRecords } from '../protocol/delete-records.ts'
-import { describeReplicas } from '../protocol/describe-replicas.ts'
-import { fetch, read } from '../protocol/fetch.ts'
-import { measureLag } from '../protocol/groups/measure-lag.ts'
-import { listOffsets } from '../protocol/list-offsets.ts'
-import { initProducerId, produce } from '../protocol/produce.ts'
-import { addVoter, describeQuorum, removeVoter } from '../protocol/quorum-admin.ts'
-import {
-  compactionProgress,
-  flushNotification,
-  highWatermarkNotification,
-  replicaFetch,
-} from '../protocol/replica-fetch.ts'
-import { replicaRead } from '../protocol/replica-read.ts'
-import { describePermissions } from '../protocol/security/permissions.ts'
-import { APIS } from '../protocol/wire/api-table.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerServices } from './broker-flows.ts'
 import { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
@@ -54,23 +34,19 @@ import type {
 } from './common/broker-environment.ts'
 import { GroupCoordinator } from './coordinator/group-coordinator.ts'
 import { LagTrends } from './coordinator/lag-trends.ts'
-import { addGroupHandlers } from './coordinator/native-groups.ts'
 import { TransactionVerifier } from './coordinator-runtime/transaction-verifier.ts'
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
-import { PointRead } from './fetch/point-read.ts'
-import { handleRepairRead } from './fetch/repair-read.ts'
 import { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
 import { FailoverMetadataDelay } from './following/failover-metadata-delay.ts'
 import { ReassignmentThrottle } from './following/reassignment-throttle.ts'
 import { ReplicaFetchers } from './following/replica-fetchers.ts'
+import { addNativeHandlers } from './native-handlers.ts'
 import { IsrProposer } from './partition/isr-proposer.ts'
 import { LagCheck } from './partition/lag-check.ts'
 import type { Partition } from './partition/partition.ts'
 import { PartitionRegistry } from './partition/partition-registry.ts'
-import { ClientAddresses } from './requests/client-addresses.ts'
 import { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
-import { describeCluster } from './requests/describe-cluster.ts'
 import { describeResourceConfigs } from './requests/describe-configs.ts'
 import { DescribeReplicasHandler } from './requests/describe-replicas-flow.ts'
 import { forwardToController } from './requests/forward-to-controller.ts'
@@ -78,9 +54,7 @@ import { LagMeter } from './requests/lag-meter.ts'
 import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import { ProduceHandler } from './requests/produce-flow.ts'
 import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
-import { addTransactionAdminHandlers } from './transactions/admin-handlers.ts'
 import { MarkerWriter } from './transactions/marker-writer.ts'
-import { addTransactionHandlers } from './transactions/native-transactions.ts'
 import { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
 import type { RemovalBlocker } from './upkeep/compaction-peers.ts'
 import { LogMaintenance } from './upkeep/log-maintenance.ts'
@@ -406,76 +380,18 @@ export class BrokerNode {
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
-    const { services, counters } = this
-    const { environment, registry } = services
-    const addressesFor = (connection: Connection): ClientAddresses =>
-      new ClientAddresses(this.image, this.#options.identity, connection)
-    const apisWithUrls: readonly AnyApi[] = [describeQuorum, addVoter, removeVoter]
-    for (const api of APIS) {
-      if (api.servedBy !== 'controller through any broker' || apisWithUrls.includes(api)) continue
-      router.handle(api, async ({ body }) => ({ body: await services.forward(api, body) }))
-    }
-    router.handle(describeQuorum, async ({ body, connection }) => {
-      const quorum = await services.forward(describeQuorum, body)
-      return { body: { ...quorum, members: addressesFor(connection).inQuorum(quorum.members) } }
-    })
-    for (const api of [addVoter, removeVoter]) {
-      router.handle(api, async ({ body, connection }) => {
-        const changed = await services.forward(api, body)
-        return { body: { ...changed, voters: addressesFor(connection).inQuorum(changed.voters) } }
-      })
-    }
-    addGroupHandlers(router, this.groups, this.lagTrends)
-    addTransactionHandlers(router, this.transactions, services.markers)
-    addTransactionAdminHandlers(router, services)
-    router.handle(produce, async ({ body, payload }) => ({
-      body: await services.produce.handle(body, payload),
-    }))
-    router.handle(initProducerId, async () => ({ body: await services.producerIds.handle() }))
-    router.handle(fetch, ({ body, connection, response }) =>
-      services.fetch.handle(body, connection, response),
-    )
-    const pointRead = new PointRead({ environment, registry, counters, budget: this.responseBudget })
-    router.handle(read, ({ body, connection, response }) => pointRead.handle(body, connection, response))
-    router.handle(measureLag, async ({ body }) => ({ body: { lags: await this.lagMeter.measure(body) } }))
-    router.handle(listOffsets, async ({ body }) => ({ body: await services.listOffsets.handle(body) }))
-    router.handle(describeReplicas, async ({ body }) => ({
-      body: await services.describeReplicas.handle(body),
-    }))
-    router.handle(deleteRecords, async ({ body }) => ({ body: await services.deleteRecords.handle(body) }))
-    router.handle(clusterMetadata, ({ connection, body }) => {
-      this.requireMetadata()
-      if (connection.identity === null) this.#metadataNotifier.subscribe(connection)
-      const images = { applied: this.image, newest: this.#metadataFollower.image }
-      const metadata = describeCluster(
-        images,
-        body,
-        this.isMetadataStale ? null : this.#controllerChannel.controllerId,
-      )
-      return { body: addressesFor(connection).inMetadata(metadata) }
-    })
-    router.handle(describePermissions, permissionsHandler(services.guard.authorizer))
-    router.handle(describeConfigs, ({ body }) => ({ body: services.describeConfigs(body) }))
-    router.handle(replicaFetch, (call) =>
-      this.#followerFetchHandler.handle(call.body, call.connection, call.response),
-    )
-    router.handle(replicaRead, (call) => handleRepairRead(call, registry, this.responseBudget))
-    router.handle(compactionProgress, ({ body }) => ({
-      body: this.#maintenance.compactionPeers.handle(body),
-    }))
-    router.handle(flushNotification, ({ connection, body }) => {
-      this.#followerFetchHandler.handleFlushNotification(body, connection.identity!.nodeId)
-      return null
-    })
-    router.handle(highWatermarkNotification, ({ connection, body }) => {
-      for (const { topicId, partition, ...update } of body.partitions) {
-        const key = partitionKey(topicId, partition)
-        // If this replica's log is not created yet, create it first: a commit is waiting for it.
-        registry.prioritizeLogCreation(key, 'write')
-        const role = registry.find(key)?.follower ?? null
-        if (role !== null && role.leaderId === connection.identity!.nodeId) role.onLeaderHighWatermark(update)
-      }
-      return null
+    addNativeHandlers(router, {
+      services: this.services,
+      identity: this.#options.identity,
+      counters: this.counters,
+      responseBudget: this.responseBudget,
+      lagMeter: this.lagMeter,
+      lagTrends: this.lagTrends,
+      followerFetch: this.#followerFetchHandler,
+      compactionPeers: this.#maintenance.compactionPeers,
+      metadataNotifier: this.#metadataNotifier,
+      requireMetadata: () => this.requireMetadata(),
+      controllerId: () => (this.isMetadataStale ? null : this.#controllerChannel.controllerId),
     })
   }
 

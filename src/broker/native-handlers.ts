@@ -1,0 +1,138 @@
+// Registers the broker's handler for each API of the native protocol.
+import { permissionsHandler } from '../guard/acl/native-authorization.ts'
+import { type NodeId, partitionKey } from '../model/ids.ts'
+import type { Connection } from '../net/connection.ts'
+import type { Router } from '../net/router.ts'
+import type { AnyApi } from '../protocol/api.ts'
+import { clusterMetadata } from '../protocol/cluster-metadata.ts'
+import { describeConfigs } from '../protocol/configs.ts'
+import { deleteRecords } from '../protocol/delete-records.ts'
+import { describeReplicas } from '../protocol/describe-replicas.ts'
+import { fetch, read } from '../protocol/fetch.ts'
+import { measureLag } from '../protocol/groups/measure-lag.ts'
+import { listOffsets } from '../protocol/list-offsets.ts'
+import { initProducerId, produce } from '../protocol/produce.ts'
+import { addVoter, describeQuorum, removeVoter } from '../protocol/quorum-admin.ts'
+import {
+  compactionProgress,
+  flushNotification,
+  highWatermarkNotification,
+  replicaFetch,
+} from '../protocol/replica-fetch.ts'
+import { replicaRead } from '../protocol/replica-read.ts'
+import { describePermissions } from '../protocol/security/permissions.ts'
+import { APIS } from '../protocol/wire/api-table.ts'
+import type { BrokerServices } from './broker-flows.ts'
+import type { MetadataNotifier } from './cluster/metadata-notifier.ts'
+import type { BrokerCounters } from './common/broker-counters.ts'
+import type { BrokerIdentity } from './common/broker-environment.ts'
+import type { LagTrends } from './coordinator/lag-trends.ts'
+import { addGroupHandlers } from './coordinator/native-groups.ts'
+import type { FollowerFetch } from './fetch/follower-fetch.ts'
+import { PointRead } from './fetch/point-read.ts'
+import { handleRepairRead } from './fetch/repair-read.ts'
+import type { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
+import { ClientAddresses } from './requests/client-addresses.ts'
+import { describeCluster } from './requests/describe-cluster.ts'
+import type { LagMeter } from './requests/lag-meter.ts'
+import { addTransactionAdminHandlers } from './transactions/admin-handlers.ts'
+import { addTransactionHandlers } from './transactions/native-transactions.ts'
+import type { CompactionPeers } from './upkeep/compaction-peers.ts'
+
+export interface NativeHandlerOptions {
+  readonly services: BrokerServices
+  readonly identity: BrokerIdentity
+  readonly counters: BrokerCounters
+  readonly responseBudget: ResponseMemoryBudget
+  readonly lagMeter: LagMeter
+  readonly lagTrends: LagTrends
+  readonly followerFetch: FollowerFetch
+  readonly compactionPeers: CompactionPeers
+  readonly metadataNotifier: MetadataNotifier
+  /** Throws while the broker is starting. */
+  readonly requireMetadata: () => void
+  /** null if the broker has lost contact with the controller. */
+  readonly controllerId: () => NodeId | null
+}
+
+export function addNativeHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {
+  const { services, lagTrends } = options
+  addClusterHandlers(router, options)
+  addRecordHandlers(router, options)
+  addReplicationHandlers(router, options)
+  addGroupHandlers(router, services.groups, lagTrends)
+  addTransactionHandlers(router, services.transactions, services.markers)
+  addTransactionAdminHandlers(router, services)
+}
+
+function addClusterHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {
+  const { services, identity, metadataNotifier } = options
+  const addressesFor = (connection: Connection): ClientAddresses =>
+    new ClientAddresses(services.image, identity, connection)
+  const apisWithUrls: readonly AnyApi[] = [describeQuorum, addVoter, removeVoter]
+  for (const api of APIS) {
+    if (api.servedBy !== 'controller through any broker' || apisWithUrls.includes(api)) continue
+    router.handle(api, async ({ body }) => ({ body: await services.forward(api, body) }))
+  }
+  router.handle(describeQuorum, async ({ body, connection }) => {
+    const quorum = await services.forward(describeQuorum, body)
+    return { body: { ...quorum, members: addressesFor(connection).inQuorum(quorum.members) } }
+  })
+  for (const api of [addVoter, removeVoter]) {
+    router.handle(api, async ({ body, connection }) => {
+      const changed = await services.forward(api, body)
+      return { body: { ...changed, voters: addressesFor(connection).inQuorum(changed.voters) } }
+    })
+  }
+  router.handle(clusterMetadata, ({ connection, body }) => {
+    options.requireMetadata()
+    if (connection.identity === null) metadataNotifier.subscribe(connection)
+    const images = { applied: services.image, newest: services.newestImage }
+    const metadata = describeCluster(images, body, options.controllerId())
+    return { body: addressesFor(connection).inMetadata(metadata) }
+  })
+  router.handle(describePermissions, permissionsHandler(services.guard.authorizer))
+  router.handle(describeConfigs, ({ body }) => ({ body: services.describeConfigs(body) }))
+}
+
+function addRecordHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {
+  const { services, counters, responseBudget, lagMeter } = options
+  const { environment, registry } = services
+  router.handle(produce, async ({ body, payload }) => ({
+    body: await services.produce.handle(body, payload),
+  }))
+  router.handle(initProducerId, async () => ({ body: await services.producerIds.handle() }))
+  router.handle(fetch, ({ body, connection, response }) => services.fetch.handle(body, connection, response))
+  const pointRead = new PointRead({ environment, registry, counters, budget: responseBudget })
+  router.handle(read, ({ body, connection, response }) => pointRead.handle(body, connection, response))
+  router.handle(measureLag, async ({ body }) => ({ body: { lags: await lagMeter.measure(body) } }))
+  router.handle(listOffsets, async ({ body }) => ({ body: await services.listOffsets.handle(body) }))
+  router.handle(describeReplicas, async ({ body }) => ({
+    body: await services.describeReplicas.handle(body),
+  }))
+  router.handle(deleteRecords, async ({ body }) => ({ body: await services.deleteRecords.handle(body) }))
+}
+
+function addReplicationHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {
+  const { followerFetch, responseBudget, compactionPeers } = options
+  const { registry } = options.services
+  router.handle(replicaFetch, (call) => followerFetch.handle(call.body, call.connection, call.response))
+  router.handle(replicaRead, (call) => handleRepairRead(call, registry, responseBudget))
+  router.handle(compactionProgress, ({ body }) => ({
+    body: compactionPeers.handle(body),
+  }))
+  router.handle(flushNotification, ({ connection, body }) => {
+    followerFetch.handleFlushNotification(body, connection.identity!.nodeId)
+    return null
+  })
+  router.handle(highWatermarkNotification, ({ connection, body }) => {
+    for (const { topicId, partition, ...update } of body.partitions) {
+      const key = partitionKey(topicId, partition)
+      // If this replica's log is not created yet, create it first: a commit is waiting for it.
+      registry.prioritizeLogCreation(key, 'write')
+      const role = registry.find(key)?.follower ?? null
+      if (role !== null && role.leaderId === connection.identity!.nodeId) role.onLeaderHighWatermark(update)
+    }
+    return null
+  })
+}
