@@ -299,6 +299,36 @@ describe('changes of the owner', () => {
     }),
   )
 
+  it(
+    'a commit arrives after its worker was replaced -> the successor waits for it, and repeats nothing',
+    withTransactions({}, async (stage, sim) => {
+      const gate = deferred<void>()
+      const zombie = start(sim.client(), copyOffset, {
+        exactlyOnce: { transactionalId: 'zombie', timeout: '1h' },
+      })
+      await sim.until(() => zombie.health().partitions[0]?.committed === 0)
+      const requests = new Requests()
+      requests.interceptors.set('end-transaction', (send, body) =>
+        body['transactionalId'] === 'zombie' ? gate.promise.then(() => send()) : send(),
+      )
+      await stage.fill(2)
+      await sim.sleep(1_000)
+      expect(await valuesOf(stage.client, 'refunds', 'read_uncommitted')).toEqual(['0', '1'])
+      const { memberId } = zombie.health()
+      requests.interceptors.set('group-heartbeat', (send, body) =>
+        body['memberId'] === memberId ? never() : send(),
+      )
+      const successor = start(sim.client())
+      await sim.sleep(90_000)
+      const { members } = await stage.client.admin.groups.describe('billing')
+      expect(members).toMatchObject([{ memberId: successor.health().memberId }])
+      gate.resolve()
+      await stage.fill(1)
+      await sim.until(() => committedBy(successor) === 3)
+      expect(await valuesOf(stage.client)).toEqual(offsetsBelow(3))
+    }),
+  )
+
   it.each<[string, ExactlyOnceOptions]>([
     ['its timeout', {}],
     ['the same transactionalId', { transactionalId: 'billing-0', timeout: '1h' }],

@@ -48,7 +48,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     killer: {
       kind: 'tests',
       files: ['test/storage/append/group-commit.test.ts'],
-      expected: /STO-12/,
+      expected: /STO-12: the n-th fsync/,
       reason: 'whole clusters find it, but rarely',
     },
   },

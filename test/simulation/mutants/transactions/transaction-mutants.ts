@@ -79,4 +79,36 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     },
     killer: { kind: 'simulation', expected: /EXACTLY-ONCE/ },
   },
+  {
+    id: 'X8',
+    name: 'a new owner does not wait for the pending offsets of its partitions',
+    item: 'TXN-11',
+    edit: {
+      file: 'src/client/group/rebalancer.ts',
+      text: 'resolve(partitions, true)',
+      replacement: 'resolve(partitions, false)',
+    },
+    killer: {
+      kind: 'tests',
+      files: ['test/client/transactions/exactly-once.test.ts'],
+      expected: /a commit arrives after/,
+      reason: 'a commit must be delayed for longer than a rebalance',
+    },
+  },
+  {
+    id: 'X9',
+    name: 'offsets in a transaction do not name their member',
+    item: 'TXN-11',
+    edit: {
+      file: 'src/client/group/transactional-offsets.ts',
+      text: 'member: { memberId, memberEpoch }',
+      replacement: 'member: null',
+    },
+    killer: {
+      kind: 'tests',
+      files: ['test/client/transactions/exactly-once.test.ts'],
+      expected: /a zombie that has not noticed/,
+      reason: 'a removed member must lose its heartbeats but not its commits',
+    },
+  },
 ]
