@@ -1,12 +1,13 @@
 // The loads of the transactions benchmark, with Vltava's own client.
-import { setTimeout as delay } from 'node:timers/promises'
-import type { Client, Producer } from '../../dist/client/node.js'
+import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises'
+import type { Client, Producer, ProducerOptions } from '../../dist/client/node.js'
 import { VltavaError } from '../../dist/model/errors.js'
 
 export const TRANSACTIONAL_ID = 'bench'
 const VALUE = new Uint8Array(100)
-const COMMIT_INTERVAL_MS = 100
-const RECORDS_PER_CLOCK_READ = 100
+export const COMMIT_INTERVAL_MS = 100
+/** About two batches. A load that never yields would send nothing until its transaction ends. */
+const RECORDS_PER_LOOP_TURN = 5_000
 const STEADY_MS = 500
 const PAUSE_MAX_MS = 60_000
 
@@ -31,11 +32,14 @@ export async function plainRecordsPerSecond(
   producer: Producer,
   topic: string,
   turnMs: number,
+  flushIntervalMs = turnMs,
 ): Promise<number> {
   const startMs = performance.now()
   let count = 0
-  await enqueueFor(producer, topic, turnMs, () => count++)
-  await producer.flush()
+  while (performance.now() - startMs < turnMs) {
+    await enqueueFor(producer, topic, flushIntervalMs, () => count++)
+    await producer.flush()
+  }
   return perSecond(count, startMs)
 }
 
@@ -43,11 +47,12 @@ export async function transactionalRecordsPerSecond(
   client: Client,
   topic: string,
   turnMs: number,
+  producer: ProducerOptions,
 ): Promise<number> {
   const startMs = performance.now()
   let count = 0
   while (performance.now() - startMs < turnMs)
-    await client.transaction((tx) => enqueueFor(tx, topic, COMMIT_INTERVAL_MS, () => count++))
+    await client.transaction((tx) => enqueueFor(tx, topic, COMMIT_INTERVAL_MS, () => count++), { producer })
   return perSecond(count, startMs)
 }
 
@@ -83,9 +88,11 @@ async function enqueueFor(
   const onSettled = (error: Error | null): void => {
     if (error === null) onStored()
   }
-  for (const endMs = performance.now() + durationMs; performance.now() < endMs; )
-    for (let i = 0; i < RECORDS_PER_CLOCK_READ; i++)
+  for (const endMs = performance.now() + durationMs; performance.now() < endMs; ) {
+    for (let i = 0; i < RECORDS_PER_LOOP_TURN; i++)
       while (!sender.enqueue(record, onSettled)) await sender.writable()
+    await nextTurn()
+  }
 }
 
 function perSecond(count: number, startMs: number): number {

@@ -19,6 +19,7 @@ import {
   type Vltava,
 } from './systems.js'
 import {
+  COMMIT_INTERVAL_MS,
   commitSmallTransaction,
   longestPauseMs,
   plainRecordsPerSecond,
@@ -28,11 +29,16 @@ import {
 } from './transaction-loads.js'
 
 /** The broker's flush setting also covers `__transaction_state`. */
-const KAFKA_CONFIG = ['log.flush.interval.messages=1', 'transaction.state.log.num.partitions=16']
+const KAFKA_CONFIG = [
+  'log.flush.interval.messages=1',
+  'transaction.state.log.num.partitions=16',
+  'add.partitions.to.txn.retry.backoff.ms=2',
+]
 /** JVMs compile for long on few cores. */
 const WARM_TURNS = { kafka: 15, vltava: 2 } as const
 /** Keeps a warm-up within the timeout of a request to the JVM. */
 const WARM_TURN_MAX_MS = 10_000
+const LARGE_BATCHES = { lingerMs: 20, batchBytes: 1_000_000 } as const
 const GOALS = { rateRatio: 2, throughputRatio: 0.9, pauseMs: 1_500 } as const
 const SCENARIOS = { rate: measureRate, throughput: measureThroughput, failover: measureFailover } as const
 const HEADER = ['Measure', 'Vltava', 'Compared with', 'Its figure', 'Ratio', 'Goal', 'Result']
@@ -127,26 +133,43 @@ async function measureRate(stage: Stage): Promise<readonly Row[]> {
 
 async function measureThroughput(stage: Stage): Promise<readonly Row[]> {
   const { vltava, client } = stage
-  const topic = await createTopic(vltava, true)
   const producer = client.producer()
-  const [committing, plain] = await takeTurns(
+  const largeProducer = client.producer(LARGE_BATCHES)
+  // Each turn has its own topic, because all turns together write more than a small disk holds.
+  const contender = (title: string, load: (topic: string, ms: number) => Promise<number>): Contender => ({
+    title,
+    warmTurns: 1,
+    async turn(ms) {
+      const topic = await createTopic(vltava, true)
+      const perSecond = await load(topic, ms)
+      await deleteTopic(vltava, topic)
+      return perSecond
+    },
+  })
+  const [committing, flushing, plain, committingLarge, plainLarge] = await takeTurns(
     [
-      {
-        title: 'records, with a commit every 100 ms',
-        warmTurns: 1,
-        turn: (ms) => transactionalRecordsPerSecond(client, topic, ms),
-      },
-      {
-        title: 'Vltava without transactions',
-        warmTurns: 1,
-        turn: (ms) => plainRecordsPerSecond(producer, topic, ms),
-      },
+      contender('records, with a commit every 100 ms', (topic, ms) =>
+        transactionalRecordsPerSecond(client, topic, ms, {}),
+      ),
+      contender('records, with only a `flush()` every 100 ms', (topic, ms) =>
+        plainRecordsPerSecond(producer, topic, ms, COMMIT_INTERVAL_MS),
+      ),
+      contender('a plain producer', (topic, ms) => plainRecordsPerSecond(producer, topic, ms)),
+      contender('records, with a commit every 100 ms, large batches', (topic, ms) =>
+        transactionalRecordsPerSecond(client, topic, ms, LARGE_BATCHES),
+      ),
+      contender('a plain producer, large batches', (topic, ms) =>
+        plainRecordsPerSecond(largeProducer, topic, ms),
+      ),
     ],
     stage,
   )
-  await producer.close()
-  await deleteTopic(vltava, topic)
-  return [rateRow(committing!, plain, GOALS.throughputRatio)]
+  await Promise.all([producer.close(), largeProducer.close()])
+  return [
+    rateRow(committing!, plain, GOALS.throughputRatio),
+    rateRow(flushing!, plain, null),
+    rateRow(committingLarge!, plainLarge, GOALS.throughputRatio),
+  ]
 }
 
 async function measureFailover({ vltava, client, pace, print }: Stage): Promise<readonly Row[]> {
@@ -203,7 +226,7 @@ async function takeTurns(contenders: readonly Contender[], { pace, print }: Stag
   return contenders.map(({ title }, i) => ({ title, perSecond: median(samples[i]!) }))
 }
 
-function rateRow({ title, perSecond }: Rate, other: Rate | undefined, goal: number): Row {
+function rateRow({ title, perSecond }: Rate, other: Rate | undefined, goal: number | null): Row {
   if (other === undefined) return [title, rateText(perSecond), '', '', '', '', '']
   const ratio = perSecond / other.perSecond
   return [
@@ -212,8 +235,7 @@ function rateRow({ title, perSecond }: Rate, other: Rate | undefined, goal: numb
     other.title,
     rateText(other.perSecond),
     ratio.toFixed(2),
-    goal.toFixed(1),
-    ratio >= goal ? 'met' : 'missed',
+    ...(goal === null ? ['', ''] : [goal.toFixed(1), ratio >= goal ? 'met' : 'missed']),
   ]
 }
 

@@ -62,7 +62,7 @@ class KafkaTools {
   static String transactionsPerSecond(ClientRequest request) {
     var topic = request.args.get(0);
     var producer = transactionalProducers.computeIfAbsent(topic, id -> {
-      Map<String, Object> config = Map.of("bootstrap.servers", request.bootstrap, "transactional.id", id);
+      Map<String, Object> config = Map.of("bootstrap.servers", request.bootstrap, "transactional.id", id, "retry.backoff.ms", 2);
       var created = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
       created.initTransactions();
       return created;
