@@ -241,8 +241,8 @@ export const OFFSET_METADATA_MAX_CHARACTERS = 4_096
 export const TOPIC_PATTERN_SIZE_MAX = 1_000
 /** Topic regexes whose matches a broker caches. */
 export const TOPIC_PATTERNS_CACHED_MAX = 256
-/** Records queued for one partition of `__consumer_offsets`: five seconds of commits at full speed. */
-export const GROUP_RECORDS_WAITING_MAX = 100_000
+/** Records queued for one partition of a coordinator's topic: five seconds of commits at full speed. */
+export const COORDINATOR_RECORDS_WAITING_MAX = 100_000
 /** Elements of all arrays in one request of Kafka's protocol, up to 40 MB once decoded. 10,000 partitions need about 50,000. */
 export const KAFKA_ELEMENTS_MAX = 2 ** 18
 /** Topics, partitions or resources per Kafka admin request. Further ones are rejected. */

@@ -44,9 +44,6 @@ export const KAFKA_TOPICS_METADATA_VERSION = versionOfRecord('kafka-topics-enabl
 /** From this version on, the host of an ACL may be a CIDR range. */
 export const ACL_RANGES_METADATA_VERSION = versionOfRecord('acl-ranges-enabled')
 
-/** From this version on, logs may hold transactional batches and markers. */
-export const TRANSACTIONS_METADATA_VERSION = versionOfRecord('transactions-enabled')
-
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1
 }

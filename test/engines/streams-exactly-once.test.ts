@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { TRANSACTIONS_TOPIC } from '../../src/model/transactions/transaction.ts'
+import { TRANSACTIONS_TOPIC } from '../../src/model/topic-name.ts'
 import { startVltava } from './support/clusters.ts'
 import { startProgram } from './support/java.ts'
 import { range, read, write } from './support/records.ts'

@@ -8,7 +8,6 @@ import {
 } from '../../src/metadata/decisions/decide-coordinator-topic.ts'
 import { checkMetadataVersion, downgradeRecords } from '../../src/metadata/readable-records.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
-import { TRANSACTIONS_METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { TRANSACTIONS_TOPIC } from '../../src/model/topic-name.ts'
 import { clusterOf, contextOf, decided } from './cluster-fixture.ts'
 
@@ -48,7 +47,8 @@ const decideTransactions = (image: ClusterImage) =>
 it('the transactions topic: a node without transactions -> holds it back, or is refused after it', () => {
   const image = clusterOf([1, 2, 3])
   const decision = decideTransactions(image)
-  const metadataVersion = TRANSACTIONS_METADATA_VERSION - 1
+  // The last version without transactions.
+  const metadataVersion = 15
   expect(() =>
     downgradeRecords(decision.records, (version) => (version > metadataVersion ? [3] : [])),
   ).toThrow(/Node 3 .* upgrade/)

@@ -6,7 +6,7 @@ import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { GROUP_RECORDS_WAITING_MAX, MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
+import { COORDINATOR_RECORDS_WAITING_MAX, MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
 import type {
   ProducerIdAndEpoch,
   TransactionMarker,
@@ -89,7 +89,7 @@ export class ShardWriter<R> {
   requireCapacity(): void {
     if (this.#pendingWrite === null) return
     const waiting = this.#pendingWrite.batchedRecordCount + this.#pendingWrite.records.length
-    if (waiting >= GROUP_RECORDS_WAITING_MAX)
+    if (waiting >= COORDINATOR_RECORDS_WAITING_MAX)
       throw this.#unavailableError(`${waiting} records wait already; try again.`)
   }
 

@@ -4,9 +4,9 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import {
   checkTransactionalId,
-  TRANSACTIONS_TOPIC,
   type TransactionalProducerIdentity,
   type TransactionVersion,
 } from '../../model/transactions/transaction.ts'

@@ -5,7 +5,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
-import { TRANSACTIONS_TOPIC } from '../../model/transactions/transaction.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { listHangingTransactions } from '../../protocol/transactions/transaction-admin.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'

@@ -3,7 +3,8 @@
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex, TopicPartition } from '../../model/ids.ts'
-import { type ProducerIdAndEpoch, TRANSACTIONS_TOPIC } from '../../model/transactions/transaction.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import type { ProducerIdAndEpoch } from '../../model/transactions/transaction.ts'
 import {
   currentProducer,
   type TransactionMetadata,

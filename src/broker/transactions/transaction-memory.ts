@@ -3,7 +3,7 @@ import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { TRANSACTIONAL_IDS_PER_PARTITION_MAX } from '../../model/limits.ts'
 import { budgetBytes, MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
-import { TRANSACTIONS_TOPIC } from '../../model/transactions/transaction.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionView } from '../../transactions/transaction-metadata.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 

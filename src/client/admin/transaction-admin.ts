@@ -1,7 +1,8 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
-import { TRANSACTIONS_TOPIC, transactionalIdValidationError } from '../../model/transactions/transaction.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import { transactionalIdValidationError } from '../../model/transactions/transaction.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { Api, RequestOf } from '../../protocol/api.ts'
 import {

@@ -1,11 +1,8 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { describeTransactionsApi, listTransactionsApi } from '../../kafka-wire/apis/transaction-admin.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
-import {
-  checkTransactionalId,
-  TRANSACTIONS_TOPIC,
-  type TransactionState,
-} from '../../model/transactions/transaction.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import { checkTransactionalId, type TransactionState } from '../../model/transactions/transaction.ts'
 import { groupRowsByTopic, processEntries } from '../admin/entries.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'

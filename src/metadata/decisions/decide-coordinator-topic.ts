@@ -1,6 +1,6 @@
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicName } from '../../model/ids.ts'
-import { TRANSACTIONS_TOPIC } from '../../model/transactions/transaction.ts'
+import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { type CreateTopic, createWithoutNameCheck, type PlacementContext } from './decide-create-topic.ts'
 import { type Decision, decisionOf, type MetadataChangeResponse } from './decision.ts'

@@ -1,8 +1,6 @@
 import { VltavaError } from '../errors.ts'
 import { TRANSACTIONAL_ID_MAX_CHARACTERS } from '../limits.ts'
 
-export { TRANSACTIONS_TOPIC } from '../topic-name.ts'
-
 /** In the order of Kafka's state ids, which are stored. */
 export const TRANSACTION_STATES = [
   'empty',

@@ -2,11 +2,8 @@
 // with them.
 import { toBase64Url } from '../../../src/base/bytes.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
-import {
-  TRANSACTION_STATES,
-  TRANSACTIONS_TOPIC,
-  type TransactionState,
-} from '../../../src/model/transactions/transaction.ts'
+import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
+import { TRANSACTION_STATES, type TransactionState } from '../../../src/model/transactions/transaction.ts'
 import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import { readBatchHeader, readRecords } from '../../../src/record/batch-reader.ts'
 import { readMarker } from '../../../src/record/transaction-marker.ts'

@@ -1,6 +1,6 @@
 // Operators who disturb open transactions.
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
-import { TRANSACTIONS_TOPIC } from '../../../src/model/transactions/transaction.ts'
+import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import {
   randomChance,
   randomElement,

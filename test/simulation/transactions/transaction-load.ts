@@ -2,7 +2,7 @@
 import type { Random } from '../../../src/base/random.ts'
 import { checkHistory } from '../../../src/history/check-history.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
-import { TRANSACTIONS_TOPIC } from '../../../src/model/transactions/transaction.ts'
+import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from '../invariants/violation.ts'
 import { prepareGroups } from '../run/group-workers.ts'
