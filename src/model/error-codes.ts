@@ -229,6 +229,17 @@ export const ERRORS = {
     true,
     'The transaction cannot continue; abort it and begin a new one.',
   ),
+  // Share group errors.
+  INVALID_RECORD_STATE: row(121, false, true, 'The member does not hold the lock of the record.'),
+  SHARE_SESSION_NOT_FOUND: row(122, true, true, 'The broker has no share session of this member.'),
+  INVALID_SHARE_SESSION_EPOCH: row(123, true, true, 'The request is not the next one of its share session.'),
+  FENCED_STATE_EPOCH: row(
+    124,
+    false,
+    true,
+    'The share partition was reset, deleted or loaded by another leader.',
+  ),
+  SHARE_SESSION_LIMIT_REACHED: row(133, true, true, 'The broker has no room for another share session.'),
   // Errors that Kafka does not have.
   PROTOCOL_VIOLATION: row(1000, false, true, 'The bytes received are not a valid message.'),
   AUTHENTICATION_FAILED: row(1001, false, true, 'The proof of the cluster secret is wrong.'),

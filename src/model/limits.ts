@@ -318,6 +318,27 @@ export const PEER_REQUEST_ITEMS_MAX = 256
 /** Such requests in flight to one broker, of each kind. The rest of the connection's limit is left to replication. */
 export const PEER_REQUESTS_IN_FLIGHT_MAX = 64
 
+/** Deliveries of one record of a share group. Kafka's protocol has 16 bits for the count. */
+export const SHARE_DELIVERY_COUNT_MAX = 1_000
+/** A shorter lock would expire during an ordinary garbage collection or failover. */
+export const SHARE_LOCK_MIN_MS = 1_000
+/** A member that hangs keeps its records for this long at most, unless it renews their locks. */
+export const SHARE_LOCK_MAX_MS = 3_600_000
+/** The wait between two deliveries of a record. Retention does not wait for it, so longer waits belong to timers. */
+export const SHARE_BACKOFF_MAX_MS = 24 * 3_600_000
+/** The acquired records of one share partition, as in Kafka. Also the records of one fetch, and the ranges of one acknowledgement. */
+export const SHARE_LOCKS_MAX = 10_000
+/** The records of one share partition in backoff. Only their ranges take memory. */
+export const SHARE_BACKOFF_RECORDS_MAX = 100_000_000
+/** The ranges of unfinished records at which a share partition pauses. With SHARE_LOCKS_MAX more, they fit into a snapshot. */
+export const SHARE_STATE_RANGES_MAX = 20_000
+/** The stored state of one share partition, which is one record of `__consumer_offsets`. */
+export const SHARE_SNAPSHOT_MAX_BYTES = 900 * 1024
+/** A worker's error and its cause together, which become headers of a dead letter. */
+export const SHARE_REASON_MAX_CHARACTERS = 1_000
+/** How long a share fetch may be parked. */
+export const SHARE_FETCH_WAIT_MAX_MS = 30_000
+
 assert(
   FETCH_RESPONSE_MAX_BYTES + HEADER_MAX_BYTES <= MESSAGE_MAX_BYTES,
   'a fetch response must fit into a message',

@@ -9,6 +9,8 @@ const CORES = [
   'metadata',
   'groups',
   'transactions',
+  'share',
+  'timers',
   'history',
   'access',
 ] as const
@@ -32,6 +34,8 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['metadata', ['base', 'schema', 'model', 'access']],
   ['groups', ['base', 'schema', 'model', 'kafka-wire']],
   ['transactions', ['base', 'model', 'kafka-wire']],
+  ['share', ['base', 'model', 'record', 'log']],
+  ['timers', ['base', 'model', 'record']],
   ['history', ['base', 'model']],
   ['access', ['base', 'schema', 'model']],
   // The purity line: from here on, base/async may be imported as well.
@@ -72,11 +76,11 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
  * own files. A directory that is not listed has no subdirectories.
  */
 export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
-  ['model', ['.', 'listeners', 'transactions']],
+  ['model', ['.', 'listeners', 'transactions', 'queues']],
   ['net', ['link', '.', 'relay', 'node', 'web']],
   ['platform', ['node', 'web']],
   ['controller', ['defaults', '.']],
-  ['protocol', ['.', 'transactions', 'groups', 'security', 'surveys', 'wire']],
+  ['protocol', ['.', 'transactions', 'groups', 'queues', 'security', 'surveys', 'wire']],
   ['metadata', ['settings', '.', 'placement', 'decisions', 'security']],
   [
     'storage',
@@ -93,6 +97,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'producer',
       'transactions',
       'group',
+      'queue',
       'session',
       'admin',
       'dead-letters',
@@ -114,11 +119,13 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'coordinator-runtime',
       'coordinator',
       'transactions',
+      'share',
+      'timers',
       '.',
     ],
   ],
   ['kafka-wire', ['codec', 'apis']],
-  ['kafka', ['serving', 'data', 'admin', 'groups', 'transactions', 'policies', 'listener']],
+  ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'policies', 'listener']],
   ['server', ['listeners', 'metrics', 'security', 'yaml', '.']],
   ['testing', ['network', 'process', 'recording', 'cluster', 'simulation', 'scenario', '.']],
   [

@@ -17,6 +17,10 @@ import { authenticate, hello } from '../hello.ts'
 import { listOffsets } from '../list-offsets.ts'
 import { readMetadataLog } from '../metadata-log.ts'
 import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
+import { deleteQueue, describeQueue, listQueues, resetQueue } from '../queues/queue-admin.ts'
+import { leaveQueue, queueHeartbeat } from '../queues/queue-membership.ts'
+import { closeShareSession, shareAcknowledge, shareFetch } from '../queues/share-fetch.ts'
+import { describeSharePartitions, loadShareState, writeShareState } from '../queues/share-peer-apis.ts'
 import { findController, quorumProbe, raftMessage } from '../quorum.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../reassign.ts'
@@ -128,6 +132,18 @@ export const APIS: readonly AnyApi[] = [
   writeMarkers,
   createTransactionsTopic,
   ...TRANSACTION_ADMIN_APIS,
+  queueHeartbeat,
+  leaveQueue,
+  shareFetch,
+  shareAcknowledge,
+  closeShareSession,
+  listQueues,
+  describeQueue,
+  resetQueue,
+  deleteQueue,
+  loadShareState,
+  writeShareState,
+  describeSharePartitions,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))

@@ -1,0 +1,126 @@
+// What both protocols use of the share partitions that a broker leads.
+import type { VltavaError } from '../../model/errors.ts'
+import type { Offset, TopicPartition } from '../../model/ids.ts'
+import type { AcknowledgeType, SharePauseReason, ShareSummary } from '../../model/queues/share-state.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
+import type { WireError } from '../../protocol/error-schema.ts'
+import type { FetchConnection } from '../fetch/response-memory-budget.ts'
+
+export interface ShareFetchPartition extends TopicPartition {
+  /** Checked before records are acquired, because an ACL may be removed while the fetch is parked. */
+  readonly authorize?: (() => WireError | null) | undefined
+}
+
+export interface ShareFetchRequest {
+  readonly partitions: readonly ShareFetchPartition[]
+  readonly maxRecords: number
+  readonly maxBytes: number
+  readonly maxWaitMs: number
+  /**
+   * `batch`: stored batches, with `maxRecords` rounded up to the end of one (Kafka's batch_optimized). `exact`: stored batches, of
+   * which only `maxRecords` are acquired (record_limit). `cut`: like `exact`, in batches that hold only the acquired records.
+   */
+  readonly mode: 'batch' | 'exact' | 'cut'
+}
+
+export interface AcquiredRecords {
+  readonly firstOffset: Offset
+  /** Inclusive. */
+  readonly lastOffset: Offset
+  readonly deliveryCount: number
+}
+
+export interface ShareFetchPartitionResult extends TopicPartition {
+  readonly error: WireError | null
+  readonly lockId: number
+  readonly lockDurationMs: number
+  readonly deliveryCountLimit: number
+  readonly hasDeadLetterTopic: boolean
+  readonly acquired: readonly AcquiredRecords[]
+  readonly batches: readonly Uint8Array[]
+}
+
+export interface ShareFetchResult {
+  /** Only the partitions with records or an error. */
+  readonly partitions: readonly ShareFetchPartitionResult[]
+  readonly hasMore: boolean
+}
+
+export interface ShareAcknowledgement {
+  readonly firstOffset: Offset
+  /** Inclusive. */
+  readonly lastOffset: Offset
+  readonly type: AcknowledgeType
+  /** Absent for Kafka's clients, whose acknowledgements count for any delivery to their member. */
+  readonly lockId?: number
+  readonly error?: string | null
+  readonly cause?: string | null
+}
+
+/** One member of one group at this broker. */
+export interface ShareSession {
+  readonly isClosed: boolean
+  /** Resolves with no partitions at the timeout, or when the session closes. */
+  fetch(request: ShareFetchRequest, response: PendingResponse | null): Promise<ShareFetchResult>
+  /**
+   * Applies all of the acknowledgements now, or none. They must ascend without overlap. Resolves once they are stored, and never
+   * rejects.
+   * @returns null, or INVALID_RECORD_STATE, INVALID_REQUEST, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_ID, BROKER_FENCED, REQUEST_TIMED_OUT
+   */
+  acknowledge(
+    partition: TopicPartition,
+    acknowledgements: readonly ShareAcknowledgement[],
+  ): Promise<VltavaError | null>
+  /** The lock duration in the partition; null if the session has not fetched from it. */
+  lockDurationMs(partition: TopicPartition): number | null
+  /** Releases the records that the member still holds. `return` does not count their delivery. */
+  close(how: 'release' | 'return'): void
+}
+
+export interface ShareMember {
+  readonly groupId: string
+  readonly memberId: string
+}
+
+export interface SharePartitionStatus extends ShareSummary {
+  readonly pauseReason: SharePauseReason | null
+  readonly deadLetterError: string | null
+}
+
+/** Records since the broker started. */
+export interface ShareCounts {
+  delivered: number
+  accepted: number
+  released: number
+  rejected: number
+  /** Released because their lock expired, or their member's session ended. */
+  locksLost: number
+  deadLetters: number
+  /** Failed for good in a group without a dead-letter topic. */
+  discarded: number
+  /** Deleted from the log before they were finished. */
+  lostToRetention: number
+  /** Not records but writes of a share partition's state, and their bytes. */
+  stateWrites: number
+  stateBytes: number
+}
+
+export interface ShareSessions {
+  readonly counts: Readonly<ShareCounts>
+  readonly sessionCount: number
+  /**
+   * The member's session on this connection, which ends when the connection closes. A session of the member on another connection
+   * is replaced, and its locks pass to the new one.
+   * @throws VltavaError INVALID_GROUP_ID, SHARE_SESSION_LIMIT_REACHED
+   */
+  open(member: ShareMember, connection: FetchConnection): ShareSession
+  find(member: ShareMember): ShareSession | undefined
+  /** The share partitions that this broker has loaded. */
+  loadedPartitions(): Iterable<
+    TopicPartition & {
+      readonly groupId: string
+      readonly stateEpoch: number
+      readonly status: SharePartitionStatus
+    }
+  >
+}

@@ -1,0 +1,43 @@
+import type { Offset } from '../ids.ts'
+
+/**
+ * What a member does with records that it holds. The first five are Kafka's, at the index of their id. `return` is a release
+ * that takes the delivery back, for a record whose handler never started.
+ */
+export const ACKNOWLEDGE_TYPES = ['gap', 'accept', 'release', 'reject', 'renew', 'return'] as const
+export type AcknowledgeType = (typeof ACKNOWLEDGE_TYPES)[number]
+
+/** Why a share partition delivers no new records. Each names the limit that it has reached. */
+export const SHARE_PAUSE_REASONS = ['locks', 'backoff-records', 'state-ranges', 'dead-letters'] as const
+export type SharePauseReason = (typeof SHARE_PAUSE_REASONS)[number]
+
+/** The progress of one group in one partition. The counts are of offsets between `startOffset` and `endOffset`. */
+export interface ShareSummary {
+  /** Every record below it is finished. */
+  readonly startOffset: Offset
+  /** No record from this offset on has been delivered. */
+  readonly endOffset: Offset
+  /** Delivered before, and ready for another attempt. */
+  readonly availableCount: number
+  /** Locked by a member. Always 0 in stored state, because locks are not stored. */
+  readonly acquiredCount: number
+  readonly backoffCount: number
+  /** Failed for good, and waiting for their dead letter to be written. */
+  readonly archivingCount: number
+}
+
+/** What the coordinator stores for a share partition. */
+export interface ShareState extends ShareSummary {
+  /** The unfinished records, in the format of share/snapshot-format.ts. Empty after a reset. */
+  readonly snapshot: Uint8Array
+}
+
+export function unfinishedCount(summary: ShareSummary): number {
+  return summary.availableCount + summary.acquiredCount + summary.backoffCount + summary.archivingCount
+}
+
+/** The state of a share partition that has been reset to the offset. */
+export function shareStateAt(offset: Offset): ShareState {
+  const counts = { availableCount: 0, acquiredCount: 0, backoffCount: 0, archivingCount: 0 }
+  return { startOffset: offset, endOffset: offset, ...counts, snapshot: new Uint8Array(0) }
+}

@@ -1,0 +1,127 @@
+// The requests between the leader of a partition and the coordinator of a share group that reads it.
+import { leaderEpochSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
+import {
+  PARTITIONS_PER_GROUP_MAX,
+  PEER_REQUEST_ITEMS_MAX,
+  SHARE_SNAPSHOT_MAX_BYTES,
+} from '../../model/limits.ts'
+import { bytes, list, nullable, struct } from '../../schema/schema.ts'
+import { defineApi } from '../api.ts'
+import { errorOrNoneSchema } from '../error-schema.ts'
+import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
+import {
+  countSchema,
+  queuePolicySchema,
+  queueStartSchema,
+  shareStatusSchema,
+  shareSummaryFields,
+} from './queue-schemas.ts'
+
+const shareStateSchema = struct({
+  ...shareSummaryFields,
+  /** The unfinished records. Only leaders decode it. */
+  snapshot: bytes(0, SHARE_SNAPSHOT_MAX_BYTES),
+})
+
+export const loadShareState = defineApi({
+  key: 150,
+  name: 'load-share-state',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Gives a share partition a new state epoch, which fences all earlier writers. Responds with its state once that is committed.',
+  request: struct({
+    groupId: groupIdSchema,
+    topicId: topicIdSchema,
+    partition: partitionIndexSchema,
+    /** The sender's leader epoch of the partition. */
+    leaderEpoch: leaderEpochSchema,
+    /** Counts the sender's loads. A load is refused after one with a higher leader epoch, or the same and a higher number. */
+    sequence: countSchema,
+  }),
+  response: struct({
+    /** The sender's writes must name it. It is never used again, even after the group is deleted. */
+    stateEpoch: countSchema,
+    /** null if no leader has stored a state yet. */
+    state: nullable(shareStateSchema),
+    /** Where the share partition begins if `state` is null. */
+    start: queueStartSchema,
+    /** How the group treats the records of the topic. */
+    policy: queuePolicySchema,
+  }),
+  errors: [
+    ...COORDINATOR_ERRORS,
+    'GROUP_ID_NOT_FOUND',
+    'FENCED_LEADER_EPOCH',
+    'UNKNOWN_TOPIC_ID',
+    'GROUP_MAX_SIZE_REACHED',
+  ],
+})
+
+export const writeShareState = defineApi({
+  key: 151,
+  name: 'write-share-state',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc:
+    'Replaces the state of share partitions. A write succeeds only after an append that began after its arrival is committed, so ' +
+    'success also proves that the state epoch was current.',
+  request: struct({
+    /** One entry for each group and partition. */
+    writes: list(
+      struct({
+        groupId: groupIdSchema,
+        topicId: topicIdSchema,
+        partition: partitionIndexSchema,
+        /** From the sender's load. */
+        stateEpoch: countSchema,
+        /** Counts the writes of the state epoch. A write that a later one has overtaken changes nothing. */
+        sequence: countSchema,
+        /** null keeps the stored state, and only confirms the state epoch. */
+        state: nullable(shareStateSchema),
+      }),
+      PEER_REQUEST_ITEMS_MAX,
+    ),
+  }),
+  response: struct({
+    /** In the order of the request. */
+    results: list(
+      struct({
+        error: errorOrNoneSchema,
+        /** The group's current policy for the topic; null if `error` is set. */
+        policy: nullable(queuePolicySchema),
+      }),
+      PEER_REQUEST_ITEMS_MAX,
+    ),
+  }),
+  errors: [...COORDINATOR_ERRORS, 'FENCED_STATE_EPOCH'],
+})
+
+export const describeSharePartitions = defineApi({
+  key: 152,
+  name: 'describe-share-partitions',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Returns the current state of the share partitions of a group that this broker has loaded.',
+  request: struct({ groupId: groupIdSchema }),
+  response: struct({
+    /** The loaded share partitions, unordered. */
+    partitions: list(
+      struct({
+        topicId: topicIdSchema,
+        partition: partitionIndexSchema,
+        /** The status is outdated unless the coordinator has the same state epoch. */
+        stateEpoch: countSchema,
+        /** The state in the leader's memory. */
+        status: shareStatusSchema,
+      }),
+      PARTITIONS_PER_GROUP_MAX,
+    ),
+  }),
+  errors: [],
+})
