@@ -19,6 +19,8 @@ export type { Acl, AclOperation, AclPattern, AclPermission, AclResource } from '
 export { ERRORS, type ErrorName, type ErrorRow } from '../model/error-codes.ts'
 export { type EpochPosition, VltavaError, type VltavaErrorOptions } from '../model/errors.ts'
 export type { ClusterId, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId } from '../model/ids.ts'
+export type { QueuePolicy } from '../model/queues/queue-policy.ts'
+export type { SharePauseReason } from '../model/queues/share-state.ts'
 export type { Quota, QuotaEntity, QuotaName, QuotaValues } from '../model/quotas.ts'
 export type { IsolationLevel, TransactionState } from '../model/transactions/transaction.ts'
 export type { ScramMechanism, UserListing } from '../model/users.ts'
@@ -96,6 +98,16 @@ export type {
   QuorumHealth,
 } from './admin/health/health-report.ts'
 export type { Permissions, PermissionsOptions } from './admin/permissions.ts'
+export type { DeleteQueueOptions, QueueAdmin, QueueListing } from './admin/queues/queue-admin.ts'
+export type {
+  QueueCounts,
+  QueueDescription,
+  QueueMember,
+  QueuePartition,
+  QueueTopic,
+  QueueTotals,
+} from './admin/queues/queue-description.ts'
+export type { QueuePartitionReset, QueueResetTarget, ResetQueueOptions } from './admin/queues/queue-reset.ts'
 export type {
   QuorumAdmin,
   QuorumDescription,

@@ -9,7 +9,8 @@ import { closeClientContext, createClientContext } from './cluster/create-client
 import { closedError, requireTopicName, resolveOptions } from './common/options.ts'
 import { Consumer } from './consumer/consumer.ts'
 import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consumer-options.ts'
-import { DeadLetters } from './dead-letters/dead-letters.ts'
+import { countPendingLetters, DeadLetters } from './dead-letters/dead-letters.ts'
+import type { DeadLetterHost } from './dead-letters/letter-scan.ts'
 import { GroupConsumer } from './group/group-consumer.ts'
 import {
   type GroupConsumerOptions,
@@ -65,12 +66,13 @@ export class Client {
     this.#context = createClientContext(init)
     this.#oneShotReader = new OneShotReader(this.#context)
     this.#transactions = new TransactionPool(this.#context)
-    this.admin = new Admin(this.#context)
-    this.deadLetters = new DeadLetters({
+    this.admin = new Admin(this.#context, (query) => countPendingLetters(deadLetterHost, query))
+    const deadLetterHost: DeadLetterHost = {
       context: this.#context,
       admin: this.admin,
       read: (options) => this.read(options),
-    })
+    }
+    this.deadLetters = new DeadLetters(deadLetterHost)
     this.#topicClient = {
       context: this.#context,
       admin: this.admin,

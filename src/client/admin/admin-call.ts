@@ -1,10 +1,15 @@
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
 import type { Api } from '../../protocol/api.ts'
+import type { BrokerRequest } from '../cluster/any-broker.ts'
 import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
+import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
 import { resolveTimeoutOptions, type TimeoutOptions } from './admin-options.ts'
+import { freshestMetadata, type MaybeStale, staleFlag } from './metadata-freshness.ts'
 
 /** One admin call. It must send and wait only through this `context` or its `calls`, or it would outlive its signal. */
 export interface AdminCall {
@@ -69,4 +74,32 @@ export function unlessCallEnded(thrown: unknown): VltavaError {
   const error = toVltavaError(thrown)
   if (error.code === 'ABORTED' || error.code === 'CLOSED') throw error
   return error
+}
+
+export function coordinatorRequest<Request, Response>(
+  api: Api<Request, Response>,
+  body: NoInfer<Request>,
+): BrokerRequest<Response> {
+  return async (connection, timeoutMs) => (await connection.request(api, body, { timeoutMs })).body
+}
+
+/** Sends a request to the leader of each partition of `__consumer_offsets`. Throws if one of them fails until the deadline. */
+export async function queryGroupCoordinators<Response>(
+  { context, calls, deadlineMs }: AdminCall,
+  requestFor: (partition: PartitionIndex) => BrokerRequest<Response>,
+): Promise<MaybeStale & { readonly responses: readonly Response[] }> {
+  const metadata = await freshestMetadata(context, [OFFSETS_TOPIC], deadlineMs)
+  const responses = await Promise.all(
+    (metadata.topics[0]?.partitions ?? []).map(({ partition }) =>
+      calls.sendToLeader({
+        topic: OFFSETS_TOPIC,
+        partition,
+        deadlineMs,
+        request: (connection, { timeoutMs }) =>
+          requestFor(partition)(connection, Math.min(timeoutMs, COORDINATOR_TIMEOUT_MS)),
+      }),
+    ),
+  )
+  // Also check the client's latest metadata: a controller may have been elected while this call waited for a coordinator.
+  return { ...staleFlag({ controllerId: metadata.controllerId ?? calls.view.controllerId }), responses }
 }

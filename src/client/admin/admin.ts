@@ -62,6 +62,8 @@ import { deletePartitionRecords } from './delete-records.ts'
 import { GroupAdmin } from './group-admin.ts'
 import { freshestMetadata, type MaybeStale, readWithFreshMetadata, staleFlag } from './metadata-freshness.ts'
 import { fetchPermissions, type Permissions, type PermissionsOptions } from './permissions.ts'
+import type { CountPendingLetters } from './queues/outside-counts.ts'
+import { QueueAdmin } from './queues/queue-admin.ts'
 import { QuorumAdmin } from './quorum-admin.ts'
 import { QuotaAdmin } from './quota-admin.ts'
 import {
@@ -204,10 +206,12 @@ export class Admin {
   readonly quotas: QuotaAdmin
   /** Manages consumer groups and their committed offsets. */
   readonly groups: GroupAdmin
+  /** Manages queues, which Kafka calls share groups. */
+  readonly queues: QueueAdmin
   /** Inspects and aborts transactions. */
   readonly transactions: TransactionAdmin
 
-  constructor(context: ClientContext) {
+  constructor(context: ClientContext, countPendingLetters: CountPendingLetters) {
     this.#context = context
     this.cluster = new ClusterAdmin(context)
     this.quorum = new QuorumAdmin(context)
@@ -218,6 +222,7 @@ export class Admin {
     this.acls = new AclAdmin(context)
     this.quotas = new QuotaAdmin(context)
     this.groups = new GroupAdmin(context)
+    this.queues = new QueueAdmin(context, countPendingLetters)
     this.transactions = new TransactionAdmin(context)
   }
 

@@ -1,19 +1,17 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { type GroupOffset, groupOffsets, topicsOfGroup } from '../../model/group-lag.ts'
-import { type GroupKind, type GroupState, OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { GroupKind, GroupState } from '../../model/group-names.ts'
 import { PARTITIONS_PER_REQUEST_MAX, TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { Api } from '../../protocol/api.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import { commitPositions } from '../../protocol/groups/positions.ts'
-import type { BrokerRequest } from '../cluster/any-broker.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
+import { Coordinator } from '../cluster/coordinator.ts'
 import { retryTopicName } from '../group/dead-letter-format.ts'
 import { findTransactionalIds } from '../reads/transactional-ids.ts'
-import { startCall } from './admin-call.ts'
+import { coordinatorRequest, queryGroupCoordinators, startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import {
   type AlterGroupConfigsOptions,
@@ -73,24 +71,11 @@ export class GroupAdmin {
 
   /** Lists all groups, sorted by name. The list is never partial: this throws if a coordinator fails until `timeoutMs`. */
   async list(options: TimeoutOptions = {}): Promise<readonly GroupListing[]> {
-    const { context, calls, deadlineMs } = startCall(this.#context, options, 'groups.list')
-    const metadata = await freshestMetadata(context, [OFFSETS_TOPIC], deadlineMs)
-    const responses = (metadata.topics[0]?.partitions ?? []).map(({ partition }) =>
-      calls.sendToLeader({
-        topic: OFFSETS_TOPIC,
-        partition,
-        deadlineMs,
-        request: (connection, { timeoutMs }) =>
-          coordinatorRequest(listGroups, { partition })(
-            connection,
-            Math.min(timeoutMs, COORDINATOR_TIMEOUT_MS),
-          ),
-      }),
+    const { responses, ...staleness } = await queryGroupCoordinators(
+      startCall(this.#context, options, 'groups.list'),
+      (partition) => coordinatorRequest(listGroups, { partition }),
     )
-    const listed = await Promise.all(responses)
-    // Also check the client's latest metadata: a controller may have been elected while this call waited for a coordinator.
-    const staleness = staleFlag({ controllerId: metadata.controllerId ?? calls.view.controllerId })
-    return listed
+    return responses
       .flatMap(({ groups }) =>
         groups.map(({ groupId, kind, state, members }) => ({
           ...staleness,
@@ -253,11 +238,4 @@ function topicsToReset(group: string, committed: readonly { readonly topic: stri
   const topics = [...new Set(committed.map(({ topic }) => topic))]
   const retryTopics = new Set(topics.map((topic) => retryTopicName(topic, group)))
   return topics.filter((topic) => !retryTopics.has(topic))
-}
-
-function coordinatorRequest<Request, Response>(
-  api: Api<Request, Response>,
-  body: NoInfer<Request>,
-): BrokerRequest<Response> {
-  return async (connection, timeoutMs) => (await connection.request(api, body, { timeoutMs })).body
 }

@@ -55,7 +55,7 @@ const isShiftByTarget = (to: unknown): to is { readonly by: number } =>
   Number.isSafeInteger(to.by) &&
   Object.keys(to).length === 1
 
-const RESET_OPTIONS = {
+export const RESET_OPTIONS = {
   /** Topics or partitions to reset; if set, the group need not exist yet. Default (null): all topics with committed offsets, except retry topics. */
   topics: customOption<readonly TopicOrPartition[] | null>({
     fallback: null,

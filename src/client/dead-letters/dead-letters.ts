@@ -2,9 +2,12 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { isProgressGroup } from '../../model/group-names.ts'
 import { DEAD_LETTER_LIST_MAX_BYTES } from '../../model/limits.ts'
 import { recordSizeBytes } from '../../record/batch-builder.ts'
+import type { PendingLettersQuery } from '../admin/queues/outside-counts.ts'
+import type { CountsByTopic } from '../admin/queues/queue-description.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { type AbortOptions, CallAbort, SIGNAL_OPTION } from '../common/abort.ts'
 import { resolveOptions } from '../common/options.ts'
+import { deadLetterTopicName } from '../group/dead-letter-format.ts'
 import { hasDeadLetterPrefix } from './dead-letter-names.ts'
 import {
   type DescribeDeadLettersOptions,
@@ -20,7 +23,7 @@ import {
   STREAM_OPTIONS,
   type StreamDeadLettersOptions,
 } from './dead-letter-options.ts'
-import { countLetters } from './letter-count.ts'
+import { countLetters, countPendingBySource } from './letter-count.ts'
 import {
   type DeadLetter,
   type DeadLetterCall,
@@ -169,6 +172,27 @@ export class DeadLetters {
 
   #startCall(signal: AbortSignal | null, name: string): DeadLetterCall {
     return { ...this.#host, abort: new CallAbort(this.#host.context.abortListeners, signal, name) }
+  }
+}
+
+/** The `dead` figures of a queue. A dead-letter topic that does not exist has no letters. */
+export async function countPendingLetters(
+  host: DeadLetterHost,
+  { deadLetterTopic, group, topics, signal }: PendingLettersQuery,
+): Promise<CountsByTopic> {
+  const call = { ...host, abort: new CallAbort(host.context.abortListeners, signal, 'queues.describe') }
+  const counts = new Map(topics.map((topic) => [topic, 0]))
+  try {
+    const [only] = topics
+    if (topics.length === 1 && deadLetterTopic === deadLetterTopicName(only!, group)) {
+      const { pending } = await describeTopic(call, deadLetterTopic, await listProgressGroups(call))
+      return counts.set(only!, pending)
+    }
+    const scan = await startScan(call, await findTopic(call, deadLetterTopic))
+    return new Map([...counts, ...(await countPendingBySource(scan, { group, topics }))])
+  } catch (thrown) {
+    if (toVltavaError(thrown).code === 'UNKNOWN_TOPIC_OR_PARTITION') return counts
+    throw thrown
   }
 }
 

@@ -1,8 +1,11 @@
 // Counts letters without reading a whole topic. Offsets alone would count transaction markers and aborted letters too.
+import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LetterScan, ScannedPartition } from './letter-scan.ts'
 
 const COUNTED_PAGES_MAX = 20
+/** The pages that one count by source reads, besides the first of each partition. The console repeats it every few seconds. */
+const SOURCE_COUNT_PAGES_MAX = 40
 
 /**
  * Reads until a page has a letter at every offset, and counts the rest by offsets. So it never counts too few.
@@ -23,4 +26,30 @@ export async function countLetters(
     if (!range.readsAll && (!hasGaps || ++pages === COUNTED_PAGES_MAX)) break
   }
   return { total: total + Math.max(0, range.to - offset), done }
+}
+
+/**
+ * Counts a group's pending letters in a topic that it may share with others. That takes reading every one of them.
+ * @throws VltavaError POLICY_VIOLATION if there are too many
+ */
+export async function countPendingBySource(
+  scan: LetterScan,
+  { group, topics }: { readonly group: string; readonly topics: readonly string[] },
+): Promise<ReadonlyMap<string, number>> {
+  const counts = new Map<string, number>()
+  let pagesLeft = SOURCE_COUNT_PAGES_MAX + scan.partitions.length
+  for (const scanned of scan.partitions) {
+    const from = Math.max(scanned.logStartOffset, scanned.committedOffset)
+    for await (const { letters } of scan.pages(scanned, { from, to: scanned.endOffset })) {
+      if (pagesLeft-- === 0) {
+        const detail =
+          'Too many are pending to tell the groups apart; "vltava dlq list" counts the whole topic.'
+        throw new VltavaError('POLICY_VIOLATION', detail)
+      }
+      for (const { source, isPending } of letters)
+        if (isPending && source?.group === group && topics.includes(source.topic))
+          counts.set(source.topic, (counts.get(source.topic) ?? 0) + 1)
+    }
+  }
+  return counts
 }

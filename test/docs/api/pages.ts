@@ -22,6 +22,7 @@ export const RECEIVERS: Readonly<Record<string, string>> = {
   BrokerAdmin: 'admin.brokers',
   DeadLetters: 'deadLetters',
   GroupAdmin: 'admin.groups',
+  QueueAdmin: 'admin.queues',
   QuorumAdmin: 'admin.quorum',
   QuotaAdmin: 'admin.quotas',
   ScenarioCluster: 'sim.cluster',
@@ -131,6 +132,14 @@ export const PAGES: readonly Page[] = [
     intro: '`client.admin.groups` does from code what `vltava group` does from a shell.',
     sources: /^src\/client\/admin\/group-/,
     main: ['GroupAdmin'],
+  },
+  {
+    file: 'admin-queues.md',
+    title: 'Admin for queues',
+    purpose: 'List queues, count their waiting, active, delayed and dead records, and reset them.',
+    intro: '`client.admin.queues` does from code what `vltava queue` does from a shell.',
+    sources: /^src\/(?:client\/admin\/queues\/|model\/queues\/(?:queue-policy|share-state))/,
+    main: ['QueueAdmin'],
   },
   {
     file: 'admin-transactions.md',

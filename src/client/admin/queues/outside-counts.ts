@@ -1,0 +1,64 @@
+// Counts the records of a queue that are outside its topics: dead letters and timers. They have ACLs and leaders of their own, so
+// a count that fails is unknown, and the description stands.
+import { type AdminCall, remainingMs, unlessCallEnded } from '../admin-call.ts'
+import { type CountsByTopic, type DescribeQueueResponse, retrySources } from './queue-description.ts'
+
+/** Leaves the caller a description in good time while a dead-letter or timer partition has no leader. */
+const COUNT_TIMEOUT_MS = 5_000
+
+export interface PendingLettersQuery {
+  readonly deadLetterTopic: string
+  readonly group: string
+  readonly topics: readonly string[]
+  readonly signal: AbortSignal
+}
+
+/** Counts a group's pending letters by source topic. The client supplies it, because dead letters are built on the admin. */
+export type CountPendingLetters = (query: PendingLettersQuery) => Promise<CountsByTopic>
+
+export interface OutsideCounts {
+  readonly counts: CountsByTopic
+  readonly warnings: readonly string[]
+}
+
+export async function countDeadLetters(
+  call: AdminCall,
+  queue: { readonly name: string; readonly response: DescribeQueueResponse },
+  count: CountPendingLetters,
+): Promise<OutsideCounts> {
+  const retryTopics = retrySources(queue.name, queue.response)
+  const sources = new Map<string, string[]>()
+  for (const { topic, policy } of queue.response.topics)
+    if (policy.deadLetterTopic !== null && !retryTopics.has(topic))
+      sources.set(policy.deadLetterTopic, [...(sources.get(policy.deadLetterTopic) ?? []), topic])
+  const parts = await Promise.all(
+    [...sources].map(([deadLetterTopic, topics]) =>
+      countOrWarn(call, `The dead letters in "${deadLetterTopic}"`, (signal) =>
+        count({ deadLetterTopic, group: queue.name, topics, signal }),
+      ),
+    ),
+  )
+  return {
+    counts: new Map(parts.flatMap(({ counts }) => [...counts])),
+    warnings: parts.flatMap(({ warnings }) => warnings),
+  }
+}
+
+async function countOrWarn(
+  { context, calls, deadlineMs }: AdminCall,
+  subject: string,
+  count: (signal: AbortSignal) => Promise<CountsByTopic>,
+): Promise<OutsideCounts> {
+  const stop = new AbortController()
+  const timeoutMs = Math.min(COUNT_TIMEOUT_MS, remainingMs(context, deadlineMs))
+  const timer = context.environment.clock.setTimer(timeoutMs, () => stop.abort())
+  try {
+    return { counts: await calls.abort.step(() => count(stop.signal)), warnings: [] }
+  } catch (thrown) {
+    const reason = stop.signal.aborted ? `It took over ${timeoutMs} ms.` : unlessCallEnded(thrown).message
+    return { counts: new Map(), warnings: [`${subject} were not counted. ${reason}`] }
+  } finally {
+    timer.cancel()
+    stop.abort()
+  }
+}

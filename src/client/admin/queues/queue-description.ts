@@ -1,0 +1,173 @@
+// Turns a describe-queue response into the figures that operators read; no I/O.
+import { sumOfLags } from '../../../model/group-lag.ts'
+import type { NodeId, Offset, PartitionIndex } from '../../../model/ids.ts'
+import type { QueuePolicy } from '../../../model/queues/queue-policy.ts'
+import { type SharePauseReason, unfinishedCount } from '../../../model/queues/share-state.ts'
+import type { ResponseOf } from '../../../protocol/api.ts'
+import type { describeQueue } from '../../../protocol/queues/queue-admin.ts'
+import { retryTopicName } from '../../group/dead-letter-format.ts'
+
+/** How many records of a queue are in each state. */
+export interface QueueCounts {
+  /**
+   * Records that a worker can get: never delivered, or ready for another attempt. null if unknown, as while a leader does not
+   * respond. It is an upper bound in a topic with compaction or transactions.
+   */
+  readonly waiting: number | null
+  /** Records that workers hold. */
+  readonly active: number
+  /** Records that failed, and wait for their next attempt. */
+  readonly backoff: number
+  /** Records that failed for good, and whose dead letter is not written yet. */
+  readonly deadLettering: number
+}
+
+/** The counts of a queue or of one of its topics, with the records that are outside the topic. */
+export interface QueueTotals extends QueueCounts {
+  /** Pending timers that will publish to the topic. null if unknown. */
+  readonly delayed: number | null
+  /** The queue's dead letters that are yet to be replayed or skipped. null if unknown. */
+  readonly dead: number | null
+}
+
+/** The progress of a queue in one partition. */
+export interface QueuePartition extends QueueCounts {
+  /** The index of the partition. */
+  readonly partition: PartitionIndex
+  /** Every record below this offset is finished. null until a worker has fetched from the partition. */
+  readonly startOffset: Offset | null
+  /** The oldest record that is waiting, active, in backoff or dead-lettering; null if there is none, or it is unknown. */
+  readonly oldestUnfinishedOffset: Offset | null
+  /** The limit that keeps the partition from delivering new records; null if it is not paused. */
+  readonly pauseReason: SharePauseReason | null
+  /** Why the broker cannot write the partition's dead letters; null while it can. */
+  readonly deadLetterError: string | null
+}
+
+/** The progress of a queue in one topic. */
+export interface QueueTopic extends QueueTotals {
+  /** The name of the topic. */
+  readonly topic: string
+  /** For a retry topic, the topic whose replayed dead letters it holds, and where they count if they fail again; otherwise null. */
+  readonly retryOf: string | null
+  /** The policy in effect: the options of the worker that joined last, else the group configs, else the defaults. */
+  readonly policy: QueuePolicy
+  /** All partitions, ascending. */
+  readonly partitions: readonly QueuePartition[]
+}
+
+/** A worker of a queue, or one of Kafka's share consumers. */
+export interface QueueMember {
+  /** The id of the member, unique in its queue. */
+  readonly memberId: string
+  /** The `clientId` of the member's client. */
+  readonly clientId: string
+  /** The address that the member connected from. */
+  readonly host: string
+  /** The subscribed topics. */
+  readonly topics: readonly string[]
+}
+
+/** The result of `queues.describe`. A total is null if the figure of one topic is. */
+export interface QueueDescription extends QueueTotals {
+  /** The name of the queue. */
+  readonly queue: string
+  /** The broker that coordinates the queue. */
+  readonly coordinator: NodeId
+  /** The members, sorted by id. */
+  readonly members: readonly QueueMember[]
+  /** The queue's topics, sorted by name. ACLs may hide some. */
+  readonly topics: readonly QueueTopic[]
+  /** Why `delayed` or `dead` is unknown, in sentences. */
+  readonly warnings: readonly string[]
+}
+
+export type DescribeQueueResponse = ResponseOf<typeof describeQueue>
+type TopicResponse = DescribeQueueResponse['topics'][number]
+
+/** By topic. A topic that is missing has an unknown count. */
+export type CountsByTopic = ReadonlyMap<string, number>
+
+interface QueueDescriptionInput {
+  readonly queue: string
+  readonly coordinator: NodeId
+  readonly response: DescribeQueueResponse
+  readonly delayed: CountsByTopic
+  readonly dead: CountsByTopic
+  readonly warnings: readonly string[]
+}
+
+/** Maps each retry topic of the queue to its source. */
+export function retrySources(queue: string, { topics }: DescribeQueueResponse): ReadonlyMap<string, string> {
+  return new Map(topics.map(({ topic }) => [retryTopicName(topic, queue), topic]))
+}
+
+export function buildQueueDescription(input: QueueDescriptionInput): QueueDescription {
+  const { queue, coordinator, response, delayed, dead, warnings } = input
+  const sources = retrySources(queue, response)
+  const topics = response.topics
+    .map(({ topic, policy, partitions: responses }): QueueTopic => {
+      const partitions = responses.map(describePartition)
+      const retryOf = sources.get(topic) ?? null
+      const hasLetters = retryOf === null && policy.deadLetterTopic !== null
+      return {
+        topic,
+        retryOf,
+        ...sumCounts(partitions),
+        delayed: delayed.get(topic) ?? null,
+        dead: hasLetters ? (dead.get(topic) ?? null) : 0,
+        policy,
+        partitions,
+      }
+    })
+    .toSorted((a, b) => (a.topic < b.topic ? -1 : 1))
+  return {
+    queue,
+    coordinator,
+    ...sumCounts(topics),
+    delayed: sumOfLags(topics.map((one) => one.delayed)),
+    dead: sumOfLags(topics.map((one) => one.dead)),
+    members: response.members.toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1)),
+    topics,
+    warnings,
+  }
+}
+
+function describePartition(response: TopicResponse['partitions'][number]): QueuePartition {
+  const { partition, status, undeliveredCount } = response
+  const hasUnfinished = status !== null && unfinishedCount(status) + (undeliveredCount ?? 0) > 0
+  return {
+    partition,
+    waiting: undeliveredCount === null ? null : undeliveredCount + (status?.availableCount ?? 0),
+    active: status?.acquiredCount ?? 0,
+    backoff: status?.backoffCount ?? 0,
+    deadLettering: status?.archivingCount ?? 0,
+    startOffset: status?.startOffset ?? null,
+    oldestUnfinishedOffset: hasUnfinished ? status.startOffset : null,
+    pauseReason: status?.pauseReason ?? null,
+    deadLetterError: status?.deadLetterError ?? null,
+  }
+}
+
+function sumCounts(parts: readonly QueueCounts[]): QueueCounts {
+  const sum = (field: Exclude<keyof QueueCounts, 'waiting'>): number =>
+    parts.reduce((total, one) => total + one[field], 0)
+  return {
+    waiting: sumOfLags(parts.map(({ waiting }) => waiting)),
+    active: sum('active'),
+    backoff: sum('backoff'),
+    deadLettering: sum('deadLettering'),
+  }
+}
+
+/** Completes "The partition is paused, because", for the CLI and the console. */
+export function describePauseReason(reason: SharePauseReason, policy: QueuePolicy): string {
+  const count = (limit: number): string => limit.toLocaleString('en-US')
+  const texts: Readonly<Record<SharePauseReason, string>> = {
+    locks: `workers hold ${count(policy.locksMax)} of its records, which is the limit`,
+    'backoff-records': `${count(policy.backoffRecordsMax)} of its records are in backoff, which is the limit`,
+    'state-ranges': `its unfinished records form ${count(policy.rangesMax)} ranges, which is the limit`,
+    'dead-letters': 'too many of its records wait for their dead letters',
+  }
+  return texts[reason]
+}
