@@ -339,6 +339,21 @@ export const SHARE_REASON_MAX_CHARACTERS = 1_000
 /** How long a share fetch may be parked. */
 export const SHARE_FETCH_WAIT_MAX_MS = 30_000
 
+/** The longest delay of a timer: a year, even a leap year. It also catches due times in microseconds. */
+export const TIMER_DELAY_MAX_MS = 366 * 24 * 3_600_000
+/** A timer id in UTF-8. It is stored twice, and becomes a header of the published record. */
+export const TIMER_ID_MAX_BYTES = 255
+/** The timers of one page of a listing. Each may cost a read from the disk. */
+export const TIMER_PAGE_MAX = 1_000
+/** How much of a record's key a listing shows, so that a page fits into a message. */
+export const TIMER_LISTED_KEY_MAX_BYTES = 256
+/** The target topics with pending timers in one partition of the timer topic. One response counts them all. */
+export const TIMER_TARGETS_PER_PARTITION_MAX = 10_000
+/** The timers that open transactions may hold in one partition of the timer topic. A commit applies them in one step. */
+export const TIMER_UNCOMMITTED_MAX = 100_000
+/** The batch size that suits the timer topic, because the broker reads a whole batch to publish one of its timers. */
+export const TIMER_BATCH_BYTES = 16 * 1024
+
 assert(
   FETCH_RESPONSE_MAX_BYTES + HEADER_MAX_BYTES <= MESSAGE_MAX_BYTES,
   'a fetch response must fit into a message',

@@ -6,6 +6,9 @@ import { TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 /** The internal topic that stores the state of each transactional id. */
 export const TRANSACTIONS_TOPIC: TopicName = '__transaction_state'
 
+/** The internal topic that stores delayed records until they are due. Unlike the others, clients produce to it. */
+export const TIMERS_TOPIC: TopicName = '__vltava_timers'
+
 const KAFKA_INTERNAL_TOPICS: readonly string[] = [
   OFFSETS_TOPIC,
   TRANSACTIONS_TOPIC,

@@ -76,11 +76,11 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
  * own files. A directory that is not listed has no subdirectories.
  */
 export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
-  ['model', ['.', 'listeners', 'transactions', 'queues']],
+  ['model', ['.', 'listeners', 'transactions', 'queues', 'timers']],
   ['net', ['link', '.', 'relay', 'node', 'web']],
   ['platform', ['node', 'web']],
   ['controller', ['defaults', '.']],
-  ['protocol', ['.', 'transactions', 'groups', 'queues', 'security', 'surveys', 'wire']],
+  ['protocol', ['.', 'transactions', 'groups', 'queues', 'timers', 'security', 'surveys', 'wire']],
   ['metadata', ['settings', '.', 'placement', 'decisions', 'security']],
   [
     'storage',

@@ -1,11 +1,11 @@
 // One `client.read()` call: resolves the partition, waits for the chosen replica, and falls back to the leader if it lags.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
+import { partitionForKey } from '../../record/key-partition.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import { brokerTimeoutMs, retryAction, retryDelayMs } from '../cluster/retry.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
-import { partitionForKey } from '../producer/partitioner.ts'
 import {
   isTokenError,
   REPLICA_WAIT_MAX_MS,

@@ -1,4 +1,5 @@
 // Every API of the wire protocol. docs/reference/protocol-messages.md is checked against this table.
+
 import { alterPartition } from '../alter-partition.ts'
 import type { AnyApi } from '../api.ts'
 import { brokerHeartbeat, fetchMetadata, fetchSnapshot, registerBroker } from '../broker-lifecycle.ts'
@@ -47,6 +48,7 @@ import { logIn } from '../security/login.ts'
 import { describePermissions } from '../security/permissions.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
 import { surveyTraffic } from '../surveys/traffic.ts'
+import { TIMER_APIS } from '../timers/timers.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'
 import { createTransactionsTopic } from '../transactions/create-transactions-topic.ts'
 import { verifyTransactions, writeMarkers } from '../transactions/peer-apis.ts'
@@ -132,6 +134,7 @@ export const APIS: readonly AnyApi[] = [
   writeMarkers,
   createTransactionsTopic,
   ...TRANSACTION_ADMIN_APIS,
+  ...TIMER_APIS,
   queueHeartbeat,
   leaveQueue,
   shareFetch,

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { partitionForKey } from '../../../src/client/producer/partitioner.ts'
 import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
 import { produce } from '../../../src/protocol/produce.ts'
 import { readRecords } from '../../../src/record/batch-reader.ts'
+import { partitionForKey } from '../../../src/record/key-partition.ts'
 import type { FakeBroker } from '../fake-cluster.ts'
 import { expectCleanClose, makeHarness, numbers, sendAll, watch } from '../harness.ts'
 
