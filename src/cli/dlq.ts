@@ -5,7 +5,7 @@ import { hasDeadLetterPrefix } from '../client/dead-letters/dead-letter-names.ts
 import type { DeadLetterPosition } from '../client/dead-letters/dead-letter-options.ts'
 import type { DeadLetter } from '../client/dead-letters/letter-scan.ts'
 import { describeExpired, describeReplay } from '../client/dead-letters/replay-result.ts'
-import { deadLetterTopicName } from '../client/group/dead-letter-format.ts'
+import { deadLetterTopicName } from '../model/queues/dead-letter-format.ts'
 import { encodeBytes, recordToJson } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { formatCount, jsonLine, plural, table } from './terminal/output.ts'

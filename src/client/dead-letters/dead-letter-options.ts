@@ -1,6 +1,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { deadLetterTopicName } from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
@@ -14,7 +15,6 @@ import {
   type ResolvedOptions,
   resolveOptions,
 } from '../common/options.ts'
-import { deadLetterTopicName } from '../group/dead-letter-format.ts'
 
 /** Where a dead letter is in its dead-letter topic. */
 export interface DeadLetterPosition {

@@ -1,13 +1,13 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { isProgressGroup } from '../../model/group-names.ts'
 import { DEAD_LETTER_LIST_MAX_BYTES } from '../../model/limits.ts'
+import { deadLetterTopicName } from '../../model/queues/dead-letter-format.ts'
 import { recordSizeBytes } from '../../record/batch-builder.ts'
 import type { PendingLettersQuery } from '../admin/queues/outside-counts.ts'
 import type { CountsByTopic } from '../admin/queues/queue-description.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { type AbortOptions, CallAbort, SIGNAL_OPTION } from '../common/abort.ts'
 import { resolveOptions } from '../common/options.ts'
-import { deadLetterTopicName } from '../group/dead-letter-format.ts'
 import { hasDeadLetterPrefix } from './dead-letter-names.ts'
 import {
   type DescribeDeadLettersOptions,

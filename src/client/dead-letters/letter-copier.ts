@@ -1,9 +1,13 @@
 // Decides where the copy of a dead letter goes, and what it holds.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import {
+  type DeadLetterInfo,
+  retryTopicName,
+  withoutDeadLetterHeaders,
+} from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import type { ProducerRecord } from '../common/records.ts'
-import { type DeadLetterInfo, retryTopicName, withoutDeadLetterHeaders } from '../group/dead-letter-format.ts'
 import { type DeadLetter, type DeadLetterCall, findTopic } from './letter-scan.ts'
 
 const TO_SOURCE_ADVICE =

@@ -6,7 +6,7 @@
 import { crc32c } from '../../base/crc32c.ts'
 import { PROGRESS_GROUP_PREFIX } from '../../model/group-names.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import type { DeadLetterInfo } from '../group/dead-letter-format.ts'
+import type { DeadLetterInfo } from '../../model/queues/dead-letter-format.ts'
 
 const CHECKSUM_CHARACTERS = 9
 /** Leaves room for a slash and a checksum, so that the names of the sources' groups can begin with the topic's group. */

@@ -1,7 +1,7 @@
 // Produces records that failed their last attempt to the dead-letter topic.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { deadLetterHeaders, describeThrown } from './dead-letter-format.ts'
+import { deadLetterHeaders, describeThrown } from './failure-reason.ts'
 import { FittingProducer } from './fitting-producer.ts'
 import type { GroupContext } from './group-context.ts'
 import type { OutputQueue } from './output-queue.ts'

@@ -1,8 +1,9 @@
 // Adapts a typed handler to `GroupConsumer.run`: decodes the record, traces the attempt, and reports its failure.
 import type { Log } from '../../base/log.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { parseReplayedRecord, withoutDeadLetterHeaders } from '../../model/queues/dead-letter-format.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { describeThrown, parseReplayedRecord, withoutDeadLetterHeaders } from '../group/dead-letter-format.ts'
+import { describeThrown } from '../group/failure-reason.ts'
 import { isRetried } from '../group/handler-invoker.ts'
 import type { HandlerContext, RecordHandler, WorkerHandlerContext } from '../group/run-options.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'

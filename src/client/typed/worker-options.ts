@@ -1,6 +1,7 @@
 // The options of `topic.consume()`, and their translation into those of a group consumer and its `run`.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { deadLetterTopicName, retryTopicName } from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { COMPRESSION_TYPES } from '../../record/batch-format.ts'
 import { isStartPosition, type StartPosition } from '../cluster/start-position.ts'
@@ -16,7 +17,6 @@ import {
 import type { ConsumerRecord } from '../common/records.ts'
 import { durationOption, sizeOption, toBytes, toMs } from '../common/unit-options.ts'
 import { callbackOption } from '../consumer/consumer-options.ts'
-import { deadLetterTopicName, retryTopicName } from '../group/dead-letter-format.ts'
 import {
   type GroupConsumerOptions,
   type ResolvedGroupOptions,

@@ -1,6 +1,7 @@
 // Writes dead letters as a failed consumer does, and reads what a replay has written.
-import { type DeadLetterInfo, deadLetterHeaders } from '../../../src/client/group/dead-letter-format.ts'
+import { deadLetterHeaders } from '../../../src/client/group/failure-reason.ts'
 import type { Client, ConsumerRecord, ProducerHeader, ProducerRecord } from '../../../src/index.ts'
+import type { DeadLetterInfo } from '../../../src/model/queues/dead-letter-format.ts'
 
 export const DLQ = 'dlq.orders.billing'
 export const RETRY = 'retry.orders.billing'

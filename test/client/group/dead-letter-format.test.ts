@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
+import { deadLetterHeaders } from '../../../src/client/group/failure-reason.ts'
 import {
-  deadLetterHeaders,
   deadLetterTopicName,
   parseDeadLetter,
   retryTopicName,
-} from '../../../src/client/group/dead-letter-format.ts'
+} from '../../../src/model/queues/dead-letter-format.ts'
 import { topicNameValidationError } from '../../../src/model/topic-name.ts'
 
 const RECORD = {

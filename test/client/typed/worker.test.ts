@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { parseDeadLetter } from '../../../src/client/group/dead-letter-format.ts'
 import { bytes, type FailedAttempt, PermanentError, type WorkerRecord } from '../../../src/index.ts'
+import { parseDeadLetter } from '../../../src/model/queues/dead-letter-format.ts'
 import { errorOf, logOfWarnings, type Stage, staged } from '../group/stage.ts'
 import { ordersOf, toArray, withIds } from './stage.ts'
 

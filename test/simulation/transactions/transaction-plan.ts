@@ -1,6 +1,6 @@
 // The plan of a seed with transactions. It keeps the random cluster, faults and operators, and replaces the topics and the load.
 import type { Random } from '../../../src/base/random.ts'
-import { retryTopicName } from '../../../src/client/group/dead-letter-format.ts'
+import { retryTopicName } from '../../../src/model/queues/dead-letter-format.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import type { SimulationPlan, TopicPlan } from '../run/simulation-plan.ts'
 

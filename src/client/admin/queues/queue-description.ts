@@ -1,11 +1,11 @@
 // Turns a describe-queue response into the figures that operators read; no I/O.
 import { sumOfLags } from '../../../model/group-lag.ts'
 import type { NodeId, Offset, PartitionIndex } from '../../../model/ids.ts'
+import { retryTopicName } from '../../../model/queues/dead-letter-format.ts'
 import type { QueuePolicy } from '../../../model/queues/queue-policy.ts'
 import { type SharePauseReason, unfinishedCount } from '../../../model/queues/share-state.ts'
 import type { ResponseOf } from '../../../protocol/api.ts'
 import type { describeQueue } from '../../../protocol/queues/queue-admin.ts'
-import { retryTopicName } from '../../group/dead-letter-format.ts'
 
 /** How many records of a queue are in each state. */
 export interface QueueCounts {

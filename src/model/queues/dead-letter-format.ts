@@ -1,18 +1,24 @@
-// The names of dead-letter and retry topics, and the headers that say where a dead letter came from and why it failed.
+// The names of dead-letter and retry topics, and the headers that say where a dead letter came from and why it failed. Members of
+// consumer groups write such letters themselves; for share groups the broker does.
 import { crc32c } from '../../base/crc32c.ts'
-import { causesOf, describeCause } from '../../base/error-causes.ts'
-import { isError } from '../../base/type-checks.ts'
-import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import { showValue } from '../common/options.ts'
-import type { ConsumerRecord, ProducerHeader } from '../common/records.ts'
+import type { Offset, PartitionIndex } from '../ids.ts'
+import { TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
 
 const HEADER_PREFIX = 'vltava-dead-letter-'
 
-/** The limit for the error and its cause together. At three bytes a character, all headers then fit into 4 KiB. */
-const ERROR_TEXT_MAX_CHARACTERS = 1_000
-/** The part of that limit that a long error message leaves to its cause. */
-const CAUSE_RESERVED_CHARACTERS = 300
+interface StoredRecord {
+  readonly topic: string
+  readonly partition: PartitionIndex
+  readonly offset: Offset
+  readonly timestampMs: number
+  readonly headers: readonly { readonly key: string; readonly value: Uint8Array | null }[]
+}
+
+/** Why a record failed, as text for its dead letter. */
+export interface FailureReason {
+  readonly error: string
+  readonly cause: string | null
+}
 
 /** What the headers of a dead letter say about the record that failed. */
 export interface DeadLetterInfo {
@@ -57,44 +63,27 @@ function derivedTopicName(
   return name.replace(/[^\w.-]/g, '_').slice(0, TOPIC_NAME_MAX_CHARACTERS - suffix.length) + suffix
 }
 
-export function describeThrown(thrown: unknown): string {
-  const text = isError(thrown) ? `${thrown.name}: ${thrown.message}` : showValue(thrown)
-  return text.slice(0, ERROR_TEXT_MAX_CHARACTERS)
-}
-
-/**
- * The headers of a record's dead letter. They replace those of an earlier failure, and a replayed record keeps its first source, so
- * that it can be replayed any number of times.
- */
-export function deadLetterHeaders(
-  record: ConsumerRecord,
-  failure: { readonly group: string | null; readonly attempts: number; readonly thrown: unknown },
-): readonly ProducerHeader[] {
+/** The headers that describe a failure. A replayed record keeps its first source, so that it can be replayed any number of times. */
+export function failureHeaders(
+  record: StoredRecord,
+  failure: FailureReason & { readonly group: string | null; readonly attempts: number },
+): readonly { readonly key: string; readonly value: string }[] {
   const { topic, partition, offset, timestampMs: timestamp } = parseReplayedRecord(record) ?? record
-  const { group, attempts, thrown } = failure
-  const added = { topic, partition, offset, timestamp, group: group ?? '', attempts, ...errorHeaders(thrown) }
-  return [
-    ...withoutDeadLetterHeaders(record.headers),
-    ...Object.entries(added).map(([name, value]) => ({ key: HEADER_PREFIX + name, value: String(value) })),
-  ]
+  const { group, attempts, error, cause } = failure
+  const added = { topic, partition, offset, timestamp, group: group ?? '', attempts, error, cause }
+  return Object.entries(added)
+    .filter(([, value]) => value !== null)
+    .map(([name, value]) => ({ key: HEADER_PREFIX + name, value: String(value) }))
 }
 
-function errorHeaders(thrown: unknown): Readonly<Record<string, string>> {
-  const text = describeThrown(thrown)
-  const causes = causesOf(thrown).map(describeCause).join('; caused by ')
-  if (causes === '') return { error: text }
-  const error = text.slice(0, ERROR_TEXT_MAX_CHARACTERS - Math.min(causes.length, CAUSE_RESERVED_CHARACTERS))
-  return { error, cause: causes.slice(0, ERROR_TEXT_MAX_CHARACTERS - error.length) }
-}
-
-export function withoutDeadLetterHeaders<Header extends ProducerHeader>(
+export function withoutDeadLetterHeaders<Header extends { readonly key: string }>(
   headers: readonly Header[],
 ): readonly Header[] {
   return headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX))
 }
 
 /** Returns null unless the record has well-formed dead-letter headers. */
-export function parseDeadLetter({ headers }: Pick<ConsumerRecord, 'headers'>): DeadLetterInfo | null {
+export function parseDeadLetter({ headers }: Pick<StoredRecord, 'headers'>): DeadLetterInfo | null {
   const text = (name: string): string | null => {
     const value = headers.findLast(({ key }) => key === HEADER_PREFIX + name)?.value ?? null
     return value === null ? null : new TextDecoder().decode(value)
@@ -117,7 +106,7 @@ export function parseDeadLetter({ headers }: Pick<ConsumerRecord, 'headers'>): D
 }
 
 /** The source of a record that was read from a retry topic; null for any other record. */
-export function parseReplayedRecord(record: ConsumerRecord): DeadLetterInfo | null {
+export function parseReplayedRecord(record: StoredRecord): DeadLetterInfo | null {
   const letter = parseDeadLetter(record)
   if (letter === null || letter.group === null) return null
   return record.topic === retryTopicName(letter.topic, letter.group) ? letter : null
