@@ -34,6 +34,12 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./group.ts')).addGroupCommands,
   },
   {
+    usage: 'queue',
+    summary:
+      'list queues, count their waiting, active, delayed and dead records, reset them, and delete them',
+    load: async () => (await import('./queue.ts')).addQueueCommands,
+  },
+  {
     usage: 'transaction',
     summary: 'list open and hanging transactions, describe them and abort them',
     load: async () => (await import('./transaction.ts')).addTransactionCommands,

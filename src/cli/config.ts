@@ -39,7 +39,7 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
   const withResource = (command: Command): Command =>
     withConnectionOptions(command)
       .option('--topic <topic>', 'select the configs of this topic')
-      .option('--group <group>', 'select the configs of this consumer group')
+      .option('--group <group>', 'select the configs of this consumer group or queue')
       .option('--broker <id>', 'select the settings of this broker')
       .option(
         '--all-brokers',
@@ -79,6 +79,7 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
         'vltava config alter --topic orders --set retention.ms=30d --set retention.bytes=10GiB',
         'vltava config alter --topic orders --delete retention.ms',
         'vltava config alter --group billing --set consumer.session.timeout.ms=1m',
+        'vltava config alter --group senders --set share.delivery.count.limit=10',
         'vltava config alter --all-brokers --set log.retention.ms=30d',
         'vltava config alter --all-brokers --set replica.lag.time.max.ms=10s',
       ),

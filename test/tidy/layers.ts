@@ -141,6 +141,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'migrate',
       'records',
       'topics',
+      'queues',
       'log',
       'bench',
       'chaos',

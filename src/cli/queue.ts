@@ -1,0 +1,180 @@
+import type { Command } from 'commander'
+import { printableLine } from '../base/printable.ts'
+import type { QueueAdmin, QueueListing } from '../client/admin/queues/queue-admin.ts'
+import type { QueueDescription } from '../client/admin/queues/queue-description.ts'
+import { toVltavaError } from '../model/errors.ts'
+import { formatQueue, queueTotalsRow, resetNotes, TOTALS_HEADER } from './queues/queue-text.ts'
+import {
+  type CommonOptions,
+  requireYes,
+  withClient,
+  withConnectionOptions,
+} from './terminal/client-options.ts'
+import { examples } from './terminal/help-text.ts'
+import { jsonLine, plural, table } from './terminal/output.ts'
+import { parsePartitionName } from './terminal/partition-name.ts'
+import {
+  EXIT,
+  isOutputTty,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+  wallMs,
+} from './terminal/terminal.ts'
+import { collectRepeatedOption, parseFrom } from './terminal/text-options.ts'
+
+interface ResetOptions extends CommonOptions {
+  readonly to?: string
+  readonly topic?: readonly string[]
+  readonly dryRun?: boolean
+}
+
+interface DeleteOptions extends CommonOptions {
+  readonly topic?: readonly string[]
+  readonly yes?: boolean
+}
+
+/** Each count takes several requests, so a long list has only names. */
+const COUNTED_QUEUES_MAX = 50
+const COUNT_TIMEOUT_MS = 5_000
+
+const STATES_HELP = `
+States:
+  waiting  ready for a worker
+  active   held by a worker
+  backoff  failed, and waiting for the next attempt
+  delayed  in a timer that is not due yet
+  dead     in the dead-letter topic, and not yet replayed or skipped
+
+A count that is unknown shows as -. To change the policy, change the options of the workers, or use vltava config alter --group.`
+
+const RESET_HELP = `
+The queue delivers every record from the new offset on, including those that were accepted, and none below it. Attempts and backoffs
+are forgotten, and so are dead letters that the broker has not written yet.`
+
+export function addQueueCommands(queue: Command, terminal: Terminal, run: RunAction): void {
+  const named = (name: string): Command =>
+    withConnectionOptions(queue.command(name).argument('<queue>', 'the name of the queue (share group)'))
+  withConnectionOptions(queue.command('list').alias('ls'))
+    .description('list the queues; on a terminal, with the counts of their records')
+    .option('--json', 'print one JSON array')
+    .action((options: CommonOptions) => run(() => list(options, terminal)))
+  named('describe')
+    .description('count the waiting, active, delayed and dead records, and show the policy and the members')
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', STATES_HELP)
+    .action((name: string, options: CommonOptions) => run(() => describe(name, options, terminal)))
+  named('reset')
+    .description('make a queue that has no members skip records, or deliver them again')
+    .option(
+      '--to <position>',
+      'the new start offset: beginning, end, an offset, -N for N records before the end, or a time such as @1h (ago) or @2026-12-10T09:30; required',
+    )
+    .option(
+      '-t, --topic <topic[/partition]>',
+      'only this topic or partition; may be repeated; creates the queue if it is missing (default: all its topics, except retry topics)',
+      collectRepeatedOption,
+    )
+    .option('--dry-run', 'print the new start offsets and change nothing')
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', RESET_HELP)
+    .addHelpText(
+      'after',
+      examples('vltava queue reset senders --to @1h --dry-run', 'vltava queue reset senders --to end'),
+    )
+    .action((name: string, options: ResetOptions) => run(() => reset(name, options, terminal)))
+  named('delete')
+    .description('delete a queue that has no members; its topics, dead letters and timers stay')
+    .option(
+      '-t, --topic <topic>',
+      "delete only the queue's progress in this topic; may be repeated",
+      collectRepeatedOption,
+    )
+    .option('--yes', 'confirm that the queue forgets which records are finished; required')
+    .option('--json', 'print one JSON object')
+    .addHelpText('after', examples('vltava queue delete senders --yes'))
+    .action((name: string, options: DeleteOptions) => run(() => remove(name, options, terminal)))
+}
+
+async function list(options: CommonOptions, terminal: Terminal): Promise<number> {
+  const showsCounts = options.json !== true && isOutputTty(terminal)
+  await withClient(options, terminal, async ({ admin }) => {
+    const queues = await admin.queues.list()
+    if (options.json === true) terminal.stdout.write(jsonLine(queues))
+    else if (queues.length === 0)
+      printToStderr(terminal, 'There is no queue. "vltava consume <topic> --queue <name>" makes one.')
+    else if (showsCounts && queues.length <= COUNTED_QUEUES_MAX)
+      await printCounts(admin.queues, queues, terminal)
+    else terminal.stdout.write(table('QUEUE MEMBERS', queues.map(listRow)))
+  })
+  return EXIT.done
+}
+
+function listRow({ queue, members }: QueueListing): readonly (string | number)[] {
+  return [queue, members]
+}
+
+/** The counts are only an addition, so a queue that may not be described, or was deleted meanwhile, is no error. */
+async function printCounts(
+  admin: QueueAdmin,
+  queues: readonly QueueListing[],
+  terminal: Terminal,
+): Promise<void> {
+  const descriptions = await Promise.all(
+    queues.map(({ queue }): Promise<QueueDescription | null> => {
+      return admin.describe(queue, { timeoutMs: COUNT_TIMEOUT_MS }).catch((thrown: unknown) => {
+        if (toVltavaError(thrown).code === 'CLOSED') throw thrown
+        return null
+      })
+    }),
+  )
+  // ACLs may hide all topics of a queue, and 0 would then claim that it is empty.
+  const totals = descriptions.map((one) => queueTotalsRow(one?.topics.length ? one : null))
+  const rows = queues.map((listing, i) => [...listRow(listing), ...totals[i]!])
+  terminal.stdout.write(table(`QUEUE MEMBERS ${TOTALS_HEADER}`, rows))
+  if (totals.flat().includes(null))
+    printToStderr(terminal, 'Some counts are unknown. "vltava queue describe" says why.')
+}
+
+async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<number> {
+  const queue = await withClient(options, terminal, ({ admin }) => admin.queues.describe(name))
+  terminal.stdout.write(options.json === true ? jsonLine(queue) : formatQueue(queue))
+  for (const warning of queue.warnings) printToStderr(terminal, warning)
+  return EXIT.done
+}
+
+async function reset(queue: string, options: ResetOptions, terminal: Terminal): Promise<number> {
+  if (options.to === undefined)
+    throw new UsageError('give --to, such as --to beginning, --to end or --to @1h')
+  const to = parseFrom(options.to, wallMs(), '--to')
+  const topics = options.topic?.map((name) => (name.includes('/') ? parsePartitionName(name) : name))
+  const dryRun = options.dryRun === true
+  const partitions = await withClient(options, terminal, ({ admin }) =>
+    admin.queues.reset({ queue, to, topics, dryRun }),
+  )
+  if (options.json === true) {
+    terminal.stdout.write(jsonLine({ queue, dryRun, partitions }))
+    return EXIT.done
+  }
+  const rows = partitions.map((one) => [one.topic, one.partition, one.before, one.startOffset, one.waiting])
+  terminal.stdout.write(table('TOPIC PARTITION BEFORE START-OFFSET WAITING', rows))
+  for (const note of resetNotes(partitions)) printToStderr(terminal, note)
+  printToStderr(
+    terminal,
+    dryRun
+      ? 'Nothing has changed. Leave out --dry-run to store these offsets.'
+      : `Reset ${plural(rows.length, 'partition')} of queue ${printableLine(queue)}.`,
+  )
+  return EXIT.done
+}
+
+async function remove(queue: string, options: DeleteOptions, terminal: Terminal): Promise<number> {
+  const { topic: topics = null } = options
+  const subject = `${topics === null ? '' : `${topics.join(', ')} from `}queue ${JSON.stringify(queue)}`
+  requireYes(options, terminal, `deleting ${subject} forgets which records are finished`)
+  await withClient(options, terminal, ({ admin }) => admin.queues.delete(queue, { topics }))
+  if (options.json === true) terminal.stdout.write(jsonLine({ queue, topics, deleted: true }))
+  else printToStderr(terminal, `Deleted ${subject}.`)
+  return EXIT.done
+}
