@@ -2,10 +2,12 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import {
   type DeadLetterInfo,
+  onlyFailureHeaders,
   retryTopicName,
   withoutDeadLetterHeaders,
 } from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
+import { unlessCallEnded } from '../admin/admin-call.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import { type DeadLetter, type DeadLetterCall, findTopic } from './letter-scan.ts'
@@ -27,15 +29,46 @@ export class LetterCopier {
   /**
    * The copy gets a new timestamp, or retention could delete it at once. It keeps `vltava-depends-on`: the record still depends on
    * the same records, which a causal consumer that lags may not have seen yet.
-   * @throws VltavaError if the destination does not exist
+   * @throws VltavaError if the destination does not exist, or the letter's record is lost
    */
-  async copyOf({ key, value, headers }: DeadLetter, source: DeadLetterInfo): Promise<ProducerRecord> {
+  async copyOf(letter: DeadLetter, source: DeadLetterInfo): Promise<ProducerRecord> {
+    const { key, value, headers } =
+      source.omitted === undefined ? letter : await this.#restore(letter, source)
     if (!this.#toSource) return { topic: await this.#retryTopic(source), key, value, headers }
     const { name: topic, partitions } = await this.#destination(source.topic)
     // Without a key, the partition is all that relates a record to others.
     const hasPartition = source.partition >= 0 && source.partition < partitions.length
     const partition = key === null && hasPartition ? source.partition : undefined
     return { topic, partition, key, value, headers: withoutDeadLetterHeaders(headers) }
+  }
+
+  /** A letter without its record must not be copied as it is: its null value would be a tombstone, or an empty job. */
+  async #restore(
+    letter: DeadLetter,
+    source: DeadLetterInfo,
+  ): Promise<Pick<DeadLetter, 'key' | 'value' | 'headers'>> {
+    const { abort, read } = this.#call
+    const { topic, partition, offset, timestampMs, omitted } = source
+    const missing = `It lacks its record (${omitted})`
+    const [record] = await abort
+      .step(() => read({ topic, partition, from: offset, limit: 1, isolation: 'read_uncommitted' }))
+      .then(
+        ({ records }) => records,
+        (thrown: unknown) => {
+          const cause = unlessCallEnded(thrown)
+          if (cause.code === 'OFFSET_OUT_OF_RANGE') return []
+          throw new VltavaError(cause.code, `${missing}, and "${topic}" cannot be read. ${cause.message}`, {
+            cause,
+          })
+        },
+      )
+    // The timestamp tells the record from one of a later topic with the same name.
+    if (record?.offset !== offset || record.timestampMs !== timestampMs) {
+      const detail = `${missing}, and partition ${partition} of "${topic}" no longer has it at offset ${offset}.`
+      throw new VltavaError('OFFSET_OUT_OF_RANGE', detail)
+    }
+    const headers = [...withoutDeadLetterHeaders(record.headers), ...onlyFailureHeaders(letter.headers)]
+    return { key: record.key, value: record.value, headers }
   }
 
   async #retryTopic({ topic, group }: DeadLetterInfo): Promise<string> {
@@ -49,7 +82,7 @@ export class LetterCopier {
     } catch (thrown) {
       const cause = toVltavaError(thrown)
       if (cause.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw cause
-      const detail = `Its retry topic "${name}" does not exist: only workers of topic.consume() create and read one. ${TO_SOURCE_ADVICE}`
+      const detail = `Its retry topic "${name}" does not exist: only workers of topic.consume() and topic.work() create and read one, and Kafka's consumers do not. ${TO_SOURCE_ADVICE}`
       throw new VltavaError(cause.code, detail, { cause })
     }
   }

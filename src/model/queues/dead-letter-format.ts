@@ -5,6 +5,8 @@ import type { Offset, PartitionIndex } from '../ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
 
 const HEADER_PREFIX = 'vltava-dead-letter-'
+/** The broker's letters have Kafka's headers too. */
+const KAFKA_HEADER_PREFIX = '__dlq.errors.'
 
 interface StoredRecord {
   readonly topic: string
@@ -36,6 +38,8 @@ export interface DeadLetterInfo {
   readonly attempts: number
   /** The last error. `name` is null if the handler threw something other than an Error. */
   readonly error: { readonly name: string | null; readonly message: string; readonly cause: string | null }
+  /** Why the letter lacks the record's key, value or headers. Absent if it has them all. Replay then reads the record from its topic. */
+  readonly omitted?: string
 }
 
 /** The default dead-letter topic of a worker. Its letters name their source, so it does no harm if two names coincide. */
@@ -79,7 +83,14 @@ export function failureHeaders(
 export function withoutDeadLetterHeaders<Header extends { readonly key: string }>(
   headers: readonly Header[],
 ): readonly Header[] {
-  return headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX))
+  return headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX) && !key.startsWith(KAFKA_HEADER_PREFIX))
+}
+
+/** The headers of a letter that name its source and its failure, for a copy that has the record again. */
+export function onlyFailureHeaders<Header extends { readonly key: string }>(
+  headers: readonly Header[],
+): readonly Header[] {
+  return headers.filter(({ key }) => key.startsWith(HEADER_PREFIX) && key !== `${HEADER_PREFIX}omitted`)
 }
 
 /** Returns null unless the record has well-formed dead-letter headers. */
@@ -102,7 +113,8 @@ export function parseDeadLetter({ headers }: Pick<StoredRecord, 'headers'>): Dea
   }
   if (!Object.values(numbers).every(Number.isSafeInteger)) return null
   const [, name = null, message = ''] = /^(?:([^"{[:]*): )?(.*)$/s.exec(text('error') ?? '')!
-  return { topic, ...numbers, group: text('group') || null, error: { name, message, cause: text('cause') } }
+  const [omitted, error] = [text('omitted'), { name, message, cause: text('cause') }]
+  return { topic, ...numbers, group: text('group') || null, error, ...(omitted === null ? {} : { omitted }) }
 }
 
 /** The source of a record that was read from a retry topic; null for any other record. */

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { topicProgressGroup } from '../../../src/client/dead-letters/progress-groups.ts'
 import type { Client, ProducerRecord } from '../../../src/index.ts'
+import { parseReplayedRecord } from '../../../src/model/queues/dead-letter-format.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 import { errorOf, logOfWarnings } from '../group/stage.ts'
 import { BILLING, DLQ, letter, RETRY, recordsOf, sendAll, valuesOf } from './letters.ts'
@@ -48,6 +49,48 @@ function noise(length: number): Uint8Array {
 }
 
 describe('deadLetters.replay', () => {
+  it(
+    'a letter without its record -> the record is read from its topic, and never replaced by a tombstone',
+    scenario(async (client) => {
+      const trace = { key: 'trace', value: 't' }
+      const original = { topic: 'orders', partition: 0, key: 'k', value: 'job', headers: [trace] }
+      await sendAll(client, [
+        { ...original, timestampMs: 1_000 },
+        { ...original, timestampMs: 2_000 },
+      ])
+      const headers = [
+        { key: 'vltava-dead-letter-omitted', value: 'not copied' },
+        { key: '__dlq.errors.topic', value: 'orders' },
+      ]
+      // The record at offset 1 has another timestamp than its letter, as in a topic that was created again.
+      await sendAll(
+        client,
+        [0, 0, 1, 9].map((offset) => letter(null, { source: { offset }, headers })),
+      )
+      await client.deadLetters.replay({ ...BILLING, limit: 1 })
+      const [copy] = await recordsOf(client, RETRY)
+      expect(valuesOf([copy!])).toEqual(['job'])
+      expect(parseReplayedRecord(copy!)).toMatchObject({ ...BILLING, offset: 0 })
+      expect(parseReplayedRecord(copy!)).not.toHaveProperty('omitted')
+
+      await client.deadLetters.replay({ ...BILLING, limit: 1, toSource: true })
+      const records = await Promise.all([0, 1, 2].map((partition) => recordsOf(client, 'orders', partition)))
+      const keys = records.flat().map((record) => record.headers.map(({ key }) => key))
+      expect(keys).toEqual([['trace'], ['trace'], ['trace']])
+
+      for (const offset of [1, 9]) {
+        await expect(client.deadLetters.replay(BILLING)).rejects.toMatchObject({
+          code: 'OFFSET_OUT_OF_RANGE',
+          message: expect.stringContaining(
+            `(not copied), and partition 0 of "orders" no longer has it at offset ${offset}`,
+          ),
+        })
+        await client.deadLetters.skip({ ...BILLING, limit: 1 })
+      }
+      expect(await valuesIn(client, RETRY)).toEqual(['job'])
+    }),
+  )
+
   it(
     'by default -> verbatim copies in the retry topic; a second run copies only new letters',
     scenario(async (client) => {
