@@ -1,5 +1,10 @@
 // Expands CLI flags into ACLs or ACL filters: one per combination of principal, host, resource and operation.
-import { OPERATIONS_BY_CLIENT_ROLE, starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
+import {
+  OPERATIONS_BY_CLIENT_ROLE,
+  starredPrefix,
+  toPrincipal,
+  workerTopicGrants,
+} from '../../client/common/acl-shorthands.ts'
 import type { AclFilter } from '../../client/node.ts'
 import {
   ACL_OPERATIONS,
@@ -25,6 +30,7 @@ export interface AclOptions {
   readonly operation?: Names
   readonly producer?: boolean
   readonly consumer?: boolean
+  readonly worker?: boolean
   readonly topic?: Names
   readonly group?: Names
   readonly transactionalId?: Names
@@ -39,7 +45,8 @@ export function parseAcls(options: AclOptions): readonly Acl[] {
     if (filter.principal === undefined) throw new UsageError('give --allow-principal or --deny-principal')
     if (filter.resource === undefined)
       throw new UsageError('give --topic, --group, --transactional-id or --cluster')
-    if (filter.operation === undefined) throw new UsageError('give --operation, --producer or --consumer')
+    if (filter.operation === undefined)
+      throw new UsageError('give --operation, --producer, --consumer or --worker')
     if (filter.resource === 'cluster' && ['read', 'write', 'delete'].includes(filter.operation!))
       throw new UsageError(
         `--cluster has no operation ${filter.operation}; --topic '*' stands for all topics`,
@@ -55,13 +62,31 @@ export function parseFilters(options: AclOptions, pattern: 'literal' | 'match'):
     ...principalFilters('allow', options.allowPrincipal, options.allowHost),
     ...principalFilters('deny', options.denyPrincipal, options.denyHost),
   ]
-  const permissions = resourceFilters(options, pattern).flatMap((resource) =>
+  const resources = resourceFilters(options, pattern)
+  const permissions = resources.flatMap((resource) =>
     crossProduct(
       [resource],
       parseOperations(options, resource.resource ?? null).map((operation) => ({ operation })),
     ),
   )
-  return crossProduct(principals, permissions)
+  return crossProduct(principals, [
+    ...permissions,
+    ...(options.worker === true ? workerFilters(resources) : []),
+  ])
+}
+
+function workerFilters(resources: readonly AclFilter[]): readonly AclFilter[] {
+  const grants = workerTopicGrants(
+    resources.map(({ resource, name, pattern }) => ({
+      resource: resource!,
+      name: name!,
+      pattern: pattern === 'prefixed' ? pattern : 'literal',
+    })),
+  )
+  if (grants !== null) return grants
+  throw new UsageError(
+    '--worker needs --topic and --group without a *, to name the dead-letter and retry topics; with a *, use --consumer and add those topics yourself',
+  )
 }
 
 /** The cross product of two filter lists; an empty list leaves its fields unconstrained. */
@@ -124,7 +149,7 @@ function resourceFilters(options: AclOptions, fallback: 'literal' | 'match'): re
 
 function parseOperations(options: AclOptions, resource: AclResource | null): readonly AclOperation[] {
   const named = splitCommas(options.operation).map((name) => parseChoice(name, ACL_OPERATIONS, '--operation'))
-  const roles = (['producer', 'consumer'] as const).filter((role) => options[role] === true)
+  const roles = (['producer', 'consumer', 'worker'] as const).filter((role) => options[role] === true)
   if (roles.length === 0) return named
   if (named.length > 0) throw new UsageError(`--${roles[0]} chooses the operations; leave out --operation`)
   if (resource === null) throw new UsageError(`--${roles[0]} needs --topic`)

@@ -51,6 +51,10 @@ function withAclOptions(command: Command): Command {
       '--consumer',
       'the operations of a consumer: read and describe on the topics, and read on the groups',
     )
+    .option(
+      '--worker',
+      'the operations of a worker with dead letters, in a queue or a consumer group: those of a consumer, and the use of its dlq.* and retry.* topics',
+    )
     .option('--json', 'print one JSON array')
     .addHelpText('after', HELP)
 }
@@ -76,6 +80,7 @@ export function addAclCommands(acl: Command, terminal: Terminal, run: RunAction)
       examples(
         "vltava acl add --allow-principal shop --producer --topic 'orders.*'",
         'vltava acl add --allow-principal billing --consumer --topic orders.eu --group billing',
+        'vltava acl add --allow-principal mailer --worker --topic emails --group senders',
       ),
     )
     .action((options: Options) => run(() => add(options, terminal)))

@@ -1,5 +1,10 @@
 // An entry of the section `acls` is one `vltava acl add`: an ACL for each combination of principal, host, resource and operation.
-import { OPERATIONS_BY_CLIENT_ROLE, starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
+import {
+  OPERATIONS_BY_CLIENT_ROLE,
+  starredPrefix,
+  toPrincipal,
+  workerTopicGrants,
+} from '../../client/common/acl-shorthands.ts'
 import { withCanonicalHost } from '../../model/acl-filter.ts'
 import {
   ACL_OPERATIONS,
@@ -27,6 +32,8 @@ export const KEY_BY_RESOURCE = {
   cluster: 'cluster',
 } as const
 export const ROLES = ['producer', 'consumer'] as const
+/** An export never writes `worker`, because it stands for ACLs on more topics than its entry names. */
+const READABLE_ROLES = [...ROLES, 'worker'] as const
 
 const KEYS = [
   'allow',
@@ -110,7 +117,7 @@ function readEntry(item: YamlValue, reader: ValueReader): AclEntry | null {
   ]
   const patterns = choices('pattern', ACL_PATTERNS)
   if (patterns.length > 1) reader.report(item.line, 'An entry has one pattern. Write an entry for each.')
-  const roles = choices('role', ROLES)
+  const roles = choices('role', READABLE_ROLES)
   const operations = choices('operation', ACL_OPERATIONS)
   const permission = fields.allow === undefined ? 'deny' : 'allow'
   const principals = reader.texts(fields[permission], permission).map(({ value }) => toPrincipal(value))
@@ -127,15 +134,21 @@ function readEntry(item: YamlValue, reader: ValueReader): AclEntry | null {
       )
     return granted.map((operation) => ({ ...resource, operation }))
   })
+  const workerGrants = roles.includes('worker') ? workerTopicGrants(resources) : []
+  if (workerGrants === null)
+    reader.report(
+      item.line,
+      'A worker needs topic and group without a *, to name its dead-letter and retry topics. With a *, write "role: consumer" and add those topics.',
+    )
   // With `pattern`, an entry is taken as written, so that a file can hold every ACL that a cluster can.
   const doubts =
     patterns.length > 0 ? [] : [...principals.map((principal) => ({ principal })), ...targets].map(aclDoubt)
   for (const doubt of new Set(doubts)) if (doubt !== null) reader.report(item.line, doubt)
-  return { permission, principals, hosts, targets }
+  return { permission, principals, hosts, targets: [...targets, ...(workerGrants ?? [])] }
 }
 
 export function roleOperations(
-  roles: readonly (typeof ROLES)[number][],
+  roles: readonly (typeof READABLE_ROLES)[number][],
   resource: AclResource,
 ): readonly AclOperation[] {
   return [...new Set(roles.flatMap((role) => OPERATIONS_BY_CLIENT_ROLE[role][resource] ?? []))]
@@ -146,7 +159,7 @@ function mistakenKeyRemedy(key: string): string | undefined {
     return 'Name the principal with allow or deny, as in "allow: alice".'
   if (/^(resource|name$)/.test(key))
     return 'Name the resource with topic, group, transactionalId or cluster, as in "topic: orders".'
-  return ROLES.some((role) => role === key) ? `Write "role: ${key}".` : undefined
+  return READABLE_ROLES.some((role) => role === key) ? `Write "role: ${key}".` : undefined
 }
 
 function isComplete(fields: AclFields, line: number, reader: ValueReader): boolean {

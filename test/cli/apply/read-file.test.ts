@@ -67,6 +67,11 @@ describe('reading an apply file', () => {
     })
   })
 
+  it('role: worker -> also the ACLs of its dead-letter and retry topics', () => {
+    const acls = aclsOf('{ allow: a, role: worker, topic: t, group: g }')
+    expect(new Set(acls.map(({ name }) => name))).toEqual(new Set(['t', 'g', 'dlq.t.g', 'retry.t.g']))
+  })
+
   it.each([
     ['', /^null: The file is empty/],
     ['# nothing\ntopics:\n', /^null: The file is empty/],
@@ -109,6 +114,10 @@ describe('reading an apply file', () => {
     ['acls: [{ deny: a, operation: read, topic: "t,u" }]', /^1: .*several topics/],
     ['acls: [{ allow: a, operation: all, cluster: false }]', /^1: cluster can only be true/],
     ['acls: [{ allow: a, operation: read, cluster: true }]', /^1: The cluster has no operation read/],
+    [
+      'acls: [{ allow: a, role: worker, topic: t.*, group: g }]',
+      /^1: A worker needs topic and group without/,
+    ],
     ['acls: [{ allow: a, role: producer, group: g }]', /^1: A producer has no use for group/],
     [
       `acls: [{ allow: [${names(300)}], operation: read, topic: [${names(300)}] }]`,
