@@ -44,7 +44,9 @@ interface HealthOptions extends CommonOptions {
 
 export function addHealthCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(cluster.command('health'))
-    .description('check the quorum, brokers, partitions, disks, versions and consumer groups of any cluster')
+    .description(
+      'check the quorum, brokers, partitions, disks, versions, consumer groups and queues of any cluster',
+    )
     .option(
       '--wait [duration]',
       `check again until the cluster is reachable and healthy, for at most this long (${WAIT_DEFAULT} without a value)`,

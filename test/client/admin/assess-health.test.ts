@@ -35,6 +35,7 @@ const HEALTHY: ObservedCluster = {
   clusterId: 'c',
   quorum: QUORUM,
   groups: GROUPS,
+  stuckQueues: [],
   ...second(UP),
   ...topic({}),
 }
@@ -72,6 +73,7 @@ describe('assessHealth', () => {
     ['a full leader', stats({ isDiskFull: true, isRoomScarce: true }), 'unavailable disk-full'],
     ['a full follower', stats({ isDiskFull: true, leaders: 0 }), 'degraded disk-full'],
     ['a damaged log', stats({ offlineLogs: 1 }), 'degraded logs-offline'],
+    ['stuck dead letters', { stuckQueues: [{ queue: 'q', error: 'no' }] }, 'healthy dead-letters-stuck'],
     ['a filling disk', stats({ isRoomScarce: true }), 'healthy disk-low'],
     ['two versions', stats({ software: 'vltava/2' }), 'healthy mixed-versions'],
     ['an older controller', { quorum: { ...QUORUM, olderNodes: [9] } }, 'healthy mixed-versions'],

@@ -10,6 +10,7 @@ import {
   OFFLINE_LOGS_ADVICE,
   partitionFindings,
   SILENT_VOTER_ADVICE,
+  stuckQueueRemedy,
   sumField,
   transactionRemedy,
 } from './conditions.ts'
@@ -102,6 +103,7 @@ function clusterProblems(cluster: ObservedCluster): readonly ClusterProblem[] {
     ...partitionProblems(cluster),
     ...versionProblems(cluster),
     ...groupProblems(cluster),
+    ...queueProblems(cluster),
   ]
 }
 
@@ -277,4 +279,12 @@ function* groupProblems({ groups }: ObservedCluster): Iterable<ClusterProblem> {
   if (groups.gap === null) return
   const [message, advice] = GAP_TEXTS[groups.gap]
   yield problem('groups-unchecked', 'warning', { message, advice })
+}
+
+function* queueProblems({ stuckQueues }: ObservedCluster): Iterable<ClusterProblem> {
+  const [first] = stuckQueues
+  if (first === undefined) return
+  const others = stuckQueues.length > 1 ? ` and ${stuckQueues.length - 1} more` : ''
+  const message = `Queue ${JSON.stringify(first.queue)}${others} cannot write dead letters`
+  yield problem('dead-letters-stuck', 'warning', { message, ...stuckQueueRemedy(first) })
 }

@@ -84,3 +84,16 @@ export function groupRemedy(verdict: 'stalled' | 'falling behind', group: string
     command: isTypable(group) ? `group describe ${shellQuote(group)}` : 'group list',
   }
 }
+
+export function stuckQueueRemedy({
+  queue,
+  error,
+}: {
+  readonly queue: string
+  readonly error: string
+}): Remedy {
+  return {
+    advice: `The failed records are kept until their letters are written. ${printableLine(error)}`,
+    command: isTypable(queue) ? `queue describe ${shellQuote(queue)}` : 'queue list',
+  }
+}

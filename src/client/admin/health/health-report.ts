@@ -33,6 +33,7 @@ export type ClusterProblemCode =
   | 'groups-blocked'
   | 'groups-falling-behind'
   | 'groups-unchecked'
+  | 'dead-letters-stuck'
 
 /** One finding of `cluster.health`. */
 export interface ClusterProblem {

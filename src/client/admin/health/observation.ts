@@ -44,6 +44,12 @@ export interface ObservedGroups extends GroupCounts {
   readonly gap: 'hidden' | 'truncated' | 'no response' | null
 }
 
+export interface StuckQueue {
+  readonly queue: string
+  /** Why the dead letters of one of its partitions cannot be written. */
+  readonly error: string
+}
+
 export interface ObservedCluster {
   readonly clusterId: ClusterId
   readonly brokers: readonly ObservedBroker[]
@@ -52,6 +58,7 @@ export interface ObservedCluster {
   readonly topics: ObservedTopics | null
   /** Null if no broker has the lag survey. */
   readonly groups: ObservedGroups | null
+  readonly stuckQueues: readonly StuckQueue[]
 }
 
 /** `error`: why no broker served any metadata. */

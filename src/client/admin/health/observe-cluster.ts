@@ -17,6 +17,7 @@ import { queryBroker, remainingMs, unlessCallEnded } from '../admin-call.ts'
 import type { QuorumDescription } from '../quorum-admin.ts'
 import type { BrokerContact, Observation, ObservedCluster, ObservedQuorum } from './observation.ts'
 import { observeGroups } from './observe-groups.ts'
+import { observeQueues } from './observe-queues.ts'
 import { observeTopics } from './observe-topics.ts'
 
 /** The timeout is divided among the steps, so that a frozen node leaves time to check the others. The bootstrap takes two. */
@@ -68,13 +69,15 @@ export async function observeCluster(context: ClientContext, timeoutMs: number):
   const silentBrokers = probes.flatMap(({ broker, contact }) =>
     contact.kind === 'silent' ? broker.brokerId : [],
   )
-  const [groups, { quorum, current, topics }] = await Promise.all([
+  const isComplete = probes.every(({ broker, contact }) => broker.fenced || contact.kind === 'serving')
+  const [groups, stuckQueues, { quorum, current, topics }] = await Promise.all([
     observeGroups(context, {
       brokers: serving.map(({ broker }) => broker),
-      isComplete: probes.every(({ broker, contact }) => broker.fenced || contact.kind === 'serving'),
+      isComplete,
       isRestricted,
       deadlineMs: calls.deadlineMs(stepMs),
     }),
+    isComplete && first.controllerId !== null ? observeQueues(context, calls.deadlineMs(stepMs)) : [],
     observeMetadata(context, serving, { startMs, stepMs, isRestricted, silentBrokers }),
   ])
   const contacts = new Map(probes.map(({ broker, contact }) => [broker.brokerId, contact]))
@@ -85,7 +88,7 @@ export async function observeCluster(context: ClientContext, timeoutMs: number):
       contact: contacts.get(brokerId) ?? { kind: 'starting' as const },
     }))
     .toSorted((a, b) => a.brokerId - b.brokerId)
-  return { clusterId: first.clusterId, brokers, quorum, topics, groups }
+  return { clusterId: first.clusterId, brokers, quorum, topics, groups, stuckQueues }
 }
 
 async function probe(context: ClientContext, broker: BrokerView, deadlineMs: number): Promise<Probe> {

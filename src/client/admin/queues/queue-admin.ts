@@ -69,8 +69,8 @@ export class QueueAdmin {
   }
 
   /** Lists all queues, sorted by name. The list is never partial: this throws if a coordinator fails until `timeoutMs`. */
-  list(options: TimeoutOptions = {}): Promise<readonly QueueListing[]> {
-    return fetchQueues(this.#context, options)
+  async list(options: TimeoutOptions = {}): Promise<readonly QueueListing[]> {
+    return await fetchQueues(startCall(this.#context, options, 'queues.list'))
   }
 
   /**
@@ -147,12 +147,9 @@ export class QueueAdmin {
   }
 }
 
-export async function fetchQueues(
-  context: ClientContext,
-  options: TimeoutOptions,
-): Promise<readonly QueueListing[]> {
+export async function fetchQueues(call: AdminCall): Promise<readonly QueueListing[]> {
   const { responses, ...staleness } = await queryGroupCoordinators(
-    startCall(context, options, 'queues.list'),
+    call,
     // A release without queues coordinates none.
     (partition) => async (connection, timeoutMs) =>
       connection.supports(listQueues)
