@@ -31,6 +31,7 @@ const LEFT_OUT = [
   /^\.\/(common\/)?tls-option\.ts$/,
   /^\.\.\/protocol\/wire\/api-table\.ts$/,
   /^\.\/(consumer\/consumer|dead-letters\/dead-letters)\.ts$/,
+  /^\.\/(queues\/queue|timers\/timer)-admin\.ts$/,
   /^\.\/typed\/(topic|tracing)\.ts$/,
   /^fflate\/browser$/,
 ]

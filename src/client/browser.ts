@@ -123,6 +123,15 @@ export type {
   WantedReplicas,
   WantedReplicas as NewPartitionReassignment,
 } from './admin/reassign-calls.ts'
+export type { TimerAdmin } from './admin/timers/timer-admin.ts'
+export type {
+  CountTimersOptions,
+  ListTimersOptions,
+  PendingTimer,
+  StreamTimersOptions,
+  TimerCount,
+  TimerList,
+} from './admin/timers/timer-types.ts'
 export type { CreatedToken, CreateTokenOptions, TokenAdmin, TokenScope } from './admin/token-admin.ts'
 export type { TransactionAdmin } from './admin/transaction-admin.ts'
 export type {
@@ -183,6 +192,7 @@ export type { HandlerContext, RecordHandler, RetryOptions, RunOptions } from './
 export type { Producer } from './producer/producer.ts'
 export type { ProducerHealth } from './producer/producer-health.ts'
 export type { ProducerOptions } from './producer/producer-options.ts'
+export type { Delayed, DelayOptions, TimerAddress } from './producer/timer-record.ts'
 export type { ReadFrom } from './reads/replica-choice.ts'
 export type { ReadResult } from './session/one-shot-reader.ts'
 export type { ReadOptions } from './session/read-options.ts'
@@ -202,7 +212,7 @@ export type { OutgoingRecord, SendAllOptions, SendOptions } from './typed/record
 export type { RecordStream, RecordsOptions } from './typed/record-stream.ts'
 export { type SchemaIssue, type StandardSchema, ValidationError } from './typed/standard-schema.ts'
 export { json, text } from './typed/text-codecs.ts'
-export type { Topic, TopicOptions } from './typed/topic.ts'
+export type { TimerCallOptions, Topic, TopicOptions } from './typed/topic.ts'
 export type { Worker } from './typed/worker.ts'
 export type {
   ExactlyOnceHandler,

@@ -75,6 +75,7 @@ import {
   type WantedReplicas,
 } from './reassign-calls.ts'
 import { fetchReplicaStates, type ReplicaState } from './replica-calls.ts'
+import { TimerAdmin } from './timers/timer-admin.ts'
 import { TokenAdmin } from './token-admin.ts'
 import { TransactionAdmin } from './transaction-admin.ts'
 import { UserAdmin } from './user-admin.ts'
@@ -208,6 +209,8 @@ export class Admin {
   readonly groups: GroupAdmin
   /** Manages queues, which Kafka calls share groups. */
   readonly queues: QueueAdmin
+  /** Lists and counts delayed records. */
+  readonly timers: TimerAdmin
   /** Inspects and aborts transactions. */
   readonly transactions: TransactionAdmin
 
@@ -223,6 +226,7 @@ export class Admin {
     this.quotas = new QuotaAdmin(context)
     this.groups = new GroupAdmin(context)
     this.queues = new QueueAdmin(context, countPendingLetters)
+    this.timers = new TimerAdmin(context)
     this.transactions = new TransactionAdmin(context)
   }
 

@@ -6,7 +6,8 @@
 import { assert } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
-import { BATCH_ABSOLUTE_MAX_BYTES, BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, BATCHES_IN_FLIGHT_MAX, TIMER_BATCH_BYTES } from '../../model/limits.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { BufferPool } from './buffer-pool.ts'
@@ -272,7 +273,11 @@ export class Accumulator {
     return new ProducerBatch({
       cpu,
       compression,
-      maxBytes: Math.min(batchBytes, batchMaxBytes),
+      maxBytes: Math.min(
+        batchBytes,
+        batchMaxBytes,
+        topic.name === TIMERS_TOPIC ? TIMER_BATCH_BYTES : batchBytes,
+      ),
       singleRecordMaxBytes: compression === 'none' ? batchMaxBytes : BATCH_ABSOLUTE_MAX_BYTES,
       buffer: this.#bufferPool.take(previousBatchBytes),
       // Add 1/8 headroom, because growing the buffer copies the batch.

@@ -1,6 +1,7 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
@@ -27,6 +28,13 @@ const SPLITTABLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'MESSAGE_TOO_LARGE',
   'INVALID_RECORD',
   'INVALID_TIMESTAMP',
+])
+
+/** A batch of timers mixes target topics, whose ACLs differ, and cancellations, which a full broker still takes. */
+const SPLITTABLE_TIMER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  ...SPLITTABLE_ERRORS,
+  'TOPIC_AUTHORIZATION_FAILED',
+  'POLICY_VIOLATION',
 ])
 
 /** Errors which mean that a batch's producer id, epoch or sequence number is not what the leader expects. */
@@ -106,11 +114,8 @@ export class ProduceResultHandler {
 
   #handleFailure({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
     const { accumulator, metadata } = this.#options
-    if (
-      SPLITTABLE_ERRORS.has(error.code) &&
-      batch.recordsCount > 1 &&
-      !this.#refusalsOfAllRecords.has(error)
-    ) {
+    const splittable = queue.topic.name === TIMERS_TOPIC ? SPLITTABLE_TIMER_ERRORS : SPLITTABLE_ERRORS
+    if (splittable.has(error.code) && batch.recordsCount > 1 && !this.#refusalsOfAllRecords.has(error)) {
       // The topic's configs may have changed since the metadata was fetched.
       metadata.requestRefresh()
       accumulator.splitFirstBatch(queue)

@@ -18,6 +18,15 @@ import { type ProducerHealth, producerHealth } from './producer-health.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { type OnAwaitingMetadata, RecordAppender } from './record-appender.ts'
 import { Sender } from './sender.ts'
+import {
+  type Delayed,
+  type DelayOptions,
+  hasDelayOptions,
+  resolveSchedule,
+  sendDelayed,
+  type TimerAddress,
+  toCancellationRecord,
+} from './timer-record.ts'
 
 export const CLOSE_OPTIONS = {
   timeoutMs: integerOption({ min: 0, max: 86_400_000, fallback: 30_000 }),
@@ -61,7 +70,7 @@ export class Producer {
       readonly compressToFit?: boolean
     },
   ) {
-    const { environment, connections, metadata } = context
+    const { environment, connections, metadata, calls } = context
     const { clock, random, cpu, log } = environment
     const { options, transactional = null, compressToFit = false } = producer
     if (options.compression !== 'none') requireCompressor(options.compression, cpu)
@@ -70,7 +79,7 @@ export class Producer {
     this.#onClosed = producer.onClosed
     const accumulator = new Accumulator({ ...options, cpu, random, compressToFit })
     this.#accumulator = accumulator
-    this.#appender = new RecordAppender({ clock, cpu, log, metadata, accumulator, options })
+    this.#appender = new RecordAppender({ clock, cpu, log, metadata, calls, accumulator, options })
     this.#bufferWaiters = new BufferWaiters({ clock, ...options })
     this.#sender = new Sender({
       environment,
@@ -136,13 +145,36 @@ export class Producer {
    */
   send(record: ProducerRecord): Promise<Receipt>
   /**
+   * Sends a record that the broker publishes later. Such records are published by due time, and not in the order of the calls.
+   * @returns the id of the record's timer, once the timer is acknowledged according to `acks`
+   * @throws VltavaError INVALID_RECORD if the topic does not exist or would refuse the record; POLICY_VIOLATION if the broker has
+   * too many timers; UNSUPPORTED_VERSION, and the errors of an immediate send
+   */
+  send(record: ProducerRecord, options: Delayed & AbortOptions): Promise<string>
+  /**
    * Sends one record, unless `signal` aborts first. A record that still waits for buffer space or metadata is withdrawn, and the
    * error is `definite`. A record that is already in a batch may still be stored.
    * @throws VltavaError ABORTED, and the errors of `send` without options
    */
   send(record: ProducerRecord, options: AbortOptions | undefined): Promise<Receipt>
-  send(record: ProducerRecord, options?: AbortOptions): Promise<Receipt> {
-    return options === undefined ? this.#send(record) : this.#sendWithOptions(record, options)
+  send(record: ProducerRecord, options?: AbortOptions): Promise<Receipt | string> {
+    if (options === undefined) return this.#send(record)
+    return hasDelayOptions(options)
+      ? this.#sendDelayed(record, options)
+      : this.#sendWithOptions(record, options)
+  }
+
+  /**
+   * Cancels a delayed record. It also succeeds if there is no such timer, as when the record is already published.
+   * @throws VltavaError as a delayed `send` does
+   */
+  async cancelTimer(timer: TimerAddress, options: AbortOptions = {}): Promise<void> {
+    await this.#sendWithOptions(toCancellationRecord(timer, this.#context.environment), options)
+  }
+
+  async #sendDelayed(record: ProducerRecord, options: DelayOptions & AbortOptions): Promise<string> {
+    const schedule = resolveSchedule(options, this.#context.environment, 'send')
+    return await sendDelayed(record, schedule, (timer) => this.#sendWithOptions(timer, options))
   }
 
   #sendWithOptions(record: ProducerRecord, options: AbortOptions): Promise<Receipt> {

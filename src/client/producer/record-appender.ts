@@ -1,12 +1,14 @@
 // Encodes records, chooses their partitions and appends them to the accumulator. Records of a topic without metadata wait in its
 // TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { checkTopicName } from '../../model/topic-name.ts'
+import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { recordSizeBytes } from '../../record/batch-builder.ts'
 import { partitionForKey } from '../../record/key-partition.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
+import { TimerTopicCreator } from '../cluster/timer-topic-creator.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { requireObject, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerRecord } from '../common/records.ts'
@@ -20,6 +22,7 @@ import { UnknownFieldWarner } from './unknown-field-warner.ts'
 
 export interface RecordAppenderOptions extends Pick<ClientEnvironment, 'clock' | 'cpu' | 'log'> {
   readonly metadata: MetadataCache
+  readonly calls: ClusterRequests
   readonly accumulator: Accumulator
   readonly options: ResolvedProducerOptions
 }
@@ -37,6 +40,8 @@ export class RecordAppender {
   #cachedWallMs = Number.NaN
   #cachedMonotonicMs = 0
   #lastRejectedRecordBytes = 0
+  /** Renewed with the timer topic's queue, so that a record never fails for an attempt that ended before it was sent. */
+  #timerTopicCreator: TimerTopicCreator | null = null
 
   constructor(options: RecordAppenderOptions) {
     this.#options = options
@@ -134,6 +139,7 @@ export class RecordAppender {
     const { metadata, options } = this.#options
     const unknown = metadata.view.unknownTopic(topic.name)
     if (unknown === null) return metadata.bootstrapFailure
+    if (topic.name === TIMERS_TOPIC) return this.#timerTopicCreator!.poll()
     const waitMs = Math.min(UNKNOWN_TOPIC_WAIT_MS, options.maxBlockMs)
     return unknownTopicError(topic.name, { unknown, nowMs, waitMs })
   }
@@ -186,7 +192,9 @@ export class RecordAppender {
       throw new VltavaError('INVALID_ARGUMENT', `The topic of a record must be text, got ${showValue(name)}.`)
     }
     const { metadata, options } = this.#options
-    const topic = new TopicQueue(checkTopicName(name))
+    if (name === TIMERS_TOPIC) this.#timerTopicCreator = new TimerTopicCreator(this.#options)
+    else checkTopicName(name)
+    const topic = new TopicQueue(name)
     this.#topics.set(name, topic)
     topic.setView(metadata.view.topic(name), options.maxRequestBytes)
     metadata.retain(name)

@@ -35,14 +35,18 @@ export class UnknownFieldWarner {
   #report(name: string, record: ProducerRecord): void {
     if (this.#reportedNames.size === WARNINGS_MAX || this.#reportedNames.has(name)) return
     this.#reportedNames.add(name)
-    const meant = KNOWN_RECORD_FIELDS.find((field) => isMisspelling(name, field))
-    const remedy =
-      meant === undefined ? `A record has ${KNOWN_RECORD_FIELDS.join(', ')}.` : `Did you mean "${meant}"?`
     this.#log.warn('unknown-record-field', {
       topic: record.topic,
-      detail: `The field ${showValue(name)} of a record is ignored. ${remedy}`,
+      detail: `The field ${showValue(name)} of a record is ignored. ${remedyFor(name)}`,
     })
   }
+}
+
+function remedyFor(name: string): string {
+  if (name === 'delay' || name === 'at' || name === 'timerId')
+    return `To delay the record, pass it as an option: send(record, { ${name} }).`
+  const meant = KNOWN_RECORD_FIELDS.find((field) => isMisspelling(name, field))
+  return meant === undefined ? `A record has ${KNOWN_RECORD_FIELDS.join(', ')}.` : `Did you mean "${meant}"?`
 }
 
 function isKnownRecordField(name: string): boolean {

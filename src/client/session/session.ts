@@ -10,6 +10,7 @@ import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { GroupConsumerOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
 import { BatchReceipt } from '../producer/receipt.ts'
+import { hasDelayOptions } from '../producer/timer-record.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
 import type { TransactionCallback } from '../transactions/transaction.ts'
 import type { TransactionOptions } from '../transactions/transaction-options.ts'
@@ -83,6 +84,11 @@ export class Session {
   /** Like `producer.send` with a signal. An aborted record may still be stored, but the session's reads do not wait for it. */
   send(record: ProducerRecord, options: AbortOptions | undefined): Promise<Receipt>
   async send(record: ProducerRecord, options?: AbortOptions): Promise<Receipt> {
+    if (hasDelayOptions(options))
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'session.send: a session cannot wait for a delayed record. Send it with a producer or a typed topic.',
+      )
     const receipt = await (this.#producer ?? this.#clientMethods.producer()).send(record, options)
     this.#tokenPositions.add(BatchReceipt.tokenPositionOf(receipt))
     return receipt

@@ -1,5 +1,6 @@
 // The `tx` of an exactlyOnce handler. It only buffers, so a failed attempt leaves nothing to abort.
 import { VltavaError } from '../../model/errors.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { recordSizeBytes } from '../../record/batch-builder.ts'
 import type { CompressionType } from '../../record/batch-format.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -12,6 +13,14 @@ import {
   toRecordInput,
   withDependsOnHeader,
 } from '../producer/record-input.ts'
+import {
+  type Delayed,
+  hasDelayOptions,
+  resolveSchedule,
+  sendDelayed,
+  type TimerAddress,
+  toCancellationRecord,
+} from '../producer/timer-record.ts'
 import type { UnknownFieldWarner } from '../producer/unknown-field-warner.ts'
 import type { OutputChecker } from './output-checker.ts'
 import { PendingWrites, type TransactionWriter } from './pending-writes.ts'
@@ -52,8 +61,20 @@ export class AttemptOutput implements WorkerTransaction, TransactionWriter {
     return { records: this.#records, bytes: this.#bytes }
   }
 
-  send(record: ProducerRecord): Promise<void> {
-    return this.writes.track(() => this.write(record))
+  send(record: ProducerRecord, options: Delayed): Promise<string>
+  send(record: ProducerRecord): Promise<void>
+  send(record: ProducerRecord, options?: Delayed): Promise<unknown> {
+    if (!hasDelayOptions(options)) return this.writes.track(() => this.write(record))
+    const { environment } = this.#options.context
+    return this.writes.track(() =>
+      sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => this.write(timer)),
+    )
+  }
+
+  cancelTimer(timer: TimerAddress): Promise<void> {
+    return this.writes.track(async () => {
+      await this.write(toCancellationRecord(timer, this.#options.context.environment))
+    })
   }
 
   write(input: ProducerRecord): Promise<undefined> {
@@ -84,7 +105,8 @@ export class AttemptOutput implements WorkerTransaction, TransactionWriter {
       value: record.value,
       headers: record.headers,
     })
-    return checker.check({ topic, partition, record, recordBytes, codecs })
+    const output = { topic, partition, record, recordBytes, codecs }
+    return topic === TIMERS_TOPIC ? checker.checkTimer(output) : checker.check(output)
   }
 
   async writeAll(records: readonly ProducerRecord[]): Promise<undefined> {

@@ -2,11 +2,20 @@
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { Coordinator } from '../cluster/coordinator.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import type { Producer } from '../producer/producer.ts'
+import {
+  type Delayed,
+  hasDelayOptions,
+  resolveSchedule,
+  sendDelayed,
+  type TimerAddress,
+  toCancellationRecord,
+} from '../producer/timer-record.ts'
 import { type GroupOffsets, resolveGroupOffsets, sendGroupOffsets } from './group-offsets.ts'
 import { PendingWrites, type TransactionWriter } from './pending-writes.ts'
 import type { OffsetToCommit, Transaction } from './transaction.ts'
@@ -50,8 +59,20 @@ export class OpenTransaction implements Transaction, TransactionWriter {
     this.#options = options
   }
 
-  send(record: ProducerRecord): Promise<Receipt> {
-    return this.writes.track(() => this.write(record))
+  send(record: ProducerRecord, options: Delayed): Promise<string>
+  send(record: ProducerRecord): Promise<Receipt>
+  send(record: ProducerRecord, options?: Delayed): Promise<unknown> {
+    if (!hasDelayOptions(options)) return this.writes.track(() => this.write(record))
+    const { environment } = this.#context
+    return this.writes.track(() =>
+      sendDelayed(record, resolveSchedule(options, environment, 'send'), (timer) => this.write(timer)),
+    )
+  }
+
+  cancelTimer(timer: TimerAddress): Promise<void> {
+    return this.writes.track(async () => {
+      await this.write(toCancellationRecord(timer, this.#context.environment))
+    })
   }
 
   enqueue(record: ProducerRecord, onSettled: OnSettled): boolean {
@@ -217,6 +238,8 @@ export class OpenTransaction implements Transaction, TransactionWriter {
   }
 
   #reportReceipt(receipt: Receipt): Receipt {
+    // Nobody reads the timer topic, so its offsets do not belong into a session.
+    if (receipt.topic === TIMERS_TOPIC) return receipt
     for (const listener of this.#listeners) listener.onReceipt?.(receipt)
     return receipt
   }

@@ -2,8 +2,9 @@
 // all other records in its transaction with it, and could not be retried or dead-lettered alone.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, TOPICS_PER_TRANSACTION_MAX } from '../../model/limits.ts'
+import { PUBLISHED_TIMER_HEADERS, TIMER_HEADERS } from '../../model/timers/timer-headers.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import type { RecordInput } from '../../record/batch-builder.ts'
+import { type RecordInput, recordSizeBytes } from '../../record/batch-builder.ts'
 import { type CompressionType, HEADER_BYTES } from '../../record/batch-format.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
@@ -12,6 +13,9 @@ import { requireTopicName } from '../common/options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import { fittingCodec } from '../producer/fitting-codec.ts'
 import { missingKeyError } from '../producer/record-appender.ts'
+import { SCHEDULING_HEADERS } from '../producer/timer-record.ts'
+
+const DUE_TIME_DIGITS = 13
 
 export interface OutputRecord extends Pick<ProducerRecord, 'topic' | 'partition'> {
   readonly record: RecordInput
@@ -42,6 +46,32 @@ export class OutputChecker {
     const topic = await this.#lookups.get(name)!
     const error = topic && this.#refusal(output, topic)
     if (error !== null) throw error
+  }
+
+  /** Checks a record of the timer topic against its target, as the broker will. */
+  async checkTimer({ record }: OutputRecord): Promise<undefined> {
+    const { cpu } = this.#context.environment
+    const { key: id, value, headers = [] } = record
+    const bytesOf = (name: string): Uint8Array | null =>
+      headers.find(({ key }) => key === name)?.value ?? null
+    const textOf = (name: string): string => cpu.decodeUtf8(bytesOf(name) ?? new Uint8Array(0))
+    const isCancellation = value === null && bytesOf(TIMER_HEADERS.tombstone) === null
+    const published = {
+      ...record,
+      key: isCancellation ? id : bytesOf(TIMER_HEADERS.key),
+      headers: [
+        ...headers.filter(({ key }) => !SCHEDULING_HEADERS.has(key)),
+        { key: PUBLISHED_TIMER_HEADERS.id, value: id },
+        { key: PUBLISHED_TIMER_HEADERS.due, value: new Uint8Array(DUE_TIME_DIGITS) },
+      ],
+    }
+    await this.check({
+      topic: textOf(TIMER_HEADERS.topic),
+      partition: Number(textOf(TIMER_HEADERS.partition)),
+      record: published,
+      recordBytes: recordSizeBytes(published),
+      codecs: ['none'],
+    })
   }
 
   forgetTopics(): void {

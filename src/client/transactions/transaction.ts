@@ -2,6 +2,7 @@
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
+import type { Delayed, TimerAddress } from '../producer/timer-record.ts'
 
 /** An offset for `tx.commitOffsets()`. */
 export interface OffsetToCommit extends TopicPartition {
@@ -28,8 +29,12 @@ export interface OffsetToCommit extends TopicPartition {
 export interface Transaction {
   /** The id under which `vltava transaction list` shows the transaction. */
   readonly transactionalId: string
+  /** Like a delayed `producer.send`. The timer exists only once the transaction has committed, but its delay counts from this call. */
+  send(record: ProducerRecord, options: Delayed): Promise<string>
   /** Like `producer.send`. The receipt and its token count only once the transaction has committed. */
   send(record: ProducerRecord): Promise<Receipt>
+  /** Like `producer.cancelTimer`. The timer waits for the outcome of the transaction, even beyond its due time. */
+  cancelTimer(timer: TimerAddress): Promise<void>
   /** Like `producer.enqueue`, except that it throws if the transaction has failed or ended. */
   enqueue(record: ProducerRecord, onSettled: OnSettled): boolean
   /** Like `producer.writable`. */
@@ -47,10 +52,17 @@ export type TransactionCallback<T> = (tx: Transaction) => T | PromiseLike<T>
 /** The output of one attempt of an `exactlyOnce` handler. Pass it to typed topics as `{ tx }`. */
 export interface WorkerTransaction {
   /**
+   * Checks and buffers a delayed record. Its `delay` counts from when the worker writes its output.
+   * @returns the id of its timer
+   */
+  send(record: ProducerRecord, options: Delayed): Promise<string>
+  /**
    * Checks and buffers a record, which is written only if the attempt succeeds. If the call fails, so does the attempt, even if you
    * catch the error or do not await it.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, RECORD_TOO_LARGE, INVALID_RECORD, INVALID_ARGUMENT; BUFFER_FULL if the attempt
    * sends too much; INVALID_TXN_STATE once the handler has ended
    */
   send(record: ProducerRecord): Promise<void>
+  /** Buffers the cancellation of a timer, which is written only if the attempt succeeds. */
+  cancelTimer(timer: TimerAddress): Promise<void>
 }

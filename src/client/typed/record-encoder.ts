@@ -147,7 +147,8 @@ function checkOptionNames(options: RecordOptions<unknown>, index: RecordIndex): 
     if (name === 'key' || name === ownName || name === 'headers') continue
     if (name === 'partition' || name === 'timestamp' || name === 'dependsOn') continue
     if (name === 'tx' && index === null) continue
-    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}${index === null ? ', tx' : ''}`
+    if (name === 'delay' || name === 'at' || name === 'timerId') continue
+    const known = `key, headers, partition, timestamp, dependsOn, ${ownName}${index === null ? ', tx' : ''}, delay, at, timerId`
     throw invalidOptionError(index, `there is no option ${showValue(name)}; there are ${known}`)
   }
 }

@@ -6,12 +6,22 @@ import { requireObject, showValue } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import type { Producer } from '../producer/producer.ts'
+import {
+  type DelayOptions,
+  hasDelayOptions,
+  resolveSchedule,
+  type Schedule,
+  sendDelayed,
+  type TimerEnvironment,
+  toCancellationRecord,
+  toTimerRecord,
+} from '../producer/timer-record.ts'
 import { trackIn } from '../transactions/pending-writes.ts'
 import { BulkDelivery } from './bulk-delivery.ts'
 import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 import { encodeRecord, type OutgoingRecord, type RecordOptions } from './record-encoder.ts'
 import type { TopicFormat } from './topic-codecs.ts'
-import type { Tracing } from './tracing.ts'
+import type { SendSpan, Tracing } from './tracing.ts'
 
 export interface TopicSenderOptions {
   readonly format: TopicFormat
@@ -19,6 +29,15 @@ export interface TopicSenderOptions {
   readonly producer: () => Producer
   readonly abortListeners: SharedAbortListeners
   readonly tracing: Tracing
+  readonly environment: TimerEnvironment
+}
+
+/** The records of a `sendAll` call. */
+interface Bulk {
+  readonly records: MaybeAsync<ProducerRecord[]>
+  readonly count: number
+  /** One for each record; null if the call is not delayed. */
+  readonly schedules: readonly Schedule[] | null
 }
 
 export class TopicSender {
@@ -30,8 +49,11 @@ export class TopicSender {
     this.#options = options
   }
 
-  /** Not async, because a second promise for each record would cost a tenth of the throughput. */
-  send(value: unknown, options: RecordOptions<unknown> & AbortOptions): Promise<Receipt> {
+  /**
+   * The producer reads the options of a delay, and then returns a timer id.
+   * Not async, because a second promise for each record would cost a tenth of the throughput.
+   */
+  send(value: unknown, options: RecordOptions<unknown> & AbortOptions): Promise<Receipt | string> {
     const { format, tracing } = this.#options
     try {
       const record = encodeRecord(format, value, options, null)
@@ -48,24 +70,40 @@ export class TopicSender {
   async sendAll(
     given: Iterable<OutgoingRecord<unknown, unknown>>,
     options: AbortOptions,
-  ): Promise<Receipt[]> {
+  ): Promise<Receipt[] | string[]> {
     const { format, tracing } = this.#options
     const signal = resolveSignal(options, 'sendAll')
-    const { records, count } = this.#encodeAll(given)
+    const { records, count, schedules } = this.#encodeAll(given, options)
     const span = tracing.startSend(format.topic, count)
     const abort = new CallAbort(this.#options.abortListeners, signal, 'sendAll')
     const delivery = new BulkDelivery(abort)
     const sending = abort
       .step(() =>
         this.#inOrder(records, (encoded) =>
-          delivery.enqueue(this.#options.producer(), span === null ? encoded : encoded.map(span.inject)),
+          delivery.enqueue(this.#options.producer(), toOutgoing(encoded, span, schedules)),
         ).then(() => delivery.receipts()),
       )
       .catch((thrown: unknown) => {
         if (signal?.aborted !== true || !delivery.hasStarted) throw thrown
         throw abortedError(signal, { call: 'sendAll', possibleEffect: 'some of the records may be stored' })
       })
-    return await (span === null ? sending : span.endAfter(sending))
+    const receipts = await (span === null ? sending : span.endAfter(sending))
+    return schedules === null ? receipts : timerIdsOf(schedules)
+  }
+
+  /** Waits for the earlier calls like a send, so that it cannot overtake the timer that it cancels. */
+  cancelTimer(timerId: string, options: AbortOptions & { readonly tx?: unknown }): Promise<void> {
+    const { format, environment } = this.#options
+    const call = 'cancelTimer'
+    const toRecord = (): ProducerRecord => toCancellationRecord({ topic: format.topic, timerId }, environment)
+    const cancel = async (): Promise<void> => {
+      await this.#sendInOrder(toRecord(), { signal: resolveSignal(options, call) }, undefined)
+    }
+    if (options?.tx === undefined) return cancel()
+    return trackIn(options.tx, call, async (writer) => {
+      const signal = resolveSignal(options, call)
+      await this.#writeInOrder(toRecord(), { signal, call }, (record) => writer.write(record))
+    })
   }
 
   /** Encodes inside `track`, so that the commit waits for an async codec, and an invalid value fails the transaction. */
@@ -73,15 +111,20 @@ export class TopicSender {
     tx: unknown,
     value: unknown,
     options: RecordOptions<unknown> & AbortOptions,
-  ): Promise<Receipt | undefined> {
-    const { format, tracing } = this.#options
+  ): Promise<Receipt | string | undefined> {
+    const { format, tracing, environment } = this.#options
     return trackIn(tx, 'send', (writer) => {
       const record = encodeRecord(format, value, options, null)
       const signal = resolveSignal(options, 'send')
+      const schedule = hasDelayOptions(options) ? resolveSchedule(options, environment, 'send') : null
       const span = tracing.startSend(format.topic, null)
-      const sending = this.#writeInOrder(record, { signal, call: 'send' }, (encoded) =>
-        writer.write(span?.inject(encoded) ?? encoded),
-      )
+      const write = (encoded: ProducerRecord): Promise<Receipt | string | undefined> => {
+        const traced = span?.inject(encoded) ?? encoded
+        return schedule === null
+          ? writer.write(traced)
+          : sendDelayed(traced, schedule, (timer) => writer.write(timer))
+      }
+      const sending = this.#writeInOrder(record, { signal, call: 'send' }, write)
       return span === null ? sending : span.endAfter(sending)
     })
   }
@@ -90,16 +133,17 @@ export class TopicSender {
     tx: unknown,
     given: Iterable<OutgoingRecord<unknown, unknown>>,
     options: AbortOptions,
-  ): Promise<Receipt[] | undefined> {
+  ): Promise<Receipt[] | string[] | undefined> {
     const { format, tracing } = this.#options
-    return trackIn(tx, 'sendAll', (writer) => {
-      const { records, count } = this.#encodeAll(given)
+    return trackIn(tx, 'sendAll', (writer): Promise<Receipt[] | string[] | undefined> => {
+      const { records, count, schedules } = this.#encodeAll(given, options)
       const signal = resolveSignal(options, 'sendAll')
       const span = tracing.startSend(format.topic, count)
       const sending = this.#writeInOrder(records, { signal, call: 'sendAll' }, (encoded) =>
-        writer.writeAll(span === null ? encoded : encoded.map(span.inject)),
+        writer.writeAll(toOutgoing(encoded, span, schedules)),
       )
-      return span === null ? sending : span.endAfter(sending)
+      const traced = span === null ? sending : span.endAfter(sending)
+      return schedules === null ? traced : traced.then(() => timerIdsOf(schedules))
     })
   }
 
@@ -119,30 +163,41 @@ export class TopicSender {
     })
   }
 
-  #encodeAll(given: Iterable<OutgoingRecord<unknown, unknown>>): {
-    readonly records: MaybeAsync<ProducerRecord[]>
-    readonly count: number
-  } {
-    const { format } = this.#options
+  #encodeAll(given: Iterable<OutgoingRecord<unknown, unknown>>, options: unknown): Bulk {
+    const { format, environment } = this.#options
     if (typeof given !== 'object' || !(Symbol.iterator in Object(given)))
       throw new VltavaError(
         'INVALID_ARGUMENT',
         `sendAll: needs a list of { value, key }, got ${showValue(given)}.`,
       )
-    const encodings = Array.from(given, (one, index) =>
-      encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index),
-    )
+    const defaults = hasDelayOptions(options) ? options : null
+    if (defaults?.timerId !== undefined)
+      throw new VltavaError('INVALID_ARGUMENT', 'sendAll: give each record its own "timerId", not the call.')
+    const schedules: Schedule[] = []
+    const encodings = Array.from(given, (one, index) => {
+      const encoding = encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index)
+      if (defaults !== null || hasDelayOptions(one)) {
+        const call = `sendAll: the record at index ${index}`
+        schedules.push(resolveSchedule(withDefaultDelay(one as DelayOptions, defaults), environment, call))
+      }
+      return encoding
+    })
+    if (schedules.length > 0 && schedules.length < encodings.length)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'sendAll: only some of the records have "delay" or "at". Send the others separately, or pass { delay: 0 } as their default.',
+      )
     const records = encodings.some(isPromiseLike)
       ? mayBeUnawaited(Promise.all(encodings.map((one) => Promise.resolve(one))))
       : (encodings as ProducerRecord[])
-    return { records, count: encodings.length }
+    return { records, count: encodings.length, schedules: schedules.length === 0 ? null : schedules }
   }
 
   async #sendInOrder(
     record: MaybeAsync<ProducerRecord>,
     options: AbortOptions,
     inject: ((record: ProducerRecord) => ProducerRecord) | undefined,
-  ): Promise<Receipt> {
+  ): Promise<Receipt | string> {
     const abort = new CallAbort(this.#options.abortListeners, resolveSignal(options, 'send'), 'send')
     let sending: Promise<Receipt> | undefined
     const submit = (encoded: ProducerRecord): void => {
@@ -172,4 +227,22 @@ export class TopicSender {
       resolve()
     }
   }
+}
+
+function withDefaultDelay(own: DelayOptions, defaults: DelayOptions | null): DelayOptions {
+  if (defaults === null || own.delay !== undefined || own.at !== undefined) return own
+  return { delay: defaults.delay, at: defaults.at, timerId: own.timerId }
+}
+
+function toOutgoing(
+  encoded: ProducerRecord[],
+  span: SendSpan | null,
+  schedules: Bulk['schedules'],
+): ProducerRecord[] {
+  const traced = span === null ? encoded : encoded.map(span.inject)
+  return schedules === null ? traced : traced.map((record, i) => toTimerRecord(record, schedules[i]!))
+}
+
+function timerIdsOf(schedules: readonly Schedule[]): string[] {
+  return schedules.map(({ timerId }) => timerId)
 }

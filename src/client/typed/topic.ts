@@ -1,15 +1,23 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { Admin, CreatedTopic } from '../admin/admin.ts'
+import type { ListTimersOptions, TimerList } from '../admin/timers/timer-types.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { AbortOptions } from '../common/abort.ts'
-import { customOption, type OptionsInput, resolveOptions, showValue } from '../common/options.ts'
+import {
+  customOption,
+  type OptionsInput,
+  requireObject,
+  resolveOptions,
+  showValue,
+} from '../common/options.ts'
 import type { Receipt } from '../common/records.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { ResolvedGroupOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
-import type { WorkerTransaction } from '../transactions/transaction.ts'
+import type { Delayed, DelayOptions } from '../producer/timer-record.ts'
+import type { Transaction, WorkerTransaction } from '../transactions/transaction.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
 import { RecordDecoder } from './record-decoder.ts'
@@ -42,6 +50,12 @@ const TOPIC_OPTIONS = {
     check: (value) => value instanceof Producer,
   }),
 } as const
+
+/** The options that every call on timers takes. */
+export interface TimerCallOptions extends AbortOptions {
+  /** The transaction, or the output of an `exactlyOnce` handler, with which the call takes effect. Default: none. */
+  readonly tx?: Transaction | WorkerTransaction | undefined
+}
 
 /** What a topic needs of its client. */
 export interface TopicClient {
@@ -94,6 +108,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
       producer: producer === null ? client.sharedProducer : () => producer,
       abortListeners: client.context.abortListeners,
       tracing: client.tracing,
+      environment: client.context.environment,
     })
   }
 
@@ -105,6 +120,15 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     return await this.#client.admin.createTopic(toCreateTopicOptions(this.name, options))
   }
 
+  /**
+   * Sends a record that the broker publishes later, after `delay` or at the time `at`.
+   * @returns the id of the record's timer, once the timer is stored
+   * @throws VltavaError INVALID_VALUE; otherwise as a delayed `Producer.send` does
+   */
+  send(
+    value: ValueInput,
+    options: Delayed & TimerCallOptions & Omit<SendOptions<KeyInput>, 'tx' | 'timestamp'>,
+  ): Promise<string>
   /** Adds one record to the output of an `exactlyOnce` handler. It is written later, so there is no receipt. */
   send(
     value: ValueInput,
@@ -126,9 +150,17 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
       : this.#sender.sendInTransaction(tx, value, options)
   }
 
+  /**
+   * Sends many delayed records. The call's `delay` or `at` applies to the records that have neither.
+   * @returns the timer ids in the order of the records
+   */
+  sendAll(
+    records: Iterable<Omit<OutgoingRecord<ValueInput, KeyInput>, 'timestamp'> & DelayOptions>,
+    options: Delayed & TimerCallOptions & { readonly timerId?: undefined },
+  ): Promise<string[]>
   /** Adds many records to the output of an `exactlyOnce` handler. They are written later, so there are no receipts. */
   sendAll(
-    records: Iterable<OutgoingRecord<ValueInput, KeyInput>>,
+    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & { delay?: undefined; at?: undefined }>,
     options: AbortOptions & { readonly tx: WorkerTransaction },
   ): Promise<void>
   /**
@@ -139,9 +171,17 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * `definite` only if none of them was stored
    */
   sendAll(
-    records: Iterable<OutgoingRecord<ValueInput, KeyInput>>,
+    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & { delay?: undefined; at?: undefined }>,
     options?: SendAllOptions,
   ): Promise<Receipt[]>
+  /**
+   * Sends many delayed records, each with its own `delay` or `at`.
+   * @returns the timer ids in the order of the records
+   */
+  sendAll(
+    records: Iterable<Omit<OutgoingRecord<ValueInput, KeyInput>, 'timestamp'> & Delayed>,
+    options?: TimerCallOptions,
+  ): Promise<string[]>
   sendAll(
     records: Iterable<OutgoingRecord<ValueInput, KeyInput>>,
     options: AbortOptions & { readonly tx?: unknown } = {},
@@ -150,6 +190,22 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     return tx === undefined
       ? this.#sender.sendAll(records, options)
       : this.#sender.sendAllInTransaction(tx, records, options)
+  }
+
+  /**
+   * Cancels a delayed record of this topic. It also succeeds if there is no such timer, as when the record is already published.
+   * @throws VltavaError as `Producer.cancelTimer` does
+   */
+  cancelTimer(timerId: string, options: TimerCallOptions = {}): Promise<void> {
+    return this.#sender.cancelTimer(timerId, options)
+  }
+
+  /**
+   * Lists the delayed records of this topic that are due first.
+   * @throws VltavaError as `admin.timers.list` does
+   */
+  async listTimers(options: Omit<ListTimersOptions, 'topic'> = {}): Promise<TimerList> {
+    return await this.#client.admin.timers.list({ ...requireObject(options, 'listTimers'), topic: this.name })
   }
 
   /** Starts a worker that commits what its handler sends with `tx` together with the offsets of the handled records. */

@@ -22,7 +22,9 @@ export interface TracingOptions {
 export interface SendSpan {
   /** Adds the span's context to the record's headers. */
   readonly inject: (record: ProducerRecord) => ProducerRecord
-  readonly endAfter: <T extends Receipt | Receipt[] | undefined>(sending: Promise<T>) => Promise<T>
+  readonly endAfter: <T extends Receipt | Receipt[] | string | string[] | undefined>(
+    sending: Promise<T>,
+  ) => Promise<T>
 }
 
 export class Tracing {
@@ -94,7 +96,9 @@ export class Tracing {
       endAfter: (sending) =>
         endAfter(span, async () => {
           const result = await sending
-          if (result !== undefined && !Array.isArray(result)) span.setAttributes(locationAttributes(result))
+          if (typeof result === 'string') span.setAttributes({ 'messaging.vltava.timer.id': result })
+          else if (result !== undefined && !Array.isArray(result))
+            span.setAttributes(locationAttributes(result))
           return result
         }),
     }

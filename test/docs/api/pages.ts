@@ -27,6 +27,7 @@ export const RECEIVERS: Readonly<Record<string, string>> = {
   QuotaAdmin: 'admin.quotas',
   ScenarioCluster: 'sim.cluster',
   Simulation: 'sim',
+  TimerAdmin: 'admin.timers',
   TokenAdmin: 'admin.tokens',
   Transaction: 'tx',
   TransactionAdmin: 'admin.transactions',
@@ -140,6 +141,14 @@ export const PAGES: readonly Page[] = [
     intro: '`client.admin.queues` does from code what `vltava queue` does from a shell.',
     sources: /^src\/(?:client\/admin\/queues\/|model\/queues\/(?:queue-policy|share-state))/,
     main: ['QueueAdmin'],
+  },
+  {
+    file: 'admin-timers.md',
+    title: 'Admin for timers',
+    purpose: 'List and count delayed records.',
+    intro: `\`client.admin.timers\` does from code what \`vltava timer list\` does from a shell. For a walkthrough, see ${guide('Delayed delivery', 'delayed-delivery')}.`,
+    sources: /^src\/client\/admin\/timers\//,
+    main: ['TimerAdmin'],
   },
   {
     file: 'admin-transactions.md',

@@ -1,0 +1,93 @@
+// Reads pending timers from the leaders of the timer topic's partitions, and merges their responses.
+import type { PartitionIndex } from '../../../model/ids.ts'
+import { TIMERS_TOPIC } from '../../../model/topic-name.ts'
+import type { Api, RequestOf } from '../../../protocol/api.ts'
+import { fromWireError } from '../../../protocol/error-schema.ts'
+import { countTimers, listTimers } from '../../../protocol/timers/timers.ts'
+import { partitionForKey } from '../../../record/key-partition.ts'
+import { COORDINATOR_TIMEOUT_MS } from '../../cluster/coordinator.ts'
+import { type AdminCall, coordinatorRequest } from '../admin-call.ts'
+import { freshestMetadata } from '../metadata-freshness.ts'
+import type { PendingTimer, TimerCount } from './timer-types.ts'
+
+/** Empty before the first delayed record, and on a release without timers. */
+async function timerPartitions({ context, deadlineMs }: AdminCall): Promise<readonly PartitionIndex[]> {
+  const [topic] = (await freshestMetadata(context, [TIMERS_TOPIC], deadlineMs)).topics
+  const error = topic?.error ? fromWireError(topic.error) : null
+  if (error?.retriable === true && error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+  return topic?.partitions.map(({ partition }) => partition) ?? []
+}
+
+function askLeader<Request extends { readonly partition: PartitionIndex }, Response>(
+  { calls, deadlineMs }: AdminCall,
+  api: Api<Request, Response>,
+  body: NoInfer<Request>,
+): Promise<Response> {
+  return calls.sendToLeader({
+    topic: TIMERS_TOPIC,
+    partition: body.partition,
+    deadlineMs,
+    request: (connection, { timeoutMs }) =>
+      coordinatorRequest(api, body)(connection, Math.min(timeoutMs, COORDINATOR_TIMEOUT_MS)),
+  })
+}
+
+/** The topics with pending timers, sorted by name. */
+export async function countPendingTimers(call: AdminCall): Promise<TimerCount[]> {
+  const partitions = await timerPartitions(call)
+  const responses = await Promise.all(
+    partitions.map((partition) => askLeader(call, countTimers, { partition })),
+  )
+  const counts = new Map<string, TimerCount>()
+  for (const one of responses.flatMap(({ targets }) => targets)) {
+    const sum = counts.get(one.topic)
+    counts.set(one.topic, {
+      topic: one.topic,
+      pending: one.pending + (sum?.pending ?? 0),
+      blocked: one.blocked + (sum?.blocked ?? 0),
+      blockedReason: one.blockedReason ?? sum?.blockedReason ?? null,
+      nextDueMs: Math.min(one.nextDueMs, sum?.nextDueMs ?? one.nextDueMs),
+    })
+  }
+  return [...counts.values()].sort((a, b) => (a.topic < b.topic ? -1 : 1))
+}
+
+type PageRequest = Omit<RequestOf<typeof listTimers>, 'after'>
+
+/**
+ * Yields the pending timers by due time. It holds one page of each partition.
+ * @param nextCall gives each request its deadline
+ */
+export async function* readPendingTimers(
+  nextCall: () => AdminCall,
+  query: Omit<PageRequest, 'partition'>,
+): AsyncGenerator<PendingTimer, void> {
+  const call = nextCall()
+  const all = await timerPartitions(call)
+  const { cpu } = call.context.environment
+  const partitions =
+    query.id === null || all.length === 0 ? all : [partitionForKey(cpu.encodeUtf8(query.id), all.length)]
+  const readers = partitions.map((partition) => readPartition(nextCall, { ...query, partition }))
+  const heads = await Promise.all(readers.map(async (reader) => (await reader.next()).value))
+  for (;;) {
+    let earliest = -1
+    for (const [i, head] of heads.entries())
+      if (head !== undefined && (earliest < 0 || head.dueMs < heads[earliest]!.dueMs)) earliest = i
+    if (earliest < 0) return
+    yield heads[earliest]!
+    heads[earliest] = (await readers[earliest]!.next()).value
+  }
+}
+
+async function* readPartition(
+  nextCall: () => AdminCall,
+  request: PageRequest,
+): AsyncGenerator<PendingTimer, undefined> {
+  let after: RequestOf<typeof listTimers>['after'] = null
+  do {
+    const body: RequestOf<typeof listTimers> = { ...request, after }
+    const { timers, next } = await askLeader(nextCall(), listTimers, body)
+    for (const { topic, id, ...rest } of timers) yield { topic, timerId: id, ...rest }
+    after = next
+  } while (after !== null)
+}

@@ -1,0 +1,183 @@
+// Delayed delivery: turns a record and its delay into an ordinary record of the timer topic.
+import type { Random } from '../../base/random.ts'
+import { isDate, isUint8Array } from '../../base/type-checks.ts'
+import { DURATION_FORMS, type Duration } from '../../base/units.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
+import {
+  PUBLISHED_TIMER_HEADERS,
+  TIMER_HEADERS,
+  timerIdValidationError,
+} from '../../model/timers/timer-headers.ts'
+import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
+import type { ClientEnvironment } from '../common/client-options.ts'
+import { duration } from '../common/number-text.ts'
+import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
+import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
+import { toMs } from '../common/unit-options.ts'
+import { invalidFieldError } from './record-input.ts'
+
+/** The options of a delayed send. Give either `delay` or `at`. */
+export interface DelayOptions {
+  /** How long the broker holds the record, from when it gets it: milliseconds, or a duration such as `'10m'`. 0 to 366 days. */
+  readonly delay?: Duration | undefined
+  /** When to publish the record: a `Date` or milliseconds since 1970, at most 366 days ahead. A time in the past means at once. */
+  readonly at?: Date | number | undefined
+  /**
+   * The id of the timer: 1 to 255 bytes of text. The record replaces the topic's pending timer with this id, if there is one.
+   * Default: a random id.
+   */
+  readonly timerId?: string | undefined
+}
+
+/** Requires exactly one of `delay` and `at`. A send with such options returns a timer id. */
+export type Delayed = DelayOptions &
+  (
+    | { readonly delay: Duration; readonly at?: undefined }
+    | { readonly at: Date | number; readonly delay?: undefined }
+  )
+
+/** Names a timer. An id is unique only within its topic. */
+export interface TimerAddress {
+  /** The topic that the record is to be published to. */
+  readonly topic: string
+  /** The id that the delayed send returned. */
+  readonly timerId: string
+}
+
+export type TimerEnvironment = Pick<ClientEnvironment, 'clock' | 'random' | 'cpu'>
+
+export interface Schedule {
+  readonly timerId: string
+  readonly dueHeader: ProducerHeader
+}
+
+/** March 1973. As seconds it would be the year 5138, so every smaller time is a mistake. */
+const PLAUSIBLE_TIME_MIN_MS = 1e11
+
+export const SCHEDULING_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS))
+const PUBLISHED_HEADERS: ReadonlySet<string> = new Set(Object.values(PUBLISHED_TIMER_HEADERS))
+
+/** Runs for every send with options, which may be any value: programs pass `send` to `map`. */
+export function hasDelayOptions(options: unknown): options is DelayOptions {
+  if (typeof options !== 'object' || options === null) return false
+  const { delay, at, timerId } = options as DelayOptions
+  return delay !== undefined || at !== undefined || timerId !== undefined
+}
+
+/** @throws VltavaError INVALID_ARGUMENT */
+export function resolveSchedule(
+  options: DelayOptions,
+  environment: TimerEnvironment,
+  call: string,
+): Schedule {
+  const { delay, at, timerId } = options
+  if (delay !== undefined && at !== undefined) throw invalidError(call, 'give "delay" or "at", not both')
+  if (delay === undefined && at === undefined)
+    throw invalidError(call, 'a timer needs "delay" or "at". To publish at once, give delay: 0')
+  return {
+    dueHeader:
+      at === undefined
+        ? { key: TIMER_HEADERS.delay, value: `${resolveDelayMs(delay!, call)}ms` }
+        : { key: TIMER_HEADERS.deliverAt, value: String(resolveDueMs(at, environment.clock.wallMs(), call)) },
+    timerId:
+      timerId === undefined ? randomTimerId(environment.random) : requireTimerId(timerId, environment, call),
+  }
+}
+
+/** Rounds up, because a delay with jitter is often a fraction, and a record must not come early. */
+function resolveDelayMs(delay: Duration, call: string): number {
+  const delayMs = toMs(delay)
+  const got = `got ${showValue(delay)}`
+  if (typeof delayMs !== 'number' || !(delayMs >= 0))
+    throw invalidError(call, `"delay" must be milliseconds from 0, or ${DURATION_FORMS}, ${got}`)
+  if (delayMs <= TIMER_DELAY_MAX_MS) return Math.ceil(delayMs)
+  const advice = typeof delay === 'number' ? '. For a point in time, use "at"' : ''
+  throw invalidError(call, `"delay" may be at most ${duration(TIMER_DELAY_MAX_MS)}, ${got}${advice}`)
+}
+
+function resolveDueMs(at: Date | number, nowMs: number, call: string): number {
+  const dueMs = isDate(at) ? at.getTime() : at
+  const fail = (problem: string, advice = ''): VltavaError =>
+    invalidError(call, `"at" ${problem}, got ${showValue(at)}${advice}`)
+  if (!Number.isFinite(dueMs) || dueMs < 0) throw fail('must be a valid Date or milliseconds since 1970')
+  if (dueMs < PLAUSIBLE_TIME_MIN_MS)
+    throw fail(
+      'is in the early 1970s',
+      '. Multiply seconds since 1970 by 1000; for a length of time, use "delay"',
+    )
+  if (dueMs - nowMs > TIMER_DELAY_MAX_MS)
+    throw fail(
+      `may be at most ${duration(TIMER_DELAY_MAX_MS)} ahead`,
+      `; it is ${new Date(nowMs).toISOString()}`,
+    )
+  return Math.ceil(dueMs)
+}
+
+export function requireTimerId(id: string, { cpu }: Pick<TimerEnvironment, 'cpu'>, call: string): string {
+  if (typeof id !== 'string') throw invalidError(call, `the timer id must be text, got ${showValue(id)}`)
+  const problem = timerIdValidationError(id, cpu.encodeUtf8(id).length)
+  if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}`)
+  return id
+}
+
+/** 96 bits. In hex, so that no id begins with a dash, which a command would read as a flag. */
+function randomTimerId(random: Random): string {
+  const word = (): string => random.u32().toString(16).padStart(8, '0')
+  return word() + word() + word()
+}
+
+/** @throws VltavaError INVALID_ARGUMENT, INVALID_TOPIC */
+export function toTimerRecord(record: ProducerRecord, { timerId, dueHeader }: Schedule): ProducerRecord {
+  const { topic, key = null, value, partition, timestampMs, dependsOn } = requireObject(record, 'a record')
+  if (timestampMs !== undefined)
+    throw invalidError('send', 'a delayed record gets its timestamp when it is published, so leave that out')
+  const headers = [targetHeader(topic, 'send'), dueHeader]
+  if (key !== null) {
+    if (typeof key !== 'string' && !isUint8Array(key))
+      throw invalidFieldError('key', 'text, a Uint8Array or null', key)
+    headers.push({ key: TIMER_HEADERS.key, value: key })
+  }
+  if (partition !== undefined) {
+    if (!isNonNegativeInteger(partition)) throw invalidFieldError('partition', 'an integer from 0', partition)
+    headers.push({ key: TIMER_HEADERS.partition, value: String(partition) })
+  }
+  if (value === null) headers.push({ key: TIMER_HEADERS.tombstone, value: 'true' })
+  if (record.headers !== undefined) addOwnHeaders(headers, record.headers)
+  return { topic: TIMERS_TOPIC, key: timerId, value, headers, dependsOn }
+}
+
+function addOwnHeaders(headers: ProducerHeader[], own: readonly ProducerHeader[]): void {
+  if (!Array.isArray(own)) throw invalidFieldError('headers', 'a list of { key, value }', own)
+  for (const header of own as readonly ProducerHeader[]) {
+    if (SCHEDULING_HEADERS.has(header?.key))
+      throw invalidError('send', `the header "${header.key}" is reserved in a delayed record`)
+    // A record that is sent again gets those of its new timer.
+    if (!PUBLISHED_HEADERS.has(header?.key)) headers.push(header)
+  }
+}
+
+/** @throws VltavaError INVALID_ARGUMENT, INVALID_TOPIC */
+export function toCancellationRecord(timer: TimerAddress, environment: TimerEnvironment): ProducerRecord {
+  const call = 'cancelTimer'
+  const { topic, timerId } = requireObject(timer, { call, required: ['topic', 'timerId'] })
+  const headers = [targetHeader(topic, call)]
+  return { topic: TIMERS_TOPIC, key: requireTimerId(timerId, environment, call), value: null, headers }
+}
+
+function targetHeader(topic: string, call: string): ProducerHeader {
+  return { key: TIMER_HEADERS.topic, value: checkTopicName(requireTopicName(topic, call)) }
+}
+
+/** Sends the record as a timer, and resolves to its id. May throw synchronously. */
+export function sendDelayed(
+  record: ProducerRecord,
+  schedule: Schedule,
+  send: (timer: ProducerRecord) => Promise<unknown>,
+): Promise<string> {
+  return send(toTimerRecord(record, schedule)).then(() => schedule.timerId)
+}
+
+function invalidError(call: string, problem: string): VltavaError {
+  return new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}.`)
+}
