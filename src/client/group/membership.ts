@@ -1,22 +1,14 @@
-// A consumer's group membership: joins, sends heartbeats and leaves. It never waits for application code, so a slow handler
-// cannot get the member evicted.
+// A consumer's group membership: what its heartbeats say, and what follows from their responses.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
-import { toBase64Url } from '../../base/bytes.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import type { VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
 import { groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
-import type { MemberListener } from '../cluster/client-context.ts'
-import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
+import { COORDINATOR_TIMEOUT_MS, type Coordinator } from '../cluster/coordinator.ts'
+import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import { type AssignedPartition, groupByTopic } from './owned-partition.ts'
-
-/** How long `close` tries to leave the group. Failing that, the coordinator removes the member by itself. */
-const LEAVE_TIMEOUT_MS = 2_000
 
 export interface MembershipListener {
   subscribedTopics(): readonly string[]
@@ -32,33 +24,35 @@ export function isFenced({ code }: VltavaError): boolean {
   return code === 'UNKNOWN_MEMBER_ID' || code === 'FENCED_MEMBER_EPOCH'
 }
 
-export class Membership implements MemberListener {
+export class Membership {
   readonly groupId: string
   readonly memberId: string
   readonly coordinator: Coordinator
   readonly #context: GroupContext
   readonly #listener: MembershipListener
-  readonly #heartbeatSleeper: InterruptibleSleep
+  readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof groupHeartbeat>>
   #memberEpoch = 0
   #retryState: RetryState | null = null
   #timeoutMs = COORDINATOR_TIMEOUT_MS
   /** A slow network extends the heartbeat timeout only up to this limit, so that the next heartbeat is sent in time. */
   #heartbeatTimeoutCapMs = Number.POSITIVE_INFINITY
-  /** Whether to send the next heartbeat as soon as the one in flight completes, without waiting for the heartbeat interval. */
-  #isHeartbeatDue = false
-  #heartbeatConnection: { readonly connection: Connection; readonly stop: () => void } | null = null
-  #heartbeatLoop: Promise<void> = Promise.resolve()
 
   constructor(context: GroupContext, groupId: string, listener: MembershipListener) {
-    const { clock, random } = context.client.environment
-    const id = new Uint8Array(16)
-    random.fill(id)
+    const willReturn = context.options.instanceId !== null
+    this.#heartbeats = new HeartbeatLoop(context.client, groupId, {
+      timeoutMs: () => this.#timeoutMs,
+      hasJoined: () => this.#memberEpoch !== 0,
+      heartbeat: (connection) => this.#heartbeat(connection),
+      leave: (connection, timeoutMs) =>
+        connection.request(leaveGroup, { groupId, memberId: this.memberId, willReturn }, { timeoutMs }),
+      onResponse: (response) => this.#handleResponse(response),
+      onFailure: (error) => this.#handleFailure(error),
+    })
     this.groupId = groupId
-    this.memberId = toBase64Url(id)
-    this.coordinator = new Coordinator(context.client, groupId, { create: true })
+    this.memberId = this.#heartbeats.memberId
+    this.coordinator = this.#heartbeats.coordinator
     this.#context = context
     this.#listener = listener
-    this.#heartbeatSleeper = new InterruptibleSleep(clock)
   }
 
   get memberEpoch(): number {
@@ -70,65 +64,20 @@ export class Membership implements MemberListener {
   }
 
   start(): void {
-    this.#context.client.groupMemberListeners.set(this.memberId, this)
-    this.#heartbeatLoop = this.#runHeartbeatLoop().catch(this.#context.fail)
+    this.#heartbeats.start(this.#context.fail)
   }
 
   heartbeatNow(): void {
-    this.#isHeartbeatDue = true
-    this.#heartbeatSleeper.wake()
-  }
-
-  applyMetadataChange(change: RequestOf<typeof metadataChanged>): void {
-    if (this.coordinator.applyMetadataChange(change)) this.heartbeatNow()
+    this.#heartbeats.heartbeatNow()
   }
 
   /** Stops the heartbeats and leaves the group. Never rejects. */
   async leave(): Promise<void> {
-    const { client, clock } = this.#context
-    this.#heartbeatSleeper.stop()
-    if (this.#heartbeatConnection !== null) await settledWithin(clock, [this.#sendLeave()], LEAVE_TIMEOUT_MS)
-    this.#heartbeatConnection?.stop()
+    await this.#heartbeats.leave()
     this.#memberEpoch = 0
-    this.coordinator.close()
-    client.groupMemberListeners.delete(this.memberId)
   }
 
-  async #sendLeave(): Promise<void> {
-    const { client, options } = this.#context
-    const deadlineMs = client.calls.deadlineMs(LEAVE_TIMEOUT_MS)
-    // Wait for an in-flight join, which could otherwise undo the leave.
-    if (this.#memberEpoch === 0) await this.#heartbeatLoop
-    const body = { groupId: this.groupId, memberId: this.memberId, willReturn: options.instanceId !== null }
-    await this.coordinator.send(
-      (connection, timeoutMs) => connection.request(leaveGroup, body, { timeoutMs }),
-      deadlineMs,
-    )
-  }
-
-  async #runHeartbeatLoop(): Promise<void> {
-    while (!this.#heartbeatSleeper.isStopped) {
-      this.#isHeartbeatDue = false
-      try {
-        const response = await this.coordinator.sendOnce(
-          (connection) => this.#heartbeat(connection),
-          this.#timeoutMs,
-        )
-        if (response === null || this.#heartbeatSleeper.isStopped) return
-        this.#handleResponse(response)
-        if (!this.#isHeartbeatDue) await this.#heartbeatSleeper.sleep(response.heartbeatIntervalMs)
-      } catch (thrown) {
-        if (!this.#heartbeatSleeper.isStopped) await this.#handleFailure(toVltavaError(thrown))
-      }
-    }
-  }
-
-  async #heartbeat(connection: Connection): Promise<ResponseOf<typeof groupHeartbeat> | null> {
-    if (this.#heartbeatSleeper.isStopped) return null
-    if (this.#heartbeatConnection?.connection !== connection) {
-      this.#heartbeatConnection?.stop()
-      this.#heartbeatConnection = { connection, stop: connection.onClose(() => this.heartbeatNow()) }
-    }
+  async #heartbeat(connection: Connection): Promise<ResponseOf<typeof groupHeartbeat>> {
     const { client, options } = this.#context
     const { instanceId, assignor } = options
     const request = {
@@ -159,8 +108,8 @@ export class Membership implements MemberListener {
     this.#listener.onAssignment(partitions, response.missingTopics)
   }
 
-  /** Handles a failed heartbeat. Rethrows the error if neither retrying nor rejoining the group can fix it. */
-  async #handleFailure(error: VltavaError): Promise<void> {
+  /** Returns the number of consecutive failures. Rethrows the error if neither retrying nor rejoining the group can fix it. */
+  #handleFailure(error: VltavaError): number {
     const { clock, log } = this.#context
     this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
     const { failures } = this.#retryState
@@ -172,6 +121,6 @@ export class Membership implements MemberListener {
       if (!isFenced(error)) throw error
     }
     this.#context.changeNotifier.notify()
-    if (failures > 1) await this.coordinator.backOff(failures - 1)
+    return failures
   }
 }

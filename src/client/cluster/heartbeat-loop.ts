@@ -1,0 +1,113 @@
+// Sends the heartbeats of one member of a consumer group or share group to its coordinator. It never waits for application code,
+// so a slow handler cannot get the member evicted.
+
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { toBase64Url } from '../../base/bytes.ts'
+import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { BrokerRequest } from './any-broker.ts'
+import type { ClientContext, MemberListener } from './client-context.ts'
+import type { MetadataChange } from './cluster-view.ts'
+import { Coordinator } from './coordinator.ts'
+
+/** How long `close` tries to leave the group. Failing that, the coordinator removes the member by itself. */
+export const LEAVE_TIMEOUT_MS = 2_000
+
+export interface HeartbeatSender<Response> {
+  /** The timeout for finding the coordinator. */
+  readonly timeoutMs: () => number
+  readonly hasJoined: () => boolean
+  readonly heartbeat: (connection: Connection) => Promise<Response>
+  readonly leave: BrokerRequest<unknown>
+  readonly onResponse: (response: Response) => void
+  /** Returns the number of consecutive failures. Throws if retrying cannot help, which ends the loop. */
+  readonly onFailure: (error: VltavaError) => number
+}
+
+export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: number }>
+  implements MemberListener
+{
+  readonly memberId: string
+  readonly coordinator: Coordinator
+  readonly #client: ClientContext
+  readonly #sender: HeartbeatSender<Response>
+  readonly #sleeper: InterruptibleSleep
+  /** Whether to send the next heartbeat as soon as the one in flight completes, without waiting for the heartbeat interval. */
+  #isDue = false
+  #watched: { readonly connection: Connection; readonly stop: () => void } | null = null
+  #running: Promise<void> = Promise.resolve()
+
+  constructor(client: ClientContext, groupId: string, sender: HeartbeatSender<Response>) {
+    const { clock, random } = client.environment
+    const id = new Uint8Array(16)
+    random.fill(id)
+    this.memberId = toBase64Url(id)
+    this.coordinator = new Coordinator(client, groupId, { create: true })
+    this.#client = client
+    this.#sender = sender
+    this.#sleeper = new InterruptibleSleep(clock)
+  }
+
+  start(onFatalError: (error: unknown) => void): void {
+    this.#client.groupMemberListeners.set(this.memberId, this)
+    this.#running = this.#run().catch(onFatalError)
+  }
+
+  heartbeatNow(): void {
+    this.#isDue = true
+    this.#sleeper.wake()
+  }
+
+  applyMetadataChange(change: MetadataChange): void {
+    if (this.coordinator.applyMetadataChange(change)) this.heartbeatNow()
+  }
+
+  /** Stops the heartbeats and leaves the group. Never rejects. */
+  async leave(): Promise<void> {
+    const { environment, groupMemberListeners } = this.#client
+    this.#sleeper.stop()
+    if (this.#watched !== null) await settledWithin(environment.clock, [this.#sendLeave()], LEAVE_TIMEOUT_MS)
+    this.#watched?.stop()
+    this.coordinator.close()
+    groupMemberListeners.delete(this.memberId)
+  }
+
+  async #sendLeave(): Promise<void> {
+    const deadlineMs = this.#client.calls.deadlineMs(LEAVE_TIMEOUT_MS)
+    // Wait for an in-flight join, which could otherwise undo the leave.
+    if (!this.#sender.hasJoined()) await this.#running
+    await this.coordinator.send(this.#sender.leave, deadlineMs)
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#sleeper.isStopped) {
+      this.#isDue = false
+      try {
+        const response = await this.coordinator.sendOnce(
+          (connection) => this.#heartbeat(connection),
+          this.#sender.timeoutMs(),
+        )
+        if (response === null || this.#sleeper.isStopped) return
+        this.#sender.onResponse(response)
+        if (!this.#isDue) await this.#sleeper.sleep(response.heartbeatIntervalMs)
+      } catch (thrown) {
+        if (!this.#sleeper.isStopped) await this.#handleFailure(toVltavaError(thrown))
+      }
+    }
+  }
+
+  #heartbeat(connection: Connection): Promise<Response | null> {
+    if (this.#sleeper.isStopped) return Promise.resolve(null)
+    if (this.#watched?.connection !== connection) {
+      this.#watched?.stop()
+      this.#watched = { connection, stop: connection.onClose(() => this.heartbeatNow()) }
+    }
+    return this.#sender.heartbeat(connection)
+  }
+
+  async #handleFailure(error: VltavaError): Promise<void> {
+    const failures = this.#sender.onFailure(error)
+    if (failures > 1) await this.coordinator.backOff(failures - 1)
+  }
+}
