@@ -193,6 +193,7 @@ export type { Producer } from './producer/producer.ts'
 export type { ProducerHealth } from './producer/producer-health.ts'
 export type { ProducerOptions } from './producer/producer-options.ts'
 export type { Delayed, DelayOptions, TimerAddress } from './producer/timer-record.ts'
+export type { QueueWorkerHealth } from './queue/queue-consumer.ts'
 export type { ReadFrom } from './reads/replica-choice.ts'
 export type { ReadResult } from './session/one-shot-reader.ts'
 export type { ReadOptions } from './session/read-options.ts'
@@ -207,6 +208,14 @@ export type { TransactionOptions } from './transactions/transaction-options.ts'
 export { bytes, type Codec } from './typed/codec.ts'
 export type { TopicCreateOptions } from './typed/create-options.ts'
 export { msgpack } from './typed/msgpack-codec.ts'
+export type { QueueWorker, QueueWorkerCloseOptions } from './typed/queue-worker.ts'
+export type { QueueHandler, QueueRecord } from './typed/queue-worker-handler.ts'
+export type {
+  FailedQueueAttempt,
+  QueueAcknowledgement,
+  QueueRetryOptions,
+  QueueWorkerOptions,
+} from './typed/queue-worker-options.ts'
 export type { TypedRecord } from './typed/record-decoder.ts'
 export type { OutgoingRecord, SendAllOptions, SendOptions } from './typed/record-encoder.ts'
 export type { RecordStream, RecordsOptions } from './typed/record-stream.ts'

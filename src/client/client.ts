@@ -19,6 +19,7 @@ import {
 } from './group/group-options.ts'
 import { CLOSE_OPTIONS, Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
+import type { QueueConsumer } from './queue/queue-consumer.ts'
 import type { TokenPositions } from './reads/token-positions.ts'
 import { OneShotReader, type ReadResult } from './session/one-shot-reader.ts'
 import type { ReadOptions } from './session/read-options.ts'
@@ -51,7 +52,7 @@ export class Client {
   readonly #context: ClientContext
   readonly #producers = new Set<Producer>()
   readonly #consumers = new Set<Consumer>()
-  readonly #groupConsumers = new Set<GroupConsumer>()
+  readonly #groupConsumers = new Set<GroupConsumer | QueueConsumer>()
   readonly #oneShotReader: OneShotReader
   readonly #transactions: TransactionPool
   readonly #topicClient: TopicClient
@@ -80,6 +81,7 @@ export class Client {
       sharedProducer: () => (this.#sharedProducer ??= this.producer()),
       createConsumer: (options) => this.consumer(options),
       createGroupConsumer: (options, onClosed) => this.#createGroupConsumer(options, null, onClosed),
+      addQueueConsumer: (create) => this.#addQueueConsumer(create),
     }
   }
 
@@ -211,6 +213,14 @@ export class Client {
       },
     })
     if (!consumer.isClosed) this.#groupConsumers.add(consumer)
+    return consumer
+  }
+
+  #addQueueConsumer(create: () => QueueConsumer): QueueConsumer {
+    if (this.#closing !== null) throw closedError('client')
+    const consumer = create()
+    this.#groupConsumers.add(consumer)
+    void consumer.closed.then(() => this.#groupConsumers.delete(consumer))
     return consumer
   }
 

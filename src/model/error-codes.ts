@@ -271,6 +271,7 @@ export const ERRORS = {
   TOKEN_TOO_LARGE: row(1122, false, true, 'The token would not fit into a cookie.'),
   DEPENDENCY_NOT_MET: row(1123, false, true, 'A record was delivered before one that it depends on.'),
   HANDLER_FAILED: row(1130, false, true, 'A handler or a callback of a consumer has failed.'),
+  LOCK_LOST: row(1131, false, true, 'A queue worker lost the lock of a record, and cannot acknowledge it.'),
   INVALID_VALUE: row(1140, false, true, 'A key or value does not match the codec or schema of its topic.'),
   DECODE_FAILED: row(1141, false, true, 'A stored record does not match the codec or schema of its topic.'),
   ABORTED: row(1142, false, false, 'The signal of the call was aborted.'),

@@ -1,10 +1,11 @@
-// Creates the dead-letter and retry topics of a worker.
+// Names and creates the dead-letter and retry topics of a worker.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import { deadLetterTopicName, retryTopicName } from '../../model/queues/dead-letter-format.ts'
+import { checkTopicName } from '../../model/topic-name.ts'
 import type { Admin } from '../admin/admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { toMs } from '../common/unit-options.ts'
-import type { ResolvedWorkerOptions } from './worker-options.ts'
 
 const CONFIGS = {
   // Longer than a topic's default, so that a dead letter outlasts a holiday.
@@ -15,19 +16,46 @@ const CONFIGS = {
   'max.message.bytes': String(BATCH_ABSOLUTE_MAX_BYTES),
 } as const
 
+export interface FailureTopics {
+  /** The method that starts the worker, for error messages. */
+  readonly call: string
+  readonly source: string
+  readonly deadLetter: string
+  readonly retry: string
+}
+
+/** @param option the option `deadLetter`. */
+export function resolveFailureTopics(
+  { call, topic, group }: { readonly call: string; readonly topic: string; readonly group: string },
+  option: boolean | string,
+): FailureTopics | null {
+  if (option === false) return null
+  const deadLetter = option === true ? deadLetterTopicName(topic, group) : checkTopicName(option)
+  const retry = retryTopicName(topic, group)
+  if (deadLetter !== topic && deadLetter !== retry) return { call, source: topic, deadLetter, retry }
+  const detail = `${call}: the worker reads "${deadLetter}", so it would get its own dead letters. Give deadLetter another name.`
+  throw new VltavaError('INVALID_ARGUMENT', detail)
+}
+
 /** Existing topics are left as they are, so a worker needs neither a controller nor the permission to create them. */
 export async function createFailureTopics(
   { context: { calls }, admin }: { readonly context: ClientContext; readonly admin: Admin },
-  { topic, failureTopics, consumer }: ResolvedWorkerOptions,
-  signal: AbortSignal,
+  failureTopics: FailureTopics | null,
+  options: {
+    readonly signal: AbortSignal
+    readonly requestTimeoutMs?: number
+    readonly waitForTopics?: boolean
+  },
 ): Promise<void> {
   if (failureTopics === null) return
+  const { call, source } = failureTopics
+  const { signal, requestTimeoutMs, waitForTopics = false } = options
   const names = [failureTopics.deadLetter, failureTopics.retry]
-  const deadlineMs = calls.deadlineMs(consumer.requestTimeoutMs)
+  const deadlineMs = calls.deadlineMs(requestTimeoutMs)
   const { topics } = await calls.metadata(names, deadlineMs)
   const missing = names.filter((name) => !topics.some((one) => one.name === name && one.error === null))
   // A misspelled source must not leave topics behind.
-  if (missing.length > 0 && !consumer.waitForTopics) await calls.topic(topic, deadlineMs)
+  if (missing.length > 0 && !waitForTopics) await calls.topic(source, deadlineMs)
   const create = async (name: string): Promise<void> => {
     try {
       await admin.createTopic({ name, configs: CONFIGS, ifNotExists: true, signal })
@@ -37,8 +65,8 @@ export async function createFailureTopics(
       const cause = toVltavaError(thrown)
       const detail =
         cause.code === 'TOPIC_AUTHORIZATION_FAILED'
-          ? `consume: the option deadLetter needs ACLs for write on "${failureTopics.deadLetter}" and read on "${failureTopics.retry}", and for create on each that does not exist.`
-          : `consume: the option deadLetter needs the topic "${name}", and the worker could not create it.`
+          ? `${call}: the option deadLetter needs ACLs for write on "${failureTopics.deadLetter}" and read on "${failureTopics.retry}", and for create on each that does not exist.`
+          : `${call}: the option deadLetter needs the topic "${name}", and the worker could not create it.`
       throw new VltavaError(cause.code, `${detail} ${cause.message}`, { cause })
     }
   }

@@ -1,15 +1,8 @@
-import { VltavaError } from '../../model/errors.ts'
 import type { Admin, CreatedTopic } from '../admin/admin.ts'
 import type { ListTimersOptions, TimerList } from '../admin/timers/timer-types.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { AbortOptions } from '../common/abort.ts'
-import {
-  customOption,
-  type OptionsInput,
-  requireObject,
-  resolveOptions,
-  showValue,
-} from '../common/options.ts'
+import { customOption, type OptionsInput, requireObject, resolveOptions } from '../common/options.ts'
 import type { Receipt } from '../common/records.ts'
 import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerOptions } from '../consumer/consumer-options.ts'
@@ -17,9 +10,13 @@ import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { ResolvedGroupOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delayed, DelayOptions } from '../producer/timer-record.ts'
+import { QueueConsumer } from '../queue/queue-consumer.ts'
 import type { Transaction, WorkerTransaction } from '../transactions/transaction.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
+import { QueueWorker } from './queue-worker.ts'
+import { type QueueHandler, toQueueCallbacks } from './queue-worker-handler.ts'
+import { type QueueWorkerOptions, resolveQueueWorkerOptions } from './queue-worker-options.ts'
 import { RecordDecoder } from './record-decoder.ts'
 import type { OutgoingRecord, SendAllOptions, SendOptions } from './record-encoder.ts'
 import { RecordStream, type RecordsOptions } from './record-stream.ts'
@@ -27,7 +24,12 @@ import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from '
 import { TopicSender } from './topic-sender.ts'
 import type { Tracing } from './tracing.ts'
 import { Worker } from './worker.ts'
-import { type ExactlyOnceHandler, toRecordHandler, type WorkerHandler } from './worker-handler.ts'
+import {
+  type ExactlyOnceHandler,
+  requireHandler,
+  toRecordHandler,
+  type WorkerHandler,
+} from './worker-handler.ts'
 import { type ExactlyOnceWorkerOptions, resolveWorkerOptions, type WorkerOptions } from './worker-options.ts'
 
 /** The options of `client.topic()`. Only `value` is required. */
@@ -65,6 +67,8 @@ export interface TopicClient {
   readonly sharedProducer: () => Producer
   readonly createConsumer: (options: ConsumerOptions) => Consumer
   readonly createGroupConsumer: (options: ResolvedGroupOptions, onClosed: () => void) => GroupConsumer
+  /** Creates the consumer unless the client is closing, and closes it with the client. */
+  readonly addQueueConsumer: (create: () => QueueConsumer) => QueueConsumer
 }
 
 /**
@@ -219,16 +223,14 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     const client = this.#client
     const { context, tracing } = client
     const resolved = resolveWorkerOptions(this.name, group, options)
-    if (typeof handler !== 'function')
-      throw new VltavaError(
-        'INVALID_ARGUMENT',
-        `consume: the handler must be a function, got ${showValue(handler)}.`,
-      )
+    const checked = requireHandler(handler, 'consume')
+    const { requestTimeoutMs, waitForTopics } = resolved.consumer
     return new Worker({
       createConsumer: (onClosed) => client.createGroupConsumer(resolved.consumer, onClosed),
-      createTopics: (signal) => createFailureTopics(client, resolved, signal),
+      createTopics: (signal) =>
+        createFailureTopics(client, resolved.failureTopics, { signal, requestTimeoutMs, waitForTopics }),
       handler: toRecordHandler({
-        handler: handler as WorkerHandler<unknown, unknown>,
+        handler: checked,
         options: resolved,
         decoder: new RecordDecoder(this.#format),
         tracing,
@@ -237,6 +239,30 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
       runOptions: resolved.run,
       abortListeners: context.abortListeners,
     })
+  }
+
+  /**
+   * Starts a queue worker, which calls the handler for each record. The workers of one group share the records, so there can be more
+   * workers than partitions, and a slow or failing record holds up no other. Records run in no particular order.
+   * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
+   */
+  work(group: string, handler: QueueHandler<Value, Key>, options: QueueWorkerOptions = {}): QueueWorker {
+    const client = this.#client
+    const { context, tracing } = client
+    const resolved = resolveQueueWorkerOptions(this.name, group, options)
+    const callbacks = toQueueCallbacks({
+      handler: requireHandler(handler, 'work'),
+      options: resolved,
+      decoder: new RecordDecoder(this.#format),
+      tracing,
+      log: context.environment.log,
+    })
+    const prepare = (signal: AbortSignal): Promise<void> =>
+      createFailureTopics(client, resolved.failureTopics, { signal })
+    const consumer = client.addQueueConsumer(
+      () => new QueueConsumer(context, { ...resolved.consumer, ...callbacks, prepare }),
+    )
+    return new QueueWorker(consumer, context.abortListeners)
   }
 
   /**

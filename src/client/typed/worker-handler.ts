@@ -1,7 +1,9 @@
-// Adapts a typed handler to `GroupConsumer.run`: decodes the record, traces the attempt, and reports its failure.
+// Adapts a typed handler to one of raw records: decodes the record, traces the attempt, and reports its failure.
 import type { Log } from '../../base/log.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { parseReplayedRecord, withoutDeadLetterHeaders } from '../../model/queues/dead-letter-format.ts'
+import { showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { describeThrown } from '../group/failure-reason.ts'
 import { isRetried } from '../group/handler-invoker.ts'
@@ -34,17 +36,30 @@ export interface ExactlyOnceRecord<Value, Key = string> extends WorkerRecord<Val
 /** Processes one record. It may be called again for the same record, but the output of only one call is committed. */
 export type ExactlyOnceHandler<Value, Key = string> = (record: ExactlyOnceRecord<Value, Key>) => unknown
 
-export interface WorkerHandlerParts {
+export interface DeliveryParts {
   readonly handler: WorkerHandler<unknown, unknown>
-  readonly options: ResolvedWorkerOptions
+  readonly options: { readonly group: string }
   readonly decoder: RecordDecoder
   readonly tracing: Tracing
+}
+
+export interface WorkerHandlerParts extends DeliveryParts {
+  readonly options: ResolvedWorkerOptions
   readonly log: Log
 }
 
-export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
-  const { handler, options, decoder, tracing } = parts
-  const { topic, group, onError } = options
+export function requireHandler(handler: unknown, call: string): WorkerHandler<unknown, unknown> {
+  if (typeof handler === 'function') return handler as WorkerHandler<unknown, unknown>
+  throw new VltavaError(
+    'INVALID_ARGUMENT',
+    `${call}: the handler must be a function, got ${showValue(handler)}.`,
+  )
+}
+
+/** Calls the typed handler once. `source` is what `originalRecord` returns for `raw`. */
+export type Deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext) => unknown
+
+export function createDeliver({ handler, options: { group }, decoder, tracing }: DeliveryParts): Deliver {
   const call = (
     record: TypedRecord<unknown, unknown>,
     raw: ConsumerRecord,
@@ -55,16 +70,23 @@ export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
       ? handler(delivery)
       : context.collectOutput((tx) => handler(Object.assign(delivery, { tx })))
   }
-  const deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext): unknown => {
+  const deliver: Deliver = (source, raw, context) => {
     const decoded = decoder.decode(source)
     if (!isPromiseLike(decoded)) return call(decoded, raw, context)
     return decoded.then((record) => call(record, raw, context))
   }
-  const deliverTraced: typeof deliver = (source, raw, context) => {
+  const deliverTraced: Deliver = (source, raw, context) => {
     const { partition, offset } = source
     const traced = { topic: source.topic, partition, offset, headers: decoder.decodeHeaders(source) }
     return tracing.process(traced, { group, attempt: context.attempt }, () => deliver(source, raw, context))
   }
+  return (source, raw, context) => (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
+}
+
+export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
+  const { options } = parts
+  const { topic, onError } = options
+  const deliver = createDeliver(parts)
   const reportAndThrow = async (
     thrown: unknown,
     source: ConsumerRecord,
@@ -73,7 +95,7 @@ export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
   ): Promise<never> => {
     const { partition, offset } = source
     const action = actionAfter(thrown, context, options)
-    await report(parts, thrown, {
+    await reportFailure<FailedAttempt>(parts, thrown, {
       topic: source.topic,
       partition,
       offset,
@@ -84,9 +106,9 @@ export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
     throw thrown
   }
   return (raw, context) => {
-    const source = raw.topic === topic ? raw : asOriginal(raw)
+    const source = originalRecord(raw, topic)
     try {
-      const result = (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
+      const result = deliver(source, raw, context)
       if (onError === null || !isPromiseLike(result)) return result
       return Promise.resolve(result).catch((thrown: unknown) => reportAndThrow(thrown, source, raw, context))
     } catch (thrown) {
@@ -96,8 +118,8 @@ export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
 }
 
 /** A replayed record as it was first consumed, so that a handler which deduplicates by offset recognizes it. */
-function asOriginal(raw: ConsumerRecord): ConsumerRecord {
-  const letter = parseReplayedRecord(raw)
+export function originalRecord(raw: ConsumerRecord, workerTopic: string): ConsumerRecord {
+  const letter = raw.topic === workerTopic ? null : parseReplayedRecord(raw)
   if (letter === null) return raw
   const { topic, partition, offset, timestampMs } = letter
   const { key, value, leaderEpoch } = raw
@@ -122,10 +144,19 @@ function actionAfter(
   return failureTopics === null ? 'stop' : 'dead-letter'
 }
 
-async function report(
-  { options, log }: WorkerHandlerParts,
+interface FailureReportParts<Failure> {
+  readonly options: {
+    readonly group: string
+    readonly onError: ((error: unknown, failure: Failure) => unknown) | null
+  }
+  readonly log: Log
+}
+
+/** Calls `onError`, and logs what it throws. */
+export async function reportFailure<Failure extends Pick<FailedAttempt, 'topic' | 'partition' | 'offset'>>(
+  { options, log }: FailureReportParts<Failure>,
   thrown: unknown,
-  failure: FailedAttempt,
+  failure: Failure,
 ): Promise<void> {
   const { group, onError } = options
   try {

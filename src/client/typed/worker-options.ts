@@ -1,8 +1,6 @@
 // The options of `topic.consume()`, and their translation into those of a group consumer and its `run`.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
-import { deadLetterTopicName, retryTopicName } from '../../model/queues/dead-letter-format.ts'
-import { checkTopicName } from '../../model/topic-name.ts'
 import { COMPRESSION_TYPES } from '../../record/batch-format.ts'
 import { isStartPosition, type StartPosition } from '../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
@@ -24,6 +22,7 @@ import {
 } from '../group/group-options.ts'
 import { RETRY_OPTIONS, RUN_OPTIONS, type RunOptions } from '../group/run-options.ts'
 import { TRANSACTION_OPTIONS, type TransactionOptions } from '../transactions/transaction-options.ts'
+import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
 
 /** Describes a failed attempt to `onError`. */
 export interface FailedAttempt {
@@ -83,7 +82,7 @@ const NOT_NESTED = [
   'reuseBuffers',
 ] as const
 
-const WORKER_OPTIONS = {
+export const WORKER_OPTIONS = {
   /** Where a group without committed offsets starts: `'beginning'`, `'end'`, a `Date` or `{ last: n }`. Default `'end'`. */
   from: customOption<StartPosition>({
     fallback: 'end',
@@ -150,7 +149,7 @@ export interface ResolvedWorkerOptions {
   readonly run: RunOptions
   readonly attempts: number
   /** null without the option `deadLetter`. */
-  readonly failureTopics: { readonly deadLetter: string; readonly retry: string } | null
+  readonly failureTopics: FailureTopics | null
   readonly onError: NonNullable<WorkerOptions['onError']> | null
 }
 
@@ -159,11 +158,7 @@ export function resolveWorkerOptions(
   group: string,
   given: WorkerOptions,
 ): ResolvedWorkerOptions {
-  if (typeof group !== 'string')
-    throw new VltavaError(
-      'INVALID_ARGUMENT',
-      `consume: the first argument must be the name of a group, got ${showValue(group)}.`,
-    )
+  requireGroupName(group, 'consume')
   const options = resolveOptions(WORKER_OPTIONS, given, 'consume')
   const { from, concurrency, maxAheadRecords, onError, signal } = options
   const { attempts, backoff, maxBackoff } = resolveOptions(
@@ -171,7 +166,7 @@ export function resolveWorkerOptions(
     options.retry,
     'consume: retry',
   )
-  const failureTopics = resolveFailureTopics(topic, group, options.deadLetter)
+  const failureTopics = resolveFailureTopics({ call: 'consume', topic, group }, options.deadLetter)
   const retryTopics = failureTopics === null ? [] : [failureTopics.retry]
   const exactlyOnce = resolveExactlyOnce(options.exactlyOnce, options.consumer)
   const { autoCommitIntervalMs = exactlyOnce === null ? undefined : EXACTLY_ONCE_COMMIT_INTERVAL_MS } =
@@ -221,15 +216,8 @@ function resolveExactlyOnce(
   return { transactionalId, timeoutMs: toMs(timeout), producer: { compression } }
 }
 
-function resolveFailureTopics(
-  topic: string,
-  group: string,
-  option: boolean | string,
-): ResolvedWorkerOptions['failureTopics'] {
-  if (option === false) return null
-  const deadLetter = option === true ? deadLetterTopicName(topic, group) : checkTopicName(option)
-  const retry = retryTopicName(topic, group)
-  if (deadLetter !== topic && deadLetter !== retry) return { deadLetter, retry }
-  const detail = `consume: the worker reads "${deadLetter}", so it would get its own dead letters. Give deadLetter another name.`
+export function requireGroupName(group: unknown, call: string): void {
+  if (typeof group === 'string') return
+  const detail = `${call}: the first argument must be the name of a group, got ${showValue(group)}.`
   throw new VltavaError('INVALID_ARGUMENT', detail)
 }

@@ -71,6 +71,14 @@ export const PAGES: readonly Page[] = [
     main: ['Worker', 'WorkerOptions'],
   },
   {
+    file: 'queue-worker.md',
+    title: 'Queue worker',
+    purpose: 'Process records as jobs, each with its own lock, retries and acknowledgement.',
+    intro: `[\`topic.work()\`](topic.md#topicwork) starts a queue worker, and takes [these options](#queueworkeroptions). For a walkthrough, see ${guide('Queues', 'queues')}.`,
+    sources: /^src\/client\/(?:typed\/queue-worker|queue\/)/,
+    main: ['QueueWorker', 'QueueWorkerOptions'],
+  },
+  {
     file: 'dead-letters.md',
     title: 'Dead letters',
     purpose: 'List the records that workers gave up on, and replay them.',

@@ -1,0 +1,161 @@
+// Sends the verdicts of one connection's deliveries as ranges, and reports whether the broker stored them.
+//
+// A request that may have arrived is never repeated. The broker would refuse the repetition of a stored acknowledgement, so the
+// outcome would stay unknown (Q-04).
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { SHARE_LOCKS_MAX } from '../../model/limits.ts'
+import { type Delivery, type DeliveryRange, toRanges, toWireAcknowledgement } from './delivery.ts'
+import type { LockKeeper, SendAcknowledgements } from './lock-keeper.ts'
+import { endedLockError, type LockLosses } from './lock-losses.ts'
+import type { AcknowledgementResult, QueueContext } from './queue-context.ts'
+
+/** Verdicts beyond this many requests wait and share a later one. */
+const REQUESTS_IN_FLIGHT_MAX = 64
+/** With the longest error texts, this many ranges still fit into a request. */
+const RANGES_PER_REQUEST_MAX = 1_000
+
+type Outcome = Omit<AcknowledgementResult, 'type'>
+
+const CONFIRMED: Outcome = { outcome: 'confirmed', error: null }
+
+export interface AcknowledgerParts {
+  readonly locks: LockKeeper
+  readonly losses: LockLosses
+  readonly send: SendAcknowledgements
+}
+
+export class Acknowledger {
+  readonly #context: QueueContext
+  readonly #parts: AcknowledgerParts
+  readonly #requestsInFlight = new Set<readonly DeliveryRange[]>()
+  #decided: Delivery[] = []
+  #unsent: DeliveryRange[] = []
+  #notBeforeMs = 0
+  #unconfirmedCount = 0
+
+  constructor(context: QueueContext, parts: AcknowledgerParts) {
+    this.#context = context
+    this.#parts = parts
+  }
+
+  get unconfirmedCount(): number {
+    return this.#unconfirmedCount
+  }
+
+  /** Whether the broker is so far behind that no more records should be fetched from it. */
+  get isBacklogged(): boolean {
+    return this.#unconfirmedCount >= SHARE_LOCKS_MAX || this.#decided.length + this.#unsent.length > 0
+  }
+
+  add(delivery: Delivery): void {
+    this.#decided.push(delivery)
+    this.#unconfirmedCount++
+  }
+
+  flush(nowMs: number): void {
+    if (nowMs < this.#notBeforeMs) {
+      this.#context.wakeAt(this.#notBeforeMs)
+      return
+    }
+    while (this.#requestsInFlight.size < REQUESTS_IN_FLIGHT_MAX) {
+      if (this.#unsent.length === 0) this.#unsent = this.#takeDecided()
+      if (this.#unsent.length === 0) return
+      this.#send(this.#unsent.splice(0, RANGES_PER_REQUEST_MAX), nowMs)
+    }
+  }
+
+  /** Reports all acknowledgements that have no response yet. */
+  close(reason: VltavaError): void {
+    for (const range of [...this.#unsent.splice(0), ...this.#takeDecided()]) this.#refuse(range, reason)
+    for (const ranges of this.#requestsInFlight) this.#reportUnknown(ranges, reason)
+    this.#requestsInFlight.clear()
+  }
+
+  #takeDecided(): DeliveryRange[] {
+    const decided = this.#decided
+    if (decided.length === 0) return []
+    this.#decided = []
+    decided.sort(
+      ({ lock: a, record: x }, { lock: b, record: y }) =>
+        a.lockId - b.lockId || a.partition.partition - b.partition.partition || x.offset - y.offset,
+    )
+    return toRanges(decided, haveSameVerdict)
+  }
+
+  #send(ranges: readonly DeliveryRange[], nowMs: number): void {
+    const { locks, send } = this.#parts
+    for (const { lock, deliveries } of ranges) {
+      lock.lateMs = Math.max(lock.lateMs, nowMs - lock.renewAtMs)
+      for (const delivery of deliveries) if (delivery.status === 'decided') locks.end(delivery)
+    }
+    this.#requestsInFlight.add(ranges)
+    const entries = ranges.map((range) => toWireAcknowledgement(range, range.deliveries[0]!.verdict))
+    send(entries, this.#context.client.settings.requestTimeoutMs)
+      .then(
+        (errors) => this.#handleResponse(ranges, errors),
+        (thrown: unknown) => this.#handleFailure(ranges, toVltavaError(thrown)),
+      )
+      .then(this.#context.wake, this.#context.fail)
+  }
+
+  #handleResponse(ranges: readonly DeliveryRange[], errors: readonly (VltavaError | null)[]): void {
+    if (!this.#requestsInFlight.delete(ranges)) return
+    const unknown: DeliveryRange[] = []
+    let unknownReason: VltavaError | null = null
+    for (const [i, range] of ranges.entries()) {
+      const error = errors[i] ?? null
+      if (error === null) this.#settle(range, CONFIRMED)
+      else if (error.code === 'INVALID_RECORD_STATE') this.#refuse(range, error)
+      else {
+        unknown.push(range)
+        unknownReason ??= error
+      }
+    }
+    if (unknownReason !== null) this.#reportUnknown(unknown, unknownReason)
+  }
+
+  #handleFailure(ranges: readonly DeliveryRange[], error: VltavaError): void {
+    const { client, clock } = this.#context
+    if (!this.#requestsInFlight.delete(ranges)) return
+    if (error.code === 'SERVER_BUSY') {
+      this.#unsent.push(...ranges)
+      this.#notBeforeMs = clock.monotonicMs() + client.settings.retryBackoffMs
+    } else if (error.definite) {
+      for (const range of ranges) this.#refuse(range, error)
+    } else {
+      this.#reportUnknown(ranges, error)
+    }
+  }
+
+  #refuse(range: DeliveryRange, refusal: VltavaError): void {
+    const error = endedLockError(range.lock, refusal)
+    // A failed attempt was reported already.
+    for (const delivery of range.deliveries)
+      if (delivery.verdict.type === 'accept') this.#parts.losses.report(delivery, error)
+    this.#settle(range, { outcome: 'refused', error })
+  }
+
+  #reportUnknown(ranges: readonly DeliveryRange[], cause: VltavaError): void {
+    const { log, options } = this.#context
+    const detail = `The broker did not confirm an acknowledgement, so the record may be delivered again. ${cause.message}`
+    const error = new VltavaError(cause.code, detail, { cause, definite: false })
+    const records = ranges
+      .flatMap(({ deliveries }) => deliveries)
+      .filter(({ verdict }) => verdict.type !== 'return').length
+    if (records > 0) log.warn('acknowledgement-unknown', { group: options.group, records, detail })
+    for (const range of ranges) this.#settle(range, { outcome: 'unknown', error })
+  }
+
+  #settle({ deliveries }: DeliveryRange, { outcome, error }: Outcome): void {
+    const { onAcknowledged } = this.#context.options
+    const { type } = deliveries[0]!.verdict
+    this.#unconfirmedCount -= deliveries.length
+    if (onAcknowledged === null || type === 'return') return
+    const result = { type, outcome, error }
+    for (const delivery of deliveries) onAcknowledged(delivery, result)
+  }
+}
+
+function haveSameVerdict({ verdict: a }: Delivery, { verdict: b }: Delivery): boolean {
+  return a === b || (a.type === b.type && a.error === b.error && a.cause === b.cause)
+}

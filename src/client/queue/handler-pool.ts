@@ -1,0 +1,192 @@
+// Calls the handler for each delivery, at most `concurrency` at once, and turns its outcome into a verdict.
+import type { Timer } from '../../base/clock.ts'
+import { LinkedQueue } from '../../base/linked-queue.ts'
+import { isError } from '../../base/type-checks.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { describeThrown, failureReason } from '../group/failure-reason.ts'
+import { isRetried } from '../group/handler-invoker.ts'
+import { isPermanentFailure } from '../group/permanent-error.ts'
+import { ACCEPT, type Delivery, RETURN } from './delivery.ts'
+import type { FailureAction, QueueContext } from './queue-context.ts'
+
+/** After calling handlers for this long, the pool lets the event loop run, so that acknowledgements and renewals get through. */
+const START_SLICE_MS = 20
+
+export class HandlerPool {
+  readonly #context: QueueContext
+  readonly #waiting = new LinkedQueue<Delivery>()
+  /** In the order of their start. A delivery whose lock is lost keeps its slot until its handler ends. */
+  readonly #running = new LinkedQueue<Delivery>()
+  #waitingCount = 0
+  #runningCount = 0
+  #startedCount = 0
+  #isPaused = false
+  #isYielding = false
+  #afterIo: Timer | null = null
+
+  constructor(context: QueueContext) {
+    this.#context = context
+  }
+
+  get runningCount(): number {
+    return this.#runningCount
+  }
+
+  get oldestStartedAtMs(): number | null {
+    return this.#running.first?.value.startedAtMs ?? null
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  get hasReachedLimit(): boolean {
+    return this.#startedCount >= this.#context.options.limit && this.#runningCount === 0
+  }
+
+  /** How many more deliveries could start now. */
+  get freeSlots(): number {
+    const { concurrency, limit } = this.#context.options
+    if (this.#isPaused) return 0
+    return Math.min(concurrency - this.#runningCount, limit - this.#startedCount) - this.#waitingCount
+  }
+
+  /** Takes as many deliveries as it has free slots, and returns the others to the broker. */
+  offer(deliveries: readonly Delivery[]): void {
+    let { freeSlots } = this
+    for (const delivery of deliveries) {
+      if (freeSlots-- > 0) {
+        this.#waiting.add(delivery.node)
+        this.#waitingCount++
+      } else {
+        delivery.decide(RETURN)
+      }
+    }
+  }
+
+  /** Starts no more handlers, and returns the deliveries that wait for one. */
+  pause(): void {
+    this.#isPaused = true
+    for (let next = this.#waiting.shift(); next !== null; next = this.#waiting.shift()) next.decide(RETURN)
+    this.#waitingCount = 0
+  }
+
+  resume(): void {
+    this.#isPaused = false
+  }
+
+  /** Starts the waiting deliveries, and fails those that have run for too long. */
+  run(startMs: number): void {
+    const { clock, options, wakeAt } = this.#context
+    for (let nowMs = startMs; !this.#isYielding && this.#waitingCount > 0; nowMs = clock.monotonicMs()) {
+      if (nowMs - startMs >= START_SLICE_MS) {
+        this.#isYielding = true
+        this.#wakeAfterIo()
+        break
+      }
+      const delivery = this.#waiting.shift()!
+      this.#waitingCount--
+      if (delivery.status === 'open') this.#start(delivery, nowMs)
+    }
+    for (let oldest = this.#running.first; oldest !== null; oldest = this.#running.first) {
+      const deadlineMs = oldest.value.startedAtMs! + options.handlerTimeoutMs
+      if (deadlineMs > startMs) {
+        wakeAt(deadlineMs)
+        break
+      }
+      this.#timeOut(oldest.value)
+    }
+  }
+
+  /** Stops waiting for the running handlers, and returns their records uncounted: they did not fail. */
+  abandonRunning(): void {
+    const { log, options } = this.#context
+    const detail = 'The worker closed before the handler finished. The record is delivered again.'
+    const error = new VltavaError('CLOSED', detail)
+    let records = 0
+    for (let oldest = this.#running.first; oldest !== null; oldest = this.#running.first) {
+      const delivery = oldest.value
+      this.#freeSlot(delivery)
+      if (delivery.status !== 'open') continue
+      records++
+      delivery.decide(RETURN)
+      delivery.abort(error)
+    }
+    if (records > 0) log.warn('handlers-abandoned', { group: options.group, records, detail })
+  }
+
+  close(): void {
+    this.#afterIo?.cancel()
+  }
+
+  #start(delivery: Delivery, nowMs: number): void {
+    const { handler } = this.#context.options
+    delivery.startedAtMs = nowMs
+    this.#running.add(delivery.node)
+    this.#runningCount++
+    this.#startedCount++
+    try {
+      const result = handler(delivery.record, delivery)
+      if (result === undefined) this.#accept(delivery)
+      else
+        Promise.resolve(result).then(
+          () => this.#accept(delivery),
+          (thrown: unknown) => this.#fail(delivery, thrown),
+        )
+    } catch (thrown) {
+      this.#fail(delivery, thrown)
+    }
+  }
+
+  #accept(delivery: Delivery): void {
+    delivery.decide(ACCEPT)
+    this.#freeSlot(delivery)
+  }
+
+  /** The slot stays taken while the failure is reported, so that a slow callback slows the consumer down. */
+  #fail(delivery: Delivery, thrown: unknown): void {
+    if (delivery.status !== 'open') this.#freeSlot(delivery)
+    else this.#failAttempt(delivery, thrown).then(() => this.#freeSlot(delivery), this.#context.fail)
+  }
+
+  /** Frees the slot at once, because the handler may never end. */
+  #timeOut(delivery: Delivery): void {
+    this.#freeSlot(delivery)
+    if (delivery.status !== 'open') return
+    const detail = `The handler did not finish within the timeout of ${this.#context.options.handlerTimeoutMs} ms.`
+    const error = new VltavaError('HANDLER_FAILED', detail)
+    this.#failAttempt(delivery, error).catch(this.#context.fail)
+    delivery.abort(error)
+  }
+
+  async #failAttempt(delivery: Delivery, thrown: unknown): Promise<void> {
+    const { log, options } = this.#context
+    const { record, attempt, lock } = delivery
+    const { error, cause } = failureReason(thrown)
+    delivery.decide({ type: isPermanentFailure(thrown) ? 'reject' : 'release', error, cause })
+    this.#wakeAfterIo()
+    const finalAction = lock.hasDeadLetterTopic ? 'dead-letter' : 'discard'
+    const action: FailureAction = isRetried(thrown, attempt, lock.deliveryCountLimit) ? 'retry' : finalAction
+    const { topic, partition, offset } = record
+    const reason = describeThrown(thrown)
+    const fields = { group: options.group, topic, partition, offset, attempt, action }
+    log.warn('handler-failed', { ...fields, reason, error: isError(thrown) ? thrown : reason })
+    await options.onFailure(delivery, thrown, action)
+  }
+
+  #freeSlot({ node }: Delivery): void {
+    if (!node.isQueued) return
+    this.#running.delete(node)
+    if (--this.#runningCount === 0) this.#context.wake()
+    else this.#wakeAfterIo()
+  }
+
+  /** Handlers that end in the same turn of the event loop share one acknowledgement and one fetch. */
+  #wakeAfterIo(): void {
+    this.#afterIo ??= this.#context.clock.afterPendingIo(() => {
+      this.#afterIo = null
+      this.#isYielding = false
+      this.#context.wake()
+    })
+  }
+}

@@ -1,0 +1,149 @@
+// Keeps the locks that a consumer holds on one connection: renews them, and ends the deliveries of those that are lost.
+import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import { SHARE_LOCKS_MAX } from '../../model/limits.ts'
+import {
+  type Delivery,
+  type DeliveryRange,
+  type RecordLock,
+  toRanges,
+  toWireAcknowledgement,
+  type WireAcknowledgement,
+} from './delivery.ts'
+import { endedLockError, type LockLosses, lockLostError } from './lock-losses.ts'
+import type { QueueContext } from './queue-context.ts'
+
+/** A lock is renewed after a third of its duration, so that it survives one failed renewal. */
+export const RENEWALS_PER_LOCK = 3
+
+const RENEW = { type: 'renew', error: null, cause: null } as const
+
+/** A renewal that fails with one of these errors shows that the lock is gone. After others, it may last until it expires. */
+const LOCK_ENDING_ERRORS: ReadonlySet<string> = new Set([
+  'INVALID_RECORD_STATE',
+  'NOT_LEADER_OR_FOLLOWER',
+  'UNKNOWN_TOPIC_ID',
+])
+
+/** Sends a share-acknowledge request, and returns the error of each entry. */
+export type SendAcknowledgements = (
+  acknowledgements: readonly WireAcknowledgement[],
+  timeoutMs: number,
+) => Promise<readonly (VltavaError | null)[]>
+
+export class LockKeeper {
+  readonly #context: QueueContext
+  readonly #losses: LockLosses
+  readonly #send: SendAcknowledgements
+  readonly #locks = new Set<RecordLock>()
+  /** No lock needs attention before this time. */
+  #dueMs = Number.POSITIVE_INFINITY
+
+  constructor(context: QueueContext, losses: LockLosses, send: SendAcknowledgements) {
+    this.#context = context
+    this.#losses = losses
+    this.#send = send
+  }
+
+  add(lock: RecordLock): void {
+    lock.heldCount = lock.deliveries.length
+    this.#locks.add(lock)
+    this.#dueMs = Math.min(this.#dueMs, lock.renewAtMs)
+  }
+
+  /** Stops renewing the delivery. */
+  end(delivery: Delivery): void {
+    delivery.status = 'ended'
+    if (--delivery.lock.heldCount === 0) this.#locks.delete(delivery.lock)
+  }
+
+  renewOrExpire(nowMs: number): void {
+    if (nowMs >= this.#dueMs) {
+      this.#dueMs = Number.POSITIVE_INFINITY
+      const due: RecordLock[] = []
+      for (const lock of this.#locks) {
+        lock.lateMs = Math.max(lock.lateMs, nowMs - lock.renewAtMs)
+        if (nowMs >= lock.expiresAtMs) {
+          this.#loseLock(lock, endedLockError(lock, null))
+          continue
+        }
+        const intervalMs = lock.durationMs / RENEWALS_PER_LOCK
+        // Those that are due soon come along, so that the number of requests does not grow with the number of locks.
+        if (lock.renewAtMs - nowMs <= intervalMs / 2) {
+          lock.renewAtMs = nowMs + intervalMs
+          due.push(lock)
+        }
+        this.#dueMs = Math.min(this.#dueMs, lock.renewAtMs, lock.expiresAtMs)
+      }
+      const held = due.flatMap(({ deliveries }) => deliveries.filter(({ status }) => status !== 'ended'))
+      const ranges = toRanges(held, () => true)
+      for (let i = 0; i < ranges.length; i += SHARE_LOCKS_MAX)
+        void this.#renew(ranges.slice(i, i + SHARE_LOCKS_MAX), nowMs)
+    }
+    if (this.#locks.size > 0) this.#context.wakeAt(this.#dueMs)
+  }
+
+  checkLeaders(brokerId: NodeId, nowMs: number): void {
+    for (const lock of this.#locks) {
+      const { topic, partition, leader, leaderEpoch } = lock.partition
+      if (leader !== brokerId) {
+        const reason = `broker ${brokerId} no longer leads partition ${partition} of "${topic}"`
+        this.#loseLock(lock, lockLostError(reason))
+      } else if (leaderEpoch > lock.leaderEpoch) {
+        // The lock may be from the new epoch, which the client had not heard of. A renewal shows it.
+        lock.leaderEpoch = leaderEpoch
+        lock.renewAtMs = Math.min(lock.renewAtMs, nowMs)
+        this.#dueMs = nowMs
+      }
+    }
+  }
+
+  loseAll(reason: string): void {
+    const nowMs = this.#context.clock.monotonicMs()
+    const error = lockLostError(reason)
+    for (const lock of this.#locks) {
+      lock.lateMs = Math.max(lock.lateMs, nowMs - lock.renewAtMs)
+      // A broker also closes the connection of a process that is blocked for long.
+      this.#loseLock(lock, nowMs >= lock.expiresAtMs ? endedLockError(lock, null) : error)
+    }
+  }
+
+  async #renew(ranges: readonly DeliveryRange[], sentAtMs: number): Promise<void> {
+    const timeoutMs = ranges.reduce((max, { lock }) => Math.max(max, lock.durationMs), 0)
+    const errors = await this.#send(
+      ranges.map((range) => toWireAcknowledgement(range, RENEW)),
+      timeoutMs,
+    ).catch((thrown: unknown) => ranges.map(() => toVltavaError(thrown)))
+    const notRenewed = new Set<RecordLock>()
+    for (const [i, { lock, deliveries }] of ranges.entries()) {
+      const error = errors[i] ?? null
+      if (error === null) continue
+      lock.renewalError = error
+      if (LOCK_ENDING_ERRORS.has(error.code)) this.#lose(deliveries, endedLockError(lock, error))
+      else notRenewed.add(lock)
+    }
+    for (const [i, { lock }] of ranges.entries()) {
+      if (errors[i] !== null || notRenewed.has(lock)) continue
+      lock.expiresAtMs = Math.max(lock.expiresAtMs, sentAtMs + lock.durationMs)
+      lock.lateMs = 0
+      lock.renewalError = null
+    }
+    this.#context.wake()
+  }
+
+  #loseLock(lock: RecordLock, error: VltavaError): void {
+    this.#locks.delete(lock)
+    this.#lose(lock.deliveries, error)
+  }
+
+  /** A verdict that was reached in time is still sent: the broker decides whether it counts. */
+  #lose(deliveries: readonly Delivery[], error: VltavaError): void {
+    for (const delivery of deliveries) {
+      if (delivery.status !== 'open') continue
+      this.end(delivery)
+      if (delivery.startedAtMs === null) continue
+      delivery.abort(error)
+      this.#losses.report(delivery, error)
+    }
+  }
+}

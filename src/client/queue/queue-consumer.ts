@@ -1,0 +1,267 @@
+// One member of a share group, which calls a handler for raw records. It owns the startup, the loop and the shutdown of:
+// - QueueMembership: the heartbeats at the coordinator.
+// - QueuePartitions: which broker leads which partitions.
+// - ShareFetcher: the fetches, and a ShareSession at each leader, which renews locks and sends acknowledgements.
+// - HandlerPool: the running handlers.
+import { deferred } from '../../base/async/deferred.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { retryDelayMs } from '../cluster/retry.ts'
+import { WorkLoop } from '../cluster/work-loop.ts'
+import { CallAbort } from '../common/abort.ts'
+import { closedError } from '../common/options.ts'
+import { ChangeNotifier } from '../consumer/change-notifier.ts'
+import { nextRetryState, type RetryState } from '../group/group-context.ts'
+import { HandlerPool } from './handler-pool.ts'
+import type { QueueConsumerOptions, QueueContext } from './queue-context.ts'
+import { QueueMembership } from './queue-membership.ts'
+import { QueuePartitions } from './queue-partitions.ts'
+import { ShareFetcher } from './share-fetcher.ts'
+
+/** How long `close` waits for the confirmation of acknowledgements. */
+const CONFIRMATION_WAIT_MS = 10_000
+/** A problem that lasts this long is no ordinary failover. It is then logged at this interval. */
+const STALLED_AFTER_MS = 10_000
+
+/** A queue worker's status, for health checks and monitoring. */
+export interface QueueWorkerHealth {
+  /** The worker is open and has had no fatal error. */
+  readonly live: boolean
+  /** Live, and no partition, topic or coordinator has been failing for 10 seconds. Stays true when there are no records. */
+  readonly progressing: boolean
+  /** The member id in the group. */
+  readonly memberId: string
+  /** The handlers that are running. */
+  readonly runningRecords: number
+  /** How long the oldest running handler has run; 0 if none is running. */
+  readonly longestRunningMs: number
+  /** Finished records whose acknowledgement the broker has not confirmed yet. */
+  readonly unconfirmedRecords: number
+  /** The worker's fatal error, or else the error of the problem that has lasted longest. */
+  readonly lastError: VltavaError | null
+}
+
+export class QueueConsumer {
+  /** Resolves when the consumer has closed, with its fatal error if it had one. */
+  readonly closed: Promise<VltavaError | null>
+  readonly #context: QueueContext
+  readonly #loop: WorkLoop
+  readonly #membership: QueueMembership
+  readonly #partitions: QueuePartitions
+  readonly #pool: HandlerPool
+  readonly #fetcher: ShareFetcher
+  readonly #changes: ChangeNotifier
+  readonly #closing = new AbortController()
+  readonly #closed = deferred<VltavaError | null>()
+  #removeAbortListener: (() => void) | null = null
+  #isPrepared = false
+  #prepareRetryState: RetryState | null = null
+  #fatalError: VltavaError | null = null
+  /** When running handlers are abandoned; Infinity until the consumer closes. */
+  #shutdownDeadlineMs = Number.POSITIVE_INFINITY
+  #stallCheckAtMs: number
+
+  constructor(client: ClientContext, options: QueueConsumerOptions) {
+    const { clock, log, cpu } = client.environment
+    this.closed = this.#closed.promise
+    this.#loop = new WorkLoop({
+      clock,
+      connections: client.connections,
+      metadata: client.metadata,
+      run: (nowMs, metadataUpdated) => this.#run(nowMs, metadataUpdated),
+      onDialFailed: (broker, error) => this.#fetcher.dialFailed(broker, error),
+    })
+    this.#context = {
+      client,
+      options,
+      clock,
+      log,
+      cpu,
+      wake: () => this.#loop.wake(),
+      wakeAt: (dueMs) => this.#loop.wakeAt(dueMs),
+      fail: (error) => this.#fail(error),
+    }
+    this.#changes = new ChangeNotifier(clock)
+    this.#membership = new QueueMembership(this.#context)
+    this.#partitions = new QueuePartitions(this.#context)
+    this.#pool = new HandlerPool(this.#context)
+    this.#fetcher = new ShareFetcher(this.#context, {
+      membership: this.#membership,
+      partitions: this.#partitions,
+      pool: this.#pool,
+      dial: (broker) => this.#loop.dial(broker),
+    })
+    this.#stallCheckAtMs = clock.monotonicMs() + STALLED_AFTER_MS
+    const { signal } = options
+    if (signal?.aborted === true) void this.close()
+    else if (signal !== null)
+      this.#removeAbortListener = client.abortListeners.add(signal, () => void this.close())
+    this.#start().catch((thrown: unknown) => this.#fail(thrown))
+  }
+
+  get isClosing(): boolean {
+    return this.#closing.signal.aborted
+  }
+
+  /** Resolves once the consumer has joined, and the group has a start offset in every partition. */
+  async ready(): Promise<void> {
+    const { requestTimeoutMs } = this.#context.client.settings
+    const isReady = await this.#changes.until(() => {
+      if (this.#fatalError === null && this.#partitions.haveAllStarted) return true
+      this.#checkOpen()
+      return false
+    }, requestTimeoutMs)
+    if (isReady) return
+    const detail = `ready: the worker did not start within ${requestTimeoutMs} ms. It keeps trying.`
+    throw this.#longestProblem()?.error ?? new VltavaError('REQUEST_TIMED_OUT', detail)
+  }
+
+  health(): QueueWorkerHealth {
+    const nowMs = this.#context.clock.monotonicMs()
+    const problem = this.#longestProblem()
+    return {
+      live: !this.isClosing,
+      progressing: !this.isClosing && !isStall(problem, nowMs),
+      memberId: this.#membership.member.memberId,
+      runningRecords: this.#pool.runningCount,
+      longestRunningMs: Math.floor(nowMs - (this.#pool.oldestStartedAtMs ?? nowMs)),
+      unconfirmedRecords: this.#fetcher.unconfirmedCount,
+      lastError: this.#fatalError ?? problem?.error ?? null,
+    }
+  }
+
+  setPaused(isPaused: boolean): void {
+    this.#checkOpen()
+    if (isPaused) this.#pool.pause()
+    else this.#pool.resume()
+    this.#loop.wake()
+  }
+
+  /**
+   * Never rejects.
+   * @param timeoutMs how long running handlers may take. A repeated call can only shorten that time.
+   */
+  async close(timeoutMs: number = this.#context.options.shutdownTimeoutMs): Promise<void> {
+    const wasClosing = this.isClosing
+    this.#shutdownDeadlineMs = Math.min(
+      this.#shutdownDeadlineMs,
+      this.#context.clock.monotonicMs() + timeoutMs,
+    )
+    this.#pool.pause()
+    this.#closing.abort()
+    if (timeoutMs === 0) this.#pool.abandonRunning()
+    this.#loop.wake()
+    if (!wasClosing) this.#shutDown().then(() => this.#closed.resolve(this.#fatalError), this.#closed.reject)
+    await this.closed
+  }
+
+  async #start(): Promise<void> {
+    const { client, clock, options } = this.#context
+    const { signal } = this.#closing
+    const abort = new CallAbort(client.abortListeners, signal, 'work')
+    while (!this.isClosing) {
+      try {
+        await abort.step(() => options.prepare(signal))
+        break
+      } catch (thrown) {
+        const error = toVltavaError(thrown)
+        // An outage is waited out, but a cluster that was never reached may have a wrong address.
+        if (!error.retriable || client.metadata.view.clusterId === null) throw error
+        this.#prepareRetryState = nextRetryState(this.#prepareRetryState, error, clock.monotonicMs())
+        this.#loop.wake()
+        const pauseMs = retryDelayMs(
+          this.#prepareRetryState.failures,
+          client.settings,
+          client.environment.random,
+        )
+        await this.#changes.until(() => this.isClosing, pauseMs)
+      }
+    }
+    if (this.isClosing) return
+    this.#isPrepared = true
+    this.#prepareRetryState = null
+    this.#partitions.retain()
+    this.#loop.wake()
+  }
+
+  #run(startMs: number, metadataUpdated: boolean): void {
+    try {
+      const leadersChanged = this.#isPrepared && this.#updatePartitions(startMs, metadataUpdated)
+      // Locks are checked first, so that no handler starts without one.
+      this.#fetcher.maintainSessions(startMs, leadersChanged)
+      this.#pool.run(startMs)
+      const nowMs = this.#context.clock.monotonicMs()
+      if (nowMs >= this.#shutdownDeadlineMs) this.#pool.abandonRunning()
+      else this.#loop.wakeAt(this.#shutdownDeadlineMs)
+      this.#fetcher.maintainSessions(nowMs, false)
+      if (this.#pool.hasReachedLimit && !this.isClosing) void this.close()
+      if (!this.isClosing && this.#membership.hasJoined) this.#fetcher.fetch(nowMs)
+      if (nowMs >= this.#stallCheckAtMs) this.#logStall(nowMs)
+    } catch (thrown) {
+      this.#fail(thrown)
+    }
+    this.#changes.notify()
+  }
+
+  #updatePartitions(nowMs: number, metadataUpdated: boolean): boolean {
+    try {
+      const hasChanged = this.#partitions.update(nowMs, metadataUpdated)
+      // Joining creates the group, which a misspelled topic must not leave behind.
+      if (hasChanged && !this.isClosing && this.#partitions.areAllKnown) this.#membership.start()
+      return hasChanged
+    } catch (thrown) {
+      // The loop goes on, because running handlers still need their locks.
+      this.#fail(thrown)
+      return false
+    }
+  }
+
+  async #shutDown(): Promise<void> {
+    this.#removeAbortListener?.()
+    while (this.#pool.runningCount > 0) await this.#changes.next()
+    await this.#changes.until(() => this.#fetcher.unconfirmedCount === 0, CONFIRMATION_WAIT_MS)
+    this.#loop.close()
+    this.#pool.close()
+    this.#changes.notify()
+    await this.#fetcher.close()
+    await this.#membership.leave()
+    if (this.#isPrepared) this.#partitions.release()
+  }
+
+  #fail(thrown: unknown): void {
+    if (this.isClosing) return
+    this.#fatalError = toVltavaError(thrown)
+    void this.close()
+  }
+
+  #checkOpen(): void {
+    if (this.isClosing) throw this.#fatalError ?? closedError('worker')
+  }
+
+  #longestProblem(): RetryState | null {
+    let longest = this.#prepareRetryState ?? this.#membership.retryState
+    for (const state of this.#partitions.retryStates)
+      if (longest === null || state.firstFailureAtMs < longest.firstFailureAtMs) longest = state
+    return longest
+  }
+
+  #logStall(nowMs: number): void {
+    const { log, options } = this.#context
+    const problem = this.#longestProblem()
+    this.#stallCheckAtMs = nowMs + STALLED_AFTER_MS
+    if (problem === null || !isStall(problem, nowMs)) return
+    const { error, firstFailureAtMs } = problem
+    const forMs = Math.floor(nowMs - firstFailureAtMs)
+    log.warn('queue-stalled', {
+      group: options.group,
+      forMs,
+      code: error.code,
+      detail: messageWithCauses(error),
+    })
+  }
+}
+
+function isStall(problem: RetryState | null, nowMs: number): boolean {
+  return problem !== null && nowMs - problem.firstFailureAtMs >= STALLED_AFTER_MS
+}

@@ -1,0 +1,95 @@
+// A queue consumer's membership in its share group. The heartbeats carry its topics and options; there is no assignment.
+import { VltavaError } from '../../model/errors.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
+import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
+import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
+import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
+import { nextRetryState, type RetryState } from '../group/group-context.ts'
+import type { QueueContext, QueueMember } from './queue-context.ts'
+
+/** How long the coordinator may take to learn of a dead-letter topic that the worker has just created. */
+const DEAD_LETTER_TOPIC_WAIT_MS = 5_000
+
+export class QueueMembership {
+  readonly member: QueueMember
+  readonly #context: QueueContext
+  readonly #heartbeats: HeartbeatLoop<ResponseOf<typeof queueHeartbeat>>
+  #isStarted = false
+  #hasJoined = false
+  #retryState: RetryState | null = null
+  #topicMissingSinceMs: number | null = null
+
+  constructor(context: QueueContext) {
+    const { client, options } = context
+    this.#context = context
+    this.#heartbeats = new HeartbeatLoop(client, options.group, {
+      timeoutMs: () => COORDINATOR_TIMEOUT_MS,
+      hasJoined: () => this.#hasJoined,
+      heartbeat: (connection) => this.#heartbeat(connection),
+      leave: (connection, timeoutMs) => connection.request(leaveQueue, this.member, { timeoutMs }),
+      onResponse: () => this.#handleResponse(),
+      onFailure: (error) => this.#handleFailure(error),
+    })
+    this.member = { groupId: options.group, memberId: this.#heartbeats.memberId }
+  }
+
+  /** Stays true while heartbeats fail: locks belong to the leaders, which do not ask for membership. */
+  get hasJoined(): boolean {
+    return this.#hasJoined
+  }
+
+  get retryState(): RetryState | null {
+    return this.#retryState
+  }
+
+  /** Does nothing the second time. */
+  start(): void {
+    if (this.#isStarted) return
+    this.#isStarted = true
+    this.#heartbeats.start(this.#context.fail)
+  }
+
+  heartbeatNow(): void {
+    this.#heartbeats.heartbeatNow()
+  }
+
+  /** Never rejects. */
+  leave(): Promise<void> {
+    return this.#heartbeats.leave()
+  }
+
+  async #heartbeat(connection: Connection): Promise<ResponseOf<typeof queueHeartbeat>> {
+    const { client, options } = this.#context
+    if (!connection.supports(queueHeartbeat)) {
+      const detail = `The broker at ${connection.remoteAddress} runs a release without queues. Upgrade all nodes first.`
+      throw new VltavaError('UNSUPPORTED_VERSION', detail)
+    }
+    const { topics, groupOptions } = options
+    const request = { ...this.member, clientId: client.settings.clientId, topics, options: groupOptions! }
+    return (await connection.request(queueHeartbeat, request, { timeoutMs: COORDINATOR_TIMEOUT_MS })).body
+  }
+
+  #handleResponse(): void {
+    this.#hasJoined = true
+    this.#retryState = null
+    this.#topicMissingSinceMs = null
+    this.#context.wake()
+  }
+
+  #handleFailure(error: VltavaError): number {
+    const { clock, log, options } = this.#context
+    const nowMs = clock.monotonicMs()
+    this.#retryState = nextRetryState(this.#retryState, error, nowMs)
+    const { failures } = this.#retryState
+    log.debug('heartbeat-failed', { group: options.group, failures, code: error.code })
+    if (error.code === 'UNKNOWN_TOPIC_OR_PARTITION') {
+      this.#topicMissingSinceMs ??= nowMs
+      if (nowMs - this.#topicMissingSinceMs >= DEAD_LETTER_TOPIC_WAIT_MS) throw error
+    } else if (!error.retriable) {
+      throw error
+    }
+    this.#context.wake()
+    return failures
+  }
+}

@@ -1,0 +1,251 @@
+// Acquires as many records as the handler pool has free slots. Each acquiring fetch reserves the slots that it asks for.
+//
+// With one leader, that fetch is parked until records arrive. With several, a parked fetch would keep its slots from the others.
+// So they take turns at fetches that do not wait, and one without records gets a parked fetch that acquires nothing: a watch.
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import type { ReceivedMessage } from '../../net/connection.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import { shareFetch } from '../../protocol/queues/share-fetch.ts'
+import type { BrokerView } from '../cluster/cluster-view.ts'
+import type { HandlerPool } from './handler-pool.ts'
+import { LockLosses } from './lock-losses.ts'
+import type { QueueContext } from './queue-context.ts'
+import type { QueueMembership } from './queue-membership.ts'
+import {
+  type FetchTarget,
+  partitionsOf,
+  type QueuePartition,
+  type QueuePartitions,
+} from './queue-partitions.ts'
+import { ShareSession } from './share-session.ts'
+
+const PARKED_WAIT_MS = 5_000
+/** A running record keeps its whole response in memory, so responses are smaller than a consumer's. */
+const FETCH_MAX_BYTES = 4 * 1024 * 1024
+/** Per broker. Several let slots that become free be filled without waiting for the previous response. */
+const ACQUIRING_FETCHES_MAX = 4
+/** Per broker, including parked fetches for an outdated set of partitions, which cannot be cancelled. */
+const FETCHES_MAX = 16
+/** A fetch that is this late loses its slots, so that an unresponsive broker does not idle the consumer. */
+const RESERVATION_MS = 1_000
+/** After a response that came early and brought nothing, so that such a broker is not polled in a tight loop. */
+const EMPTY_RESPONSE_BACKOFF_MS = 5
+
+interface Fetch {
+  readonly target: FetchTarget
+  readonly maxRecords: number
+  readonly maxWaitMs: number
+  readonly sentAtMs: number
+  reservedSlots: number
+}
+
+interface Leader {
+  readonly session: ShareSession
+  readonly fetches: Set<Fetch>
+  /** The key of the target that `hasMore` is about. */
+  targetKey: string
+  hasMore: boolean
+  notBeforeMs: number
+  /** The number of the last acquiring fetch that went to this broker. */
+  lastTurn: number
+}
+
+export interface ShareFetcherParts {
+  readonly membership: QueueMembership
+  readonly partitions: QueuePartitions
+  readonly pool: HandlerPool
+  readonly dial: (broker: BrokerView) => void
+}
+
+export class ShareFetcher {
+  readonly #context: QueueContext
+  readonly #parts: ShareFetcherParts
+  readonly #losses: LockLosses
+  readonly #leaders = new Map<NodeId, Leader>()
+  #turn = 0
+  #isClosed = false
+
+  constructor(context: QueueContext, parts: ShareFetcherParts) {
+    this.#context = context
+    this.#parts = parts
+    this.#losses = new LockLosses(context)
+  }
+
+  get unconfirmedCount(): number {
+    let count = 0
+    for (const { session } of this.#leaders.values()) count += session.acknowledger.unconfirmedCount
+    return count
+  }
+
+  /** Sends the acknowledgements and renewals that are due, and ends the locks that are lost. */
+  maintainSessions(nowMs: number, leadersChanged: boolean): void {
+    for (const { session } of this.#leaders.values()) {
+      if (session.connection.isOpen) {
+        if (leadersChanged) session.checkLeaders(nowMs)
+        session.maintain(nowMs)
+      } else {
+        this.#leaders.delete(session.brokerId)
+        session.disconnected()
+      }
+    }
+  }
+
+  fetch(nowMs: number): void {
+    const { partitions, pool } = this.#parts
+    const { targets, hasSingleLeader } = partitions
+    const freeSlots = pool.freeSlots - this.#reservedSlots(nowMs)
+    let next: { readonly leader: Leader; readonly target: FetchTarget } | null = null
+    for (const target of targets) {
+      const leader = this.#leaderOf(target)
+      if (leader === null || !this.#canFetch(leader, nowMs)) continue
+      const current = [...leader.fetches].filter((one) => one.target.key === target.key)
+      if (!target.isHealthy) {
+        // Acquires nothing and does not wait, so it reports the partitions' state even while the consumer is busy or paused.
+        if (!current.some(({ maxWaitMs }) => maxWaitMs === 0)) this.#send(leader, target, 0, 0)
+      } else if (freeSlots <= 0) {
+      } else if (leader.hasMore || (hasSingleLeader && current.length === 0)) {
+        if (canAcquire(current) && (next === null || leader.lastTurn < next.leader.lastTurn))
+          next = { leader, target }
+      } else if (current.length === 0) {
+        this.#send(leader, target, 0, PARKED_WAIT_MS)
+      }
+    }
+    if (next === null) return
+    next.leader.lastTurn = ++this.#turn
+    this.#send(next.leader, next.target, freeSlots, hasSingleLeader ? PARKED_WAIT_MS : 0)
+  }
+
+  dialFailed({ brokerId }: BrokerView, error: VltavaError): void {
+    const target = this.#parts.partitions.targets.find(({ broker }) => broker.brokerId === brokerId)
+    if (target !== undefined) this.#parts.partitions.recordFailure(partitionsOf(target), brokerId, error)
+  }
+
+  /** Never rejects. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await Promise.all([...this.#leaders.values()].map(({ session }) => session.close()))
+  }
+
+  /** Ends the reservations of fetches that are late or outdated. If they bring records after all, the pool returns the excess. */
+  #reservedSlots(nowMs: number): number {
+    const { targets, hasSingleLeader } = this.#parts.partitions
+    let reservedSlots = 0
+    for (const { fetches } of this.#leaders.values()) {
+      for (const fetch of fetches) {
+        if (fetch.reservedSlots === 0) continue
+        const endMs = fetch.sentAtMs + fetch.maxWaitMs + RESERVATION_MS
+        const isOutdated = fetch.maxWaitMs > 0 && !(hasSingleLeader && targets[0]!.key === fetch.target.key)
+        if (isOutdated || nowMs >= endMs) fetch.reservedSlots = 0
+        else this.#context.wakeAt(endMs)
+        reservedSlots += fetch.reservedSlots
+      }
+    }
+    return reservedSlots
+  }
+
+  /** Returns null while connecting. */
+  #leaderOf({ broker, key }: FetchTarget): Leader | null {
+    const { brokerId } = broker
+    let leader = this.#leaders.get(brokerId)
+    if (leader === undefined) {
+      const connection = this.#context.client.connections.connectedTo(broker)
+      if (connection === null) {
+        this.#parts.dial(broker)
+        return null
+      }
+      const { member } = this.#parts.membership
+      const session = new ShareSession(this.#context, { brokerId, connection, member, losses: this.#losses })
+      leader = { session, fetches: new Set(), targetKey: key, hasMore: true, notBeforeMs: 0, lastTurn: 0 }
+      this.#leaders.set(brokerId, leader)
+    }
+    if (leader.targetKey !== key) leader.hasMore = true
+    leader.targetKey = key
+    return leader
+  }
+
+  #canFetch({ session, fetches, notBeforeMs }: Leader, nowMs: number): boolean {
+    if (nowMs < notBeforeMs) this.#context.wakeAt(notBeforeMs)
+    return nowMs >= notBeforeMs && fetches.size < FETCHES_MAX && !session.acknowledger.isBacklogged
+  }
+
+  #send(leader: Leader, target: FetchTarget, maxRecords: number, maxWaitMs: number): void {
+    const { client, clock, wake, wakeAt, fail } = this.#context
+    const { groupId, memberId } = this.#parts.membership.member
+    const fetch = { target, maxRecords, maxWaitMs, sentAtMs: clock.monotonicMs(), reservedSlots: maxRecords }
+    const request = {
+      groupId,
+      memberId,
+      topics: target.topics,
+      maxRecords,
+      maxBytes: FETCH_MAX_BYTES,
+      maxWaitMs,
+    }
+    leader.fetches.add(fetch)
+    if (maxRecords > 0) wakeAt(fetch.sentAtMs + maxWaitMs + RESERVATION_MS)
+    leader.session.connection
+      .request(shareFetch, request, { timeoutMs: maxWaitMs + client.settings.requestTimeoutMs })
+      .then(
+        (response) => this.#handleResponse(leader, fetch, response),
+        (thrown: unknown) => {
+          leader.fetches.delete(fetch)
+          this.#recordFailure(leader, partitionsOf(target), toVltavaError(thrown))
+        },
+      )
+      .then(wake, fail)
+  }
+
+  #handleResponse(
+    leader: Leader,
+    fetch: Fetch,
+    { body, payload }: ReceivedMessage<ResponseOf<typeof shareFetch>>,
+  ): void {
+    const { partitions, pool } = this.#parts
+    const { session } = leader
+    const { target, maxRecords, maxWaitMs, sentAtMs } = fetch
+    leader.fetches.delete(fetch)
+    // A fetch that a quota delayed may have opened the session again.
+    if (this.#isClosed && payload.length > 0) void session.close()
+    if (this.#isClosed || !session.connection.isOpen) return
+    const nowMs = this.#context.clock.monotonicMs()
+    const failed = new Set<QueuePartition>()
+    let position = 0
+    for (const result of body.partitions) {
+      const batches = payload.subarray(position, position + result.batchesBytes)
+      position += result.batchesBytes
+      const partition = target.partitions.get(result.topicId)?.get(result.partition)
+      // The locks of a deposed leader are worthless.
+      if (partition?.leader !== session.brokerId) continue
+      try {
+        if (result.error !== null) throw fromWireError(result.error)
+        pool.offer(session.hold(partition, result, { batches, nowMs }))
+      } catch (thrown) {
+        if (!(thrown instanceof VltavaError)) throw thrown
+        failed.add(partition)
+        this.#recordFailure(leader, [partition], thrown)
+      }
+    }
+    partitions.recordSuccess(target, failed)
+    if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
+    const isInVain = maxRecords > 0 || (maxWaitMs > 0 && !body.hasMore)
+    if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
+      leader.notBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
+  }
+
+  #recordFailure({ session }: Leader, failed: readonly QueuePartition[], error: VltavaError): void {
+    if (this.#isClosed) return
+    // The coordinator may have dropped the group or its subscription during an outage.
+    if (error.code === 'GROUP_ID_NOT_FOUND') this.#parts.membership.heartbeatNow()
+    this.#parts.partitions.recordFailure(failed, session.brokerId, error)
+  }
+}
+
+/** A broker that owes the response to a fetch without a reservation gets no more. */
+function canAcquire(fetches: readonly Fetch[]): boolean {
+  const acquiring = fetches.filter(({ maxRecords }) => maxRecords > 0)
+  return (
+    acquiring.length < ACQUIRING_FETCHES_MAX &&
+    acquiring.every(({ reservedSlots, maxWaitMs }) => reservedSlots > 0 || maxWaitMs > 0)
+  )
+}

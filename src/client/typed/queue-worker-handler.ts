@@ -1,0 +1,60 @@
+// Adapts a typed handler and its callbacks to a queue consumer, which knows only raw records.
+import type { Log } from '../../base/log.ts'
+import { describeThrown } from '../group/failure-reason.ts'
+import type { QueueConsumerOptions } from '../queue/queue-context.ts'
+import { isPromiseLike } from './maybe-async.ts'
+import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
+import {
+  createDeliver,
+  type DeliveryParts,
+  originalRecord,
+  reportFailure,
+  type WorkerRecord,
+} from './worker-handler.ts'
+
+/** The argument of a queue worker's handler. A replayed record has the topic, partition, offset and timestamp of the original. */
+export interface QueueRecord<Value, Key = string> extends WorkerRecord<Value, Key> {
+  /** The attempt number, from 1. The broker counts it across all workers. It restarts if the record is replayed. */
+  readonly attempt: number
+  /**
+   * Aborts when the handler's outcome no longer counts. Its `reason` is a VltavaError: LOCK_LOST, HANDLER_FAILED after `timeout`, or
+   * CLOSED after `shutdownTimeout`.
+   */
+  readonly signal: AbortSignal
+}
+
+/** Processes one record of a queue. Returning accepts the record, and throwing fails the attempt. */
+export type QueueHandler<Value, Key = string> = (record: QueueRecord<Value, Key>) => unknown
+
+export interface QueueHandlerParts extends DeliveryParts {
+  readonly options: ResolvedQueueWorkerOptions
+  readonly log: Log
+}
+
+export function toQueueCallbacks(
+  parts: QueueHandlerParts,
+): Pick<QueueConsumerOptions, 'handler' | 'onFailure' | 'onAcknowledged'> {
+  const { options, log } = parts
+  const { group, onAcknowledged } = options
+  const deliver = createDeliver(parts)
+  const logCallbackError = (thrown: unknown): void =>
+    log.warn('on-acknowledged-failed', { group, error: describeThrown(thrown) })
+  return {
+    handler: (raw, context) => deliver(originalRecord(raw, options.topic), raw, context),
+    onFailure: ({ record: raw, attempt }, thrown, action) => {
+      const { topic, partition, offset } = originalRecord(raw, options.topic)
+      return reportFailure(parts, thrown, { topic, partition, offset, attempt, action, raw })
+    },
+    onAcknowledged:
+      onAcknowledged &&
+      (({ record: raw, attempt }, { type, outcome, error }) => {
+        const { topic, partition, offset } = originalRecord(raw, options.topic)
+        try {
+          const result = onAcknowledged({ topic, partition, offset, attempt, type, outcome, error, raw })
+          if (isPromiseLike(result)) result.then(undefined, logCallbackError)
+        } catch (thrown) {
+          logCallbackError(thrown)
+        }
+      }),
+  }
+}
