@@ -40,6 +40,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./queue.ts')).addQueueCommands,
   },
   {
+    usage: 'timer',
+    summary: 'list and cancel delayed records',
+    load: async () => (await import('./timer.ts')).addTimerCommands,
+  },
+  {
     usage: 'transaction',
     summary: 'list open and hanging transactions, describe them and abort them',
     load: async () => (await import('./transaction.ts')).addTransactionCommands,

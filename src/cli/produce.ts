@@ -2,8 +2,10 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Command } from 'commander'
 import type { ProducerHeader } from '../client/common/records.ts'
+import type { Delayed } from '../client/producer/timer-record.ts'
 import type { VltavaError } from '../model/errors.ts'
 import type { CompressionType } from '../record/batch-format.ts'
+import { type DelayFlags, parseDelayFlags } from './records/delay-options.ts'
 import { isLfDelimiter, withLineEndWarning } from './records/line-ends.ts'
 import { ProduceRun } from './records/produce-run.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
@@ -11,7 +13,7 @@ import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
 import { crlfToLf, detectBom, looksLikeUtf16, stripBom } from './terminal/bom-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { describeArguments, examples } from './terminal/help-text.ts'
-import { printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
+import { printToStderr, type RunAction, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
   collectRepeatedOption,
@@ -23,7 +25,7 @@ import {
   parseQuantity,
 } from './terminal/text-options.ts'
 
-interface ProduceOptions extends CommonOptions {
+interface ProduceOptions extends CommonOptions, DelayFlags {
   readonly file?: string
   readonly input?: string
   readonly stripCr?: boolean
@@ -78,6 +80,30 @@ export function addProduceCommand(command: Command, terminal: Terminal, run: Run
       '\\n',
     )
     .option('-p, --partition <index>', 'send all records to this partition')
+  withDeliveryOptions(command)
+    .option('--json', 'print the summary as one JSON object on standard output')
+    .addHelpText(
+      'after',
+      examples(
+        "vltava produce orders 'first record' 'second record'",
+        'vltava produce orders --file orders.txt --key-separator : -H source=import',
+        'vltava consume orders -e --json | vltava produce orders-copy --input json',
+        "vltava produce emails --delay 10m --timer-id reminder-42 'your cart is waiting'",
+      ),
+    )
+    .action((topic: string, records: readonly string[], options: ProduceOptions) =>
+      run(() => produce({ topic, records, options, terminal })),
+    )
+}
+
+function withDeliveryOptions(command: Command): Command {
+  return command
+    .option(
+      '--delay <duration>',
+      'publish the records after this time, such as 10m, in any order and with new timestamps; prints the id of each timer',
+    )
+    .option('--at <time>', 'like --delay, but at a time such as 2026-12-10T09:30 (local without a zone)')
+    .option('--timer-id <id>', 'the id of a single delayed record; it replaces a pending timer with this id')
     .option(
       '--delivery-timeout <ms>',
       'the time limit for delivering a record, including retries, such as 30s; a plain number is in milliseconds (default: 2m)',
@@ -90,18 +116,6 @@ export function addProduceCommand(command: Command, terminal: Terminal, run: Run
       '--depends-on <token>',
       'a consistency token for the records that these depend on; "consume --causal" prints those first',
     )
-    .option('--json', 'print the summary as one JSON object on standard output')
-    .addHelpText(
-      'after',
-      examples(
-        "vltava produce orders 'first record' 'second record'",
-        'vltava produce orders --file orders.txt --key-separator : -H source=import',
-        'vltava consume orders -e --json | vltava produce orders-copy --input json',
-      ),
-    )
-    .action((topic: string, records: readonly string[], options: ProduceOptions) =>
-      run(() => produce({ topic, records, options, terminal })),
-    )
 }
 
 interface ParsedOptions {
@@ -111,6 +125,7 @@ interface ParsedOptions {
   readonly deliveryTimeoutMs: number | null
   readonly delimiter: Uint8Array
   readonly dependsOn: string | undefined
+  readonly delayed: Delayed | null
   readonly read: RecordReader
 }
 
@@ -126,7 +141,13 @@ function parseProduceOptions(options: ProduceOptions): ParsedOptions {
   const acks = parseAcks(options.acks)
   if (acks === 0 && options.printToken === true)
     throw new UsageError('--print-token needs acknowledgements; use --acks 1 or all')
+  const delayed = parseDelayFlags(options, wallMs())
+  if (delayed !== null && options.printToken === true)
+    throw new UsageError(
+      '--print-token needs offsets, which delayed records get only when they are published',
+    )
   return {
+    delayed,
     delimiter,
     acks,
     dependsOn: parseTokenOption(options.dependsOn, '--depends-on'),
@@ -166,10 +187,17 @@ interface ProduceCommand {
 async function produce(command: ProduceCommand): Promise<number> {
   const { topic, records, options, terminal } = command
   const parsed = parseProduceOptions(options)
-  const { acks, compression, deliveryTimeoutMs, partition } = parsed
+  const { acks, compression, deliveryTimeoutMs, partition, delayed } = parsed
   if (options.file !== undefined) await checkReadable(options.file)
   if (records.length > 0 && options.file !== undefined)
     throw new UsageError('give records on the command line or in a --file, not both')
+  if (records.length > 1 && options.timerId !== undefined)
+    throw new UsageError('--timer-id names one record; each further one would replace it')
+  if (typeof delayed?.at === 'number' && delayed.at <= wallMs())
+    printToStderr(
+      terminal,
+      `${new Date(delayed.at).toISOString()} has passed, so the records are published at once.`,
+    )
   return withClient(options, terminal, async (client) => {
     // Describe the topic first, so that a wrong topic or address gives one error instead of one per record.
     const described = await client.admin.describeTopic(topic)
@@ -189,6 +217,7 @@ async function produce(command: ProduceCommand): Promise<number> {
       }),
       verb: acks === 0 ? 'sent' : 'acknowledged',
       isJson: options.json === true,
+      delayed,
       dependsOn: parsed.dependsOn,
       tokenBuilder: options.printToken === true ? new ConsistencyTokenBuilder() : undefined,
     })

@@ -1,15 +1,19 @@
-import type { OnSettled } from '../../client/common/records.ts'
+import { printableLine } from '../../base/printable.ts'
+import type { OnSettled, ProducerRecord } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
+import type { Delayed } from '../../client/producer/timer-record.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import { BlockedProducerReporter } from '../terminal/blocked-producer-reporter.ts'
 import { withFlagNames } from '../terminal/flag-names.ts'
-import { formatByteSize, formatCount, formatSeconds, plural } from '../terminal/output.ts'
+import { formatByteSize, formatCount, formatSeconds, jsonLine, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, printToStderr, type Terminal } from '../terminal/terminal.ts'
 import type { InputRecord } from './record-reader.ts'
 import type { ConsistencyTokenBuilder } from './tokens.ts'
 
 const LISTED_FAILURES_MAX = 10
+/** The JSON summary is held in memory until the end. Without --json, every id is printed. */
+const JSON_TIMER_IDS_MAX = 100_000
 
 export interface ProduceRunOptions {
   readonly topic: string
@@ -19,6 +23,8 @@ export interface ProduceRunOptions {
   readonly producer: Producer
   readonly verb: 'sent' | 'acknowledged'
   readonly isJson: boolean
+  /** From --delay or --at; null for records that are published at once. */
+  readonly delayed?: Delayed | null
   /** The consistency token from --depends-on, attached to every record. */
   readonly dependsOn?: string | undefined
   /** Collects the acknowledged offsets into the consistency token that --print-token prints. */
@@ -31,6 +37,10 @@ export class ProduceRun {
   readonly #options: ProduceRunOptions
   readonly #startMs = performance.now()
   readonly #failureMessages: string[] = []
+  readonly #timerIds: string[] = []
+  /** Resolves when the ids of all timers so far are reported, in the order of the input. */
+  #timersReported: Promise<void> = Promise.resolve()
+  #hasSentTimer = false
   #acknowledgedCount = 0
   #acknowledgedBytes = 0
   #failedCount = 0
@@ -56,6 +66,7 @@ export class ProduceRun {
     }
     // After an interrupt the client closes the producer, so this flush ends within the close timeout.
     await producer.flush()
+    await this.#timersReported
     notice.end()
     progress.end()
     this.#printSummary()
@@ -69,8 +80,9 @@ export class ProduceRun {
       this.#recordFailure({ line, element }, { message: problem ?? '', definite: true })
       return
     }
-    const { topic, partition, producer, terminal, dependsOn, tokenBuilder } = this.#options
+    const { topic, partition, producer, terminal, dependsOn, tokenBuilder, delayed } = this.#options
     const message = { ...record, topic, partition: partition ?? record.partition, dependsOn }
+    if (delayed) return await this.#sendDelayed(message, delayed, { line, element, bytes })
     const settled: OnSettled = (error, receipt) => {
       if (receipt !== null) tokenBuilder?.add(receipt)
       this.#recordOutcome(error, { line, element, bytes })
@@ -83,6 +95,38 @@ export class ProduceRun {
     } catch (thrown) {
       this.#recordOutcome(toVltavaError(thrown), { line, element, bytes })
     }
+  }
+
+  async #sendDelayed(
+    record: ProducerRecord,
+    delayed: Delayed,
+    read: InputLocation & { readonly bytes: number },
+  ): Promise<void> {
+    const { producer, terminal } = this.#options
+    if (terminal.interrupted.aborted) return
+    if (this.#hasSentTimer && delayed.timerId !== undefined)
+      return this.#recordFailure(read, { message: '--timer-id names only the first record.', definite: true })
+    this.#hasSentTimer = true
+    // The input of --input json has timestamps, which a delayed record cannot keep.
+    const sending = producer.send({ ...record, timestampMs: undefined }, delayed).then(
+      (timerId) => {
+        this.#recordOutcome(null, read)
+        return timerId
+      },
+      (thrown: unknown) => this.#recordOutcome(toVltavaError(thrown), read),
+    )
+    this.#timersReported = this.#timersReported.then(async () => {
+      const timerId = await sending
+      if (typeof timerId === 'string') this.#reportTimer(timerId)
+    })
+    // If the buffer stays full, the sends report that themselves.
+    await producer.writable().catch(() => {})
+  }
+
+  #reportTimer(timerId: string): void {
+    const { terminal, isJson } = this.#options
+    if (!isJson) terminal.stdout.write(`${printableLine(timerId)}\n`)
+    else if (this.#timerIds.length < JSON_TIMER_IDS_MAX) this.#timerIds.push(timerId)
   }
 
   #recordOutcome(error: VltavaError | null, read: InputLocation & { readonly bytes: number }): void {
@@ -111,7 +155,7 @@ export class ProduceRun {
   }
 
   #printSummary(): void {
-    const { terminal, verb, isJson, tokenBuilder } = this.#options
+    const { terminal, verb, isJson, tokenBuilder, delayed } = this.#options
     const elapsedMs = Math.max(1, performance.now() - this.#startMs)
     for (const failure of this.#failureMessages) printToStderr(terminal, failure)
     if (this.#failedCount > this.#failureMessages.length)
@@ -126,7 +170,7 @@ export class ProduceRun {
         : `; ${formatCount(this.#failedCount)} failed, of which ${formatCount(this.#unknownOutcomeCount)} may still appear`
     printToStderr(
       terminal,
-      `${plural(this.#acknowledgedCount, 'record')} ${verb}, ${formatByteSize(this.#acknowledgedBytes)} in ${formatSeconds(elapsedMs)} (${formatCount(rate)} records/s)${failed}`,
+      `${plural(this.#acknowledgedCount, delayed ? 'delayed record' : 'record')} ${verb}, ${formatByteSize(this.#acknowledgedBytes)} in ${formatSeconds(elapsedMs)} (${formatCount(rate)} records/s)${failed}`,
     )
     const token = tokenBuilder?.text()
     if (isJson) {
@@ -136,9 +180,9 @@ export class ProduceRun {
         seconds: elapsedMs / 1_000,
         recordsPerSecond: rate,
       }
-      terminal.stdout.write(
-        `${JSON.stringify({ ...summary, failed: this.#failedCount, failedUnknown: this.#unknownOutcomeCount, token })}\n`,
-      )
+      const failures = { failed: this.#failedCount, failedUnknown: this.#unknownOutcomeCount }
+      const timerIds = delayed ? this.#timerIds : undefined
+      terminal.stdout.write(jsonLine({ ...summary, ...failures, token, timerIds }))
     } else if (token !== undefined) terminal.stdout.write(`${token}\n`)
   }
 }

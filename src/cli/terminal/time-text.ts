@@ -2,8 +2,9 @@
 
 import { unroundedDurationMs } from '../../base/units.ts'
 
-export const TIME_FORMATS_HELP =
-  'a time ago (90s, 15m, 2h, 3d), a date or time (2026-12-10, 2026-12-10T09:30, 2026-12-10 09:30:00Z; local without a zone) or seconds or milliseconds since 1970'
+export const ABSOLUTE_TIME_FORMATS_HELP =
+  'a date or time (2026-12-10, 2026-12-10T09:30, 2026-12-10 09:30:00Z; local without a zone) or seconds or milliseconds since 1970'
+export const TIME_FORMATS_HELP = `a time ago (90s, 15m, 2h, 3d), ${ABSOLUTE_TIME_FORMATS_HELP}`
 
 /** Year, month (1-12), day, hour, minute, second. */
 type DateParts = [number, number, number, number, number, number]

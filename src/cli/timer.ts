@@ -1,0 +1,182 @@
+import type { Command } from 'commander'
+import type { PendingTimer, TimerCount } from '../client/admin/timers/timer-types.ts'
+import type { Client } from '../client/client.ts'
+import { duration } from '../client/common/number-text.ts'
+import type { Producer } from '../client/producer/producer.ts'
+import { toVltavaError } from '../model/errors.ts'
+import { checkTimerId } from './records/delay-options.ts'
+import { encodeBytes } from './records/record-json.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { examples } from './terminal/help-text.ts'
+import { jsonLine, plural, table } from './terminal/output.ts'
+import { EXIT, printToStderr, type RunAction, type Terminal, wallMs, write } from './terminal/terminal.ts'
+import { parseOptionalInteger } from './terminal/text-options.ts'
+
+/** Rows that share their column widths. A longer listing is printed as several tables, so that it needs no more memory. */
+const ROWS_PER_TABLE = 1_000
+const DEFAULT_TABLE_LIMIT = 100
+const KEY_MAX_CHARACTERS = 40
+
+interface ListOptions extends CommonOptions {
+  readonly id?: string
+  readonly limit?: string
+}
+
+/** `too-late`: the timer was due, so the broker may have begun to publish it. `sent`: ACLs hide whether it existed. */
+type CancelOutcome = 'cancelled' | 'not-found' | 'too-late' | 'sent'
+
+const CANCEL_TEXTS: Readonly<Record<CancelOutcome, string>> = {
+  cancelled: 'is cancelled',
+  'not-found': 'is not pending: it was published or cancelled, or the id is wrong',
+  'too-late': 'is no longer pending, but it was due and may have been published',
+  sent: 'is cancelled, if it was pending; to see that, you need read on the topic',
+}
+
+export function addTimerCommands(timer: Command, terminal: Terminal, run: RunAction): void {
+  withConnectionOptions(timer.command('list').alias('ls').argument('[topic]', 'the topic of the records'))
+    .description(
+      'list the delayed records of a topic by due time; without a topic, count them for each topic',
+    )
+    .option('--id <id>', 'only the timers with this id')
+    .option('--limit <count>', `at most this many timers (default ${DEFAULT_TABLE_LIMIT}; with --json, all)`)
+    .option('--json', 'print each timer as a line of JSON; the counts as one array')
+    .addHelpText('after', examples('vltava timer list', 'vltava timer list emails --limit 10'))
+    .action((topic: string | undefined, options: ListOptions) => run(() => list(topic, options, terminal)))
+  withConnectionOptions(
+    timer
+      .command('cancel')
+      .argument('<topic>', 'the topic of the records')
+      .argument('<ids...>', 'the ids of the timers, as "produce --delay" and "timer list" print them'),
+  )
+    .description('cancel delayed records, so that they are never published')
+    .option('--json', 'print one JSON array')
+    .addHelpText('after', '\nExits with 1 if a timer was not pending, or was already due.')
+    .addHelpText('after', examples('vltava timer cancel emails reminder-42'))
+    .action((topic: string, ids: readonly string[], options: CommonOptions) =>
+      run(() => cancel({ topic, ids }, options, terminal)),
+    )
+}
+
+async function list(topic: string | undefined, options: ListOptions, terminal: Terminal): Promise<number> {
+  const { id: timerId, json = false } = options
+  const given = parseOptionalInteger(options.limit, {
+    option: '--limit',
+    min: 1,
+    max: Number.MAX_SAFE_INTEGER,
+  })
+  if (timerId !== undefined) checkTimerId(timerId)
+  await withClient(options, terminal, async ({ admin }) => {
+    if ((topic ?? timerId ?? given) === null) return printCounts(await admin.timers.count(), json, terminal)
+    // A misspelled topic would look like one without timers.
+    if (topic !== undefined) await admin.describeTopic(topic)
+    const limit = given ?? (json ? null : DEFAULT_TABLE_LIMIT)
+    await printTimers(admin.timers.stream({ topic, timerId }), { json, limit }, terminal)
+    if (topic !== undefined) printBlocked(await admin.timers.count({ topic }), terminal)
+  })
+  return EXIT.done
+}
+
+function printCounts(counts: readonly TimerCount[], json: boolean, terminal: Terminal): void {
+  const rows = counts.map((one) => [one.topic, one.pending, one.blocked, ...dueCells(one.nextDueMs)])
+  terminal.stdout.write(json ? jsonLine(counts) : table('TOPIC PENDING BLOCKED NEXT-DUE IN', rows))
+  if (counts.length === 0 && !json)
+    printToStderr(terminal, 'No timer is pending. "vltava produce <topic> --delay 10m" makes one.')
+  printBlocked(counts, terminal)
+}
+
+function printBlocked(counts: readonly TimerCount[], terminal: Terminal): void {
+  for (const { topic, blocked, blockedReason } of counts)
+    if (blocked > 0)
+      printToStderr(
+        terminal,
+        `${topic}: ${plural(blocked, 'timer')} cannot be published. ${blockedReason ?? ''}`,
+      )
+}
+
+async function printTimers(
+  timers: AsyncIterable<PendingTimer>,
+  { json, limit }: { readonly json: boolean; readonly limit: number | null },
+  terminal: Terminal,
+): Promise<void> {
+  const { stdout } = terminal
+  const rows: (string | number | null)[][] = []
+  const flush = (): Promise<void> =>
+    write(stdout, table('TOPIC ID DUE IN PARTITION BYTES KEY', rows.splice(0)))
+  let count = 0
+  try {
+    for await (const timer of timers) {
+      if (count++ === limit) break
+      if (json) await write(stdout, jsonLine(timerToJson(timer)))
+      else if (rows.push(timerRow(timer)) === ROWS_PER_TABLE) await flush()
+    }
+  } finally {
+    await flush()
+  }
+  if (count === 0) printToStderr(terminal, 'No pending timer was found.')
+  if (limit !== null && count > limit)
+    printToStderr(terminal, `Stopped after ${plural(limit, 'timer')}; raise --limit to see more.`)
+}
+
+function timerToJson(timer: PendingTimer): object {
+  const { text, encoding } = encodeBytes(timer.key)
+  return { ...timer, key: text, ...(encoding === 'base64' && { keyEncoding: encoding }) }
+}
+
+function timerRow({
+  topic,
+  timerId,
+  dueMs,
+  partition,
+  valueBytes,
+  key,
+}: PendingTimer): (string | number | null)[] {
+  const { text, encoding } = encodeBytes(key)
+  const characters = Array.from(encoding === 'base64' ? `base64:${text}` : (text ?? ''))
+  const shownKey =
+    characters.slice(0, KEY_MAX_CHARACTERS).join('') + (characters.length > KEY_MAX_CHARACTERS ? '...' : '')
+  return [topic, timerId, ...dueCells(dueMs), partition, valueBytes, shownKey]
+}
+
+function dueCells(dueMs: number): readonly string[] {
+  const leftMs = dueMs - wallMs()
+  return [new Date(dueMs).toISOString().replace(/\.\d+Z$/, 'Z'), leftMs > 0 ? duration(leftMs) : 'due']
+}
+
+async function cancel(
+  { topic, ids }: { readonly topic: string; readonly ids: readonly string[] },
+  options: CommonOptions,
+  terminal: Terminal,
+): Promise<number> {
+  for (const id of ids) checkTimerId(id)
+  const results: { readonly topic: string; readonly timerId: string; readonly outcome: CancelOutcome }[] = []
+  await withClient(options, terminal, async (client) => {
+    await client.admin.describeTopic(topic)
+    const producer = client.producer()
+    for (const timerId of new Set(ids)) {
+      const outcome = await cancelOne(client, producer, { topic, timerId })
+      results.push({ topic, timerId, outcome })
+      printToStderr(terminal, `Timer ${JSON.stringify(timerId)} of ${topic} ${CANCEL_TEXTS[outcome]}.`)
+    }
+  })
+  if (options.json === true) terminal.stdout.write(jsonLine(results))
+  return results.some(({ outcome }) => outcome === 'not-found' || outcome === 'too-late')
+    ? EXIT.failed
+    : EXIT.done
+}
+
+/** A cancellation succeeds whether or not its timer exists, so this looks for the timer first. */
+async function cancelOne(
+  { admin }: Client,
+  producer: Producer,
+  timer: { readonly topic: string; readonly timerId: string },
+): Promise<CancelOutcome> {
+  const found = await admin.timers.list(timer).catch((thrown: unknown) => {
+    if (toVltavaError(thrown).code === 'TOPIC_AUTHORIZATION_FAILED') return null
+    throw thrown
+  })
+  const pending = found?.timers[0]
+  if (found !== null && pending === undefined) return 'not-found'
+  await producer.cancelTimer(timer)
+  if (pending === undefined) return 'sent'
+  return pending.dueMs > wallMs() ? 'cancelled' : 'too-late'
+}
