@@ -99,7 +99,12 @@ export type {
   QuorumHealth,
 } from './admin/health/health-report.ts'
 export type { Permissions, PermissionsOptions } from './admin/permissions.ts'
-export type { DeleteQueueOptions, QueueAdmin, QueueListing } from './admin/queues/queue-admin.ts'
+export type {
+  DeleteQueueOptions,
+  DescribeQueueOptions,
+  QueueAdmin,
+  QueueListing,
+} from './admin/queues/queue-admin.ts'
 export type {
   QueueCounts,
   QueueDescription,

@@ -1,6 +1,8 @@
 // Counts the records of a queue that are outside its topics: dead letters and timers. They have ACLs and leaders of their own, so
 // a count that fails is unknown, and the description stands.
+import { abortableContext } from '../../cluster/client-context.ts'
 import { type AdminCall, remainingMs, unlessCallEnded } from '../admin-call.ts'
+import { countPendingTimers } from '../timers/timer-queries.ts'
 import { type CountsByTopic, type DescribeQueueResponse, retrySources } from './queue-description.ts'
 
 /** Leaves the caller a description in good time while a dead-letter or timer partition has no leader. */
@@ -20,6 +22,8 @@ export interface OutsideCounts {
   readonly counts: CountsByTopic
   readonly warnings: readonly string[]
 }
+
+export const NOT_COUNTED: OutsideCounts = { counts: new Map(), warnings: [] }
 
 export async function countDeadLetters(
   call: AdminCall,
@@ -42,6 +46,15 @@ export async function countDeadLetters(
     counts: new Map(parts.flatMap(({ counts }) => [...counts])),
     warnings: parts.flatMap(({ warnings }) => warnings),
   }
+}
+
+export function countDelayed(call: AdminCall, { topics }: DescribeQueueResponse): Promise<OutsideCounts> {
+  return countOrWarn(call, 'The timers', async (signal) => {
+    const context = abortableContext(call.context, signal, 'queues.describe')
+    const timers = await countPendingTimers({ ...call, context, calls: context.calls })
+    const pending = new Map(timers.map((one) => [one.topic, one.pending]))
+    return new Map(topics.map(({ topic }) => [topic, pending.get(topic) ?? 0]))
+  })
 }
 
 async function countOrWarn(

@@ -3,12 +3,12 @@ import type { NodeId } from '../../../model/ids.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../../protocol/queues/queue-admin.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { Coordinator } from '../../cluster/coordinator.ts'
-import { customOption, type OptionsInput, resolveOptions } from '../../common/options.ts'
+import { booleanOption, customOption, type OptionsInput, resolveOptions } from '../../common/options.ts'
 import { type AdminCall, coordinatorRequest, queryGroupCoordinators, startCall } from '../admin-call.ts'
 import { TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-options.ts'
 import { requireGroupId } from '../config-calls.ts'
 import type { MaybeStale } from '../metadata-freshness.ts'
-import { type CountPendingLetters, countDeadLetters } from './outside-counts.ts'
+import { type CountPendingLetters, countDeadLetters, countDelayed, NOT_COUNTED } from './outside-counts.ts'
 import {
   buildQueueDescription,
   type DescribeQueueResponse,
@@ -28,6 +28,15 @@ export interface QueueListing extends MaybeStale {
   /** The number of members. */
   readonly members: number
 }
+
+const DESCRIBE_OPTIONS = {
+  /** `false` leaves `delayed` and `dead` unknown, and needs far fewer requests. Default true. */
+  countDelayedAndDead: booleanOption(true),
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `queues.describe`. */
+export type DescribeQueueOptions = OptionsInput<typeof DESCRIBE_OPTIONS>
 
 const DELETE_OPTIONS = {
   /** Deletes only the queue's progress in these topics. Default (null): the whole queue. */
@@ -78,12 +87,19 @@ export class QueueAdmin {
    * read, or that take over 5 s to count, are null.
    * @throws VltavaError GROUP_ID_NOT_FOUND, INVALID_GROUP_ID; INCONSISTENT_GROUP_PROTOCOL for a consumer group
    */
-  async describe(queue: string, options: TimeoutOptions = {}): Promise<QueueDescription> {
-    const call = startCall(this.#context, options, 'queues.describe')
+  async describe(queue: string, options: DescribeQueueOptions = {}): Promise<QueueDescription> {
+    const { countDelayedAndDead, ...rest } = resolveOptions(DESCRIBE_OPTIONS, options, 'queues.describe')
+    const call = startCall(this.#context, rest, 'queues.describe')
     const name = requireGroupId(queue, 'queues.describe')
     const { response, coordinator } = await fetchQueue(call, name)
-    const dead = await countDeadLetters(call, { name, response }, this.#countPendingLetters)
-    const counts = { delayed: new Map<string, number>(), dead: dead.counts, warnings: dead.warnings }
+    const [delayed, dead] = countDelayedAndDead
+      ? await Promise.all([
+          countDelayed(call, response),
+          countDeadLetters(call, { name, response }, this.#countPendingLetters),
+        ])
+      : [NOT_COUNTED, NOT_COUNTED]
+    const warnings = [...delayed.warnings, ...dead.warnings]
+    const counts = { delayed: delayed.counts, dead: dead.counts, warnings }
     return buildQueueDescription({ queue, coordinator, response, ...counts })
   }
 
