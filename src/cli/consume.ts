@@ -4,6 +4,7 @@ import type { Client } from '../client/client.ts'
 import type { StartPosition as ClientPosition } from '../client/cluster/start-position.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
 import { ISOLATION_LEVELS, type IsolationLevel } from '../model/transactions/transaction.ts'
+import { QueueReader, type QueueReaderOptions } from './queues/queue-reader.ts'
 import type { OffsetsByPartition } from './records/consume-limit.ts'
 import { GroupReader, type GroupReaderOptions } from './records/group-reader.ts'
 import {
@@ -43,6 +44,7 @@ interface ConsumeOptions extends CommonOptions {
   readonly fromBeginning?: boolean
   readonly partition?: string
   readonly group?: string
+  readonly queue?: string
   readonly readFrom: string
   readonly isolation?: string
   readonly after?: string
@@ -67,6 +69,10 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
       '-G, --group <name>',
       'join this consumer group and commit the offsets of printed records; --from applies only where there is no committed offset',
     )
+    .option(
+      '--queue <name>',
+      "join this queue and accept the printed records, which its other workers then do not get; the queue's policy stays as it is, and --from applies only to a new queue",
+    )
     .option('-p, --partition <index>', 'read only this partition')
     .option(
       '--read-from <replica>',
@@ -85,7 +91,10 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
       '--causal',
       'print a record only after the records of its topic that it depends on (see "produce --depends-on")',
     )
-    .option('-e, --exit-at-end', 'stop at the end offsets that the partitions have when the command starts')
+    .option(
+      '-e, --exit-at-end',
+      'stop at the end offsets that the partitions have when the command starts; with --queue, when no record is waiting',
+    )
     .option('-c, --max-records <count>', 'stop after this many records')
     .option('-n, --num <count>', 'an alias of --max-records')
     .option(
@@ -106,6 +115,7 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
         'vltava consume orders --from -10 --exit-at-end',
         "vltava consume orders --from @15m --format '%p/%o %k %s\\n'",
         'vltava consume orders payments --group audit',
+        'vltava consume emails --queue senders --max-records 10',
       ),
     )
     .action((topics: readonly string[], options: ConsumeOptions) =>
@@ -155,12 +165,44 @@ function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): Parse
   }
 }
 
+/** Why each of these options does not fit a queue. */
+const NOT_FOR_QUEUES = [
+  ['group', '--group', 'a name is either a queue or a consumer group'],
+  ['partition', '--partition', 'a queue delivers from all partitions'],
+  ['isolation', '--isolation', 'the level is part of its policy, and applies to all its workers'],
+  ['after', '--after', 'only leaders serve a queue, and they have every record'],
+  ['causal', '--causal', 'a queue delivers in no particular order'],
+] as const
+
+function parseQueueStart(
+  options: ConsumeOptions,
+  { from, readFrom }: ParsedOptions,
+): QueueReaderOptions['from'] {
+  for (const [name, flag, reason] of NOT_FOR_QUEUES)
+    if (options[name] !== undefined) throw new UsageError(`${flag} does not work with --queue: ${reason}`)
+  if (readFrom !== 'leader')
+    throw new UsageError('--read-from does not work with --queue: only leaders serve a queue')
+  if (options.from === undefined && options.fromBeginning !== true) return null
+  if (typeof from === 'string' || from instanceof Date) return from
+  if (typeof from === 'object' && 'timestampMs' in from) return new Date(from.timestampMs)
+  throw new UsageError(
+    'with --queue, --from must be beginning, end or a time; "vltava queue reset" moves a queue to an offset',
+  )
+}
+
 async function consume(
   topics: readonly string[],
   options: ConsumeOptions,
   terminal: Terminal,
 ): Promise<number> {
   const parsed = parseConsumeOptions(options, terminal)
+  if (options.queue !== undefined) {
+    const reading = { ...parsed, queue: options.queue, topics, from: parseQueueStart(options, parsed) }
+    const isAccepted = await withClient(options, terminal, (client) =>
+      new QueueReader(client, reading, terminal).run(),
+    )
+    return isAccepted || terminal.interrupted.aborted ? exitCodeOf(terminal) : EXIT.failed
+  }
   return withClient(options, terminal, async (client) => {
     const { after, partition, isolation } = parsed
     if (after !== undefined && parsed.exitAtEnd)

@@ -1,0 +1,180 @@
+// Implements `vltava consume --queue`. A record is accepted only after it was written to stdout. Any other record that the command
+// has acquired goes back to the queue without losing an attempt.
+import { setImmediate as afterIo, setTimeout as delay } from 'node:timers/promises'
+import { deferred } from '../../base/async/deferred.ts'
+import {
+  describePauseReason,
+  type QueueDescription,
+  type QueueTopic,
+} from '../../client/admin/queues/queue-description.ts'
+import type { Client } from '../../client/client.ts'
+import type { ConsumerRecord } from '../../client/common/records.ts'
+import { bytes } from '../../client/typed/codec.ts'
+import type { QueueWorker } from '../../client/typed/queue-worker.ts'
+import { toVltavaError } from '../../model/errors.ts'
+import { confirmedWrite } from '../terminal/confirmed-write.ts'
+import { plural } from '../terminal/output.ts'
+import { printToStderr, type Terminal } from '../terminal/terminal.ts'
+
+/** The records of one topic that the command holds. Other workers cannot get them while a pager blocks stdout. */
+const CONCURRENCY = 100
+const POLL_INTERVAL_MS = 100
+
+export interface QueueReaderOptions {
+  readonly queue: string
+  readonly topics: readonly string[]
+  /** Where the queue starts in a topic that is new to it; null leaves that to its config. */
+  readonly from: 'beginning' | 'end' | Date | null
+  readonly exitAtEnd: boolean
+  readonly maxRecords: number
+  readonly render: (records: readonly ConsumerRecord[]) => Uint8Array
+}
+
+export class QueueReader {
+  readonly #client: Client
+  readonly #options: QueueReaderOptions
+  readonly #terminal: Terminal
+  readonly #stop = new AbortController()
+  readonly #notes = new Set<string>()
+  /** The records for the next write. Their handlers wait for `written`, which stays pending if the write fails. */
+  #batch = { records: [] as ConsumerRecord[], written: deferred<void>() }
+  #writing: Promise<void> = Promise.resolve()
+  #failure: { readonly thrown: unknown } | null = null
+  #takenCount = 0
+  #writtenCount = 0
+  #confirmedCount = 0
+
+  constructor(client: Client, options: QueueReaderOptions, terminal: Terminal) {
+    this.#client = client
+    this.#options = options
+    this.#terminal = terminal
+  }
+
+  /** Prints records until a limit or an interrupt, and leaves the queue. Returns whether all printed records were accepted. */
+  async run(): Promise<boolean> {
+    const topics = await this.#chooseTopics()
+    const workers = topics.map((topic) => this.#startWorker(topic))
+    await this.#watch(workers, topics).catch((thrown: unknown) => this.#fail(thrown))
+    this.#stop.abort()
+    await this.#writing
+    // The handlers of the last write must end first, or closing would give their records back.
+    await afterIo()
+    await Promise.all(workers.map((worker) => worker.close({ timeout: 0 })))
+    const unconfirmed = this.#writtenCount - this.#confirmedCount
+    if (unconfirmed > 0)
+      printToStderr(
+        this.#terminal,
+        `vltava: the queue did not confirm ${plural(unconfirmed, 'printed record')}, and may deliver them again.`,
+      )
+    if (this.#failure !== null && !this.#terminal.interrupted.aborted) throw this.#failure.thrown
+    return unconfirmed === 0
+  }
+
+  /** Adds the retry topics that the queue has, so that replayed dead letters are printed too. */
+  async #chooseTopics(): Promise<readonly string[]> {
+    const { queue, topics } = this.#options
+    const existing = await this.#describe().catch((thrown: unknown) => {
+      if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND') return null
+      throw thrown
+    })
+    if (this.#terminal.isErrorTty && existing !== null && existing.members.length > 0)
+      this.#note(`queue ${queue} has other members, which do not get the records that are printed here.`)
+    const retryTopics = (existing?.topics ?? []).filter(
+      ({ retryOf }) => retryOf !== null && topics.includes(retryOf),
+    )
+    return [...new Set([...topics, ...retryTopics.map(({ topic }) => topic)])]
+  }
+
+  #startWorker(topic: string): QueueWorker {
+    const { queue, from, maxRecords } = this.#options
+    const worker = this.#client
+      .topic(topic, { key: bytes(), value: bytes(), tombstones: true })
+      .work(queue, ({ raw }) => this.#print(raw), {
+        keepOptions: true,
+        from,
+        concurrency: CONCURRENCY,
+        limit: Number.isFinite(maxRecords) ? maxRecords : null,
+        onAcknowledged: ({ type, outcome }) => {
+          if (type === 'accept' && outcome === 'confirmed') this.#confirmedCount++
+        },
+      })
+    worker.done.catch((thrown: unknown) => this.#fail(thrown))
+    return worker
+  }
+
+  /** Never rejects, because that would count as a failed attempt of the record. */
+  #print(record: ConsumerRecord): Promise<void> {
+    if (this.#stop.signal.aborted || this.#takenCount === this.#options.maxRecords)
+      return new Promise(() => {})
+    this.#takenCount++
+    const { records, written } = this.#batch
+    if (records.push(record) === 1)
+      this.#writing = this.#writing.then(() => this.#write()).catch((thrown: unknown) => this.#fail(thrown))
+    return written.promise
+  }
+
+  async #write(): Promise<void> {
+    const { records, written } = this.#batch
+    this.#batch = { records: [], written: deferred() }
+    if (this.#stop.signal.aborted) return
+    if (!(await confirmedWrite(this.#terminal, this.#options.render(records)))) return this.#stop.abort()
+    this.#writtenCount += records.length
+    written.resolve()
+    if (this.#writtenCount === this.#options.maxRecords) this.#stop.abort()
+  }
+
+  /** Returns when the command should end, and reports what holds it up until then. */
+  async #watch(workers: readonly QueueWorker[], topics: readonly string[]): Promise<void> {
+    const signal = AbortSignal.any([this.#stop.signal, this.#terminal.interrupted])
+    let quietSince: number | null = null
+    for (let seenCount = 0; !signal.aborted; ) {
+      await delay(POLL_INTERVAL_MS, null, { signal }).catch(() => {})
+      for (const { live, progressing, lastError } of workers.map((worker) => worker.health()))
+        if (live && !progressing && lastError !== null) this.#note(lastError.message)
+      const isIdle = seenCount === this.#takenCount && this.#writtenCount === this.#takenCount
+      seenCount = this.#takenCount
+      if (!this.#options.exitAtEnd || !isIdle || signal.aborted) continue
+      const state = await this.#backlog(workers, topics, signal).catch((thrown: unknown) => {
+        if (signal.aborted || toVltavaError(thrown).retriable) return 'waiting'
+        throw thrown
+      })
+      // Active records may be on their way to this command, so they get another interval to arrive.
+      const hasEnded = state === 'empty' || (state === 'active' && quietSince === this.#takenCount)
+      if (hasEnded && this.#writtenCount === this.#takenCount) return
+      quietSince = state === 'waiting' ? null : seenCount
+    }
+  }
+
+  async #backlog(
+    workers: readonly QueueWorker[],
+    names: readonly string[],
+    signal: AbortSignal,
+  ): Promise<'waiting' | 'active' | 'empty'> {
+    await Promise.all(workers.map((worker) => worker.ready({ signal })))
+    const topics = (await this.#describe(signal)).topics.filter(({ topic }) => names.includes(topic))
+    for (const topic of topics) this.#notePauses(topic)
+    if (topics.some(({ waiting }) => waiting !== 0)) return 'waiting'
+    return topics.some(({ active }) => active > 0) ? 'active' : 'empty'
+  }
+
+  #notePauses({ topic, policy, partitions }: QueueTopic): void {
+    for (const { partition, pauseReason } of partitions)
+      if (pauseReason !== null)
+        this.#note(`${topic}/${partition} is paused, because ${describePauseReason(pauseReason, policy)}.`)
+  }
+
+  #describe(signal?: AbortSignal): Promise<QueueDescription> {
+    return this.#client.admin.queues.describe(this.#options.queue, { countDelayedAndDead: false, signal })
+  }
+
+  /** Prints each note once. */
+  #note(text: string): void {
+    if (!this.#notes.has(text)) printToStderr(this.#terminal, `vltava: ${text}`)
+    this.#notes.add(text)
+  }
+
+  #fail(thrown: unknown): void {
+    this.#failure ??= { thrown }
+    this.#stop.abort()
+  }
+}
