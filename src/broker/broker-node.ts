@@ -227,7 +227,12 @@ export class BrokerNode {
     const verifier = new TransactionVerifier({ newestImage, connect })
     const { clockCheck } = this.#maintenance
     const coordinatorOptions = { environment, registry, controllerChannel, clockCheck, whenApplied, verifier }
-    this.groups = new GroupCoordinator({ ...coordinatorOptions, settings: settings.groups, connectPeer })
+    this.groups = new GroupCoordinator({
+      ...coordinatorOptions,
+      settings: settings.groups,
+      connectPeer,
+      lagMeter: this.lagMeter,
+    })
     this.lagTrends = new LagTrends({
       environment,
       registry,

@@ -28,6 +28,7 @@ import type { BrokerCounters } from './common/broker-counters.ts'
 import type { BrokerIdentity } from './common/broker-environment.ts'
 import type { LagTrends } from './coordinator/lag-trends.ts'
 import { addGroupHandlers } from './coordinator/native-groups.ts'
+import { addQueueHandlers } from './coordinator/native-queues.ts'
 import type { FollowerFetch } from './fetch/follower-fetch.ts'
 import { PointRead } from './fetch/point-read.ts'
 import { handleRepairRead } from './fetch/repair-read.ts'
@@ -61,6 +62,7 @@ export function addNativeHandlers(router: Pick<Router, 'handle'>, options: Nativ
   addRecordHandlers(router, options)
   addReplicationHandlers(router, options)
   addGroupHandlers(router, services.groups, lagTrends)
+  addQueueHandlers(router, services.groups)
   addTransactionHandlers(router, services.transactions, services.markers)
   addTransactionAdminHandlers(router, services)
 }

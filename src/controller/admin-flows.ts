@@ -9,6 +9,7 @@ import { decideAlterGroupConfigs } from '../metadata/decisions/decide-alter-grou
 import { decideCordonBroker, decideUnregisterBroker } from '../metadata/decisions/decide-broker-removal.ts'
 import { decideChangeTopic } from '../metadata/decisions/decide-change-topic.ts'
 import {
+  decideEnableShareGroups,
   decideOffsetsTopic,
   decideTransactionsTopic,
 } from '../metadata/decisions/decide-coordinator-topic.ts'
@@ -36,6 +37,7 @@ import type { electLeaders } from '../protocol/elect-leaders.ts'
 import { wireErrorOrNone } from '../protocol/error-schema.ts'
 import type { createOffsetsTopic } from '../protocol/groups/group-admin.ts'
 import type { readMetadataLog } from '../protocol/metadata-log.ts'
+import type { enableShareGroups } from '../protocol/queues/enable-share-groups.ts'
 import type { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
 import type { changeReplicaRole } from '../protocol/replica-role.ts'
 import type { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
@@ -92,6 +94,10 @@ export class AdminHandlers {
       request.timeoutMs,
     )
     return { body }
+  }
+
+  async enableShareGroups({ body }: Call<typeof enableShareGroups>): Reply<typeof enableShareGroups> {
+    return { body: await this.#options.controller.run(decideEnableShareGroups, body.timeoutMs) }
   }
 
   createPartitions({ body }: Call<typeof createPartitions>): Reply<typeof createPartitions> {

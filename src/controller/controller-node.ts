@@ -1,5 +1,6 @@
 // The controller role of a node: loads the data directory, bootstraps or discovers the cluster, then joins the quorum as a voter
 // or learner. A node that may have lost its Raft state does not join, and only reports its cluster id.
+
 import { assert } from '../base/assert.ts'
 import { deferred } from '../base/async/deferred.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
@@ -22,6 +23,7 @@ import { electLeaders } from '../protocol/elect-leaders.ts'
 import { createOffsetsTopic } from '../protocol/groups/group-admin.ts'
 import { readMetadataLog } from '../protocol/metadata-log.ts'
 import { allocateProducerIds } from '../protocol/produce.ts'
+import { enableShareGroups } from '../protocol/queues/enable-share-groups.ts'
 import { findController, quorumProbe, raftMessage } from '../protocol/quorum.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../protocol/quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
@@ -165,6 +167,7 @@ export class ControllerNode {
     router.handle(fetchSnapshot, (call) => brokers().fetchSnapshot(call))
     router.handle(createTopic, (call) => admin().createTopic(call))
     router.handle(createOffsetsTopic, (call) => admin().createOffsetsTopic(call))
+    router.handle(enableShareGroups, (call) => admin().enableShareGroups(call))
     router.handle(createTransactionsTopic, (call) => admin().createTransactionsTopic(call))
     router.handle(createPartitions, (call) => admin().createPartitions(call))
     router.handle(changeTopic, (call) => admin().changeTopic(call))

@@ -33,6 +33,10 @@ export interface EffectiveGroupSettings {
   readonly initialRebalanceDelayMs: number
   readonly sessionTimeoutMinMs: number
   readonly sessionTimeoutMaxMs: number
+  readonly shareMembersMax: number
+  readonly shareSessionTimeoutMs: number
+  readonly shareHeartbeatIntervalMs: number
+  readonly shareAssignmentIntervalMs: number
 }
 
 export interface CoordinatorContext {
@@ -41,7 +45,7 @@ export interface CoordinatorContext {
   readonly wallMs: number
   readonly catalog: TopicCatalog
   readonly settings: EffectiveGroupSettings
-  /** Bytes of memory left for new committed offsets. Default: unlimited. */
+  /** Bytes of memory left for new committed offsets and share partitions. Default: unlimited. */
   readonly freeOffsetBytes?: number
   /** Records to commit to __consumer_offsets before any response is sent. Any prefix of them replays to a valid group state. */
   readonly records: GroupRecord[]

@@ -1,6 +1,7 @@
 // The records that persist a group. Only the last value of each key matters, in any key order, so compaction is safe.
 import type { AssignorName } from '../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, PartitionKey, TopicId, TopicName } from '../model/ids.ts'
+import type { ShareRecord } from './share/share-records.ts'
 
 export interface NamedPartition {
   readonly topic: TopicName
@@ -73,8 +74,10 @@ export interface ClassicGeneration {
   readonly members: readonly GenerationMember[]
 }
 
+export type GroupRecord = ConsumerGroupRecord | ShareRecord
+
 /** A null value is a tombstone. */
-export type GroupRecord = { readonly groupId: string } & (
+export type ConsumerGroupRecord = { readonly groupId: string } & (
   | ({ readonly type: 'offset'; readonly value: CommittedOffset | null } & NamedPartition)
   | { readonly type: 'classic'; readonly value: ClassicGeneration | null }
   | { readonly type: 'epoch'; readonly value: number | null }

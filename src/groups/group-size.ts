@@ -5,7 +5,10 @@ import { MEMBERS_PER_GROUP_MAX } from '../model/limits.ts'
 export function groupFullError(
   groupId: string,
   members: number,
-  setting: { readonly name: 'group.max.size' | 'group.consumer.max.size'; readonly membersMax: number },
+  setting: {
+    readonly name: 'group.max.size' | 'group.consumer.max.size' | 'group.share.max.size'
+    readonly membersMax: number
+  },
 ): VltavaError | null {
   const membersMax = Math.min(setting.membersMax, MEMBERS_PER_GROUP_MAX)
   if (members < membersMax) return null

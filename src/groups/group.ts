@@ -1,5 +1,5 @@
 // A group's members and committed offsets. All members use one protocol, classic or consumer. An empty group switches to the
-// protocol of the next member that joins, and keeps its offsets.
+// protocol of the next member that joins, and keeps its offsets. A name can belong to a share group instead, until that is deleted.
 import type { ErrorName } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type GroupKind, isProgressGroup } from '../model/group-names.ts'
@@ -13,6 +13,9 @@ import { type CommittedOffset, isKafkaMember, type NamedPartition } from './grou
 import type { GroupView } from './group-view.ts'
 import { type Heartbeat, type HeartbeatResult, Membership } from './membership.ts'
 import { committedOffsetBytes, HEAP_BYTES_PER_GROUP } from './memory-sizes.ts'
+import { StoredShareGroup } from './share/stored-share-group.ts'
+import { ShareGroup } from './share-group.ts'
+import type { ShareMembership } from './share-membership.ts'
 import { StoredGroup } from './stored-group.ts'
 
 export interface OffsetToCommit extends TopicPartition, Omit<CommittedOffset, 'committedAtMs'> {
@@ -50,6 +53,9 @@ export interface CommitError {
 /** An error or null for each offset of a commit. */
 export type CommitResults = readonly (CommitError | null)[]
 
+/** Kafka refuses a group of another kind with the first code, except in a join. The native protocol always uses the second. */
+type WrongKindErrorName = 'GROUP_ID_NOT_FOUND' | 'INCONSISTENT_GROUP_PROTOCOL'
+
 type MayCommitPredicate = (topic: TopicInfo, key: PartitionKey) => boolean
 
 export class Group {
@@ -57,6 +63,7 @@ export class Group {
   readonly offsets: CommittedOffsets
   #consumerMembership: Membership
   #classicGroup: ClassicGroup | null
+  #shareGroup: ShareGroup | null
 
   /** The group takes ownership of `stored`, the replayed state, and mutates it. */
   constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
@@ -68,8 +75,22 @@ export class Group {
     if (stored.classicGeneration !== null && stored.epochChangedAtMs > stored.classicGeneration.changedAtMs)
       this.#dropClassicGroup(ctx)
     else if (stored.classicGeneration !== null) this.#dropConsumerMembers(ctx)
+    const isShareNewer = stored.share !== null && stored.share.changedAtMs >= stored.consumerChangedAtMs
     this.offsets = new CommittedOffsets(groupId, stored)
     this.offsets.markDeletedTopics(ctx)
+    this.#shareGroup = stored.share && new ShareGroup(groupId, stored.share, ctx)
+    // Likewise for a name that was deleted, and then used for a group of the other kind.
+    if (isShareNewer) this.#dropConsumerGroup(ctx)
+    else this.#dropShareGroup(ctx)
+  }
+
+  get share(): ShareGroup | null {
+    return this.#shareGroup
+  }
+
+  /** The members of whichever kind of group this is. */
+  get anyMembership(): Membership | ClassicGroup | ShareMembership {
+    return this.#shareGroup?.members ?? this.activeMembership
   }
 
   get members(): Membership {
@@ -92,15 +113,17 @@ export class Group {
     return (
       this.members.epoch > 0 ||
       this.offsets.size + this.offsets.unstableCount > 0 ||
-      this.#classicGroup !== null
+      this.#classicGroup !== null ||
+      this.#shareGroup !== null
     )
   }
 
   get memoryBytes(): number {
-    return HEAP_BYTES_PER_GROUP + this.offsets.memoryBytes
+    return HEAP_BYTES_PER_GROUP + this.offsets.memoryBytes + (this.#shareGroup?.memoryBytes ?? 0)
   }
 
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
+    this.requireNotShare('INCONSISTENT_GROUP_PROTOCOL')
     if (this.#classicGroup !== null && this.#classicGroup.size > 0)
       throw this.#protocolConflictError(`Kafka's classic protocol (type ${this.#classicGroup.protocolType})`)
     const result = this.#consumerMembership.heartbeat(request, ctx)
@@ -109,6 +132,7 @@ export class Group {
   }
 
   join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
+    this.requireNotShare('INCONSISTENT_GROUP_PROTOCOL')
     if (this.#consumerMembership.size > 0)
       throw this.#protocolConflictError("Vltava's protocol or group.protocol=consumer")
     const classicGroup = this.#classicGroup ?? new ClassicGroup(this.groupId, null, ctx)
@@ -133,9 +157,42 @@ export class Group {
     })
   }
 
+  /** Throws unless this is a consumer or classic group. */
   requireExists(): this {
+    this.requireNotShare('GROUP_ID_NOT_FOUND')
     if (this.exists) return this
     throw new VltavaError('GROUP_ID_NOT_FOUND', `There is no group ${JSON.stringify(this.groupId)}.`)
+  }
+
+  requireShare(): ShareGroup {
+    this.requireNotConsumer('GROUP_ID_NOT_FOUND')
+    if (this.#shareGroup !== null) return this.#shareGroup
+    throw new VltavaError('GROUP_ID_NOT_FOUND', `There is no share group ${JSON.stringify(this.groupId)}.`)
+  }
+
+  requireNotShare(code: WrongKindErrorName): void {
+    if (this.#shareGroup === null) return
+    const detail = `Group ${this.groupId} is a share group (a queue), not a consumer group. Choose another group name, or manage it with: vltava queue`
+    throw new VltavaError(code, detail)
+  }
+
+  requireNotConsumer(code: WrongKindErrorName): void {
+    if (this.#shareGroup !== null || !this.exists) return
+    const detail = `Group ${this.groupId} is a consumer group, not a share group (a queue). Choose another group name, or manage it with: vltava group`
+    throw new VltavaError(code, detail)
+  }
+
+  /** If the name is free, it becomes a share group, unless the operation throws. */
+  applyToShareGroup<T>(
+    code: WrongKindErrorName,
+    ctx: CoordinatorContext,
+    operation: (share: ShareGroup) => T,
+  ): T {
+    this.requireNotConsumer(code)
+    const share = this.#shareGroup ?? new ShareGroup(this.groupId, new StoredShareGroup(), ctx)
+    const outcome = operation(share)
+    this.#shareGroup = share
+    return outcome
   }
 
   /** Throws UNKNOWN_MEMBER_ID if the group is not classic; the client then rejoins and learns the real cause. */
@@ -146,6 +203,7 @@ export class Group {
 
   /** Throws if the sender may not commit at all. */
   commit(request: OffsetCommitRequest, ends: LogEndsByPartition, ctx: CoordinatorContext): CommitResults {
+    this.requireNotShare('GROUP_ID_NOT_FOUND')
     const mayCommit = this.#mayCommitPredicate(request, ctx)
     const { positions, initial, producerId } = request
     let slotsLeft: number | undefined
@@ -194,13 +252,14 @@ export class Group {
   topicsChanged(ctx: CoordinatorContext): void {
     this.offsets.markDeletedTopics(ctx)
     this.members.topicsChanged(ctx)
+    this.#shareGroup?.topicsChanged(ctx)
   }
 
   /** Deletes the offsets of topics with no subscriber or commit since `beforeMs`, then the group if nothing is left. */
   expireOffsets(beforeMs: number, ctx: CoordinatorContext): void {
     const { activeMembership: members, offsets } = this
     const { topics } = members
-    if (topics === null) return
+    if (topics === null || this.#shareGroup !== null) return
     const unstableTopics = new Set(offsets.unstablePartitions().map(({ topic }) => topic))
     // Replay's progress lasts as long as its topic: without it, letters that were replayed would be replayed again.
     const isInUse = (topic: TopicName): boolean =>
@@ -215,10 +274,9 @@ export class Group {
 
   delete(ctx: CoordinatorContext): void {
     this.#requireEmpty('delete it')
-    this.offsets.dropTopics(() => true, ctx)
-    for (const target of this.offsets.unstablePartitions()) this.offsets.put(target, null, ctx)
-    this.#dropConsumerMembers(ctx)
-    this.#dropClassicGroup(ctx)
+    this.#shareGroup?.requireEmpty('delete it')
+    this.#dropConsumerGroup(ctx)
+    this.#dropShareGroup(ctx)
   }
 
   view(catalog: TopicCatalog): GroupView {
@@ -262,6 +320,18 @@ export class Group {
     const value = { topicId, offset, leaderEpoch, metadata, committedAtMs: ctx.wallMs }
     if (producerId === undefined) this.offsets.put({ topic, partition }, value, ctx)
     else this.offsets.putPending({ topic, partition, producerId, value }, ctx)
+  }
+
+  #dropConsumerGroup(ctx: CoordinatorContext): void {
+    this.offsets.dropTopics(() => true, ctx)
+    for (const target of this.offsets.unstablePartitions()) this.offsets.put(target, null, ctx)
+    this.#dropConsumerMembers(ctx)
+    this.#dropClassicGroup(ctx)
+  }
+
+  #dropShareGroup(ctx: CoordinatorContext): void {
+    this.#shareGroup?.delete(ctx)
+    this.#shareGroup = null
   }
 
   #dropClassicGroup({ records }: CoordinatorContext): void {

@@ -36,6 +36,7 @@ import {
 } from './reconcile.ts'
 import type { StoredGroup } from './stored-group.ts'
 import {
+  assignorPauseMs,
   checkSubscription,
   distinctTopicLists,
   isSameSubscription,
@@ -93,12 +94,6 @@ interface Member {
 export type MemberState = Readonly<Pick<Member, 'metadata' | 'patternState' | 'current' | 'target'>>
 
 const NEVER = Number.POSITIVE_INFINITY
-/**
- * Groups with more partitions plus subscribed topics than this rate-limit the assignor to about a tenth of the time (it takes 1
- * µs per item). Otherwise a thousand simultaneous joins would stall the broker for seconds.
- */
-const UNTHROTTLED_ASSIGNOR_ITEMS_MAX = 500
-const ASSIGNOR_PAUSE_PER_ITEM_MS = 0.01
 
 export class Membership {
   readonly #groupId: string
@@ -469,10 +464,9 @@ export class Membership {
       (sum, { length }) => sum + length,
       this.#targetAssignment.size,
     )
-    const throttleMs = items > UNTHROTTLED_ASSIGNOR_ITEMS_MAX ? items * ASSIGNOR_PAUSE_PER_ITEM_MS : 0
     // The first member of an empty group does not wait.
     const intervalMs = this.size === 0 ? 0 : ctx.settings.assignmentIntervalMs
-    this.#nextAssignorRunAtMs = ctx.nowMs + Math.max(throttleMs, intervalMs)
+    this.#nextAssignorRunAtMs = ctx.nowMs + Math.max(assignorPauseMs(items), intervalMs)
     for (const member of this.#members.values()) {
       if (member.current.epoch === STATIC_LEAVE_EPOCH) this.#storeStaticLeave(member, ctx)
       else if (!member.isEarlyHeartbeatRequested && this.#canReconcile(member))

@@ -10,6 +10,10 @@ export const HEAP_BYTES_PER_PENDING_OFFSET = 384
 export const HEAP_BYTES_PER_MEMBER = 2_048
 /** Heap bytes per assigned partition, covering its entries in both the target and the current assignment. */
 export const HEAP_BYTES_PER_PARTITION = 160
+/** Includes the topic's name and options. */
+export const HEAP_BYTES_PER_SHARE_TOPIC = 768
+/** Excludes the contents of the snapshot. */
+export const HEAP_BYTES_PER_SHARE_PARTITION = 640
 /** Overhead of a Uint8Array, excluding its contents. */
 export const BUFFER_OVERHEAD_BYTES = 256
 
@@ -26,6 +30,9 @@ export function committedOffsetBytes(
   return HEAP_BYTES_PER_OFFSET + 2 * METADATA_ROUNDING_CHARACTERS * steps
 }
 
-export function subscriptionBytes({ topics, pattern = '' }: MemberMetadata): number {
+export function subscriptionBytes({
+  topics,
+  pattern = '',
+}: Pick<MemberMetadata, 'topics' | 'pattern'>): number {
   return topics.reduce((sum, { length }) => sum + STRING_OVERHEAD_BYTES + length, pattern.length)
 }

@@ -24,12 +24,20 @@ import { partitionKey } from '../model/ids.ts'
 import type {
   ClassicGeneration,
   CommittedOffset,
+  ConsumerGroupRecord,
   CurrentAssignment,
   GroupRecord,
   MemberEpochByPartition,
   MemberMetadata,
 } from './group-records.ts'
 import { toPartitionSet } from './partition-sets.ts'
+import {
+  decodeShareRecord,
+  encodeShareKey,
+  encodeShareValue,
+  SHARE_VALUE_VERSION,
+} from './share/share-record-format.ts'
+import { isShareRecord } from './share/share-records.ts'
 
 /**
  * Kafka's OffsetCommit, GroupMetadata, ConsumerGroupMetadata, ConsumerGroupMemberMetadata and
@@ -98,6 +106,7 @@ export interface RecordBytes {
 }
 
 export function encodeRecord(record: GroupRecord): RecordBytes {
+  if (isShareRecord(record)) return { key: encodeShareKey(record), value: encodeShareValue(record) }
   const key = new Encoder(ON_HEAP_BUFFER_MAX_BYTES).write(INT16, KEY_TYPES[record.type], 0, false)
   key.write(STRING, record.groupId, 0, false)
   if (record.type === 'offset')
@@ -106,7 +115,7 @@ export function encodeRecord(record: GroupRecord): RecordBytes {
   return { key: key.toBytes(), value: encodeValue(record)?.toBytes() ?? null }
 }
 
-function encodeValue({ type, value }: GroupRecord): Encoder | null {
+function encodeValue({ type, value }: ConsumerGroupRecord): Encoder | null {
   if (value === null) return null
   const version = VALUE_VERSIONS[type]
   const encoder = new Encoder(ON_HEAP_BUFFER_MAX_BYTES).write(INT16, version, 0, false)
@@ -141,7 +150,8 @@ export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
   const read = <F extends Field>(field: F): Decoded<F> =>
     readOrThrowInvalidRecord(key, () => decoder.read(field))
   const name = (): string => read(STRING) ?? ''
-  switch (read(INT16)) {
+  const keyType = read(INT16)
+  switch (keyType) {
     case KEY_TYPES.offset:
       return {
         type: 'offset',
@@ -173,7 +183,11 @@ export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
         value: value && decodeValue(value, VALUE_VERSIONS.assignment, readAssignment),
       }
     default:
-      return null
+      return decodeShareRecord(
+        keyType,
+        { read },
+        (readValue) => value && decodeValue(value, SHARE_VALUE_VERSION, readValue),
+      )
   }
 }
 

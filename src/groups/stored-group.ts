@@ -8,6 +8,8 @@ import type {
   NamedPartition,
 } from './group-records.ts'
 import { type PendingOffset, PendingOffsets } from './pending-offsets.ts'
+import { isShareRecord } from './share/share-records.ts'
+import { StoredShareGroup, setOrDelete } from './share/stored-share-group.ts'
 
 /** A group as its records describe it, while the log is replayed. */
 export class StoredGroup {
@@ -19,6 +21,7 @@ export class StoredGroup {
   readonly assignments = new Map<string, CurrentAssignment>()
   readonly offsets = new Map<TopicName, Map<PartitionIndex, CommittedOffset>>()
   pendingOffsets: PendingOffsets | null = null
+  share: StoredShareGroup | null = null
 
   get isDeleted(): boolean {
     const entries =
@@ -26,11 +29,26 @@ export class StoredGroup {
       this.assignments.size +
       this.offsets.size +
       (this.pendingOffsets?.partitionCount ?? 0)
-    return this.epoch === null && this.classicGeneration === null && entries === 0
+    return this.epoch === null && this.classicGeneration === null && entries === 0 && this.share === null
+  }
+
+  /** When the group last changed as a consumer or classic group. */
+  get consumerChangedAtMs(): number {
+    let newestMs = Math.max(
+      this.epoch === null ? 0 : this.epochChangedAtMs,
+      this.classicGeneration?.changedAtMs ?? 0,
+    )
+    for (const ofTopic of this.offsets.values())
+      for (const { committedAtMs } of ofTopic.values()) newestMs = Math.max(newestMs, committedAtMs)
+    return newestMs
   }
 
   replay(record: GroupRecord, timestampMs: number): void {
-    if (record.type === 'offset') {
+    if (isShareRecord(record)) {
+      this.share ??= new StoredShareGroup()
+      this.share.replay(record, timestampMs)
+      if (this.share.isDeleted) this.share = null
+    } else if (record.type === 'offset') {
       this.pendingOffsets?.supersede(record)
       this.#setOffset(record, record.value)
     } else if (record.type === 'member') setOrDelete(this.members, record.memberId, record.value)
@@ -57,9 +75,4 @@ export class StoredGroup {
     setOrDelete(ofTopic, partition, value)
     setOrDelete(this.offsets, topic, ofTopic.size === 0 ? null : ofTopic)
   }
-}
-
-function setOrDelete<K, V>(map: Map<K, V>, key: K, value: V | null): void {
-  if (value === null) map.delete(key)
-  else map.set(key, value)
 }

@@ -5,6 +5,13 @@ import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.
 import type { TopicCatalog } from './context.ts'
 import type { MemberMetadata } from './group-records.ts'
 
+/**
+ * Groups with more partitions plus subscribed topics than this rate-limit the assignor to about a tenth of the time (it takes 1
+ * µs per item). Otherwise a thousand simultaneous joins would stall the broker for seconds.
+ */
+const UNTHROTTLED_ASSIGNOR_ITEMS_MAX = 500
+const ASSIGNOR_PAUSE_PER_ITEM_MS = 0.01
+
 type Members = readonly { readonly metadata: MemberMetadata }[]
 
 /** Members with the same pattern share one array, which is returned once. */
@@ -22,6 +29,10 @@ export function selectAssignor(members: Members): AssignorName {
   const votes = (name: AssignorName): number =>
     members.filter(({ metadata }) => metadata.assignor === name).length
   return votes('range') > votes('uniform') ? 'range' : 'uniform'
+}
+
+export function assignorPauseMs(items: number): number {
+  return items > UNTHROTTLED_ASSIGNOR_ITEMS_MAX ? items * ASSIGNOR_PAUSE_PER_ITEM_MS : 0
 }
 
 /** Ignores the member's host, which may change on reconnect. */

@@ -64,6 +64,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'acl-ranges-enabled':
     case 'topic-defaults-enabled':
     case 'transactions-enabled':
+    case 'share-groups-enabled':
       return
     case 'topic-created':
       applyTopicCreated(draft, record)

@@ -282,6 +282,8 @@ export const metadataRecordSchema = union({
   }),
   /** Written when `__transaction_state` is created. Locks out older nodes, which would reject transaction markers. */
   'transactions-enabled': struct({}),
+  /** Written before the first share group is stored. Locks out older nodes, which would skip its records. */
+  'share-groups-enabled': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -30,6 +30,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'static-topic-defaults-changed' },
   { record: 'topic-defaults-enabled' },
   { record: 'transactions-enabled' },
+  { record: 'share-groups-enabled' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
@@ -43,6 +44,9 @@ export const KAFKA_TOPICS_METADATA_VERSION = versionOfRecord('kafka-topics-enabl
 
 /** From this version on, the host of an ACL may be a CIDR range. */
 export const ACL_RANGES_METADATA_VERSION = versionOfRecord('acl-ranges-enabled')
+
+/** From this version on, coordinators may store share groups. */
+export const SHARE_GROUPS_METADATA_VERSION = versionOfRecord('share-groups-enabled')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

@@ -27,6 +27,10 @@ const SETTINGS: EffectiveGroupSettings = {
   initialRebalanceDelayMs: 500,
   sessionTimeoutMinMs: 6_000,
   sessionTimeoutMaxMs: 1_800_000,
+  shareMembersMax: 1_000,
+  shareSessionTimeoutMs: 45_000,
+  shareHeartbeatIntervalMs: 5_000,
+  shareAssignmentIntervalMs: 0,
 }
 export const PROFILE: MemberMetadata = {
   instanceId: null,

@@ -79,6 +79,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['model', ['.', 'listeners', 'transactions', 'queues', 'timers']],
   ['net', ['link', '.', 'relay', 'node', 'web']],
   ['platform', ['node', 'web']],
+  ['groups', ['share', '.']],
   ['controller', ['defaults', '.']],
   ['protocol', ['.', 'transactions', 'groups', 'queues', 'timers', 'security', 'surveys', 'wire']],
   ['metadata', ['settings', '.', 'placement', 'decisions', 'security']],

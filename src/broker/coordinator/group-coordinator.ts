@@ -36,21 +36,16 @@ import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinator-topic.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
-import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
+import type { LagMeter, LeaderQueryOptions } from '../requests/lag-meter.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
 import { GroupMemory } from './group-memory.ts'
 import { type GroupCounts, GroupShard, type ListedGroup } from './group-shard.ts'
+import { heartbeatDelayMs } from './heartbeat-delay.ts'
 import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup } from './log-end-lookup.ts'
 import { type MemberConnection, memberKey } from './member-connection-tracker.ts'
+import { ShareGroupCoordinator } from './share-group-coordinator.ts'
 
-/** Caps the heartbeat interval, so that a member's session survives two lost heartbeats. */
-const HEARTBEATS_PER_SESSION_MIN = 3
-/**
- * Members' heartbeats are aligned to this many time slots per heartbeat interval, so that they arrive together. Waking the
- * process costs more than handling a heartbeat.
- */
-const WAKEUPS_PER_HEARTBEAT_INTERVAL = 20
 /** A healthy transaction ends milliseconds after it commits offsets. A longer wait would delay a Kafka connection's heartbeats. */
 const STABLE_OFFSETS_WAIT_MS = 500
 
@@ -58,6 +53,7 @@ export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, Leade
   readonly settings: GroupSettings
   readonly registry: PartitionRegistry
   readonly verifier: TransactionVerification
+  readonly lagMeter: Pick<LagMeter, 'measure'>
   readonly clockCheck: Pick<ClockCheck, 'now'>
 }
 
@@ -65,6 +61,7 @@ export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, Leade
 export class GroupCoordinator {
   readonly counts: GroupCounts = { commits: 0, rebalances: 0 }
   readonly memory: GroupMemory
+  readonly shareGroups: ShareGroupCoordinator
   readonly #options: GroupCoordinatorOptions
   readonly #finder: CoordinatorFinder
   readonly #shards: CoordinatorShards<GroupShard>
@@ -96,6 +93,12 @@ export class GroupCoordinator {
         }),
     })
     this.memory = new GroupMemory(environment)
+    this.shareGroups = new ShareGroupCoordinator({
+      ...options,
+      shards: this.#shards,
+      catalog: () => this.#catalog,
+      settingsFor: (groupId) => this.settingsFor(groupId),
+    })
     this.#logEndLookup = new LogEndLookup(options)
     this.#catalog = new ImageCatalog(registry.appliedImage)
     this.#offsetRetentionTimer = new WakeTimer(clock, () => {
@@ -127,11 +130,12 @@ export class GroupCoordinator {
     return this.#finder.partitionOf(groupId)
   }
 
-  /** The loaded groups, for metrics, including changes that are not replicated yet. */
+  /** The loaded consumer groups, for metrics, including changes that are not replicated yet. */
   *groupViews({ withMembersOnly = false } = {}): Iterable<GroupView> {
     for (const { groups } of this.#shards.active())
       for (const group of groups)
-        if (!withMembersOnly || group.activeMembership.size > 0) yield group.view(this.#catalog)
+        if (group.share === null && (!withMembersOnly || group.activeMembership.size > 0))
+          yield group.view(this.#catalog)
   }
 
   /** This broker's settings, overridden by the configs of the group. */
@@ -142,14 +146,11 @@ export class GroupCoordinator {
 
   /** The delay until the next heartbeat, for a heartbeat response that is sent now. */
   nextHeartbeatDelayMs(groupId: string): number {
-    const { environment } = this.#options
-    const settings = this.settingsFor(groupId)
-    const intervalMs = Math.min(
-      settings.heartbeatIntervalMs,
-      settings.sessionTimeoutMs / HEARTBEATS_PER_SESSION_MIN,
-    )
-    return Math.ceil(
-      intervalMs - (environment.clock.monotonicMs() % (intervalMs / WAKEUPS_PER_HEARTBEAT_INTERVAL)),
+    const { heartbeatIntervalMs, sessionTimeoutMs } = this.settingsFor(groupId)
+    return heartbeatDelayMs(
+      heartbeatIntervalMs,
+      sessionTimeoutMs,
+      this.#options.environment.clock.monotonicMs(),
     )
   }
 
@@ -283,7 +284,7 @@ export class GroupCoordinator {
   deleteOffsets(groupId: string, partitions: readonly NamedPartition[]): Promise<ReadonlySet<TopicName>> {
     return this.#shards
       .forKey(groupId)
-      .applyToExistingGroup(groupId, (group, ctx) => group.deleteOffsets(partitions, ctx))
+      .applyIfWritable(groupId, (group, ctx) => group.requireExists().deleteOffsets(partitions, ctx))
   }
 
   /** Calls `read` now, even if the group does not exist; resolves once the group's state is replicated. */
@@ -303,17 +304,42 @@ export class GroupCoordinator {
     }))
   }
 
+  /** Deletes a group of any kind. */
   delete(groupId: string): Promise<void> {
-    return this.#shards.forKey(groupId).applyToExistingGroup(groupId, (group, ctx) => group.delete(ctx))
+    return this.#shards
+      .forKey(groupId)
+      .applyIfWritable(groupId, (group, ctx) =>
+        (group.share === null ? group.requireExists() : group).delete(ctx),
+      )
   }
 
-  list(partition: PartitionIndex): Promise<readonly ListedGroup[]> {
-    return this.#shards.forPartition(partition).list(({ groupId, kind, activeMembership }) => ({
-      groupId,
-      kind,
-      state: activeMembership.state,
-      members: activeMembership.size,
-    }))
+  /** Leaves out share groups, whose kind released clients cannot decode. */
+  async list(partition: PartitionIndex): Promise<readonly ListedGroup[]> {
+    const listed = await this.#shards
+      .forPartition(partition)
+      .list(({ groupId, kind, activeMembership: { state, size }, share }) =>
+        share === null ? [{ groupId, kind, state, members: size }] : [],
+      )
+    return listed.flat()
+  }
+
+  async listShareGroups(
+    partition: PartitionIndex,
+  ): Promise<readonly Pick<ListedGroup, 'groupId' | 'members'>[]> {
+    const listed = await this.#shards
+      .forPartition(partition)
+      .list(({ groupId, share }) => (share === null ? [] : [{ groupId, members: share.members.size }]))
+    return listed.flat()
+  }
+
+  /** Gives a native request a clearer error than Kafka's GROUP_ID_NOT_FOUND, which clients take for a name that is free. */
+  refuseShareGroup(groupId: string): void {
+    this.#shards.forKey(groupId).find(groupId)?.requireNotShare('INCONSISTENT_GROUP_PROTOCOL')
+  }
+
+  /** The counterpart of `refuseShareGroup`. */
+  refuseConsumerGroup(groupId: string): void {
+    this.#shards.forKey(groupId).find(groupId)?.requireNotConsumer('INCONSISTENT_GROUP_PROTOCOL')
   }
 
   /** Whether the group's `__consumer_offsets` partition is loading or about to load, or that topic is not in the metadata yet. */

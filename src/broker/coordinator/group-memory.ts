@@ -65,14 +65,14 @@ export class GroupMemory {
   update(group: Group, haveMembersChanged: boolean): void {
     const usage = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, memberCount: 0 }
     if (usage.groupBytes === 0) this.#usage.set(group, usage)
-    const { memoryBytes, activeMembership } = group
+    const { memoryBytes, anyMembership } = group
     this.#groupsBudget.usedBytes += memoryBytes - usage.groupBytes
     usage.groupBytes = memoryBytes
-    if (!haveMembersChanged && activeMembership.size === usage.memberCount) return
-    const membersBytes = activeMembership.memoryBytes
+    if (!haveMembersChanged && anyMembership.size === usage.memberCount) return
+    const membersBytes = anyMembership.memoryBytes
     this.#membersBudget.usedBytes += membersBytes - usage.membersBytes
     usage.membersBytes = membersBytes
-    usage.memberCount = activeMembership.size
+    usage.memberCount = anyMembership.size
   }
 
   release(group: Group): void {

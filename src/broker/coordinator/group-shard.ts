@@ -36,6 +36,7 @@ import type { GroupMemory } from './group-memory.ts'
 import { GroupReplay } from './group-replay.ts'
 import { type MemberConnection, MemberConnectionTracker } from './member-connection-tracker.ts'
 import { OffsetTransactions, type OffsetTransactionsOptions } from './offset-transactions.ts'
+import { ShareGroupShard } from './share-group-shard.ts'
 import { WaitingRequests } from './waiting-requests.ts'
 
 /** Session deadlines are rounded up to a multiple of this, so that members that fail together cause one rebalance. */
@@ -68,6 +69,7 @@ type Operation<T> = (group: Group, ctx: CoordinatorContext) => T
 export class GroupShard {
   readonly role: LeaderRole
   readonly transactions: OffsetTransactions
+  readonly shareGroups: ShareGroupShard
   readonly #options: GroupShardOptions
   readonly #groups = new Map<string, Group>()
   readonly #writer: ShardWriter<GroupRecord>
@@ -99,6 +101,16 @@ export class GroupShard {
       admitGroup: (groupId) => this.#admitGroup(groupId),
       applyNow: (groupId, operation) => this.#applyNow(groupId, operation),
     })
+    this.shareGroups = new ShareGroupShard({
+      role: loader.role,
+      memberConnections: this.#memberConnections,
+      find: (groupId) => this.find(groupId),
+      admitGroup: (groupId) => this.#admitGroup(groupId),
+      admitMember: (groupId, memberId) => this.#admitMember(groupId, { memberId, instanceId: null }),
+      scheduleMemberExpiry: (dueMs) => this.#scheduleMemberExpiry(dueMs),
+      apply: (groupId, operation) => this.apply(groupId, operation),
+      applyAndConfirm: (groupId, operation) => this.#applyAndConfirm(groupId, operation),
+    })
     this.#stabilityWaiters = new InterruptibleSleep(clock)
     // Process pending I/O first: after an event loop stall, heartbeats are still unread.
     this.#expiryTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#expireMembers()))
@@ -123,7 +135,7 @@ export class GroupShard {
         const ctx = this.#newContext(groupId)
         const group = new Group(groupId, stored, ctx)
         this.#applyEffects(group, ctx)
-        this.#scheduleMemberExpiry(group.activeMembership.nextExpiryMs())
+        this.#scheduleMemberExpiry(group.anyMembership.nextExpiryMs())
       }
       const tookMs = Math.round(environment.clock.monotonicMs() - startMs)
       if (groups.size > 0)
@@ -190,9 +202,9 @@ export class GroupShard {
     return this.apply(groupId, (group, ctx) => group.commit(request, ends, ctx))
   }
 
-  applyToExistingGroup<T>(groupId: string, operation: Operation<T>): Promise<T> {
+  applyIfWritable<T>(groupId: string, operation: Operation<T>): Promise<T> {
     this.#writer.requireWritable()
-    return this.apply(groupId, (group, ctx) => operation(group.requireExists(), ctx))
+    return this.apply(groupId, operation)
   }
 
   async list<T>(summarize: (group: Group) => T): Promise<readonly T[]> {
@@ -237,7 +249,7 @@ export class GroupShard {
     this.#admitGroup(groupId)
     this.#options.memory.admitMember(
       groupId,
-      () => this.find(groupId)?.activeMembership.includes(member) ?? false,
+      () => this.find(groupId)?.anyMembership.includes(member) ?? false,
     )
   }
 
@@ -263,6 +275,15 @@ export class GroupShard {
       settings: settingsFor(groupId),
       freeOffsetBytes: memory.freeBytesForOffsets,
     })
+  }
+
+  async #applyAndConfirm<T>(groupId: string, operation: Operation<T>): Promise<T> {
+    this.#writer.requireWritable()
+    try {
+      return this.#applyNow(groupId, operation)
+    } finally {
+      await this.confirmLeadership()
+    }
   }
 
   /** Like `apply`, for a JoinGroup or SyncGroup, whose response may wait for the other members. */
@@ -308,7 +329,7 @@ export class GroupShard {
       this.transactions.onGroupDeleted(groupId)
       environment.log.info('group-deleted', { groupId })
     }
-    const haveMembersChanged = records.some(({ type }) => type !== 'offset')
+    const haveMembersChanged = records.some(({ type }) => type !== 'offset' && type !== 'share-partition')
     // `stop` has already released the memory of a stopped shard.
     if (group.exists && !loader.isStopped) memory.update(group, haveMembersChanged)
     else memory.release(group)
@@ -328,7 +349,7 @@ export class GroupShard {
   }
 
   #onMemberDisconnected(groupId: string, memberId: string): void {
-    this.#applyNow(groupId, ({ activeMembership: members }, ctx) => {
+    this.#applyNow(groupId, ({ anyMembership: members }, ctx) => {
       members.onDisconnect(memberId, ctx)
       this.#scheduleMemberExpiry(members.nextExpiryMs(memberId))
     })
@@ -339,7 +360,7 @@ export class GroupShard {
   }
 
   #expireMembers(): void {
-    this.forEachGroup(({ activeMembership: members }, ctx) => {
+    this.forEachGroup(({ anyMembership: members }, ctx) => {
       members.expire(ctx)
       this.#scheduleMemberExpiry(members.nextExpiryMs())
     })

@@ -39,17 +39,21 @@ export function addGroupHandlers(
     return { body: {} }
   })
   router.handle(commitPositions, async ({ body }) => {
+    groups.refuseShareGroup(body.groupId)
     const errors = await groups.commit(body.groupId, body, body.transaction)
     return { body: { positions: errors.map((error) => ({ error: wireErrorOrNone(error) })) } }
   })
-  router.handle(fetchPositions, async ({ body }) => ({
-    body: { positions: await groups.fetchOffsets(body.groupId, body.topics, body.requireStable) },
-  }))
+  router.handle(fetchPositions, async ({ body }) => {
+    groups.refuseShareGroup(body.groupId)
+    return { body: { positions: await groups.fetchOffsets(body.groupId, body.topics, body.requireStable) } }
+  })
   router.handle(listGroups, async ({ body }) => ({ body: { groups: await groups.list(body.partition) } }))
-  router.handle(describeGroup, async ({ body }) => ({
-    body: { ...(await groups.describe(body.groupId)), lagTrends: lagTrends.forGroup(body.groupId) },
-  }))
+  router.handle(describeGroup, async ({ body }) => {
+    groups.refuseShareGroup(body.groupId)
+    return { body: { ...(await groups.describe(body.groupId)), lagTrends: lagTrends.forGroup(body.groupId) } }
+  })
   router.handle(deleteGroup, async ({ body }) => {
+    groups.refuseShareGroup(body.groupId)
     await groups.delete(body.groupId)
     return { body: {} }
   })

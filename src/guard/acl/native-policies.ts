@@ -51,6 +51,7 @@ import {
   policy,
   throwIfDenied,
 } from './native-policy.ts'
+import { QUEUE_POLICIES } from './queue-policies.ts'
 import { TRANSACTION_ADMIN_POLICIES } from './transaction-admin-policies.ts'
 
 /** A partition stays in its fetch session across requests, so the broker re-authorizes it before each log read (SEC-28). */
@@ -257,6 +258,7 @@ export const NATIVE_POLICIES: ReadonlyMap<AnyApi, Policy> = new Map(
     ...RECORD_POLICIES,
     ...TOPIC_POLICIES,
     ...GROUP_POLICIES,
+    ...QUEUE_POLICIES,
     ...TRANSACTION_POLICIES,
     ...TRANSACTION_ADMIN_POLICIES,
     ...STATS_POLICIES,

@@ -1,12 +1,14 @@
-// Every group config of Kafka. An implemented one overrides the coordinator's setting of the same name with the prefix `group.`.
+// Every group config, which includes all of Kafka's.
 import { VltavaError } from '../../model/errors.ts'
 import { GROUP_CONFIG_VALUE_MAX_CHARACTERS } from '../../model/limits.ts'
 import { type GroupConfigSpec, INERT_GROUP_CONFIGS } from './inert-group-configs.ts'
 import { type ComponentSettings, NODE_SETTINGS } from './node-settings.ts'
+import { SHARE_GROUP_CONFIGS } from './share-group-configs.ts'
 import { allowedValues, canonicalValue } from './topic-config-values.ts'
 import type { ConfigMap } from './topic-configs.ts'
 
-const CONSUMER_GROUP_CONFIGS = {
+/** Each overrides the coordinator's setting of the same name with the prefix `group.`. */
+const OVERRIDING_CONFIGS = {
   'consumer.session.timeout.ms': {
     field: 'sessionTimeoutMs',
     bounds: ['groupSessionTimeoutMinMs', 'groupSessionTimeoutMaxMs'],
@@ -22,34 +24,66 @@ const CONSUMER_GROUP_CONFIGS = {
     bounds: ['groupAssignmentIntervalMinMs', 'groupAssignmentIntervalMaxMs'],
     doc: 'The shortest time between two assignments. Members that join or leave meanwhile share one rebalance. It does not apply to a classic group.',
   },
+  'share.session.timeout.ms': {
+    field: 'shareSessionTimeoutMs',
+    bounds: ['shareSessionTimeoutMinMs', 'shareSessionTimeoutMaxMs'],
+    doc: 'A member of a share group without a heartbeat for this long is removed.',
+  },
+  'share.heartbeat.interval.ms': {
+    field: 'shareHeartbeatIntervalMs',
+    bounds: ['shareHeartbeatIntervalMinMs', 'shareHeartbeatIntervalMaxMs'],
+    doc: 'How often a member of a share group sends a heartbeat; at least three times per session timeout.',
+  },
+  'share.assignment.interval.ms': {
+    field: 'shareAssignmentIntervalMs',
+    bounds: ['shareAssignmentIntervalMinMs', 'shareAssignmentIntervalMaxMs'],
+    doc: 'The shortest time between two assignments of the Kafka clients in a share group.',
+  },
+  'share.record.lock.duration.ms': {
+    field: 'shareLockDurationMs',
+    bounds: ['shareLockDurationMinMs', 'shareLockDurationMaxMs'],
+    doc: 'How long a member of a share group holds a record without renewing its lock.',
+  },
+  'share.delivery.count.limit': {
+    field: 'shareDeliveryCountLimit',
+    bounds: ['shareDeliveryCountLimitMin', 'shareDeliveryCountLimitMax'],
+    doc: 'How often a share group delivers a record at most.',
+  },
+  'share.partition.max.record.locks': {
+    field: 'shareLocksMax',
+    bounds: ['shareLockLimitMin', 'shareLockLimitMax'],
+    doc: 'The most records of one partition that the members of a share group may hold at once.',
+  },
 } as const
 
-type ConsumerGroupConfigName = keyof typeof CONSUMER_GROUP_CONFIGS
-type ConsumerGroupConfig = (typeof CONSUMER_GROUP_CONFIGS)[ConsumerGroupConfigName]
+type OverridingConfigName = keyof typeof OVERRIDING_CONFIGS
+type OverridingConfig = (typeof OVERRIDING_CONFIGS)[OverridingConfigName]
 
-export type GroupConfigBounds = Pick<ComponentSettings<'controller'>, ConsumerGroupConfig['bounds'][number]>
+export type GroupConfigBounds = Pick<ComponentSettings<'controller'>, OverridingConfig['bounds'][number]>
 
-const CONSUMER_GROUP_CONFIG_NAMES = Object.keys(CONSUMER_GROUP_CONFIGS) as readonly ConsumerGroupConfigName[]
+const OVERRIDING_CONFIG_NAMES = Object.keys(OVERRIDING_CONFIGS) as readonly OverridingConfigName[]
 
-/** The implemented configs have the range of their node setting here; `groupConfigSpec` narrows it to the configured bounds. */
+/** The overriding configs have the range of their node setting here; `groupConfigSpec` narrows it to the configured bounds. */
 export const GROUP_CONFIGS: Readonly<Record<string, GroupConfigSpec>> = {
   ...Object.fromEntries(
-    CONSUMER_GROUP_CONFIG_NAMES.map((name): [string, GroupConfigSpec] => {
+    OVERRIDING_CONFIG_NAMES.map((name): [string, GroupConfigSpec] => {
+      const unit = name.endsWith('.ms') ? 'ms' : 'count'
       const { min, max, fallback } = NODE_SETTINGS[`group.${name}`]
-      const { doc } = CONSUMER_GROUP_CONFIGS[name]
-      return [name, { type: 'integer', unit: 'ms', min, max, default: fallback, doc }]
+      const { doc } = OVERRIDING_CONFIGS[name]
+      return [name, { type: 'integer', unit, min, max, default: fallback, doc }]
     }),
   ),
+  ...SHARE_GROUP_CONFIGS,
   ...INERT_GROUP_CONFIGS,
 }
 
-function isConsumerGroupConfig(name: string): name is ConsumerGroupConfigName {
-  return Object.hasOwn(CONSUMER_GROUP_CONFIGS, name)
+function isOverridingConfig(name: string): name is OverridingConfigName {
+  return Object.hasOwn(OVERRIDING_CONFIGS, name)
 }
 
 /** The node setting that applies while the group config is unset; null if there is none. */
-export function nodeSettingOfGroupConfig(name: string): `group.${ConsumerGroupConfigName}` | null {
-  return isConsumerGroupConfig(name) ? `group.${name}` : null
+export function nodeSettingOfGroupConfig(name: string): `group.${OverridingConfigName}` | null {
+  return isOverridingConfig(name) ? `group.${name}` : null
 }
 
 /** @throws VltavaError INVALID_CONFIG for an unknown name */
@@ -58,10 +92,10 @@ export function groupConfigSpec(name: string, bounds: GroupConfigBounds): GroupC
   if (spec === undefined)
     throw new VltavaError(
       'INVALID_CONFIG',
-      `Unknown group config ${JSON.stringify(name.slice(0, 200))}. Consumer groups have ${CONSUMER_GROUP_CONFIG_NAMES.join(', ')}.`,
+      `Unknown group config ${JSON.stringify(name.slice(0, 200))}. Consumer groups have ${OVERRIDING_CONFIG_NAMES.filter((known) => known.startsWith('consumer.')).join(', ')}. To list all, run: vltava config describe --group NAME`,
     )
-  if (spec.type !== 'integer' || !isConsumerGroupConfig(name)) return spec
-  const [min, max] = CONSUMER_GROUP_CONFIGS[name].bounds
+  if (spec.type !== 'integer' || !isOverridingConfig(name)) return spec
+  const [min, max] = OVERRIDING_CONFIGS[name].bounds
   return { ...spec, min: bounds[min], max: bounds[max] }
 }
 
@@ -79,8 +113,8 @@ export function checkGroupConfigValue(name: string, given: string, bounds: Group
   const value = given.trim()
   const checked = spec.type === 'text' ? spec.pattern.regex.exec(value)?.[0] : canonicalValue(spec, value)
   if (typeof checked === 'string' && checked.length <= GROUP_CONFIG_VALUE_MAX_CHARACTERS) return checked
-  const remedy = isConsumerGroupConfig(name)
-    ? ` The controllers' settings ${['min', 'max'].map((end) => name.replace('consumer', `group.consumer.${end}`)).join(' and ')} define the range.`
+  const remedy = isOverridingConfig(name)
+    ? ` The controllers' settings ${['min', 'max'].map((end) => `group.${name.replace('.', `.${end}.`)}`).join(' and ')} define the range.`
     : ''
   throw new VltavaError(
     'INVALID_CONFIG',
@@ -95,9 +129,9 @@ export function withGroupConfigs(
 ): ComponentSettings<'groups'> {
   if (configs === undefined) return settings
   const overridden = { ...settings }
-  for (const name of CONSUMER_GROUP_CONFIG_NAMES) {
+  for (const name of OVERRIDING_CONFIG_NAMES) {
     const value = configs.get(name)
-    if (value !== undefined) overridden[CONSUMER_GROUP_CONFIGS[name].field] = Number(value)
+    if (value !== undefined) overridden[OVERRIDING_CONFIGS[name].field] = Number(value)
   }
   return overridden
 }

@@ -1,4 +1,4 @@
-// Kafka's group configs that change nothing here: nearly all belong to share groups or streams groups. They are validated within
+// Kafka's group configs that change nothing here: nearly all belong to streams groups. They are validated within
 // Kafka's default bounds and stored, so that tools which copy or declare them work.
 import { INT32_MAX } from '../../model/id-schemas.ts'
 import { NO_LIMIT, type TopicSetting } from './topic-config-values.ts'
@@ -29,48 +29,19 @@ const count = (fallback: number, min: number, max: number): Value<TopicSetting> 
   min,
   max,
 })
-const flag = (fallback: boolean) =>
-  ({ type: 'choice', values: ['false', 'true'], default: `${fallback}` }) as const
 
-const OFFLOAD = { ...flag(true), isHidden: true } as const
-
-/** The configs that share groups and streams groups have alike. */
-const membershipConfigs = (prefix: string): Values => ({
-  [`${prefix}.session.timeout.ms`]: duration(45_000, 45_000, 60_000),
-  [`${prefix}.heartbeat.interval.ms`]: duration(5_000, 5_000, 15_000),
-  [`${prefix}.assignment.interval.ms`]: duration(1_000, 0, 15_000),
-  [`${prefix}.assignor.offload.enable`]: OFFLOAD,
-})
-
-const SHARE_GROUP_VALUES: Values = {
-  ...membershipConfigs('share'),
-  'share.record.lock.duration.ms': duration(30_000, 15_000, 60_000),
-  'share.delivery.count.limit': count(5, 2, 10),
-  'share.partition.max.record.locks': count(2_000, 100, 4_000),
-  'share.auto.offset.reset': {
-    type: 'text',
-    default: 'latest',
-    pattern: {
-      regex: /^(earliest|latest|by_duration:P(?!$)(\d+D)?(T(?!$)(\d+H)?(\d+M)?(\d+([.,]\d{0,9})?S)?)?)$/,
-      meaning: '"earliest", "latest", or "by_duration:" with an ISO 8601 duration such as PT1H',
-    },
-  },
-  'share.isolation.level': {
-    type: 'choice',
-    values: ['read_committed', 'read_uncommitted'],
-    default: 'read_uncommitted',
-  },
-  'share.renew.acknowledge.enable': flag(true),
-  'errors.deadletterqueue.topic.name': {
-    type: 'text',
-    default: '',
-    pattern: { regex: /^(?!__)[\w.-]*$/, meaning: 'empty, or a topic name that does not begin with "__"' },
-  },
-  'errors.deadletterqueue.copy.record.enable': flag(false),
-}
+const OFFLOAD = { type: 'choice', values: ['false', 'true'], default: 'true', isHidden: true } as const
+const OFFLOAD_HINT = {
+  ...OFFLOAD,
+  inert: 'hint',
+  doc: 'Stored, but has no effect: the coordinator has no background threads.',
+} as const
 
 const STREAMS_GROUP_VALUES: Values = {
-  ...membershipConfigs('streams'),
+  'streams.session.timeout.ms': duration(45_000, 45_000, 60_000),
+  'streams.heartbeat.interval.ms': duration(5_000, 5_000, 15_000),
+  'streams.assignment.interval.ms': duration(1_000, 0, 15_000),
+  'streams.assignor.offload.enable': OFFLOAD,
   'streams.num.standby.replicas': count(0, 0, 2),
   'streams.initial.rebalance.delay.ms': duration(3_000, 0, INT32_MAX),
   'streams.task.offset.interval.ms': { ...duration(60_000, 15_000, INT32_MAX), isHidden: true },
@@ -93,11 +64,7 @@ function ofMissingFeature(feature: string, values: Values): Readonly<Record<stri
 }
 
 export const INERT_GROUP_CONFIGS: Readonly<Record<string, GroupConfigSpec>> = {
-  'consumer.assignor.offload.enable': {
-    ...OFFLOAD,
-    inert: 'hint',
-    doc: 'Stored, but has no effect: the coordinator has no background threads.',
-  },
-  ...ofMissingFeature('share groups', SHARE_GROUP_VALUES),
+  'consumer.assignor.offload.enable': OFFLOAD_HINT,
+  'share.assignor.offload.enable': OFFLOAD_HINT,
   ...ofMissingFeature('streams groups', STREAMS_GROUP_VALUES),
 }

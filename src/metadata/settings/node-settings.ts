@@ -11,6 +11,7 @@ import { CONNECTION_SETTINGS } from './connection-settings.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { LISTENER_SETTINGS } from './listener-settings.ts'
 import { LOGIN_SETTINGS } from './login-settings.ts'
+import { SHARE_GROUP_SETTINGS } from './share-group-settings.ts'
 import { TLS_SETTINGS } from './tls-settings.ts'
 import {
   checkedTopicDefault,
@@ -396,6 +397,7 @@ export const NODE_SETTINGS = {
     'The longest session timeout that a member of a classic group may request.',
   ),
   ...GROUP_SETTINGS,
+  ...SHARE_GROUP_SETTINGS,
   ...TRANSACTION_SETTINGS,
   'log.tail.cache.bytes': readOnlySetting(
     'storage.tailCacheBytes',

@@ -84,7 +84,7 @@ export const describeQueue = defineApi({
       TOPICS_PER_GROUP_MAX,
     ),
   }),
-  errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND'],
+  errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'INCONSISTENT_GROUP_PROTOCOL'],
 })
 
 export const resetQueue = defineApi({
@@ -113,7 +113,9 @@ export const resetQueue = defineApi({
   response: struct({}),
   errors: [
     ...COORDINATOR_ERRORS,
-    'GROUP_ID_NOT_FOUND',
+    'INCONSISTENT_GROUP_PROTOCOL',
+    'INVALID_CONFIG',
+    'INVALID_TOPIC',
     'NON_EMPTY_GROUP',
     'UNKNOWN_TOPIC_ID',
     'UNKNOWN_TOPIC_OR_PARTITION',
@@ -136,5 +138,5 @@ export const deleteQueue = defineApi({
     topics: nullable(topicNamesSchema),
   }),
   response: struct({}),
-  errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'NON_EMPTY_GROUP'],
+  errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'INCONSISTENT_GROUP_PROTOCOL', 'NON_EMPTY_GROUP'],
 })

@@ -29,8 +29,11 @@ export const queueHeartbeat = defineApi({
       }),
       TOPICS_PER_GROUP_MAX,
     ),
-    /** When the member joins, these replace the group's options for its topics. A null option leaves it to the group config. */
-    options: queueOptionsSchema,
+    /**
+     * When the member joins, these replace the group's options for its topics. A null option leaves it to the group config.
+     * null instead of all options keeps the group's policy as it is.
+     */
+    options: nullable(queueOptionsSchema),
   }),
   response: struct({
     /** The wait until the next heartbeat. */
@@ -42,6 +45,7 @@ export const queueHeartbeat = defineApi({
     'GROUP_MAX_SIZE_REACHED',
     'INVALID_CONFIG',
     'INVALID_TOPIC',
+    'UNKNOWN_TOPIC_OR_PARTITION',
     'UNSUPPORTED_VERSION',
   ],
 })

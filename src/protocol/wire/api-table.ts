@@ -18,6 +18,7 @@ import { authenticate, hello } from '../hello.ts'
 import { listOffsets } from '../list-offsets.ts'
 import { readMetadataLog } from '../metadata-log.ts'
 import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
+import { enableShareGroups } from '../queues/enable-share-groups.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../queues/queue-admin.ts'
 import { leaveQueue, queueHeartbeat } from '../queues/queue-membership.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../queues/share-fetch.ts'
@@ -147,6 +148,7 @@ export const APIS: readonly AnyApi[] = [
   loadShareState,
   writeShareState,
   describeSharePartitions,
+  enableShareGroups,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))

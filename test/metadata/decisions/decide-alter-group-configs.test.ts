@@ -15,6 +15,18 @@ const BOUNDS = {
   groupHeartbeatIntervalMaxMs: 15_000,
   groupAssignmentIntervalMinMs: 0,
   groupAssignmentIntervalMaxMs: 15_000,
+  shareSessionTimeoutMinMs: 45_000,
+  shareSessionTimeoutMaxMs: 60_000,
+  shareHeartbeatIntervalMinMs: 5_000,
+  shareHeartbeatIntervalMaxMs: 15_000,
+  shareAssignmentIntervalMinMs: 0,
+  shareAssignmentIntervalMaxMs: 15_000,
+  shareLockDurationMinMs: 15_000,
+  shareLockDurationMaxMs: 60_000,
+  shareDeliveryCountLimitMin: 2,
+  shareDeliveryCountLimitMax: 10,
+  shareLockLimitMin: 100,
+  shareLockLimitMax: 4_000,
 }
 const SESSION = 'consumer.session.timeout.ms'
 const EMPTY = clusterOf([1, 2, 3])
@@ -54,7 +66,7 @@ it('a name that no group can have -> refused', () => {
 })
 
 it("Kafka's 27 group configs -> each accepts its default", () => {
-  expect(Object.keys(GROUP_CONFIGS)).toHaveLength(27)
+  expect(Object.keys(GROUP_CONFIGS)).toHaveLength(31)
   for (const [name, spec] of Object.entries(GROUP_CONFIGS))
     expect(checkGroupConfigValue(name, String(spec.default), BOUNDS)).toBe(String(spec.default))
 })

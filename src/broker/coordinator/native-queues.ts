@@ -1,0 +1,75 @@
+import type { AuthorizedQueueRequest } from '../../guard/acl/queue-policies.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { Router } from '../../net/router.ts'
+import { toWireError } from '../../protocol/error-schema.ts'
+import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../protocol/queues/queue-admin.ts'
+import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
+import { loadShareState, writeShareState } from '../../protocol/queues/share-peer-apis.ts'
+import type { GroupCoordinator } from './group-coordinator.ts'
+import type { MemberConnection } from './member-connection-tracker.ts'
+
+export function addQueueHandlers(router: Pick<Router, 'handle'>, groups: GroupCoordinator): void {
+  addMemberHandlers(router, groups)
+  addAdminHandlers(router, groups)
+  addStateHandlers(router, groups)
+}
+
+function addMemberHandlers(router: Pick<Router, 'handle'>, { shareGroups }: GroupCoordinator): void {
+  const memberConnections = new WeakMap<Connection, MemberConnection>()
+  router.handle(queueHeartbeat, async ({ body, connection }) => {
+    if (!memberConnections.has(connection))
+      memberConnections.set(connection, { onClose: (callback) => connection.onClose(callback) })
+    const heartbeatIntervalMs = await shareGroups.queueHeartbeat(
+      body.groupId,
+      { ...body, host: connection.remoteAddress },
+      (body as AuthorizedQueueRequest).permissions,
+      memberConnections.get(connection)!,
+    )
+    return { body: { heartbeatIntervalMs } }
+  })
+  router.handle(leaveQueue, async ({ body }) => {
+    await shareGroups.leave(body.groupId, body.memberId)
+    return { body: {} }
+  })
+}
+
+function addAdminHandlers(router: Pick<Router, 'handle'>, groups: GroupCoordinator): void {
+  const { shareGroups } = groups
+  router.handle(listQueues, async ({ body }) => ({
+    body: { queues: await groups.listShareGroups(body.partition) },
+  }))
+  router.handle(describeQueue, async ({ body: { groupId } }) => {
+    groups.refuseConsumerGroup(groupId)
+    return { body: await shareGroups.describeProgress(groupId) }
+  })
+  router.handle(resetQueue, async ({ body }) => {
+    const { permissions } = body as AuthorizedQueueRequest
+    groups.refuseConsumerGroup(body.groupId)
+    await shareGroups.reset(body.groupId, body.partitions, { protocol: 'native', permissions })
+    return { body: {} }
+  })
+  router.handle(deleteQueue, async ({ body: { groupId, topics } }) => {
+    groups.refuseConsumerGroup(groupId)
+    await (topics === null ? groups.delete(groupId) : shareGroups.deleteTopics(groupId, topics))
+    return { body: {} }
+  })
+}
+
+function addStateHandlers(router: Pick<Router, 'handle'>, { shareGroups }: GroupCoordinator): void {
+  router.handle(loadShareState, async ({ body }) => ({
+    body: await shareGroups.loadState(body.groupId, body),
+  }))
+  router.handle(writeShareState, async ({ body }) => {
+    const results = body.writes.map((write) =>
+      shareGroups.writeState(write.groupId, write).then(
+        (policy) => ({ error: null, policy }),
+        (error: unknown) => {
+          if (!(error instanceof VltavaError)) throw error
+          return { error: toWireError(error), policy: null }
+        },
+      ),
+    )
+    return { body: { results: await Promise.all(results) } }
+  })
+}

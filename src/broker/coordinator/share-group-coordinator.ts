@@ -1,0 +1,167 @@
+// The group coordinator's requests for share groups. It is protocol-neutral: native-queues.ts and kafka/share translate them.
+
+import type { TopicCatalog } from '../../groups/context.ts'
+import type { ShareGroupView } from '../../groups/share/share-views.ts'
+import type { LoadedShareState, QueueHeartbeat, ShareHeartbeat } from '../../groups/share-group.ts'
+import type { ShareHeartbeatResult } from '../../groups/share-membership.ts'
+import type { ShareReset, ShareStateLoad, ShareStateWrite } from '../../groups/share-states.ts'
+import type { ShareCaller } from '../../groups/share-topics.ts'
+import { throwIfDenied } from '../../guard/acl/native-policy.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
+import { queueConfigOf } from '../../metadata/settings/share-group-configs.ts'
+import type { TopicName } from '../../model/ids.ts'
+import type { QueueConfig, QueueProtocol } from '../../model/queues/queue-config.ts'
+import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
+import type { GroupSettings } from '../common/broker-environment.ts'
+import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import type { GroupShard } from './group-shard.ts'
+import { heartbeatDelayMs } from './heartbeat-delay.ts'
+import type { MemberConnection } from './member-connection-tracker.ts'
+import { ShareGroupGate, type ShareGroupGateOptions } from './share-group-gate.ts'
+import {
+  measureShareGroups,
+  type SharePartitionProgress,
+  type ShareProgressOptions,
+} from './share-progress.ts'
+
+/** The broker cannot push an assignment to a Kafka client, so it heartbeats at this interval while one is due. */
+const PENDING_ASSIGNMENT_HEARTBEAT_MS = 250
+
+export interface ShareGroupCoordinatorOptions extends ShareGroupGateOptions, ShareProgressOptions {
+  readonly registry: ShareProgressOptions['registry']
+  readonly shards: CoordinatorShards<GroupShard>
+  readonly catalog: () => TopicCatalog
+  readonly settingsFor: (groupId: string) => GroupSettings
+}
+
+/** `permissions` is undefined if ACLs do not apply to the caller. */
+interface Caller {
+  readonly protocol: QueueProtocol
+  readonly permissions: Permissions | undefined
+}
+
+export class ShareGroupCoordinator {
+  readonly #options: ShareGroupCoordinatorOptions
+  readonly #shards: CoordinatorShards<GroupShard>
+  readonly #gate: ShareGroupGate
+
+  constructor(options: ShareGroupCoordinatorOptions) {
+    this.#options = options
+    this.#shards = options.shards
+    this.#gate = new ShareGroupGate(options)
+  }
+
+  /** The loaded share groups, for metrics, including changes that are not replicated yet. */
+  *views(): Iterable<ShareGroupView> {
+    const catalog = this.#options.catalog()
+    for (const { groups } of this.#shards.active())
+      for (const { groupId, share } of groups)
+        if (share !== null) yield share.view(this.#configOf(groupId), catalog)
+  }
+
+  /** Adds what the leaders of the partitions report within a few seconds. Never rejects. */
+  measure(views: Iterable<ShareGroupView>): Promise<ShareGroupView<SharePartitionProgress>[]> {
+    return measureShareGroups([...views], this.#options)
+  }
+
+  /** Kafka's ShareGroupHeartbeat. */
+  async heartbeat(
+    groupId: string,
+    request: ShareHeartbeat,
+    permissions: Permissions | undefined,
+  ): Promise<Omit<ShareHeartbeatResult, 'isAssignmentPending'> & { readonly heartbeatIntervalMs: number }> {
+    if (!this.#gate.isOpen) await this.#openGate(groupId)
+    const caller = this.#callerOf(groupId, { protocol: 'kafka', permissions })
+    const { shareGroups } = this.#shards.forKey(groupId)
+    const { isAssignmentPending, ...result } = await shareGroups.heartbeat(groupId, request, caller)
+    const delayMs = this.#nextHeartbeatDelayMs(groupId)
+    return {
+      ...result,
+      heartbeatIntervalMs: isAssignmentPending ? Math.min(delayMs, PENDING_ASSIGNMENT_HEARTBEAT_MS) : delayMs,
+    }
+  }
+
+  /** A native member's heartbeat. Resolves to the delay until the next one. */
+  async queueHeartbeat(
+    groupId: string,
+    request: QueueHeartbeat,
+    permissions: Permissions | undefined,
+    connection: MemberConnection,
+  ): Promise<number> {
+    if (!this.#gate.isOpen) await this.#openGate(groupId)
+    const caller = this.#callerOf(groupId, { protocol: 'native', permissions })
+    await this.#shards.forKey(groupId).shareGroups.queueHeartbeat(groupId, request, caller, connection)
+    return this.#nextHeartbeatDelayMs(groupId)
+  }
+
+  async leave(groupId: string, memberId: string): Promise<void> {
+    await this.#shards.forKey(groupId).shareGroups.leave(groupId, memberId)
+  }
+
+  async loadState(groupId: string, request: ShareStateLoad): Promise<LoadedShareState> {
+    return await this.#shards.forKey(groupId).shareGroups.load(groupId, request, this.#configOf(groupId))
+  }
+
+  /** Resolves to the current policy of the partition's topic. */
+  async writeState(groupId: string, request: ShareStateWrite): Promise<QueuePolicy> {
+    return await this.#shards.forKey(groupId).shareGroups.write(groupId, request, this.#configOf(groupId))
+  }
+
+  /** The group as it is stored. */
+  async describe(groupId: string): Promise<ShareGroupView> {
+    return await this.#shards
+      .forKey(groupId)
+      .apply(groupId, (group, { catalog }) => group.requireShare().view(this.#configOf(groupId), catalog))
+  }
+
+  async describeProgress(groupId: string): Promise<ShareGroupView<SharePartitionProgress>> {
+    return (await this.measure([await this.describe(groupId)]))[0]!
+  }
+
+  /** The topics of a share group, including those that do not exist; none if the name is free or of another kind. */
+  async topicsOf(groupId: string): Promise<readonly TopicName[]> {
+    return await this.#shards.forKey(groupId).apply(groupId, ({ share }) => share?.topicNames ?? [])
+  }
+
+  /** Resets all of the partitions or none. Creates the group if needed. */
+  async reset(groupId: string, resets: readonly ShareReset[], caller: Caller): Promise<void> {
+    if (!this.#gate.isOpen) await this.#openGate(groupId)
+    await this.#shards.forKey(groupId).shareGroups.reset(groupId, resets, this.#callerOf(groupId, caller))
+  }
+
+  /** Forgets the state and the options of the topics. Resolves to those that the group had. */
+  async deleteTopics(groupId: string, topics: readonly TopicName[]): Promise<ReadonlySet<TopicName>> {
+    return await this.#shards
+      .forKey(groupId)
+      .applyIfWritable(groupId, (group, ctx) => group.requireShare().deleteTopics(topics, ctx))
+  }
+
+  /** Only a request that the coordinator might accept may lock older nodes out. */
+  #openGate(groupId: string): Promise<void> {
+    this.#shards.forKey(groupId)
+    return this.#gate.open()
+  }
+
+  #configOf(groupId: string): QueueConfig {
+    const { registry, settingsFor } = this.#options
+    return queueConfigOf(settingsFor(groupId), registry.appliedImage.groupConfigs.get(groupId))
+  }
+
+  #callerOf(groupId: string, { protocol, permissions }: Caller): ShareCaller {
+    return {
+      protocol,
+      config: this.#configOf(groupId),
+      authorizeDeadLetters(topic, deadLetterTopic) {
+        const denial =
+          permissions?.check('read', 'topic', topic) ?? permissions?.check('write', 'topic', deadLetterTopic)
+        throwIfDenied(denial ?? null)
+      },
+    }
+  }
+
+  #nextHeartbeatDelayMs(groupId: string): number {
+    const { environment, settingsFor } = this.#options
+    const { shareHeartbeatIntervalMs, shareSessionTimeoutMs } = settingsFor(groupId)
+    return heartbeatDelayMs(shareHeartbeatIntervalMs, shareSessionTimeoutMs, environment.clock.monotonicMs())
+  }
+}

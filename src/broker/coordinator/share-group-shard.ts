@@ -1,0 +1,128 @@
+// The share groups of one group shard.
+
+import type { CoordinatorContext } from '../../groups/context.ts'
+import type { Group } from '../../groups/group.ts'
+import type {
+  LoadedShareState,
+  QueueHeartbeat,
+  ShareGroup,
+  ShareHeartbeat,
+} from '../../groups/share-group.ts'
+import type { ShareHeartbeatResult } from '../../groups/share-membership.ts'
+import {
+  fencedStateError,
+  type ShareReset,
+  type ShareStateLoad,
+  type ShareStateWrite,
+} from '../../groups/share-states.ts'
+import type { ShareCaller } from '../../groups/share-topics.ts'
+import type { QueueConfig } from '../../model/queues/queue-config.ts'
+import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { MemberConnection, MemberConnectionTracker } from './member-connection-tracker.ts'
+
+type Operation<T> = (group: Group, ctx: CoordinatorContext) => T
+
+export interface ShareGroupShardOptions {
+  readonly role: LeaderRole
+  readonly memberConnections: MemberConnectionTracker
+  readonly find: (groupId: string) => Group | undefined
+  readonly admitGroup: (groupId: string) => void
+  readonly admitMember: (groupId: string, memberId: string) => void
+  readonly scheduleMemberExpiry: (dueMs: number) => void
+  /** Settles once the group's state is replicated. */
+  readonly apply: <T>(groupId: string, operation: Operation<T>) => Promise<T>
+  /** Settles once an append that began after the call is committed, so never with the stale view of a deposed coordinator. */
+  readonly applyAndConfirm: <T>(groupId: string, operation: Operation<T>) => Promise<T>
+}
+
+export class ShareGroupShard {
+  readonly #options: ShareGroupShardOptions
+  #lastStateEpoch = -1
+
+  constructor(options: ShareGroupShardOptions) {
+    this.#options = options
+  }
+
+  heartbeat(groupId: string, request: ShareHeartbeat, caller: ShareCaller): Promise<ShareHeartbeatResult> {
+    const { memberId, memberEpoch, topics } = request
+    const mayWrite = memberEpoch === 0 || topics !== null
+    return this.#applyToMember(groupId, memberId, mayWrite, (share, ctx) =>
+      share.heartbeat(request, caller, ctx),
+    )
+  }
+
+  queueHeartbeat(
+    groupId: string,
+    request: QueueHeartbeat,
+    caller: ShareCaller,
+    connection: MemberConnection,
+  ): Promise<void> {
+    const { find, memberConnections } = this.#options
+    const { memberId, topics } = request
+    const known = find(groupId)?.share?.members.find(memberId)
+    const subscribed = new Set(known?.topics)
+    const mayWrite = known === undefined || topics.some(({ topic }) => !subscribed.has(topic))
+    const applied = this.#applyToMember(groupId, memberId, mayWrite, (share, ctx) =>
+      share.queueHeartbeat(request, caller, ctx),
+    )
+    // Not inside the operation: a connection that is already closed calls back at once.
+    if (find(groupId)?.share?.members.includes({ memberId }))
+      memberConnections.attach(groupId, memberId, connection)
+    return applied
+  }
+
+  leave(groupId: string, memberId: string): Promise<void> {
+    return this.#options.apply(groupId, ({ share }, ctx) => share?.members.leave(memberId, ctx))
+  }
+
+  load(groupId: string, request: ShareStateLoad, config: QueueConfig): Promise<LoadedShareState> {
+    return this.#options.applyAndConfirm(groupId, (group, ctx) =>
+      group.requireShare().load(request, { config, newStateEpoch: () => this.#newStateEpoch() }, ctx),
+    )
+  }
+
+  write(groupId: string, request: ShareStateWrite, config: QueueConfig): Promise<QueuePolicy> {
+    return this.#options.applyAndConfirm(groupId, ({ share }, ctx) => {
+      if (share === null) throw fencedStateError(groupId, request)
+      return share.write(request, config, ctx)
+    })
+  }
+
+  reset(groupId: string, resets: readonly ShareReset[], caller: ShareCaller): Promise<void> {
+    const { admitGroup, apply } = this.#options
+    admitGroup(groupId)
+    return apply(groupId, (group, ctx) =>
+      group.applyToShareGroup('GROUP_ID_NOT_FOUND', ctx, (share) =>
+        share.reset(resets, { ...caller, newStateEpoch: () => this.#newStateEpoch() }, ctx),
+      ),
+    )
+  }
+
+  /** While the log is unwritable, existing members may still heartbeat. */
+  #applyToMember<T>(
+    groupId: string,
+    memberId: string,
+    mayWrite: boolean,
+    operation: (share: ShareGroup, ctx: CoordinatorContext) => T,
+  ): Promise<T> {
+    const { admitMember, apply, scheduleMemberExpiry } = this.#options
+    if (mayWrite) admitMember(groupId, memberId)
+    return apply(groupId, (group, ctx) => {
+      return group.applyToShareGroup('INCONSISTENT_GROUP_PROTOCOL', ctx, (share) => {
+        const outcome = operation(share, ctx)
+        scheduleMemberExpiry(share.members.nextExpiryMs(memberId))
+        return outcome
+      })
+    })
+  }
+
+  /**
+   * Each epoch is stored in a record at that offset or a later one, and is revealed only once that is committed. So the log of
+   * any successor ends beyond it, even if the group has been deleted and compacted away (Q-24).
+   */
+  #newStateEpoch(): number {
+    this.#lastStateEpoch = Math.max(this.#lastStateEpoch + 1, this.#options.role.log.logEndOffset)
+    return this.#lastStateEpoch
+  }
+}

@@ -1,0 +1,112 @@
+// Completes the stored view of share groups with what only the partitions' leaders know: locks, pauses, and the end of the log.
+
+import { settledWithin } from '../../base/async/settled-within.ts'
+import type { ShareGroupView, SharePartitionView } from '../../groups/share/share-views.ts'
+import { partitionOf } from '../../metadata/cluster-image.ts'
+import { type NodeId, type Offset, partitionKey, type TopicId } from '../../model/ids.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import type { shareStatusSchema } from '../../protocol/queues/queue-schemas.ts'
+import { describeSharePartitions } from '../../protocol/queues/share-peer-apis.ts'
+import type { Infer } from '../../schema/schema.ts'
+import type { LagMeter, LeaderQueryOptions } from '../requests/lag-meter.ts'
+
+/** With the lag meter's own timeout, this stays well below Prometheus's default scrape timeout of 10 s. */
+const STATUS_TIMEOUT_MS = 1_000
+/** The requests in flight to one leader. The connection also carries the writes of share states. */
+const REQUESTS_PER_LEADER_MAX = 8
+
+export interface ShareProgressOptions extends LeaderQueryOptions {
+  readonly lagMeter: Pick<LagMeter, 'measure'>
+}
+
+export interface SharePartitionProgress extends SharePartitionView {
+  /** From the leader, or as last stored; null before the partition's first fetch. */
+  readonly status: Infer<typeof shareStatusSchema> | null
+  /** null if unknown, as while the leader does not respond. */
+  readonly undeliveredCount: number | null
+}
+
+type Progress = { -readonly [Field in keyof SharePartitionProgress]: SharePartitionProgress[Field] }
+type Group = ShareGroupView<Progress>
+
+export async function measureShareGroups(
+  views: readonly ShareGroupView[],
+  options: ShareProgressOptions,
+): Promise<ShareGroupView<SharePartitionProgress>[]> {
+  const groups = views.map((view) => ({
+    ...view,
+    topics: view.topics.map((topic) => ({ ...topic, partitions: topic.partitions.map(storedProgress) })),
+  }))
+  await addLiveStatus(groups, options)
+  await addUndeliveredCounts(groups, options)
+  return groups
+}
+
+function storedProgress(view: SharePartitionView): Progress {
+  const status = view.summary && { ...view.summary, pauseReason: null, deadLetterError: null }
+  return { ...view, status, undeliveredCount: status === null && view.start.type === 'end' ? 0 : null }
+}
+
+function partitionsOf({ topics }: Group): { readonly topicId: TopicId; readonly progress: Progress }[] {
+  return topics.flatMap(({ topicId, partitions }) => partitions.map((progress) => ({ topicId, progress })))
+}
+
+async function addLiveStatus(groups: readonly Group[], options: ShareProgressOptions): Promise<void> {
+  const { environment, registry, connectPeer } = options
+  const image = registry.appliedImage
+  const groupsByLeader = new Map<NodeId, Set<Group>>()
+  for (const group of groups)
+    for (const { topicId, progress } of partitionsOf(group)) {
+      const leaderId = partitionOf(image, { topicId, partition: progress.partition })?.leader ?? null
+      if (leaderId !== null && progress.leaderEpoch >= 0)
+        groupsByLeader.set(leaderId, (groupsByLeader.get(leaderId) ?? new Set<Group>()).add(group))
+    }
+  let isOverdue = false
+  const query = async (leaderId: NodeId, waiting: Group[]): Promise<void> => {
+    const connection = await connectPeer(leaderId, image.brokers.get(leaderId)?.url ?? null)
+    for (let group = waiting.pop(); group !== undefined; group = waiting.pop()) {
+      const request = { groupId: group.groupId }
+      const { body } = await connection.request(describeSharePartitions, request, {
+        timeoutMs: STATUS_TIMEOUT_MS,
+      })
+      if (isOverdue) return
+      const live = new Map(body.partitions.map((each) => [partitionKey(each.topicId, each.partition), each]))
+      for (const { topicId, progress } of partitionsOf(group)) {
+        const found = live.get(partitionKey(topicId, progress.partition))
+        if (found?.stateEpoch === progress.stateEpoch) progress.status = found.status
+      }
+    }
+  }
+  const queries = [...groupsByLeader].flatMap(([leaderId, ofLeader]) => {
+    const waiting = [...ofLeader]
+    return waiting.slice(0, REQUESTS_PER_LEADER_MAX).map(() => query(leaderId, waiting))
+  })
+  await settledWithin(environment.clock, queries, STATUS_TIMEOUT_MS)
+  isOverdue = true
+}
+
+async function addUndeliveredCounts(
+  groups: readonly Group[],
+  { lagMeter }: ShareProgressOptions,
+): Promise<void> {
+  const measured = groups.flatMap(partitionsOf).flatMap(({ topicId, progress }) => {
+    const offset = firstUndeliveredOffset(progress)
+    return offset === null ? [] : [{ progress, position: { topicId, partition: progress.partition, offset } }]
+  })
+  const measurements: Promise<void>[] = []
+  for (let start = 0; start < measured.length; start += PARTITIONS_PER_REQUEST_MAX) {
+    const chunk = measured.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
+    const request = { relay: true, skipsAges: false, positions: chunk.map(({ position }) => position) }
+    measurements.push(
+      lagMeter.measure(request).then((lags) => {
+        for (const [i, { progress }] of chunk.entries()) progress.undeliveredCount = lags[i]?.lag ?? null
+      }),
+    )
+  }
+  await Promise.all(measurements)
+}
+
+/** null if the leader has yet to choose it. */
+function firstUndeliveredOffset({ status, start }: Progress): Offset | null {
+  return status?.endOffset ?? (start.type === 'beginning' ? 0 : null)
+}

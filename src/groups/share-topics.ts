@@ -1,0 +1,168 @@
+// The topics of a share group: their options, where they begin, and which dead-letter topics they may have (Q-23).
+import { VltavaError } from '../model/errors.ts'
+import type { TopicName, TopicPartition } from '../model/ids.ts'
+import { TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
+import {
+  configuredQueueStart,
+  deadLetterTopicOf,
+  NO_QUEUE_OPTIONS,
+  type QueueConfig,
+  type QueueProtocol,
+} from '../model/queues/queue-config.ts'
+import type { QueueOptions, QueueStart } from '../model/queues/queue-policy.ts'
+import type { CoordinatorContext } from './context.ts'
+import { HEAP_BYTES_PER_SHARE_TOPIC } from './memory-sizes.ts'
+import type { ShareTopic } from './share/share-records.ts'
+import { setOrDelete } from './share/stored-share-group.ts'
+import { requireMemory } from './share-states.ts'
+import { checkSubscription } from './subscriptions.ts'
+
+/** Who subscribes or resets. */
+export interface ShareCaller {
+  readonly protocol: QueueProtocol
+  readonly config: QueueConfig
+  /** Throws unless the caller may read the topic and write to the dead-letter topic. */
+  readonly authorizeDeadLetters: (topic: TopicName, deadLetterTopic: TopicName) => void
+}
+
+export interface TopicSubscription {
+  readonly topic: TopicName
+  readonly from: QueueStart | null
+  /** null keeps the group's. */
+  readonly options: QueueOptions | null
+  /** Whether the defaults of the caller's protocol replace those that the topic has. */
+  readonly setsDefaults: boolean
+}
+
+/** A null value forgets the topic. */
+export type TopicChanges = Map<TopicName, ShareTopic | null>
+
+const BEGINNING: QueueStart = { type: 'beginning' }
+const OPTION_NAMES = Object.keys(NO_QUEUE_OPTIONS) as readonly (keyof QueueOptions)[]
+
+export class ShareTopics {
+  readonly #groupId: string
+  readonly #topics: Map<TopicName, ShareTopic>
+
+  constructor(groupId: string, stored: Map<TopicName, ShareTopic>) {
+    this.#groupId = groupId
+    this.#topics = stored
+  }
+
+  get all(): ReadonlyMap<TopicName, ShareTopic> {
+    return this.#topics
+  }
+
+  get memoryBytes(): number {
+    return this.#topics.size * HEAP_BYTES_PER_SHARE_TOPIC
+  }
+
+  subscriptionChanges(
+    subscriptions: readonly TopicSubscription[],
+    caller: ShareCaller,
+    { catalog, wallMs }: CoordinatorContext,
+  ): TopicChanges {
+    const changes: TopicChanges = new Map()
+    for (const { topic, from, options, setsDefaults } of subscriptions) {
+      const before = this.#topics.get(topic)
+      const info = catalog.byName(topic)
+      const after: ShareTopic = {
+        protocol: setsDefaults || !before?.startRule ? caller.protocol : before.protocol,
+        options: options ?? before?.options ?? NO_QUEUE_OPTIONS,
+        startRule: before?.startRule ?? {
+          topicId: info?.topicId ?? null,
+          partitionCount: info?.partitions.length ?? 0,
+          start: from ?? configuredQueueStart(caller.protocol, caller.config, wallMs),
+        },
+      }
+      if (before === undefined || !isSameTopic(before, after)) changes.set(topic, after)
+    }
+    return changes
+  }
+
+  resetChanges(names: Iterable<TopicName>, { protocol }: ShareCaller): TopicChanges {
+    const added = [...names].filter((name) => !this.#topics.has(name))
+    return new Map(added.map((name) => [name, { protocol, options: NO_QUEUE_OPTIONS, startRule: null }]))
+  }
+
+  /**
+   * Throws if the changes are not allowed. A group with too many topics first forgets those that neither exist nor have a
+   * subscriber, which adds to the changes.
+   */
+  validate(
+    changes: TopicChanges,
+    caller: ShareCaller,
+    subscribed: () => ReadonlySet<TopicName>,
+    ctx: CoordinatorContext,
+  ): void {
+    if (changes.size === 0) return
+    const after = new Map(this.#topics)
+    for (const [name, value] of changes) setOrDelete(after, name, value)
+    if (after.size > TOPICS_PER_GROUP_MAX) {
+      const kept = subscribed()
+      for (const name of this.#topics.keys())
+        if (!kept.has(name) && ctx.catalog.byName(name) === null && after.delete(name))
+          changes.set(name, null)
+    }
+    const addedCount = [...changes.keys()].filter((name) => !this.#topics.has(name)).length
+    if (addedCount > 0) checkSubscription(this.#groupId, new Set(after.keys()), ctx.catalog)
+    requireMemory(this.#groupId, addedCount * HEAP_BYTES_PER_SHARE_TOPIC, ctx)
+    for (const [name, value] of changes)
+      if (value !== null) this.#validateDeadLetters(name, after, caller, ctx)
+  }
+
+  apply(changes: TopicChanges, { records }: CoordinatorContext): void {
+    for (const [topic, value] of changes) {
+      setOrDelete(this.#topics, topic, value)
+      records.push({ type: 'share-topic', groupId: this.#groupId, topic, value })
+    }
+  }
+
+  /**
+   * The brokers write dead letters with their own permissions. So whoever connects a topic to a dead-letter topic must be
+   * allowed to copy the records there.
+   */
+  #validateDeadLetters(
+    topic: TopicName,
+    after: ReadonlyMap<TopicName, ShareTopic>,
+    { config, authorizeDeadLetters }: ShareCaller,
+    { catalog }: CoordinatorContext,
+  ): void {
+    const before = this.#topics.get(topic)
+    const { options } = after.get(topic)!
+    const target = deadLetterTopicOf(options, config)
+    if (
+      before === undefined &&
+      (topic === config.deadLetterTopic ||
+        [...after.values()].some((other) => other.options.deadLetterTopic === topic))
+    )
+      throw deadLetterCycleError(this.#groupId, topic)
+    if (target === null || (before !== undefined && deadLetterTopicOf(before.options, config) === target))
+      return
+    authorizeDeadLetters(topic, target)
+    if (after.has(target)) throw deadLetterCycleError(this.#groupId, target)
+    // Retriable, because a topic that the worker has just created may not be in this broker's metadata yet.
+    if (options.deadLetterTopic !== null && catalog.byName(target) === null)
+      throw new VltavaError(
+        'UNKNOWN_TOPIC_OR_PARTITION',
+        `The dead-letter topic ${target} does not exist. Create it: vltava topic create ${target}`,
+      )
+  }
+}
+
+/** A topic that was only reset has no rule yet. Its other partitions start at the beginning, which skips nothing. */
+export function startOf({ startRule }: ShareTopic, { topicId, partition }: TopicPartition): QueueStart {
+  return startRule?.topicId === topicId && partition < startRule.partitionCount ? startRule.start : BEGINNING
+}
+
+export function deadLetterCycleError(groupId: string, topic: TopicName): VltavaError {
+  return new VltavaError(
+    'INVALID_CONFIG',
+    `Group ${groupId} cannot both read ${topic} and use it as a dead-letter topic: failed records would circle forever. Choose another dead-letter topic, or read ${topic} with another group.`,
+  )
+}
+
+function isSameTopic(a: ShareTopic, b: ShareTopic): boolean {
+  if (a.protocol !== b.protocol || a.startRule !== b.startRule) return false
+  return OPTION_NAMES.every((name) => a.options[name] === b.options[name])
+}

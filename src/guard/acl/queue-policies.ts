@@ -1,0 +1,49 @@
+import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../protocol/queues/queue-admin.ts'
+import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
+import { ACTIONS } from './actions.ts'
+import { authorizeRequest, type Policy, policy, throwIfDenied } from './native-policy.ts'
+import type { Permissions } from './permissions.ts'
+
+/** Only the handler knows which topics a request connects to a dead-letter topic, so it checks that itself. */
+export interface AuthorizedQueueRequest {
+  readonly groupId?: string
+  readonly permissions?: Permissions
+}
+
+export const QUEUE_POLICIES: readonly Policy[] = [
+  policy(queueHeartbeat, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
+    throwIfDenied(check(body.groupId))
+    for (const { topic } of body.topics) throwIfDenied(ACTIONS.readTopic.check(permissions, topic))
+    const deadLetterTopic = body.options?.deadLetterTopic
+    if (deadLetterTopic) throwIfDenied(ACTIONS.produce.check(permissions, deadLetterTopic))
+    const caller: AuthorizedQueueRequest = { permissions }
+    return serve({ ...body, ...caller })
+  }),
+  authorizeRequest(leaveQueue, ACTIONS.consumeInGroup, ({ groupId }) => groupId),
+  policy(listQueues, ACTIONS.anyone, async ({ permissions, serve }) => ({
+    body: { queues: (await serve()).body.queues.filter(({ groupId }) => permissions.mayListGroup(groupId)) },
+  })),
+  policy(describeQueue, ACTIONS.describeGroup, async ({ body, check, permissions, serve }) => {
+    throwIfDenied(check(body.groupId))
+    const { members, topics } = (await serve()).body
+    const isVisible = (topic: string): boolean => permissions.mayDescribe(topic)
+    return {
+      body: {
+        members: members.map((member) => ({ ...member, topics: member.topics.filter(isVisible) })),
+        topics: topics.filter(({ topic }) => isVisible(topic)),
+      },
+    }
+  }),
+  policy(resetQueue, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
+    throwIfDenied(check(body.groupId))
+    for (const topicId of new Set(body.partitions.map((entry) => entry.topicId)))
+      throwIfDenied(ACTIONS.readTopic.check(permissions, { topicId }))
+    const caller: AuthorizedQueueRequest = { permissions }
+    return serve({ ...body, ...caller })
+  }),
+  policy(deleteQueue, ACTIONS.deleteGroup, ({ body, check, permissions, serve }) => {
+    throwIfDenied(check(body.groupId))
+    for (const topic of body.topics ?? []) throwIfDenied(ACTIONS.readTopic.check(permissions, topic))
+    return serve()
+  }),
+]

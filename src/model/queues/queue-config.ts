@@ -1,0 +1,73 @@
+// Resolves a share group's policy for a topic: a native worker's option, else the group config, else the default.
+import type { TopicName } from '../ids.ts'
+import type { IsolationLevel } from '../transactions/transaction.ts'
+import type { QueueOptions, QueuePolicy, QueueStart } from './queue-policy.ts'
+
+export type QueueProtocol = 'native' | 'kafka'
+
+/** The configs of a share group. A field is null if it is unset and its default depends on the members' protocol. */
+export interface QueueConfig extends Omit<QueuePolicy, 'backoffMs' | 'backoffMaxMs' | 'isolation'> {
+  readonly backoffMs: number | null
+  readonly backoffMaxMs: number | null
+  readonly isolation: IsolationLevel | null
+  /** A number is the age of the first record to deliver, in milliseconds. */
+  readonly offsetReset: 'earliest' | 'latest' | number | null
+}
+
+export const NO_QUEUE_OPTIONS: QueueOptions = {
+  deliveryCountLimit: null,
+  lockDurationMs: null,
+  backoffMs: null,
+  backoffMaxMs: null,
+  deadLetterTopic: null,
+  isolation: null,
+}
+
+export const QUEUE_BACKOFF_MAX_DEFAULT_MS = 300_000
+
+const DEFAULTS_BY_PROTOCOL = {
+  native: { backoffMs: 1_000, isolation: 'read_committed', offsetReset: 'earliest' },
+  kafka: { backoffMs: 0, isolation: 'read_uncommitted', offsetReset: 'latest' },
+} as const
+
+export function resolveQueuePolicy(
+  topic: TopicName,
+  { options, protocol }: { readonly options: QueueOptions; readonly protocol: QueueProtocol },
+  config: QueueConfig,
+): QueuePolicy {
+  const defaults = DEFAULTS_BY_PROTOCOL[protocol]
+  const firstBackoffMs = options.backoffMs ?? config.backoffMs ?? defaults.backoffMs
+  // The default maximum must not shorten a backoff that somebody chose.
+  const backoffMaxMs =
+    options.backoffMaxMs ?? config.backoffMaxMs ?? Math.max(firstBackoffMs, QUEUE_BACKOFF_MAX_DEFAULT_MS)
+  const deadLetterTopic = deadLetterTopicOf(options, config)
+  return {
+    deliveryCountLimit: options.deliveryCountLimit ?? config.deliveryCountLimit,
+    lockDurationMs: options.lockDurationMs ?? config.lockDurationMs,
+    backoffMs: Math.min(firstBackoffMs, backoffMaxMs),
+    backoffMaxMs,
+    locksMax: config.locksMax,
+    backoffRecordsMax: config.backoffRecordsMax,
+    rangesMax: config.rangesMax,
+    // A config change that races with a subscription can pass both checks against cycles. The record is in that topic already.
+    deadLetterTopic: deadLetterTopic === topic ? null : deadLetterTopic,
+    copiesRecord: config.copiesRecord,
+    isolation: options.isolation ?? config.isolation ?? defaults.isolation,
+    allowsRenewal: config.allowsRenewal,
+  }
+}
+
+export function deadLetterTopicOf(options: QueueOptions, config: QueueConfig): TopicName | null {
+  return (options.deadLetterTopic ?? config.deadLetterTopic) || null
+}
+
+/** Where a group begins in a topic whose first subscriber names no start. */
+export function configuredQueueStart(
+  protocol: QueueProtocol,
+  config: QueueConfig,
+  wallMs: number,
+): QueueStart {
+  const reset = config.offsetReset ?? DEFAULTS_BY_PROTOCOL[protocol].offsetReset
+  if (typeof reset === 'number') return { type: 'timestamp', timestampMs: Math.max(0, wallMs - reset) }
+  return { type: reset === 'earliest' ? 'beginning' : 'end' }
+}
