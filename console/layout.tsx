@@ -9,6 +9,7 @@ const SECTIONS = [
   ['Overview', []],
   ['Topics', ['topics']],
   ['Groups', ['groups']],
+  ['Queues', ['queues']],
   ['Transactions', ['transactions']],
   ['Brokers', ['brokers']],
   ['Access', ['access']],

@@ -1,10 +1,11 @@
 // Lazy-loaded views. They are preloaded shortly after startup, or loaded on first use.
-import { loadDeadLetters, loadRecords } from './topics/lazy-tabs.ts'
+import { loadDeadLetters, loadRecords, loadTimers } from './topics/lazy-tabs.ts'
 import { lazy } from './ui/lazy.tsx'
 
 const loadTopic = async () => (await import('./topics/topic-page.tsx')).TopicPage
 const loadGroups = async () => (await import('./groups/groups-view.tsx')).GroupsView
 const loadGroup = async () => (await import('./groups/group-view.tsx')).GroupView
+const loadQueues = async () => (await import('./queues/queues-view.tsx')).QueuesView
 const loadTransactions = async () => (await import('./transactions/transactions-view.tsx')).TransactionsView
 const loadBrokers = async () => (await import('./brokers/brokers-view.tsx')).BrokersView
 const loadAccess = async () => (await import('./access/access-view.tsx')).AccessView
@@ -12,6 +13,7 @@ const loadAccess = async () => (await import('./access/access-view.tsx')).Access
 export const TopicPage = lazy(loadTopic)
 export const GroupsView = lazy(loadGroups)
 export const GroupView = lazy(loadGroup)
+export const QueuesView = lazy(loadQueues)
 export const TransactionsView = lazy(loadTransactions)
 export const BrokersView = lazy(loadBrokers)
 export const AccessView = lazy(loadAccess)
@@ -25,6 +27,8 @@ const LOADERS = [
   loadGroups,
   loadGroup,
   loadDeadLetters,
+  loadTimers,
+  loadQueues,
   loadTransactions,
   loadBrokers,
   loadAccess,

@@ -1,6 +1,14 @@
 import type { VNode } from 'preact'
 import { href, useRoute } from './app/route.ts'
-import { AccessView, BrokersView, GroupsView, GroupView, TopicPage, TransactionsView } from './lazy-views.tsx'
+import {
+  AccessView,
+  BrokersView,
+  GroupsView,
+  GroupView,
+  QueuesView,
+  TopicPage,
+  TransactionsView,
+} from './lazy-views.tsx'
 import { Overview } from './overview/overview.tsx'
 import { TopicList } from './topics/topic-list.tsx'
 import { Page } from './ui/page.tsx'
@@ -13,6 +21,7 @@ export function Views(): VNode {
   if (section === undefined) return <Overview />
   if (section === 'topics') return name === undefined ? <TopicList /> : <TopicPage topic={name} tab={tab} />
   if (section === 'groups') return name === undefined ? <GroupsView /> : <GroupView group={name} />
+  if (section === 'queues') return <QueuesView />
   if (section === 'transactions') return <TransactionsView />
   if (section === 'brokers') return <BrokersView />
   if (section === 'access') return <AccessView />

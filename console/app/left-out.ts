@@ -75,7 +75,7 @@ export class UserAdmin {
   }
 }
 
-/** The view of dead letters loads the real class on demand, and builds it from these parts. */
+/** The views of dead letters, queues and timers load their classes on demand, and build them from these parts. */
 export class DeadLetters {
   readonly host: DeadLetterHost
 

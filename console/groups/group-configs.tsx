@@ -6,12 +6,16 @@ import { ConfigTable } from '../ui/config-table.tsx'
 import { Card } from '../ui/page.tsx'
 import { Loaded } from '../ui/states.tsx'
 
-/** Leaves out the many configs of Kafka that have no effect, unless they are set. */
+const QUEUE_CONFIG = /^(?:share|errors)\./
+
+/** Leaves out the configs that have no effect on this kind of group, unless they are set. */
 export function GroupConfigs({
   group,
+  isQueue = false,
   mayAlter,
 }: {
   readonly group: string
+  readonly isQueue?: boolean
   readonly mayAlter: boolean
 }): VNode {
   const { groups } = useClient().admin
@@ -26,7 +30,10 @@ export function GroupConfigs({
       <Loaded polled={polled}>
         {(rows) => (
           <ConfigTable
-            rows={rows.filter(({ hasEffect, isDefault }) => hasEffect !== false || !isDefault)}
+            rows={rows.filter(
+              ({ name, hasEffect, isDefault }) =>
+                (hasEffect !== false && QUEUE_CONFIG.test(name) === isQueue) || !isDefault,
+            )}
             onSave={mayAlter ? save : null}
           />
         )}

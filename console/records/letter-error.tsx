@@ -11,11 +11,13 @@ export function headerText(text: string): string {
 }
 
 /** The error that made a record a dead letter. */
-export function LetterError({ error: { name, message, cause } }: Pick<DeadLetterInfo, 'error'>): VNode {
+export function LetterError({ error, omitted }: Pick<DeadLetterInfo, 'error' | 'omitted'>): VNode {
+  const { name, message, cause } = error
   return (
     <div class="prose letter-error">
       {headerText(name === null ? message : `${name}: ${message}`)}
       {cause !== null && <div class="muted">Caused by {headerText(cause)}</div>}
+      {omitted !== undefined && <div class="muted">The letter lacks its record: {headerText(omitted)}</div>}
     </div>
   )
 }

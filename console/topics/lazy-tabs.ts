@@ -4,6 +4,8 @@ import { lazy } from '../ui/lazy.tsx'
 export const loadRecords = async () => (await import('../records/records-view.tsx')).RecordsView
 export const loadDeadLetters = async () =>
   (await import('../dead-letters/dead-letters-view.tsx')).DeadLettersView
+export const loadTimers = async () => (await import('../timers/timers-view.tsx')).TimersView
 
 export const RecordsView = lazy(loadRecords)
 export const DeadLettersView = lazy(loadDeadLetters)
+export const TimersView = lazy(loadTimers)

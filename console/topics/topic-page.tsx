@@ -12,7 +12,7 @@ import { Empty, Loaded } from '../ui/states.tsx'
 import { Tabs } from '../ui/tabs.tsx'
 import { Activity } from './activity.tsx'
 import { TopicConfigs } from './configs.tsx'
-import { DeadLettersView, RecordsView } from './lazy-tabs.ts'
+import { DeadLettersView, RecordsView, TimersView } from './lazy-tabs.ts'
 import { Partitions } from './partitions.tsx'
 import { AddPartitions, DeleteTopic, EmptyTopic } from './topic-dialogs.tsx'
 
@@ -20,6 +20,7 @@ const TABS = [
   { path: 'dead-letters', label: 'Dead letters', needsOneOf: ['read'], View: DeadLettersView },
   { path: 'records', label: 'Records', needsOneOf: ['read', 'write'], View: RecordsView },
   { path: 'activity', label: 'Activity', needsOneOf: ['describe'], View: Activity },
+  { path: 'timers', label: 'Timers', needsOneOf: ['describe'], View: TimersView },
   { path: 'partitions', label: 'Partitions', needsOneOf: ['describe'], View: Partitions },
   { path: 'settings', label: 'Settings', needsOneOf: ['describe-configs'], View: TopicConfigs },
 ] as const
@@ -52,6 +53,7 @@ export function TopicPage({
   const tabs = TABS.filter(
     ({ path, needsOneOf }) =>
       (path !== 'dead-letters' || hasDeadLetters) &&
+      (path !== 'timers' || !isInternalTopicName(topic)) &&
       needsOneOf.some((operation) => allowed.includes(operation)),
   )
   const shown = tabs.find(({ path }) => path === tab) ?? tabs[0]

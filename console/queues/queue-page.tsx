@@ -1,0 +1,96 @@
+import type { VNode } from 'preact'
+import { useCallback } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
+import { describePauseReason } from '../../src/client/admin/queues/queue-description.ts'
+import { type QueueDescription, VltavaError } from '../../src/client/browser.ts'
+import { SHORT_TIMEOUT } from '../app/client.ts'
+import { useIsAllowed } from '../app/permissions.ts'
+import { pollIntervalMs, usePoll } from '../app/poll.ts'
+import { href } from '../app/route.ts'
+import { GroupConfigs } from '../groups/group-configs.tsx'
+import { count, plural } from '../ui/format.ts'
+import { Page, Stat } from '../ui/page.tsx'
+import { Empty, Loaded } from '../ui/states.tsx'
+import { STATES, totalOf } from './queue-states.ts'
+import { Members, type PartitionRow, Partitions, Policies, partitionRows, Topics } from './queue-tables.tsx'
+import { QUEUE_POLL_MS, useQueueAdmin } from './use-queue-admin.ts'
+
+export function QueuePage({ queue }: { readonly queue: string }): VNode {
+  const admin = useQueueAdmin()
+  const may = useIsAllowed('group', queue)
+  const polled = usePoll(
+    useCallback(() => admin.describe(queue, SHORT_TIMEOUT), [admin, queue]),
+    (description) => Math.max(QUEUE_POLL_MS, pollIntervalMs(partitionRows(description).length)),
+  )
+  const isMissing = polled.error instanceof VltavaError && polled.error.code === 'GROUP_ID_NOT_FOUND'
+  return (
+    <Page title={queue} parent={{ label: 'Queues', href: href(['queues']) }}>
+      {isMissing ? (
+        <Empty title="There is no such queue">
+          It appears here when a worker joins it. <a href={href(['queues'])}>Show all queues</a>
+        </Empty>
+      ) : (
+        <Loaded polled={polled}>{(description) => <Details {...description} />}</Loaded>
+      )}
+      {polled.value && !isMissing && may('describe-configs') && (
+        <GroupConfigs group={queue} isQueue mayAlter={may('alter-configs')} />
+      )}
+    </Page>
+  )
+}
+
+function Details(queue: QueueDescription): VNode {
+  const { topics, members, warnings } = queue
+  const partitions = partitionRows(queue)
+  return (
+    <>
+      <Problems partitions={partitions} />
+      {warnings.length > 0 && <div class="notice warn">{printableLine(warnings.join(' '))}</div>}
+      <dl class="stats">
+        {STATES.map(([state, label]) => (
+          <Stat key={state} label={label} tone={state === 'dead' && queue.dead ? 'warn' : 'plain'}>
+            {count(totalOf(queue, state))}
+          </Stat>
+        ))}
+      </dl>
+      {topics.length === 0 ? (
+        <Empty title="No topics">The queue reads none, or you may not see them.</Empty>
+      ) : (
+        <>
+          <Topics topics={topics} />
+          <Policies topics={topics} />
+          <Partitions partitions={partitions} />
+        </>
+      )}
+      <Members members={members} />
+    </>
+  )
+}
+
+/** Names the first partition with each kind of problem. The table of partitions marks all of them. */
+function Problems({ partitions }: { readonly partitions: readonly PartitionRow[] }): VNode {
+  const [stuck] = partitions.filter(({ deadLetterError }) => deadLetterError !== null)
+  const [paused, ...others] = partitions.filter(({ pauseReason }) => pauseReason !== null)
+  return (
+    <>
+      {stuck && (
+        <div class="notice bad">
+          <strong>
+            {stuck.topic}/{stuck.partition} cannot write {plural(stuck.deadLettering, 'dead letter')}.
+          </strong>
+          {printableLine(stuck.deadLetterError!)} The queue keeps these records, and tries again.
+        </div>
+      )}
+      {paused && (
+        <div class="notice warn">
+          <strong>
+            {paused.topic}/{paused.partition} is paused, because{' '}
+            {describePauseReason(paused.pauseReason!, paused.policy)}.
+          </strong>
+          It delivers new records again when some of those are finished.
+          {others.length > 0 && ` Also paused: ${plural(others.length, 'other partition')}.`}
+        </div>
+      )}
+    </>
+  )
+}
