@@ -336,6 +336,10 @@ export const SHARE_STATE_RANGES_MAX = 20_000
 export const SHARE_SNAPSHOT_MAX_BYTES = 900 * 1024
 /** A worker's error and its cause together, which become headers of a dead letter. */
 export const SHARE_REASON_MAX_CHARACTERS = 1_000
+/** The ranges that wait for a dead letter, at which a share partition pauses. Each holds its worker's reason in memory. */
+export const SHARE_DEAD_LETTER_RANGES_MAX = 1_000
+/** The parked fetches of one member at one broker. Another one completes the oldest. */
+export const SHARE_FETCHES_PER_SESSION_MAX = 8
 /** How long a share fetch may be parked. */
 export const SHARE_FETCH_WAIT_MAX_MS = 30_000
 

@@ -6,7 +6,7 @@ import { TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
 
 const HEADER_PREFIX = 'vltava-dead-letter-'
 /** The broker's letters have Kafka's headers too. */
-const KAFKA_HEADER_PREFIX = '__dlq.errors.'
+export const KAFKA_HEADER_PREFIX = '__dlq.errors.'
 
 interface StoredRecord {
   readonly topic: string
@@ -70,11 +70,15 @@ function derivedTopicName(
 /** The headers that describe a failure. A replayed record keeps its first source, so that it can be replayed any number of times. */
 export function failureHeaders(
   record: StoredRecord,
-  failure: FailureReason & { readonly group: string | null; readonly attempts: number },
+  failure: FailureReason & {
+    readonly group: string | null
+    readonly attempts: number
+    readonly omitted?: string | null
+  },
 ): readonly { readonly key: string; readonly value: string }[] {
   const { topic, partition, offset, timestampMs: timestamp } = parseReplayedRecord(record) ?? record
-  const { group, attempts, error, cause } = failure
-  const added = { topic, partition, offset, timestamp, group: group ?? '', attempts, error, cause }
+  const { group, attempts, error, cause, omitted = null } = failure
+  const added = { topic, partition, offset, timestamp, group: group ?? '', attempts, error, cause, omitted }
   return Object.entries(added)
     .filter(([, value]) => value !== null)
     .map(([name, value]) => ({ key: HEADER_PREFIX + name, value: String(value) }))

@@ -1,0 +1,369 @@
+// The state of one share group in one partition (KIP-932): which records are delivered to whom, how often, and which are finished.
+//
+// Unlike in Kafka, the distance between the oldest unfinished record and the newest delivered one has no limit. Acquired records,
+// records in backoff, ranges and pending dead letters each have their own, so a slow record stops nothing (Q-06, Q-07).
+//
+// The state runs ahead of what is stored, and is never rolled back. The shell confirms an acknowledgement once a snapshot of its
+// `revision` or a later one is stored.
+import { VltavaError } from '../model/errors.ts'
+import type { Offset } from '../model/ids.ts'
+import { SHARE_DEAD_LETTER_RANGES_MAX, SHARE_LOCKS_MAX, SHARE_STATE_RANGES_MAX } from '../model/limits.ts'
+import type { FailureReason } from '../model/queues/dead-letter-format.ts'
+import type { QueuePolicy } from '../model/queues/queue-policy.ts'
+import type { SharePauseReason, ShareSummary } from '../model/queues/share-state.ts'
+import { checkAcknowledgements, type ShareAcknowledgement } from './acknowledgements.ts'
+import { MEMBER_WEIGHT_MAX, weightOf } from './poison-isolation.ts'
+import { lengthOf, type RangeChange, type RecordRange, RecordRanges } from './record-ranges.ts'
+import { abandoned, failed, released, returned, unlocked } from './record-transitions.ts'
+
+export interface AcquiredRecords {
+  readonly firstOffset: Offset
+  /** Inclusive. */
+  readonly lastOffset: Offset
+  readonly deliveryCount: number
+}
+
+/** Consecutive offsets that all have a record to deliver, or that all have none. */
+export interface OffsetRun {
+  readonly lastOffset: Offset
+  readonly hasRecords: boolean
+}
+
+/** The log, as far as one response can hold it. */
+export interface RecordSource {
+  /**
+   * Returns the run that begins at the offset, and adds its records to the response. It has `wanted` records at most, or `max`
+   * where a response holds whole batches. Returns null if the offset is not readable now, or the response is full.
+   */
+  take(offset: Offset, count: { readonly wanted: number; readonly max: number }): OffsetRun | null
+}
+
+export interface AcquireRequest {
+  readonly memberId: string
+  /** Never used before for this share partition. */
+  readonly lockId: number
+  readonly maxRecords: number
+  readonly nowMs: number
+}
+
+/** Numbers of records. */
+export interface RecordCounts {
+  delivered: number
+  accepted: number
+  released: number
+  rejected: number
+  /** Released because their lock expired, or their member's session ended. */
+  locksLost: number
+  deadLetters: number
+  /** Failed for good in a group without a dead-letter topic. */
+  discarded: number
+  /** Deleted from the log before they were finished. */
+  lostToRetention: number
+}
+
+export interface SharePartitionState {
+  readonly endOffset: Offset
+  readonly ranges: readonly RecordRange[]
+}
+
+const LOCK_EXPIRED: FailureReason = {
+  error: 'The lock of the last delivery expired. The worker hung, or needs a longer lock duration.',
+  cause: null,
+}
+const SESSION_ENDED: FailureReason = {
+  error: 'The worker closed or lost its connection during the last delivery. The record may have crashed it.',
+  cause: null,
+}
+const RELEASED_ERROR = 'The consumer released the record at the delivery count limit.'
+const REJECTED_ERROR = 'The consumer rejected the record.'
+
+export class SharePartition {
+  policy: QueuePolicy
+  readonly #ranges = new RecordRanges()
+  readonly #counts: RecordCounts
+  #endOffset: Offset
+  #revision = 0
+  #nextDueMs = Number.POSITIVE_INFINITY
+
+  constructor({ endOffset, ranges }: SharePartitionState, policy: QueuePolicy, counts: RecordCounts) {
+    this.policy = policy
+    this.#counts = counts
+    this.#endOffset = endOffset
+    for (const range of ranges) this.#ranges.append(this.#scheduled(range)!)
+  }
+
+  get state(): SharePartitionState {
+    return { endOffset: this.#endOffset, ranges: this.#ranges.all }
+  }
+
+  /** Grows with every change that must be stored. Acquiring and renewing are not stored. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  /** No lock expires and no backoff ends before this time. */
+  get nextDueMs(): number {
+    return this.#nextDueMs
+  }
+
+  get reasonCharacters(): number {
+    return this.#ranges.reasonCharacters
+  }
+
+  get hasDeadLetters(): boolean {
+    return this.#ranges.rangeCounts.archiving > 0
+  }
+
+  get summary(): ShareSummary {
+    const { available, acquired, backoff, archiving } = this.#ranges.recordCounts
+    return {
+      startOffset: this.#startOffset,
+      endOffset: this.#endOffset,
+      availableCount: available,
+      acquiredCount: acquired,
+      backoffCount: backoff,
+      archivingCount: archiving,
+    }
+  }
+
+  /** `locks` and `dead-letters` also stop redeliveries. */
+  get pauseReason(): SharePauseReason | null {
+    const { recordCounts, rangeCounts, all } = this.#ranges
+    if (rangeCounts.archiving >= SHARE_DEAD_LETTER_RANGES_MAX) return 'dead-letters'
+    if (recordCounts.acquired >= this.policy.locksMax) return 'locks'
+    if (recordCounts.backoff >= this.policy.backoffRecordsMax) return 'backoff-records'
+    return all.length - rangeCounts.acquired >= this.policy.rangesMax ? 'state-ranges' : null
+  }
+
+  /** An upper bound of the records that members could acquire now. */
+  deliverableCount(readableEndOffset: Offset): number {
+    const newCount = this.pauseReason === null ? Math.max(0, readableEndOffset - this.#endOffset) : 0
+    return Math.min(this.#freeLocks, this.#ranges.recordCounts.available + newCount)
+  }
+
+  /** Where the member's next acquisition would begin, whether or not the log has that offset yet; null if it can get nothing. */
+  nextOffsetFor(memberId: string): Offset | null {
+    return this.#nextCandidate(memberId, 0)?.range.firstOffset ?? null
+  }
+
+  /** Locks records for the member: those that were delivered before, and then new ones. */
+  acquire({ memberId, lockId, maxRecords, nowMs }: AcquireRequest, source: RecordSource): AcquiredRecords[] {
+    const acquired: AcquiredRecords[] = []
+    const dueMs = nowMs + this.policy.lockDurationMs
+    let offset = 0
+    for (let wanted = maxRecords; wanted > 0; ) {
+      const candidate = this.#nextCandidate(memberId, offset)
+      if (candidate === null) break
+      const { range, weight, max } = candidate
+      const isLastAttempt = weight === MEMBER_WEIGHT_MAX
+      if (isLastAttempt && acquired.length > 0) break
+      const { firstOffset } = range
+      const run = source.take(firstOffset, { wanted: Math.min(wanted, max), max })
+      if (run === null) break
+      const lastOffset = Math.min(run.lastOffset, range.lastOffset)
+      offset = lastOffset + 1
+      if (!run.hasRecords) {
+        this.#takeOffsets(firstOffset, lastOffset, null)
+        this.#revision++
+        continue
+      }
+      const deliveryCount = range.deliveryCount + 1
+      const lock = { memberId, lockId, durationMs: this.policy.lockDurationMs, weight }
+      const locked: RecordRange = { ...range, lastOffset, state: 'acquired', deliveryCount, dueMs, lock }
+      this.#takeOffsets(firstOffset, lastOffset, this.#scheduled(locked))
+      appendAcquired(acquired, { firstOffset, lastOffset, deliveryCount })
+      this.#counts.delivered += lengthOf(locked)
+      wanted = isLastAttempt ? 0 : wanted - lengthOf(locked)
+    }
+    return acquired
+  }
+
+  /** Applies all of the acknowledgements, or none and returns the reason. */
+  acknowledge(
+    memberId: string,
+    acknowledgements: readonly ShareAcknowledgement[],
+    nowMs: number,
+  ): VltavaError | null {
+    const renewal = this.policy.allowsRenewal
+      ? undefined
+      : acknowledgements.find(({ type }) => type === 'renew')
+    // A native member would take Kafka's code for this to mean that it has lost the lock.
+    if (renewal !== undefined)
+      return new VltavaError(
+        renewal.lockId === undefined ? 'INVALID_RECORD_STATE' : 'INVALID_REQUEST',
+        'The group does not allow renewing locks. Set its config share.renew.acknowledge.enable to true.',
+      )
+    const error = checkAcknowledgements(this.#ranges, this.#startOffset, { memberId, acknowledgements })
+    if (error !== null) return error
+    for (const acknowledgement of acknowledgements) {
+      const change = this.#changeFor(acknowledgement, nowMs)
+      const { firstOffset, lastOffset, type } = acknowledgement
+      this.#ranges.update(firstOffset, lastOffset, (range) => this.#scheduled(change(range)))
+      if (type !== 'renew') this.#revision++
+    }
+    return null
+  }
+
+  /** Ends the locks of a member whose session is over. With `return`, the deliveries do not count. */
+  releaseMember(memberId: string, how: 'release' | 'return'): void {
+    if (this.#ranges.rangeCounts.acquired === 0) return
+    this.#ranges.updateAll((range) => {
+      if (range.lock?.memberId !== memberId) return range
+      return how === 'return' ? returned(range) : this.#abandon(range, SESSION_ENDED)
+    })
+  }
+
+  /** Expires locks and ends backoffs. */
+  onTime(nowMs: number): void {
+    if (nowMs < this.#nextDueMs) return
+    this.#nextDueMs = Number.POSITIVE_INFINITY
+    this.#ranges.updateAll((range) => {
+      if (range.dueMs === 0 || range.dueMs > nowMs) return this.#scheduled(range)
+      return range.state === 'backoff' ? unlocked(range) : this.#abandon(range, LOCK_EXPIRED)
+    })
+  }
+
+  /** Gives up the records that the log has lost. Members keep what they hold, and pending dead letters are still written (Q-12). */
+  onLogStart(logStartOffset: Offset): void {
+    if (logStartOffset <= this.#startOffset) return
+    let lostCount = Math.max(0, logStartOffset - this.#endOffset)
+    this.#endOffset = Math.max(this.#endOffset, logStartOffset)
+    this.#ranges.update(0, logStartOffset - 1, (range) => {
+      if (range.state === 'acquired' || range.state === 'archiving') return range
+      lostCount += lengthOf(range)
+      return null
+    })
+    this.#counts.lostToRetention += lostCount
+    if (lostCount > 0) this.#revision++
+  }
+
+  /** The records that wait for a dead letter, oldest first. */
+  pendingDeadLetters(): readonly RecordRange[] {
+    return this.#ranges.all.filter(({ state }) => state === 'archiving')
+  }
+
+  onDeadLettersWritten(firstOffset: Offset, lastOffset: Offset): void {
+    this.#ranges.update(firstOffset, lastOffset, (range) => {
+      if (range.state !== 'archiving') return range
+      this.#counts.deadLetters += lengthOf(range)
+      return null
+    })
+    this.#revision++
+  }
+
+  get #startOffset(): Offset {
+    return this.#ranges.all[0]?.firstOffset ?? this.#endOffset
+  }
+
+  get #freeLocks(): number {
+    const { recordCounts, rangeCounts } = this.#ranges
+    if (rangeCounts.archiving >= SHARE_DEAD_LETTER_RANGES_MAX) return 0
+    return Math.max(0, this.policy.locksMax - recordCounts.acquired)
+  }
+
+  /** The first records at or after the offset that the member may get, and how many of them. */
+  #nextCandidate(
+    memberId: string,
+    offset: Offset,
+  ): { readonly range: RecordRange; readonly weight: number; readonly max: number } | null {
+    const { all, recordCounts, rangeCounts } = this.#ranges
+    const freeLocks = this.#freeLocks
+    if (freeLocks === 0) return null
+    // Each acquired record may end up as a range of its own, and a snapshot must hold them all (Q-08). A range of one record cannot
+    // split, so those always go out, which frees room again.
+    const freeRanges =
+      SHARE_STATE_RANGES_MAX + SHARE_LOCKS_MAX - (all.length - rangeCounts.acquired) - recordCounts.acquired
+    const freeWeight = MEMBER_WEIGHT_MAX - this.#ranges.weightHeldBy(memberId)
+    const end = rangeCounts.available === 0 ? 0 : all.length
+    for (let i = this.#ranges.indexAt(offset); i < end; i++) {
+      const range = all[i]!
+      if (range.state !== 'available') continue
+      const weight = weightOf(range, this.policy.deliveryCountLimit)
+      const length = lengthOf(range)
+      const max = Math.min(
+        freeLocks,
+        length,
+        length === 1 ? 1 : freeRanges,
+        weight === 0 ? length : Math.floor(freeWeight / weight),
+      )
+      if (max > 0) return { range, weight, max }
+    }
+    const max = Math.min(freeLocks, freeRanges)
+    return this.pauseReason === null && max > 0
+      ? { range: newRecords(this.#endOffset), weight: 0, max }
+      : null
+  }
+
+  /** Replaces the first offsets of a candidate by a locked range, or finishes them. */
+  #takeOffsets(firstOffset: Offset, lastOffset: Offset, locked: RecordRange | null): void {
+    if (firstOffset < this.#endOffset) this.#ranges.update(firstOffset, lastOffset, () => locked)
+    else {
+      this.#endOffset = lastOffset + 1
+      if (locked !== null) this.#ranges.append(locked)
+    }
+  }
+
+  #changeFor({ type, error, cause = null }: ShareAcknowledgement, nowMs: number): RangeChange {
+    const { policy } = this
+    switch (type) {
+      case 'gap':
+        return () => null
+      case 'renew':
+        return (range) => ({
+          ...range,
+          dueMs: nowMs + Math.max(range.lock!.durationMs, policy.lockDurationMs),
+        })
+      case 'return':
+        return returned
+      case 'accept':
+        return (range) => {
+          this.#counts.accepted += lengthOf(range)
+          return null
+        }
+      case 'release': {
+        const reason = { error: error ?? RELEASED_ERROR, cause }
+        return (range) => this.#countFailure('released', range, released(range, { reason, nowMs }, policy))
+      }
+      case 'reject': {
+        const reason = { error: error ?? REJECTED_ERROR, cause }
+        return (range) => this.#countFailure('rejected', range, failed(range, reason, policy))
+      }
+    }
+  }
+
+  #abandon(range: RecordRange, reason: FailureReason): RecordRange | null {
+    this.#revision++
+    return this.#countFailure('locksLost', range, abandoned(range, reason, this.policy))
+  }
+
+  #countFailure(count: keyof RecordCounts, range: RecordRange, next: RecordRange | null): RecordRange | null {
+    this.#counts[count] += lengthOf(range)
+    if (next === null) this.#counts.discarded += lengthOf(range)
+    return next
+  }
+
+  #scheduled(range: RecordRange | null): RecordRange | null {
+    if (range !== null && range.dueMs > 0) this.#nextDueMs = Math.min(this.#nextDueMs, range.dueMs)
+    return range
+  }
+}
+
+function newRecords(firstOffset: Offset): RecordRange {
+  return {
+    firstOffset,
+    lastOffset: Number.MAX_SAFE_INTEGER,
+    state: 'available',
+    deliveryCount: 0,
+    wasAbandoned: false,
+    dueMs: 0,
+    lock: null,
+    reason: null,
+  }
+}
+
+function appendAcquired(acquired: AcquiredRecords[], next: AcquiredRecords): void {
+  const last = acquired.at(-1)
+  if (last?.lastOffset === next.firstOffset - 1 && last.deliveryCount === next.deliveryCount)
+    acquired[acquired.length - 1] = { ...last, lastOffset: next.lastOffset }
+  else acquired.push(next)
+}
