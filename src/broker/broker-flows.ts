@@ -15,6 +15,7 @@ import type { DescribeReplicasHandler } from './requests/describe-replicas-flow.
 import type { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import type { ProduceHandler } from './requests/produce-flow.ts'
 import type { ProducerIdAllocator } from './requests/producer-id-flow.ts'
+import type { ShareManager } from './share/share-manager.ts'
 import type { MarkerWriter } from './transactions/marker-writer.ts'
 import type { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
 
@@ -32,6 +33,7 @@ export interface BrokerServices {
   readonly guard: SecurityServices
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator
+  readonly shares: ShareManager
   readonly markers: MarkerWriter
   readonly metadataDelay: FailoverMetadataDelay
   readonly produce: ProduceHandler

@@ -1,6 +1,7 @@
 // The broker role of a node: constructs, connects, starts and stops its components. `requests/` and `fetch/` serve
 // clients and followers, `partition/` hosts the replicas, `following/` fetches from leaders, `cluster/` talks to the controller
-// and other brokers, `upkeep/` maintains the logs, `coordinator/` serves consumer groups, and `transactions/` transactions.
+// and other brokers, `upkeep/` maintains the logs, `coordinator/` serves groups, `transactions/` transactions, and
+// `share/` hands out the records of share groups.
 
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
@@ -54,6 +55,7 @@ import { LagMeter } from './requests/lag-meter.ts'
 import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import { ProduceHandler } from './requests/produce-flow.ts'
 import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
+import { ShareManager } from './share/share-manager.ts'
 import { MarkerWriter } from './transactions/marker-writer.ts'
 import { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
 import type { RemovalBlocker } from './upkeep/compaction-peers.ts'
@@ -264,6 +266,7 @@ export class BrokerNode {
       producerIds,
     })
 
+    const listOffsets = new ListOffsetsHandler({ registry })
     this.services = {
       nodeId,
       environment,
@@ -280,6 +283,13 @@ export class BrokerNode {
       connect,
       groups: this.groups,
       transactions: this.transactions,
+      shares: new ShareManager({
+        ...fetchOptions,
+        settings: settings.groups,
+        newestImage,
+        connect,
+        listOffsets,
+      }),
       markers: new MarkerWriter({ environment, registry, newestImage, groups: this.groups }),
       metadataDelay: new FailoverMetadataDelay({
         clock,
@@ -291,7 +301,7 @@ export class BrokerNode {
       produce: new ProduceHandler({ environment, registry, counters, verifier }),
       producerIds,
       fetch: new ConsumerFetch({ ...fetchOptions, readBuffers: directory.readBuffers }),
-      listOffsets: new ListOffsetsHandler({ registry }),
+      listOffsets,
       describeReplicas: new DescribeReplicasHandler({ registry }),
       deleteRecords: new DeleteRecordsHandler({ environment, registry }),
       describeConfigs: (request) => {
@@ -405,6 +415,7 @@ export class BrokerNode {
     if (this.#stopped) return
     await this.#lifecycle.controlledShutdown()
     this.#stopped = true
+    this.services.shares.stop()
     this.groups.stop()
     this.transactions.stop()
     this.#lagCheck.stop()

@@ -36,6 +36,7 @@ import type { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
 import { ClientAddresses } from './requests/client-addresses.ts'
 import { describeCluster } from './requests/describe-cluster.ts'
 import type { LagMeter } from './requests/lag-meter.ts'
+import { addShareHandlers } from './share/native-shares.ts'
 import { addTransactionAdminHandlers } from './transactions/admin-handlers.ts'
 import { addTransactionHandlers } from './transactions/native-transactions.ts'
 import type { CompactionPeers } from './upkeep/compaction-peers.ts'
@@ -63,6 +64,7 @@ export function addNativeHandlers(router: Pick<Router, 'handle'>, options: Nativ
   addReplicationHandlers(router, options)
   addGroupHandlers(router, services.groups, lagTrends)
   addQueueHandlers(router, services.groups)
+  addShareHandlers(router, services.shares)
   addTransactionHandlers(router, services.transactions, services.markers)
   addTransactionAdminHandlers(router, services)
 }

@@ -31,6 +31,10 @@ export const MEMORY_BYTES_PER_ITEM = {
   transactionalId: 512,
   /** One partition of an open transaction. */
   transactionPartition: 512,
+  /** A share partition at its leader, excluding its ranges. */
+  sharePartition: 8 * KIB,
+  /** One range of unfinished records in a share partition. */
+  shareRange: 160,
 } as const
 
 /** In-memory size of a controller's metadata log, as a multiple of the encoded bytes between two snapshots. */
@@ -56,6 +60,7 @@ export const MEMORY_BUDGETS = {
   producer_state: { relativeTo: 'limit', divisor: 32, maxBytes: 128 * MIB },
   segment_indexes: { relativeTo: 'limit', divisor: 32, maxBytes: NO_MAXIMUM },
   compaction: { relativeTo: 'limit', divisor: 32, maxBytes: 128 * MIB },
+  share_reads: { relativeTo: 'limit', divisor: 32, maxBytes: 64 * MIB },
   metadata_log: { relativeTo: 'limit', divisor: 32, maxBytes: 80 * MIB },
   replicas: {
     relativeTo: 'spare',
@@ -70,6 +75,7 @@ export const MEMORY_BUDGETS = {
   groups: { relativeTo: 'spare', divisor: 8, maxBytes: NO_MAXIMUM },
   group_members: { relativeTo: 'spare', divisor: 8, maxBytes: NO_MAXIMUM },
   transactions: { relativeTo: 'spare', divisor: 16, maxBytes: NO_MAXIMUM },
+  share_partitions: { relativeTo: 'spare', divisor: 8, maxBytes: NO_MAXIMUM },
   fetch_sessions: {
     relativeTo: 'spare',
     divisor: 8,

@@ -8,6 +8,12 @@ import { fromWireError, type WireError, wireError } from '../../protocol/error-s
 /** Resolves to the error of each item, in their order. */
 type SendItems<Item> = (brokerId: NodeId, items: readonly Item[]) => Promise<readonly (WireError | null)[]>
 
+/** For items of very different sizes. A request has at least one item. */
+interface SizeLimit<Item> {
+  readonly sizeOf: (item: Item) => number
+  readonly maxBytes: number
+}
+
 interface PeerQueue<Item> {
   readonly waiting: { readonly item: Item; readonly result: Deferred<void> }[]
   inFlightCount: number
@@ -15,9 +21,11 @@ interface PeerQueue<Item> {
 
 export class PeerRequestBatcher<Item> {
   readonly #sendItems: SendItems<Item>
+  readonly #sizeLimit: SizeLimit<Item> | null
   readonly #queues = new Map<NodeId, PeerQueue<Item>>()
 
-  constructor(sendItems: SendItems<Item>) {
+  constructor(sendItems: SendItems<Item>, sizeLimit: SizeLimit<Item> | null = null) {
+    this.#sizeLimit = sizeLimit
     this.#sendItems = sendItems
   }
 
@@ -30,9 +38,21 @@ export class PeerRequestBatcher<Item> {
     return result.promise
   }
 
+  #countToSend({ waiting }: PeerQueue<Item>): number {
+    const countMax = Math.min(waiting.length, PEER_REQUEST_ITEMS_MAX)
+    if (this.#sizeLimit === null) return countMax
+    const { sizeOf, maxBytes } = this.#sizeLimit
+    let sizeBytes = 0
+    for (let count = 0; count < countMax; count++) {
+      sizeBytes += sizeOf(waiting[count]!.item)
+      if (sizeBytes > maxBytes) return Math.max(count, 1)
+    }
+    return countMax
+  }
+
   #drain(brokerId: NodeId, queue: PeerQueue<Item>): void {
     while (queue.waiting.length > 0 && queue.inFlightCount < PEER_REQUESTS_IN_FLIGHT_MAX) {
-      const sent = queue.waiting.splice(0, PEER_REQUEST_ITEMS_MAX)
+      const sent = queue.waiting.splice(0, this.#countToSend(queue))
       queue.inFlightCount++
       this.#sendItems(
         brokerId,

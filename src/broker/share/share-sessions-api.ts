@@ -1,9 +1,12 @@
 // What both protocols use of the share partitions that a broker leads.
 import type { VltavaError } from '../../model/errors.ts'
-import type { Offset, TopicPartition } from '../../model/ids.ts'
-import type { AcknowledgeType, SharePauseReason, ShareSummary } from '../../model/queues/share-state.ts'
+import type { TopicPartition } from '../../model/ids.ts'
+import type { SharePauseReason, ShareSummary } from '../../model/queues/share-state.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
+import type { ShareAcknowledgement } from '../../share/acknowledgements.ts'
+import type { AcquireMode } from '../../share/response-batches.ts'
+import type { AcquiredRecords, RecordCounts } from '../../share/share-partition.ts'
 import type { FetchConnection } from '../fetch/response-memory-budget.ts'
 
 export interface ShareFetchPartition extends TopicPartition {
@@ -16,18 +19,7 @@ export interface ShareFetchRequest {
   readonly maxRecords: number
   readonly maxBytes: number
   readonly maxWaitMs: number
-  /**
-   * `batch`: stored batches, with `maxRecords` rounded up to the end of one (Kafka's batch_optimized). `exact`: stored batches, of
-   * which only `maxRecords` are acquired (record_limit). `cut`: like `exact`, in batches that hold only the acquired records.
-   */
-  readonly mode: 'batch' | 'exact' | 'cut'
-}
-
-export interface AcquiredRecords {
-  readonly firstOffset: Offset
-  /** Inclusive. */
-  readonly lastOffset: Offset
-  readonly deliveryCount: number
+  readonly mode: AcquireMode
 }
 
 export interface ShareFetchPartitionResult extends TopicPartition {
@@ -44,17 +36,6 @@ export interface ShareFetchResult {
   /** Only the partitions with records or an error. */
   readonly partitions: readonly ShareFetchPartitionResult[]
   readonly hasMore: boolean
-}
-
-export interface ShareAcknowledgement {
-  readonly firstOffset: Offset
-  /** Inclusive. */
-  readonly lastOffset: Offset
-  readonly type: AcknowledgeType
-  /** Absent for Kafka's clients, whose acknowledgements count for any delivery to their member. */
-  readonly lockId?: number
-  readonly error?: string | null
-  readonly cause?: string | null
 }
 
 /** One member of one group at this broker. */
@@ -87,22 +68,16 @@ export interface SharePartitionStatus extends ShareSummary {
   readonly deadLetterError: string | null
 }
 
-/** Records since the broker started. */
-export interface ShareCounts {
-  delivered: number
-  accepted: number
-  released: number
-  rejected: number
-  /** Released because their lock expired, or their member's session ended. */
-  locksLost: number
-  deadLetters: number
-  /** Failed for good in a group without a dead-letter topic. */
-  discarded: number
-  /** Deleted from the log before they were finished. */
-  lostToRetention: number
-  /** Not records but writes of a share partition's state, and their bytes. */
+/** Since the broker started. */
+export interface ShareCounts extends RecordCounts {
   stateWrites: number
   stateBytes: number
+}
+
+export interface LoadedSharePartition extends TopicPartition {
+  readonly groupId: string
+  readonly stateEpoch: number
+  readonly status: SharePartitionStatus
 }
 
 export interface ShareSessions {
@@ -115,12 +90,5 @@ export interface ShareSessions {
    */
   open(member: ShareMember, connection: FetchConnection): ShareSession
   find(member: ShareMember): ShareSession | undefined
-  /** The share partitions that this broker has loaded. */
-  loadedPartitions(): Iterable<
-    TopicPartition & {
-      readonly groupId: string
-      readonly stateEpoch: number
-      readonly status: SharePartitionStatus
-    }
-  >
+  loadedPartitions(): Iterable<LoadedSharePartition>
 }

@@ -52,6 +52,7 @@ import {
   throwIfDenied,
 } from './native-policy.ts'
 import { QUEUE_POLICIES } from './queue-policies.ts'
+import { SHARE_POLICIES } from './share-policies.ts'
 import { TRANSACTION_ADMIN_POLICIES } from './transaction-admin-policies.ts'
 
 /** A partition stays in its fetch session across requests, so the broker re-authorizes it before each log read (SEC-28). */
@@ -259,6 +260,7 @@ export const NATIVE_POLICIES: ReadonlyMap<AnyApi, Policy> = new Map(
     ...TOPIC_POLICIES,
     ...GROUP_POLICIES,
     ...QUEUE_POLICIES,
+    ...SHARE_POLICIES,
     ...TRANSACTION_POLICIES,
     ...TRANSACTION_ADMIN_POLICIES,
     ...STATS_POLICIES,

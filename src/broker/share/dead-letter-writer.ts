@@ -1,0 +1,199 @@
+// Writes the dead letters of one share partition, with the broker's own rights (KIP-1191). The order is: store the records as
+// archiving, write their letters, store them as finished. So a failover can repeat a letter, but not lose one. Unlike Kafka, the
+// writer never gives up (Q-21).
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
+import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, Offset } from '../../model/ids.ts'
+import { isInternalTopicName } from '../../model/topic-name.ts'
+import type { Connection } from '../../net/connection.ts'
+import { DETAIL_MAX_CHARACTERS, fromWireError } from '../../protocol/error-schema.ts'
+import { produce } from '../../protocol/produce.ts'
+import { type RecordView, readRecords } from '../../record/batch-reader.ts'
+import { DeadLetterBatch } from '../../share/dead-letter-batch.ts'
+import type { OffsetRange } from '../../share/read-batch.ts'
+import type { RecordRange } from '../../share/record-ranges.ts'
+import type { SharePartition } from '../../share/share-partition.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { ShareLogReader } from './share-log-reader.ts'
+import type { SharePartitionId } from './share-state-client.ts'
+import type { ShareStateWriter } from './share-state-writer.ts'
+
+const PRODUCE_TIMEOUT_MS = 10_000
+const RETRY_MIN_MS = 100
+const RETRY_MAX_MS = 2_000
+/** Records are decoded this many at a time, since a range can be longer than a batch of letters. */
+const RECORDS_PER_READ_MAX = 256
+
+export interface DeadLetterWriterOptions {
+  readonly environment: BrokerEnvironment
+  readonly warnings: RateLimitedLog
+  readonly newestImage: () => ClusterImage
+  readonly connect: (brokerId: NodeId) => Promise<Connection>
+  readonly id: SharePartitionId
+  readonly role: LeaderRole
+  readonly core: SharePartition
+  readonly reader: ShareLogReader
+  readonly stateWriter: ShareStateWriter
+  readonly onWritten: () => void
+}
+
+export class DeadLetterWriter {
+  /** Why the last attempt failed; null if it succeeded. */
+  lastError: string | null = null
+  readonly #options: DeadLetterWriterOptions
+  readonly #retrySleeper: InterruptibleSleep
+  readonly #readSleeper: InterruptibleSleep
+  #isRunning = false
+
+  constructor(options: DeadLetterWriterOptions) {
+    this.#options = options
+    this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
+    this.#readSleeper = new InterruptibleSleep(options.environment.clock)
+  }
+
+  /** Call after every change of the share partition, and after every read. */
+  wake(): void {
+    const { core, environment } = this.#options
+    if (this.#isRunning) this.#readSleeper.wake()
+    else if (core.hasDeadLetters)
+      this.#run().catch((error: unknown) => environment.process.fail('writing dead letters stopped', error))
+  }
+
+  stop(): void {
+    this.#retrySleeper.stop()
+    this.#readSleeper.stop()
+  }
+
+  async #run(): Promise<void> {
+    const { core, id, warnings } = this.#options
+    this.#isRunning = true
+    let retryMs = RETRY_MIN_MS
+    while (core.hasDeadLetters && !this.#retrySleeper.isStopped) {
+      try {
+        await this.#writeBatch()
+        this.lastError = null
+        retryMs = RETRY_MIN_MS
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        if (this.#retrySleeper.isStopped) break
+        this.lastError = error.message.slice(0, DETAIL_MAX_CHARACTERS)
+        warnings.warn('dead-letters-not-written', { ...id, error })
+        await this.#retrySleeper.sleep(retryMs)
+        retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)
+      }
+    }
+    this.#isRunning = false
+  }
+
+  async #writeBatch(): Promise<void> {
+    const { environment, core, id, role, stateWriter, onWritten } = this.#options
+    const pending = core.pendingDeadLetters()
+    // After a failure there may be nothing new to store. A write is still needed to learn of a new dead-letter topic, or a reset.
+    const stateError = await (this.lastError === null ? stateWriter.whenStored() : stateWriter.confirm())
+    if (stateError !== null) throw stateError
+    const target = this.#requireTopic()
+    const batch = new DeadLetterBatch({
+      ...id,
+      cpu: environment.cpu,
+      topic: role.limits.topicName ?? '',
+      copiesRecord: core.policy.copiesRecord,
+      maxBytes: topicConfigOf(target.configs).maxMessageBytes,
+      wallMs: Math.max(0, Math.floor(environment.clock.wallMs())),
+    })
+    const written: OffsetRange[] = []
+    for (const range of pending) {
+      const lastOffset = await this.#addLetters(batch, range)
+      if (lastOffset >= range.firstOffset) written.push({ firstOffset: range.firstOffset, lastOffset })
+      if (lastOffset < range.lastOffset) break
+    }
+    await this.#produce(target, batch.build())
+    for (const { firstOffset, lastOffset } of written) core.onDeadLettersWritten(firstOffset, lastOffset)
+    onWritten()
+  }
+
+  /** Resolves to the last offset that fit into the batch. */
+  async #addLetters(batch: DeadLetterBatch, range: RecordRange): Promise<Offset> {
+    let offset = range.firstOffset
+    while (offset <= range.lastOffset)
+      for (const record of await this.#read(
+        offset,
+        Math.min(range.lastOffset - offset + 1, RECORDS_PER_READ_MAX),
+      )) {
+        if (!batch.tryAdd(offset, range, record)) return offset - 1
+        offset++
+      }
+    return range.lastOffset
+  }
+
+  /** Resolves to at least one of the consecutive records from the offset on; null stands for one that the log has lost. */
+  async #read(offset: Offset, maxRecords: number): Promise<readonly (RecordView | null)[]> {
+    const { environment, role, reader, core } = this.#options
+    while (!this.#readSleeper.isStopped) {
+      if (offset < role.log.logStartOffset) return [null]
+      const batch = reader.batchAt(offset, core.policy.isolation)
+      if (batch === null) {
+        await this.#readSleeper.sleep(RETRY_MIN_MS)
+        continue
+      }
+      const { lastOffset, hasRecords } = batch.runAt(offset, maxRecords)
+      return hasRecords ? readRecords(batch.cut([{ firstOffset: offset, lastOffset }]), environment) : [null]
+    }
+    throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+  }
+
+  #requireTopic(): TopicImage {
+    const { newestImage, core, id } = this.#options
+    const name = core.policy.deadLetterTopic
+    if (name === null)
+      throw new VltavaError(
+        'INVALID_CONFIG',
+        `Records of group ${id.groupId} wait for a dead letter, but it has no dead-letter topic any more. Set one, or reset the queue.`,
+      )
+    const { topics, topicIds } = newestImage()
+    const topic = topics.get(topicIds.get(name) ?? '')
+    if (topic === undefined)
+      throw new VltavaError(
+        'UNKNOWN_TOPIC_OR_PARTITION',
+        `The dead-letter topic ${name} does not exist. Create it.`,
+      )
+    if (topic.topicId === id.topicId || isInternalTopicName(name))
+      throw new VltavaError(
+        'INVALID_TOPIC',
+        `Topic ${name} is internal or the queue's own, and cannot take its dead letters. Choose another.`,
+      )
+    return topic
+  }
+
+  async #produce({ topicId, name, partitions }: TopicImage, batch: Uint8Array): Promise<void> {
+    const { connect, id } = this.#options
+    const { partition, leader, leaderEpoch } = partitions[id.partition % partitions.length]!
+    try {
+      if (this.#retrySleeper.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+      if (leader === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
+      const target = {
+        topicId,
+        partition,
+        currentLeaderEpoch: leaderEpoch,
+        batchesBytes: batch.length,
+        pipelined: false,
+      }
+      const { body } = await (await connect(leader)).request(
+        produce,
+        { acks: -1, timeoutMs: PRODUCE_TIMEOUT_MS, partitions: [target], transactionalId: null },
+        { payload: [batch], timeoutMs: PRODUCE_TIMEOUT_MS + RETRY_MAX_MS },
+      )
+      const { error } = body.partitions[0]!
+      if (error !== null) throw fromWireError(error)
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      throw new VltavaError(
+        error.code,
+        `Partition ${partition} of the dead-letter topic ${name}: ${error.message}`,
+      )
+    }
+  }
+}

@@ -1,0 +1,66 @@
+// The fetches that are parked at one share partition. They are served in the order of their arrival, and only as many are woken as
+// there are records, so one new record does not wake a hundred members (Q-17).
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { Clock } from '../../base/clock.ts'
+
+/** A member that has heard of a record may have become busy, or gone. After this long, the next one hears of it. */
+const NOTIFICATION_TIMEOUT_MS = 50
+
+export interface ParkedShareFetch {
+  /** Whether it acquires nothing, and only waits until there are records. */
+  readonly isWatching: boolean
+  /** Whether its `maxWaitMs` is over, so that it only waits for a load, a lease or a read. */
+  readonly isExpired: boolean
+  /** Returns whether the fetch has completed. */
+  tryComplete(): boolean
+}
+
+export class FetchTurns {
+  readonly #clock: Clock
+  readonly #deliverableCount: () => number
+  readonly #parked = new Set<ParkedShareFetch>()
+  readonly #notificationTimer: WakeTimer
+  /** The watching fetches that have completed, and whose members are expected to acquire. */
+  #notifiedCount = 0
+
+  constructor(clock: Clock, deliverableCount: () => number) {
+    this.#clock = clock
+    this.#deliverableCount = deliverableCount
+    this.#notificationTimer = new WakeTimer(clock, () => {
+      this.#notifiedCount = 0
+      this.serve()
+    })
+  }
+
+  add(fetch: ParkedShareFetch): void {
+    this.#parked.add(fetch)
+  }
+
+  remove(fetch: ParkedShareFetch): void {
+    this.#parked.delete(fetch)
+  }
+
+  onAcquired(rangeCount: number): void {
+    if (rangeCount === 0 || this.#notifiedCount === 0) return
+    this.#notifiedCount = this.#deliverableCount() === 0 ? 0 : this.#notifiedCount - 1
+  }
+
+  serve(): void {
+    if (this.#parked.size === 0) return
+    let deliverableCount = this.#deliverableCount()
+    for (const fetch of this.#parked) {
+      if (!fetch.isExpired && deliverableCount <= (fetch.isWatching ? this.#notifiedCount : 0)) continue
+      if (!fetch.tryComplete()) continue
+      deliverableCount = this.#deliverableCount()
+      if (!fetch.isWatching || deliverableCount === 0) continue
+      this.#notifiedCount++
+      this.#notificationTimer.arm(this.#clock.monotonicMs() + NOTIFICATION_TIMEOUT_MS)
+    }
+  }
+
+  /** Call once the share partition has ended, so that its fetches report that. */
+  end(): void {
+    for (const fetch of this.#parked) fetch.tryComplete()
+    this.#notificationTimer.cancel()
+  }
+}

@@ -1,0 +1,64 @@
+// The native protocol's handlers for the share partitions that this broker leads.
+import type { AuthorizedShareFetch } from '../../guard/acl/share-policies.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { PARTITIONS_PER_REQUEST_MAX, SHARE_REASON_MAX_CHARACTERS } from '../../model/limits.ts'
+import type { Router } from '../../net/router.ts'
+import type { RequestOf } from '../../protocol/api.ts'
+import { toWireError } from '../../protocol/error-schema.ts'
+import { closeShareSession, shareAcknowledge, shareFetch } from '../../protocol/queues/share-fetch.ts'
+import { describeSharePartitions } from '../../protocol/queues/share-peer-apis.ts'
+import type { ShareManager } from './share-manager.ts'
+import { noLocksError } from './share-partition-host.ts'
+import type { ShareFetchPartition } from './share-sessions-api.ts'
+
+export function addShareHandlers(router: Pick<Router, 'handle'>, shares: ShareManager): void {
+  router.handle(shareFetch, async ({ body, connection, response }) => {
+    const { maxRecords, maxBytes, maxWaitMs } = body
+    const request = { partitions: partitionsOf(body), maxRecords, maxBytes, maxWaitMs, mode: 'cut' as const }
+    // A member that has reconnected has given up its locks, though the broker may not have seen its old connection close.
+    const earlier = shares.find(body)
+    if (earlier?.connection !== connection) earlier?.close('release')
+    const { partitions, hasMore } = await shares.open(body, connection).fetch(request, response)
+    const results = partitions.map((result) => ({
+      ...result,
+      batchesBytes: result.batches.reduce((sum, { length }) => sum + length, 0),
+    }))
+    return { body: { partitions: results, hasMore }, payload: partitions.flatMap(({ batches }) => batches) }
+  })
+  router.handle(shareAcknowledge, async ({ body, connection }) => {
+    const session = shares.find(body)
+    const errors = await Promise.all(
+      body.acknowledgements.map((acknowledgement) => {
+        if (session?.connection !== connection) return Promise.resolve(noLocksError())
+        const { error, cause } = acknowledgement
+        const shortCause = cause?.slice(0, SHARE_REASON_MAX_CHARACTERS - (error?.length ?? 0)) ?? null
+        return session.acknowledge(acknowledgement, [{ ...acknowledgement, cause: shortCause }])
+      }),
+    )
+    return { body: { errors: errors.map((error) => error && toWireError(error)) } }
+  })
+  router.handle(closeShareSession, ({ body, connection }) => {
+    const session = shares.find(body)
+    if (session?.connection === connection) session.close('return')
+    return { body: {} }
+  })
+  router.handle(describeSharePartitions, ({ body }) => ({
+    body: { partitions: [...shares.loadedPartitions()].filter(({ groupId }) => groupId === body.groupId) },
+  }))
+}
+
+function partitionsOf({
+  topics,
+  authorize,
+}: RequestOf<typeof shareFetch> & AuthorizedShareFetch): ShareFetchPartition[] {
+  const count = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
+  if (count > PARTITIONS_PER_REQUEST_MAX)
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `A fetch may name ${PARTITIONS_PER_REQUEST_MAX} partitions at most, got ${count}.`,
+    )
+  return topics.flatMap(({ topicId, partitions }) => {
+    const authorizeTopic = authorize && (() => authorize(topicId))
+    return partitions.map((partition) => ({ topicId, partition, authorize: authorizeTopic }))
+  })
+}

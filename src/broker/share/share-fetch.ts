@@ -1,0 +1,202 @@
+// One share fetch, in either protocol. It completes with the first records that it can acquire, or with the first error.
+import type { Clock, Timer } from '../../base/clock.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { SHARE_FETCH_WAIT_MAX_MS } from '../../model/limits.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
+import { toWireError, type WireError, wireError } from '../../protocol/error-schema.ts'
+import { lengthOf } from '../../share/record-ranges.ts'
+import { toPartitionError } from '../common/partition-error.ts'
+import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
+import { type ResponseMemoryReservation, retainedBytes } from '../fetch/response-memory-reservation.ts'
+import type { ParkedShareFetch } from './fetch-turns.ts'
+import type { SharePartitionHost } from './share-partition-host.ts'
+import type {
+  ShareFetchPartition,
+  ShareFetchPartitionResult,
+  ShareFetchRequest,
+  ShareFetchResult,
+} from './share-sessions-api.ts'
+
+/** However short its `maxWaitMs`, a fetch waits this long for a load, a lease or a read. An empty response would only bring it back. */
+const PREPARATION_WAIT_MS = 1_000
+
+export interface FetchTarget {
+  readonly request: ShareFetchPartition
+  readonly host: SharePartitionHost
+  /** The host's `nextWrite` when the session began to use it, and when this fetch arrived. */
+  readonly since: { readonly session: number; readonly fetch: number }
+}
+
+export interface ShareFetchOptions {
+  readonly clock: Clock
+  readonly budget: ResponseMemoryBudget
+  readonly connection: FetchConnection
+  readonly response: PendingResponse | null
+  readonly memberId: string
+  readonly request: ShareFetchRequest
+  readonly targets: readonly FetchTarget[]
+  /** The partitions that have no host. */
+  readonly failed: ShareFetchPartitionResult[]
+  readonly newLockId: () => number
+  readonly onComplete: (result: ShareFetchResult) => void
+}
+
+export class ShareFetch implements ParkedShareFetch {
+  readonly isWatching: boolean
+  isExpired: boolean
+  readonly #options: ShareFetchOptions
+  readonly #results: ShareFetchPartitionResult[]
+  readonly #arrivedAtMs: number
+  #timer: Timer | null = null
+  #endMemoryWait: (() => void) | null = null
+  #isDone = false
+  /** Releasing memory resumes other fetches synchronously, and they can lead back to this one. */
+  #isAcquiring = false
+
+  constructor(options: ShareFetchOptions) {
+    const { clock, request, failed } = options
+    this.#options = options
+    this.#results = failed
+    this.#arrivedAtMs = clock.monotonicMs()
+    this.isExpired = request.maxWaitMs <= 0
+    this.isWatching = request.maxRecords <= 0
+  }
+
+  start(): void {
+    const { request, targets } = this.#options
+    // A client that is over its quota gets no bytes.
+    if (request.maxBytes <= 0) this.complete()
+    if (this.tryComplete()) return
+    for (const { host } of targets) host.turns.add(this)
+    this.#armTimer(
+      this.isExpired ? PREPARATION_WAIT_MS : Math.min(request.maxWaitMs, SHARE_FETCH_WAIT_MAX_MS),
+    )
+  }
+
+  tryComplete(): boolean {
+    if (this.#isDone || this.#isAcquiring) return this.#isDone
+    const { targets, memberId } = this.#options
+    const ready: FetchTarget[] = []
+    let isPreparing = false
+    for (const target of targets) {
+      const { host, request, since } = target
+      if (host.endError !== null) this.#fail(target, toWireError(host.endError))
+      else if (!host.isReady) isPreparing = true
+      else if (host.hasRecordsFor(memberId)) {
+        const denial = request.authorize?.() ?? null
+        if (denial !== null) this.#fail(target, denial)
+        // A watching fetch checks the lease too, so that it is renewed by the time that its member acquires.
+        else if (host.checkLease(since) || this.isWatching) ready.push(target)
+        else isPreparing = true
+      }
+    }
+    if (!this.isWatching && ready.length > 0) {
+      this.#acquire(ready)
+      isPreparing ||= this.#results.length === 0 && ready.some(({ host }) => host.hasRecordsFor(memberId))
+    }
+    const hasResult = this.#results.length > 0 || (this.isWatching && ready.length > 0)
+    if (hasResult || (this.isExpired && !isPreparing)) this.complete()
+    return this.#isDone
+  }
+
+  /** Responds with what there is. */
+  complete(): void {
+    if (this.#isDone) return
+    const { targets, memberId, onComplete } = this.#options
+    this.#isDone = true
+    this.#timer?.cancel()
+    this.#endMemoryWait?.()
+    for (const { host } of targets) host.turns.remove(this)
+    onComplete({
+      partitions: this.#results,
+      hasMore: targets.some(({ host }) => host.hasRecordsFor(memberId)),
+    })
+  }
+
+  #acquire(ready: readonly FetchTarget[]): void {
+    const { budget, connection, request, response } = this.#options
+    if (this.#endMemoryWait !== null) return
+    const reservation = budget.reserve(connection, 'backlog', request.maxBytes)
+    if (reservation.maxBytes === 0) {
+      this.#endMemoryWait = budget.wait(connection, { priority: 'backlog', timeoutMs: 0 }, () => {
+        this.#endMemoryWait = null
+        this.tryComplete()
+      })
+      return
+    }
+    this.#isAcquiring = true
+    try {
+      this.#acquireWithin(reservation, ready)
+    } finally {
+      reservation.releaseWhenSent(response)
+      this.#isAcquiring = false
+    }
+  }
+
+  #acquireWithin(reservation: ResponseMemoryReservation, ready: readonly FetchTarget[]): void {
+    const { clock, memberId, request, newLockId } = this.#options
+    const { mode } = request
+    const nowMs = clock.monotonicMs()
+    const maxBytes = Math.min(request.maxBytes, reservation.maxBytes)
+    let { maxRecords } = request
+    let sizeBytes = 0
+    let heldBytes = 0
+    for (const target of ready) {
+      if (maxRecords <= 0 || sizeBytes >= maxBytes) break
+      const { host } = target
+      const lockId = newLockId()
+      try {
+        const { acquired, batches } = host.acquire(
+          { memberId, lockId, maxRecords, nowMs },
+          { mode, maxBytes: maxBytes - sizeBytes, mayExceed: sizeBytes === 0 },
+        )
+        if (acquired.length === 0) continue
+        for (const range of acquired) maxRecords -= lengthOf(range)
+        for (const { length } of batches) sizeBytes += length
+        heldBytes += retainedBytes(batches, 'cache')
+        const { lockDurationMs, deliveryCountLimit, deadLetterTopic } = host.policy!
+        const { topicId, partition } = host.id
+        const policy = { lockDurationMs, deliveryCountLimit, hasDeadLetterTopic: deadLetterTopic !== null }
+        this.#results.push({ topicId, partition, error: null, lockId, ...policy, acquired, batches })
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        this.#fail(target, toPartitionError(error))
+      }
+    }
+    reservation.resize(heldBytes)
+  }
+
+  #armTimer(delayMs: number): void {
+    this.#timer = this.#options.clock.setTimer(delayMs, () => this.#onTimeout())
+  }
+
+  #onTimeout(): void {
+    const { clock, targets, memberId } = this.#options
+    this.isExpired = true
+    if (this.tryComplete()) return
+    const leftMs = this.#arrivedAtMs + PREPARATION_WAIT_MS - clock.monotonicMs()
+    if (leftMs >= 1) {
+      this.#armTimer(leftMs)
+      return
+    }
+    for (const target of targets) {
+      const { stateError, isReady } = target.host
+      if (isReady && (stateError === null || !target.host.hasRecordsFor(memberId))) continue
+      const detail = `The coordinator has not confirmed the state of the group. ${stateError?.message ?? 'Try again.'}`
+      this.#fail(target, wireError('COORDINATOR_NOT_AVAILABLE', detail))
+    }
+    this.complete()
+  }
+
+  #fail({ request }: FetchTarget, error: WireError): void {
+    this.#results.push(failedPartition(request, error))
+  }
+}
+
+export function failedPartition(
+  { topicId, partition }: ShareFetchPartition,
+  error: WireError,
+): ShareFetchPartitionResult {
+  const policy = { lockDurationMs: 0, deliveryCountLimit: 0, hasDeadLetterTopic: false }
+  return { topicId, partition, error, lockId: 0, ...policy, acquired: [], batches: [] }
+}

@@ -1,0 +1,139 @@
+// The share partitions that this broker leads, and the sessions of their members
+// (docs/adr/0060-a-leader-hands-out-records-and-the-coordinator-stores-them.md).
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
+import { partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
+import type { GroupSettings } from '../common/broker-environment.ts'
+import { memberKey } from '../coordinator/member-connection-tracker.ts'
+import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { MemberSession } from './member-session.ts'
+import { ShareReadBudget } from './share-log-reader.ts'
+import { type ShareContext, SharePartitionHost } from './share-partition-host.ts'
+import type { LoadedSharePartition, ShareCounts, ShareMember, ShareSessions } from './share-sessions-api.ts'
+import { ShareStateClient } from './share-state-client.ts'
+
+export interface ShareManagerOptions
+  extends Pick<ShareContext, 'environment' | 'newestImage' | 'connect' | 'listOffsets'> {
+  readonly settings: GroupSettings
+  readonly registry: PartitionRegistry
+  readonly budget: ResponseMemoryBudget
+}
+
+export class ShareManager implements ShareSessions {
+  readonly counts: ShareCounts = {
+    delivered: 0,
+    accepted: 0,
+    released: 0,
+    rejected: 0,
+    locksLost: 0,
+    deadLetters: 0,
+    discarded: 0,
+    lostToRetention: 0,
+    stateWrites: 0,
+    stateBytes: 0,
+  }
+  readonly #options: ShareManagerOptions
+  readonly #context: ShareContext
+  readonly #sessions = new Map<string, MemberSession>()
+  readonly #hosts = new Map<string, SharePartitionHost>()
+  #lockCount = 0
+  #isStopped = false
+
+  constructor(options: ShareManagerOptions) {
+    const { environment, newestImage, connect, listOffsets, settings } = options
+    const { memoryMaxBytes } = environment.process
+    this.#options = options
+    this.#context = {
+      environment,
+      newestImage,
+      connect,
+      listOffsets,
+      warnings: new RateLimitedLog(environment),
+      stateClient: new ShareStateClient({ newestImage, connect, commitTimeoutMs: settings.commitTimeoutMs }),
+      readBudget: new ShareReadBudget(budgetBytes('share_reads', memoryMaxBytes)),
+      counts: this.counts,
+      memory: { usedBytes: 0, limitBytes: budgetBytes('share_partitions', memoryMaxBytes) },
+    }
+  }
+
+  get sessionCount(): number {
+    return this.#sessions.size
+  }
+
+  get memory(): MemoryUse {
+    return this.#context.memory
+  }
+
+  get readMemory(): MemoryUse {
+    return this.#context.readBudget
+  }
+
+  open({ groupId, memberId }: ShareMember, connection: FetchConnection): MemberSession {
+    const { environment, budget, settings, registry } = this.#options
+    const key = memberKey(groupId, memberId)
+    const earlier = this.#sessions.get(key)
+    if (earlier?.connection === connection) return earlier
+    checkGroupId(groupId)
+    if (earlier === undefined && this.#sessions.size >= settings.shareSessionsMax)
+      throw new VltavaError(
+        'SHARE_SESSION_LIMIT_REACHED',
+        `This broker has ${this.#sessions.size} share sessions. Stop other workers, or raise group.share.max.share.sessions.`,
+      )
+    const session = new MemberSession({
+      groupId,
+      memberId,
+      connection,
+      budget,
+      clock: environment.clock,
+      memory: this.#context.memory,
+      hostOf: (partition) => this.#hostOf(groupId, partition),
+      requireLeader: ({ topicId, partition }) =>
+        void registry.require(partitionKey(topicId, partition)).requireLeader(),
+      newLockId: () => ++this.#lockCount,
+      onClosed: () => this.#sessions.delete(key),
+    })
+    this.#sessions.set(key, session)
+    session.start(earlier)
+    return session
+  }
+
+  find({ groupId, memberId }: ShareMember): MemberSession | undefined {
+    return this.#sessions.get(memberKey(groupId, memberId))
+  }
+
+  *loadedPartitions(): Iterable<LoadedSharePartition> {
+    for (const host of this.#hosts.values()) {
+      const described = host.describe()
+      if (described !== null) yield { ...host.id, ...described }
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    for (const host of this.#hosts.values()) host.end(stoppingError())
+  }
+
+  #hostOf(groupId: string, { topicId, partition }: TopicPartition): SharePartitionHost {
+    if (this.#isStopped) throw stoppingError()
+    const hosted = this.#options.registry.require(partitionKey(topicId, partition))
+    const role = hosted.requireLeader()
+    const key = memberKey(groupId, hosted.key)
+    const known = this.#hosts.get(key)
+    if (known !== undefined) return known
+    const host = new SharePartitionHost(this.#context, {
+      id: { groupId, topicId, partition },
+      role,
+      highWatermarkWaiters: hosted.highWatermarkWaiters,
+      onEnded: () => this.#hosts.delete(key),
+    })
+    this.#hosts.set(key, host)
+    return host
+  }
+}
+
+function stoppingError(): VltavaError {
+  return new VltavaError('NOT_LEADER_OR_FOLLOWER', 'The broker is stopping.')
+}

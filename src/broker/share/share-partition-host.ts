@@ -1,0 +1,361 @@
+// A share partition at its leader, from its load until the leadership ends, it is fenced, or nobody has used it for a while. It passes
+// each event to the pure `SharePartition`, and then stores the changes, writes dead letters and wakes fetches.
+import { CoalescedTask } from '../../base/async/coalesced-task.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import type { QueuePolicy, QueueStart } from '../../model/queues/queue-policy.ts'
+import { type ShareState, shareStateAt } from '../../model/queues/share-state.ts'
+import type { ShareAcknowledgement } from '../../share/acknowledgements.ts'
+import { withinLog } from '../../share/log-divergence.ts'
+import { ResponseBatches, type ResponseBatchesOptions } from '../../share/response-batches.ts'
+import { type AcquiredRecords, type AcquireRequest, SharePartition } from '../../share/share-partition.ts'
+import { decodeShareState, encodeShareState, type SnapshotContext } from '../../share/snapshot-format.ts'
+import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { consumerBound } from '../partition/replica-read.ts'
+import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
+import { DeadLetterWriter, type DeadLetterWriterOptions } from './dead-letter-writer.ts'
+import { FetchTurns } from './fetch-turns.ts'
+import { ShareLogReader, type ShareReadBudget } from './share-log-reader.ts'
+import type { ShareCounts, SharePartitionStatus } from './share-sessions-api.ts'
+import type { SharePartitionId, ShareStateClient } from './share-state-client.ts'
+import { PREDECESSOR_LEASE_MS, ShareStateWriter } from './share-state-writer.ts'
+
+const LOAD_RETRY_MS = 100
+/** Longer than a predecessor's lease, which a reload in the same leader epoch would not wait for. */
+const UNLOAD_AFTER_MS = 2_000
+/** While the broker's share partitions exceed their memory budget, each pauses at this many ranges. */
+const RANGES_MAX_UNDER_PRESSURE = 100
+
+/** What all share partitions of a broker have in common. */
+export interface ShareContext
+  extends Pick<DeadLetterWriterOptions, 'environment' | 'warnings' | 'newestImage' | 'connect'> {
+  readonly stateClient: ShareStateClient
+  readonly readBudget: ShareReadBudget
+  readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>
+  readonly counts: ShareCounts
+  readonly memory: { usedBytes: number; readonly limitBytes: number }
+}
+
+export interface SharePartitionHostOptions {
+  readonly id: SharePartitionId
+  readonly role: LeaderRole
+  readonly highWatermarkWaiters: ParkedFetches
+  readonly onEnded: () => void
+}
+
+interface Loaded {
+  readonly stateEpoch: number
+  readonly core: SharePartition
+  readonly stateWriter: ShareStateWriter
+  readonly deadLetters: DeadLetterWriter
+  /** Resolves when no earlier leader can deliver records any more. */
+  readonly predecessorStopped: Promise<void>
+}
+
+export class SharePartitionHost implements PartitionWatcher {
+  readonly id: SharePartitionId
+  readonly turns: FetchTurns
+  /** Why the host has ended; null while it serves. */
+  endError: VltavaError | null = null
+  readonly #context: ShareContext
+  readonly #options: SharePartitionHostOptions
+  readonly #reader: ShareLogReader
+  readonly #sleeper: InterruptibleSleep
+  readonly #dueTimer: WakeTimer
+  readonly #unloadTimer: WakeTimer
+  readonly #afterChange = new CoalescedTask(() => this.#applyEffects())
+  #loaded: Loaded | null = null
+  #loadError: VltavaError | null = null
+  #sessionCount = 0
+  #memoryBytes = 0
+
+  constructor(context: ShareContext, options: SharePartitionHostOptions) {
+    const { environment, readBudget: budget } = context
+    const { clock, process } = environment
+    this.id = options.id
+    this.#context = context
+    this.#options = options
+    this.#reader = new ShareLogReader({
+      environment,
+      role: options.role,
+      budget,
+      onRead: () => this.onChange(),
+    })
+    this.turns = new FetchTurns(
+      clock,
+      () => this.#loaded?.core.deliverableCount(this.#readableEndOffset) ?? 0,
+    )
+    this.#sleeper = new InterruptibleSleep(clock)
+    // Process pending I/O first: after an event loop stall, renewals are still unread.
+    this.#dueTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#onDue()))
+    this.#unloadTimer = new WakeTimer(clock, () => this.#unloadIfUnused())
+    this.#setMemoryBytes(MEMORY_BYTES_PER_ITEM.sharePartition)
+    options.highWatermarkWaiters.watch(this)
+    this.#load().catch((error: unknown) => process.fail('loading a share partition stopped', error))
+  }
+
+  /** null until the state is loaded. */
+  get policy(): QueuePolicy | null {
+    return this.#loaded?.core.policy ?? null
+  }
+
+  /** Whether the state is loaded, and its start offset is stored, so that no later leader chooses another (Q-20). */
+  get isReady(): boolean {
+    return this.#loaded?.stateWriter.hasStored ?? false
+  }
+
+  /** The number of the first state write that begins after now. */
+  get nextWrite(): number {
+    return this.#loaded?.stateWriter.nextSequence ?? 1
+  }
+
+  /** Why the state cannot be loaded or stored at the moment. */
+  get stateError(): VltavaError | null {
+    return this.#loaded === null ? this.#loadError : this.#loaded.stateWriter.lastError
+  }
+
+  describe(): { readonly stateEpoch: number; readonly status: SharePartitionStatus } | null {
+    if (this.#loaded === null) return null
+    const { stateEpoch, core, deadLetters } = this.#loaded
+    const status = { ...core.summary, pauseReason: core.pauseReason, deadLetterError: deadLetters.lastError }
+    return { stateEpoch, status }
+  }
+
+  attachSession(): void {
+    this.#sessionCount++
+    this.#unloadTimer.cancel()
+  }
+
+  /** With null, the member keeps its locks. */
+  detachSession(memberId: string, how: 'release' | 'return' | null): void {
+    this.#sessionCount--
+    if (this.endError !== null) return
+    if (how !== null) this.#loaded?.core.releaseMember(memberId, how)
+    this.#armUnloadTimer()
+    this.onChange()
+  }
+
+  /** Whether the log has an offset that the member could acquire. */
+  hasRecordsFor(memberId: string): boolean {
+    const core = this.#loaded?.core
+    if (core === undefined || this.endError !== null) return false
+    core.onLogStart(this.#options.role.log.logStartOffset)
+    return (core.nextOffsetFor(memberId) ?? Number.POSITIVE_INFINITY) < this.#readableEndOffset
+  }
+
+  checkLease(since: Parameters<ShareStateWriter['checkLease']>[0]): boolean {
+    return this.#loaded?.stateWriter.checkLease(since) ?? false
+  }
+
+  /**
+   * Call only after `hasRecordsFor` and `checkLease`.
+   * @throws VltavaError if the first record cannot be read
+   */
+  acquire(
+    request: AcquireRequest,
+    limits: Omit<ResponseBatchesOptions, 'batchAt'>,
+  ): { readonly acquired: readonly AcquiredRecords[]; readonly batches: readonly Uint8Array[] } {
+    const { core } = this.#loaded!
+    const batches = new ResponseBatches({
+      ...limits,
+      batchAt: (offset) => this.#reader.batchAt(offset, core.policy.isolation),
+    })
+    const { revision } = core
+    // Records that are locked already must reach their member, so an error behind them waits for the next fetch.
+    const acquired = core.acquire(request, {
+      take(offset, count) {
+        try {
+          return batches.take(offset, count)
+        } catch (error) {
+          if (batches.sizeBytes > 0 && error instanceof VltavaError) return null
+          throw error
+        }
+      },
+    })
+    this.#dueTimer.arm(core.nextDueMs)
+    this.turns.onAcquired(acquired.length)
+    if (core.revision !== revision) this.onChange()
+    return { acquired, batches: batches.build() }
+  }
+
+  async acknowledge(
+    memberId: string,
+    acknowledgements: readonly ShareAcknowledgement[],
+  ): Promise<VltavaError | null> {
+    if (this.#options.role.hasEnded) this.#endLeadership()
+    if (this.endError !== null || this.#loaded === null) return this.endError ?? noLocksError()
+    const { core, stateWriter, predecessorStopped } = this.#loaded
+    const error = core.acknowledge(memberId, acknowledgements, this.#context.environment.clock.monotonicMs())
+    if (error !== null || acknowledgements.every(({ type }) => type === 'renew')) return error
+    this.onChange()
+    const storeError = await stateWriter.whenStored()
+    await predecessorStopped
+    return storeError ?? (this.#sleeper.isStopped ? this.endError : null)
+  }
+
+  onChange(): void {
+    this.#afterChange.schedule()
+  }
+
+  onLogStartMoved(): void {
+    this.onChange()
+  }
+
+  end(error: VltavaError): void {
+    if (this.endError !== null) return
+    this.endError = error
+    this.#options.highWatermarkWaiters.unwatch(this)
+    this.#sleeper.stop()
+    this.#dueTimer.cancel()
+    this.#unloadTimer.cancel()
+    this.#reader.close()
+    this.#loaded?.stateWriter.stop(error)
+    this.#loaded?.deadLetters.stop()
+    this.#setMemoryBytes(0)
+    this.#options.onEnded()
+    this.turns.end()
+  }
+
+  get #readableEndOffset(): Offset {
+    return this.#options.role.bounds[consumerBound(this.policy?.isolation)]
+  }
+
+  get #snapshotContext(): SnapshotContext {
+    const { cpu, clock } = this.#context.environment
+    return { cpu, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() }
+  }
+
+  async #load(): Promise<void> {
+    const { role } = this.#options
+    while (this.endError === null) {
+      try {
+        const { stateEpoch, state, start, policy } = await this.#context.stateClient.load(
+          this.id,
+          role.leaderEpoch,
+        )
+        const initial = state ?? shareStateAt(await this.#findStartOffset(start, policy))
+        if (this.endError === null) this.#install(stateEpoch, initial, policy)
+        return
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        this.#loadError = error
+        if (error.code === 'FENCED_LEADER_EPOCH') this.#endLeadership()
+        else if (!error.retriable) this.end(error)
+        await this.#sleeper.sleep(LOAD_RETRY_MS)
+      }
+    }
+  }
+
+  async #findStartOffset(start: QueueStart, { isolation }: QueuePolicy): Promise<Offset> {
+    const { listOffsets } = this.#context
+    const { role } = this.#options
+    if (start.type === 'beginning') return role.log.logStartOffset
+    const target = { ...this.id, currentLeaderEpoch: role.leaderEpoch }
+    // The end is taken first, or a record that arrives between the two lookups would be skipped.
+    const end = await listOffsets.findOffset(target, { type: 'latest' }, isolation)
+    const found = start.type === 'timestamp' ? await listOffsets.findOffset(target, start, isolation) : null
+    return (found ?? end!).offset
+  }
+
+  #install(stateEpoch: number, stored: ShareState, policy: QueuePolicy): void {
+    const { environment, stateClient, counts } = this.#context
+    const { id, role } = this.#options
+    const { leaderEpoch, log } = role
+    const snapshot = decodeShareState(stored, this.#snapshotContext)
+    const { logStartOffset, logEndOffset } = log
+    const state = withinLog(snapshot, { logStartOffset, logEndOffset, epochs: log.epochs.entries })
+    if (state.endOffset < snapshot.endOffset)
+      environment.log.warn('share-state-ahead-of-log', {
+        ...id,
+        from: snapshot.endOffset,
+        to: state.endOffset,
+      })
+    const core = new SharePartition(state, policy, counts)
+    const stateWriter = new ShareStateWriter({
+      environment,
+      revision: () => core.revision,
+      snapshot: () =>
+        encodeShareState({ ...core.state, leaderEpoch, epochs: log.epochs.entries }, this.#snapshotContext),
+      send: (sequence, state) => {
+        counts.stateWrites++
+        counts.stateBytes += state?.snapshot.length ?? 0
+        return stateClient.write({ ...id, stateEpoch, sequence, state })
+      },
+      onConfirmed: (current) => this.#onStateConfirmed(core, current),
+      onFenced: ({ message }) => this.end(new VltavaError('NOT_LEADER_OR_FOLLOWER', message)),
+    })
+    const parts = { id, role, core, stateWriter, reader: this.#reader, onWritten: () => this.onChange() }
+    const hadOtherLeader = snapshot.leaderEpoch >= 0 && snapshot.leaderEpoch !== leaderEpoch
+    this.#loaded = {
+      stateEpoch,
+      core,
+      stateWriter,
+      deadLetters: new DeadLetterWriter({ ...this.#context, ...parts }),
+      predecessorStopped: hadOtherLeader ? this.#sleeper.sleep(PREDECESSOR_LEASE_MS) : Promise.resolve(),
+    }
+    this.#armUnloadTimer()
+    this.onChange()
+  }
+
+  #onStateConfirmed(core: SharePartition, policy: QueuePolicy): void {
+    const { usedBytes, limitBytes } = this.#context.memory
+    core.policy =
+      usedBytes > limitBytes
+        ? { ...policy, rangesMax: Math.min(policy.rangesMax, RANGES_MAX_UNDER_PRESSURE) }
+        : policy
+    this.onChange()
+  }
+
+  #onDue(): void {
+    if (this.endError !== null) return
+    this.#loaded?.core.onTime(this.#context.environment.clock.monotonicMs())
+    this.onChange()
+  }
+
+  #applyEffects(): void {
+    const { role } = this.#options
+    if (role.hasEnded) this.#endLeadership()
+    if (this.endError !== null || this.#loaded === null) return
+    const { core, stateWriter, deadLetters } = this.#loaded
+    core.onLogStart(role.log.logStartOffset)
+    void stateWriter.whenStored()
+    deadLetters.wake()
+    this.#dueTimer.arm(core.nextDueMs)
+    const { sharePartition, shareRange } = MEMORY_BYTES_PER_ITEM
+    this.#setMemoryBytes(sharePartition + shareRange * core.state.ranges.length + 2 * core.reasonCharacters)
+    this.turns.serve()
+  }
+
+  #armUnloadTimer(): void {
+    this.#unloadTimer.cancel()
+    if (this.#sessionCount === 0)
+      this.#unloadTimer.arm(this.#context.environment.clock.monotonicMs() + UNLOAD_AFTER_MS)
+  }
+
+  #unloadIfUnused(): void {
+    if (this.#loaded?.stateWriter.isIdle === false || this.#loaded?.core.hasDeadLetters)
+      this.#armUnloadTimer()
+    else this.end(noLocksError())
+  }
+
+  #endLeadership(): void {
+    const detail =
+      'This broker has stopped leading the partition, which ends all locks. The new leader delivers unfinished records again.'
+    this.end(new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
+  }
+
+  #setMemoryBytes(bytes: number): void {
+    this.#context.memory.usedBytes += bytes - this.#memoryBytes
+    this.#memoryBytes = bytes
+  }
+}
+
+export function noLocksError(): VltavaError {
+  const detail =
+    'The member holds no records of this partition. Its locks ended with an earlier connection or leader, and the records are delivered again.'
+  return new VltavaError('INVALID_RECORD_STATE', detail)
+}

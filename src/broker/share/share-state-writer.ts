@@ -1,0 +1,165 @@
+// Stores one share partition at its coordinator, for one state epoch. One write is in flight, and the next takes every change since.
+//
+// Handing out records writes nothing, so a deposed leader would not notice its successor, and could deliver records that are
+// accepted there. Therefore a confirmed write is also a lease: records go out only shortly after one, and a new leader confirms no
+// acknowledgement until the last lease of its predecessor has run out.
+import { CoalescedTask } from '../../base/async/coalesced-task.ts'
+import { type Deferred, deferred } from '../../base/async/deferred.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
+import type { ShareState } from '../../model/queues/share-state.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+
+/** Counted from the start of a write. */
+const LEASE_MS = 1_000
+/** The lease and a margin for clocks that run at different rates. */
+export const PREDECESSOR_LEASE_MS = 1_100
+/** A write may take longer than the lease. The fetches that arrived before it began may still use it for this long. */
+const SLOW_WRITE_GRACE_MS = 250
+const RETRY_MIN_MS = 20
+const RETRY_MAX_MS = 500
+/** After this long, a failed write ends the wait of its acknowledgements. They may still be stored. */
+const CONFIRMATION_TIMEOUT_MS = 5_000
+/** Writes are spaced to stay below this rate, since a partition with many unfinished ranges has a large snapshot. */
+const WRITE_BYTES_PER_MS = 2_000
+
+export interface ShareStateWriterOptions {
+  readonly environment: BrokerEnvironment
+  readonly revision: () => number
+  readonly snapshot: () => ShareState
+  readonly send: (sequence: number, state: ShareState | null) => Promise<QueuePolicy>
+  readonly onConfirmed: (policy: QueuePolicy) => void
+  readonly onFenced: (error: VltavaError) => void
+}
+
+interface Waiters {
+  readonly sinceMs: number
+  readonly result: Deferred<VltavaError | null>
+}
+
+export class ShareStateWriter {
+  /** Why the last write failed; null if it succeeded. */
+  lastError: VltavaError | null = null
+  readonly #options: ShareStateWriterOptions
+  readonly #sleeper: InterruptibleSleep
+  readonly #start: CoalescedTask
+  /** The waiters of the next write, and those of the write in flight and of failed ones before it. */
+  #next: Waiters | null = null
+  #inFlight: Waiters[] = []
+  #isRunning = false
+  #sequence = 0
+  #sentRevision = -1
+  /** -1 makes the first write a whole state, which fixes the start offset and names this leader. */
+  #storedRevision = -1
+  #confirmed = { sequence: 0, startedAtMs: Number.NEGATIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY }
+  #stopError: VltavaError | null = null
+
+  constructor(options: ShareStateWriterOptions) {
+    const { clock, process } = options.environment
+    this.#options = options
+    this.#sleeper = new InterruptibleSleep(clock)
+    this.#start = new CoalescedTask(() => {
+      this.#run().catch((error: unknown) => process.fail('storing a share partition stopped', error))
+    })
+  }
+
+  /** The number of the first write that begins after now. */
+  get nextSequence(): number {
+    return this.#sequence + 1
+  }
+
+  get hasStored(): boolean {
+    return this.#storedRevision >= 0
+  }
+
+  get isIdle(): boolean {
+    return !this.#isRunning && this.#next === null
+  }
+
+  /**
+   * Whether a fetch may get records now. If not, a write is started that will allow it.
+   * @param since `nextSequence` when the fetch's session began, which may have been after a reset, and when the fetch arrived
+   */
+  checkLease(since: { readonly session: number; readonly fetch: number }): boolean {
+    const nowMs = this.#options.environment.clock.monotonicMs()
+    const { sequence, startedAtMs, atMs } = this.#confirmed
+    const isLeased =
+      nowMs < startedAtMs + LEASE_MS || (sequence >= since.fetch && nowMs < atMs + SLOW_WRITE_GRACE_MS)
+    if (isLeased && sequence >= since.session) return true
+    if (this.#inFlight.length === 0) void this.confirm()
+    return false
+  }
+
+  /** Resolves once all changes so far are stored, or to the reason why that is unknown. Never rejects. */
+  whenStored(): Promise<VltavaError | null> {
+    const revision = this.#options.revision()
+    if (revision === this.#storedRevision) return Promise.resolve(null)
+    const sent = revision === this.#sentRevision ? this.#inFlight.at(-1) : undefined
+    return sent?.result.promise ?? this.confirm()
+  }
+
+  /** Like `whenStored`, but always waits for a new write, which proves that the state epoch is current. */
+  confirm(): Promise<VltavaError | null> {
+    if (this.#stopError !== null) return Promise.resolve(this.#stopError)
+    this.#next ??= { sinceMs: this.#options.environment.clock.monotonicMs(), result: deferred() }
+    if (!this.#isRunning) this.#start.schedule()
+    return this.#next.result.promise
+  }
+
+  stop(error: VltavaError): void {
+    this.#stopError = error
+    this.#sleeper.stop()
+    for (const waiters of [...this.#inFlight, this.#next]) waiters?.result.resolve(error)
+  }
+
+  async #run(): Promise<void> {
+    const { clock } = this.#options.environment
+    this.#isRunning = true
+    let retryMs = RETRY_MIN_MS
+    while (this.#stopError === null && (this.#next !== null || this.lastError !== null)) {
+      const notBeforeMs = await this.#write()
+      const waitMs = this.lastError === null ? notBeforeMs - clock.monotonicMs() : retryMs
+      retryMs = this.lastError === null ? RETRY_MIN_MS : Math.min(2 * retryMs, RETRY_MAX_MS)
+      if (waitMs >= 1) await this.#sleeper.sleep(waitMs)
+    }
+    this.#isRunning = false
+  }
+
+  /** Resolves to the earliest time for the next write. */
+  async #write(): Promise<number> {
+    const { environment, revision, snapshot, send, onConfirmed } = this.#options
+    const startedAtMs = environment.clock.monotonicMs()
+    this.#inFlight.push(this.#next ?? { sinceMs: startedAtMs, result: deferred() })
+    this.#next = null
+    const sequence = ++this.#sequence
+    this.#sentRevision = revision()
+    const state = this.#sentRevision === this.#storedRevision ? null : snapshot()
+    try {
+      const policy = await send(sequence, state)
+      if (this.#stopError !== null) return 0
+      this.lastError = null
+      this.#storedRevision = this.#sentRevision
+      this.#confirmed = { sequence, startedAtMs, atMs: environment.clock.monotonicMs() }
+      for (const { result } of this.#inFlight.splice(0)) result.resolve(null)
+      onConfirmed(policy)
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      if (this.#stopError === null) this.#onWriteFailed(error)
+    }
+    return startedAtMs + (state?.snapshot.length ?? 0) / WRITE_BYTES_PER_MS
+  }
+
+  #onWriteFailed(error: VltavaError): void {
+    const { environment, onFenced } = this.#options
+    this.lastError = error
+    if (error.code === 'FENCED_STATE_EPOCH') {
+      onFenced(error)
+      return
+    }
+    const overdueSinceMs = environment.clock.monotonicMs() - CONFIRMATION_TIMEOUT_MS
+    const detail = `The acknowledgement is not confirmed, and may still be stored. ${error.message}`
+    while (this.#inFlight.length > 0 && this.#inFlight[0]!.sinceMs <= overdueSinceMs)
+      this.#inFlight.shift()!.result.resolve(new VltavaError('REQUEST_TIMED_OUT', detail))
+  }
+}
