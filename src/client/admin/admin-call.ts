@@ -103,3 +103,36 @@ export async function queryGroupCoordinators<Response>(
   // Also check the client's latest metadata: a controller may have been elected while this call waited for a coordinator.
   return { ...staleFlag({ controllerId: metadata.controllerId ?? calls.view.controllerId }), responses }
 }
+
+/**
+ * Runs an optional part of a call, which must not use up its time. The signal aborts after `timeoutMs`, or with the call.
+ * @returns the result, or why there is none
+ * @throws VltavaError ABORTED, CLOSED
+ */
+export async function attemptWithin<T>(
+  { calls, environment }: ClientContext,
+  timeoutMs: number,
+  part: (signal: AbortSignal) => Promise<T>,
+): Promise<T | VltavaError> {
+  const stop = new AbortController()
+  let isTimedOut = false
+  const timer = environment.clock.setTimer(timeoutMs, () => {
+    isTimedOut = true
+    stop.abort()
+  })
+  try {
+    return await calls.abort.step(
+      () => part(stop.signal),
+      () => stop.abort(),
+    )
+  } catch (thrown) {
+    calls.abort.throwIfAborted()
+    return isTimedOut
+      ? new VltavaError('REQUEST_TIMED_OUT', `It took over ${timeoutMs} ms.`)
+      : unlessCallEnded(thrown)
+  } finally {
+    timer.cancel()
+    // A part that failed may have other requests in flight.
+    stop.abort()
+  }
+}

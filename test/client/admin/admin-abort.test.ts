@@ -33,6 +33,8 @@ const READS: Readonly<Record<string, Call>> = {
   'groups.describe': ({ groups }, options) => groups.describe('g', options),
   'groups.describeConfigs': ({ groups }, options) => groups.describeConfigs('g', options),
   'groups.list': ({ groups }, options) => groups.list(options),
+  'queues.describe': ({ queues }, options) => queues.describe('q', options),
+  'queues.list': ({ queues }, options) => queues.list(options),
   'quorum.describe': ({ quorum }, options) => quorum.describe(options),
   'quotas.describe': ({ quotas }, options) => quotas.describe({}, options),
   'surveys.brokers': ({ surveys }, options) => surveys.brokers(options),
@@ -76,6 +78,8 @@ const CHANGES: Readonly<Record<string, Call>> = {
     groups.alterConfigs({ group: 'g', set: { 'consumer.session.timeout.ms': '50s' }, ...options }),
   'groups.delete': ({ groups }, options) => groups.delete('g', options),
   'groups.reset': ({ groups }, options) => groups.reset({ group: 'g', to: 'end', topics: ['t'], ...options }),
+  'queues.delete': ({ queues }, options) => queues.delete('q', options),
+  'queues.reset': ({ queues }, options) => queues.reset({ queue: 'q', to: 'end', topics: ['t'], ...options }),
   'quorum.addVoter': ({ quorum }, options) => quorum.addVoter({ nodeId: 3, ...options }),
   'quorum.removeVoter': ({ quorum }, options) => quorum.removeVoter({ nodeId: 9, ...options }),
   'quorum.transferController': ({ quorum }, options) => quorum.transferController({ nodeId: 9, ...options }),
@@ -114,6 +118,7 @@ beforeEach(async () => {
   admin = client.admin
   for (const name of ['t', 'old']) await virtual.done(admin.createTopic({ name, partitions: 2 }))
   await virtual.done(admin.groups.reset({ group: 'g', to: 'end', topics: ['t'] }))
+  await virtual.done(admin.queues.reset({ queue: 'q', to: 'end', topics: ['t'] }))
   const offsets = [{ topic: 't', partition: 0, offset: 0 }]
   await virtual.done(client.transaction((tx) => tx.commitOffsets('g', offsets), { transactionalId: 'x' }))
   sent = []

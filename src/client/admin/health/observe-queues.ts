@@ -1,7 +1,7 @@
 // The queues' part of a health check. A queue that cannot be checked is left out: a silent broker, an offline partition or an ACL
 // that hides groups is a finding of another part.
 import { abortableContext, type ClientContext } from '../../cluster/client-context.ts'
-import { remainingMs, unlessCallEnded } from '../admin-call.ts'
+import { attemptWithin, remainingMs } from '../admin-call.ts'
 import { fetchQueue, fetchQueues } from '../queues/queue-admin.ts'
 import type { StuckQueue } from './observation.ts'
 
@@ -13,29 +13,20 @@ export async function observeQueues(
   client: ClientContext,
   deadlineMs: number,
 ): Promise<readonly StuckQueue[]> {
-  const stop = new AbortController()
-  const timer = client.environment.clock.setTimer(remainingMs(client, deadlineMs), () => stop.abort())
-  const context = abortableContext(client, stop.signal, 'cluster.health')
-  const call = { context, calls: context.calls, deadlineMs }
   const stuck: StuckQueue[] = []
-  const check = async ({ queue }: { readonly queue: string }): Promise<void> => {
-    const { response } = await fetchQueue(call, queue)
-    const [error] = response.topics.flatMap(({ partitions }) =>
-      partitions.flatMap(({ status }) => status?.deadLetterError ?? []),
-    )
-    if (error !== undefined) stuck.push({ queue, error })
-  }
-  try {
-    await client.calls.abort.step(async () => {
-      const queues = await fetchQueues(call)
-      for (let i = 0; i < queues.length && !stop.signal.aborted; i += CONCURRENT_DESCRIPTIONS)
-        await Promise.allSettled(queues.slice(i, i + CONCURRENT_DESCRIPTIONS).map(check))
-    })
-  } catch (thrown) {
-    if (!stop.signal.aborted) unlessCallEnded(thrown)
-  } finally {
-    timer.cancel()
-    stop.abort()
-  }
+  await attemptWithin(client, remainingMs(client, deadlineMs), async (signal) => {
+    const context = abortableContext(client, signal, 'cluster.health')
+    const call = { context, calls: context.calls, deadlineMs }
+    const check = async ({ queue }: { readonly queue: string }): Promise<void> => {
+      const { response } = await fetchQueue(call, queue)
+      const [error] = response.topics.flatMap(({ partitions }) =>
+        partitions.flatMap(({ status }) => status?.deadLetterError ?? []),
+      )
+      if (error !== undefined) stuck.push({ queue, error })
+    }
+    const queues = await fetchQueues(call)
+    for (let i = 0; i < queues.length && !signal.aborted; i += CONCURRENT_DESCRIPTIONS)
+      await Promise.allSettled(queues.slice(i, i + CONCURRENT_DESCRIPTIONS).map(check))
+  })
   return stuck.toSorted((a, b) => (a.queue < b.queue ? -1 : 1))
 }

@@ -1,7 +1,8 @@
 // Counts the records of a queue that are outside its topics: dead letters and timers. They have ACLs and leaders of their own, so
 // a count that fails is unknown, and the description stands.
+import { VltavaError } from '../../../model/errors.ts'
 import { abortableContext } from '../../cluster/client-context.ts'
-import { type AdminCall, remainingMs, unlessCallEnded } from '../admin-call.ts'
+import { type AdminCall, attemptWithin, remainingMs } from '../admin-call.ts'
 import { countPendingTimers } from '../timers/timer-queries.ts'
 import { type CountsByTopic, type DescribeQueueResponse, retrySources } from './queue-description.ts'
 
@@ -58,20 +59,13 @@ export function countDelayed(call: AdminCall, { topics }: DescribeQueueResponse)
 }
 
 async function countOrWarn(
-  { context, calls, deadlineMs }: AdminCall,
+  { context, deadlineMs }: AdminCall,
   subject: string,
   count: (signal: AbortSignal) => Promise<CountsByTopic>,
 ): Promise<OutsideCounts> {
-  const stop = new AbortController()
   const timeoutMs = Math.min(COUNT_TIMEOUT_MS, remainingMs(context, deadlineMs))
-  const timer = context.environment.clock.setTimer(timeoutMs, () => stop.abort())
-  try {
-    return { counts: await calls.abort.step(() => count(stop.signal)), warnings: [] }
-  } catch (thrown) {
-    const reason = stop.signal.aborted ? `It took over ${timeoutMs} ms.` : unlessCallEnded(thrown).message
-    return { counts: new Map(), warnings: [`${subject} were not counted. ${reason}`] }
-  } finally {
-    timer.cancel()
-    stop.abort()
-  }
+  const counts = await attemptWithin(context, timeoutMs, count)
+  return counts instanceof VltavaError
+    ? { counts: new Map(), warnings: [`${subject} were not counted. ${counts.message}`] }
+    : { counts, warnings: [] }
 }
