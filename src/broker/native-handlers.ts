@@ -1,11 +1,12 @@
 // Registers the broker's handler for each API of the native protocol.
 import { permissionsHandler } from '../guard/acl/native-authorization.ts'
+import type { AuthorizedQueueRequest } from '../guard/acl/queue-policies.ts'
 import { type NodeId, partitionKey } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
 import type { Router } from '../net/router.ts'
 import type { AnyApi } from '../protocol/api.ts'
 import { clusterMetadata } from '../protocol/cluster-metadata.ts'
-import { describeConfigs } from '../protocol/configs.ts'
+import { alterConfigs, describeConfigs } from '../protocol/configs.ts'
 import { deleteRecords } from '../protocol/delete-records.ts'
 import { describeReplicas } from '../protocol/describe-replicas.ts'
 import { fetch, read } from '../protocol/fetch.ts'
@@ -26,6 +27,7 @@ import type { BrokerServices } from './broker-flows.ts'
 import type { MetadataNotifier } from './cluster/metadata-notifier.ts'
 import type { BrokerCounters } from './common/broker-counters.ts'
 import type { BrokerIdentity } from './common/broker-environment.ts'
+import { checkDeadLetterConfig } from './coordinator/dead-letter-config.ts'
 import type { LagTrends } from './coordinator/lag-trends.ts'
 import { addGroupHandlers } from './coordinator/native-groups.ts'
 import { addQueueHandlers } from './coordinator/native-queues.ts'
@@ -73,11 +75,16 @@ function addClusterHandlers(router: Pick<Router, 'handle'>, options: NativeHandl
   const { services, identity, metadataNotifier } = options
   const addressesFor = (connection: Connection): ClientAddresses =>
     new ClientAddresses(services.image, identity, connection)
-  const apisWithUrls: readonly AnyApi[] = [describeQuorum, addVoter, removeVoter]
+  const apisWithOwnHandler: readonly AnyApi[] = [describeQuorum, addVoter, removeVoter, alterConfigs]
   for (const api of APIS) {
-    if (api.servedBy !== 'controller through any broker' || apisWithUrls.includes(api)) continue
+    if (api.servedBy !== 'controller through any broker' || apisWithOwnHandler.includes(api)) continue
     router.handle(api, async ({ body }) => ({ body: await services.forward(api, body) }))
   }
+  router.handle(alterConfigs, async ({ body }) => {
+    const { permissions, ...request }: typeof body & AuthorizedQueueRequest = body
+    await checkDeadLetterConfig(services, request, permissions)
+    return { body: await services.forward(alterConfigs, request) }
+  })
   router.handle(describeQuorum, async ({ body, connection }) => {
     const quorum = await services.forward(describeQuorum, body)
     return { body: { ...quorum, members: addressesFor(connection).inQuorum(quorum.members) } }

@@ -27,6 +27,7 @@ import type { DecisionContext } from '../metadata/decisions/decision.ts'
 import type { BrokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
 import { reassignmentsOf } from '../metadata/reassignment.ts'
 import type { GroupConfigBounds } from '../metadata/settings/group-configs.ts'
+import { newDeadLetterTopic } from '../metadata/settings/share-group-configs.ts'
 import { VltavaError } from '../model/errors.ts'
 import { CONFIG_REFUSAL_LINES_MAX, PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
 import type { Call } from '../net/router.ts'
@@ -37,7 +38,7 @@ import type { electLeaders } from '../protocol/elect-leaders.ts'
 import { wireErrorOrNone } from '../protocol/error-schema.ts'
 import type { createOffsetsTopic } from '../protocol/groups/group-admin.ts'
 import type { readMetadataLog } from '../protocol/metadata-log.ts'
-import type { enableShareGroups } from '../protocol/queues/enable-share-groups.ts'
+import type { enableShareGroups } from '../protocol/queues/share-group-peer-apis.ts'
 import type { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
 import type { changeReplicaRole } from '../protocol/replica-role.ts'
 import type { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
@@ -133,10 +134,16 @@ export class AdminHandlers {
     return { body: { metadataOffset, partitions: results } }
   }
 
-  alterConfigs({ body }: Call<typeof alterConfigs>): Reply<typeof alterConfigs> {
+  alterConfigs({ body, connection }: Call<typeof alterConfigs>): Reply<typeof alterConfigs> {
     const { resource, name, changes, validateOnly } = body
     return this.#runNonIdempotent(body, (context) => {
       try {
+        // Only a broker can check that the client may read the topics of the group.
+        if (connection.identity === null && newDeadLetterTopic(body) !== null)
+          throw new VltavaError(
+            'INVALID_REQUEST',
+            'A dead-letter topic can be set only through a broker. Connect to one.',
+          )
         if (resource === 'group')
           return decideAlterGroupConfigs(
             context,

@@ -5,6 +5,7 @@ import type { Router } from '../../net/router.ts'
 import { toWireError } from '../../protocol/error-schema.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../protocol/queues/queue-admin.ts'
 import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
+import { listShareTopics } from '../../protocol/queues/share-group-peer-apis.ts'
 import { loadShareState, writeShareState } from '../../protocol/queues/share-peer-apis.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
@@ -12,7 +13,7 @@ import type { MemberConnection } from './member-connection-tracker.ts'
 export function addQueueHandlers(router: Pick<Router, 'handle'>, groups: GroupCoordinator): void {
   addMemberHandlers(router, groups)
   addAdminHandlers(router, groups)
-  addStateHandlers(router, groups)
+  addPeerHandlers(router, groups)
 }
 
 function addMemberHandlers(router: Pick<Router, 'handle'>, { shareGroups }: GroupCoordinator): void {
@@ -56,7 +57,10 @@ function addAdminHandlers(router: Pick<Router, 'handle'>, groups: GroupCoordinat
   })
 }
 
-function addStateHandlers(router: Pick<Router, 'handle'>, { shareGroups }: GroupCoordinator): void {
+function addPeerHandlers(router: Pick<Router, 'handle'>, { shareGroups }: GroupCoordinator): void {
+  router.handle(listShareTopics, async ({ body }) => ({
+    body: { topics: await shareGroups.topicsOf(body.groupId) },
+  }))
   router.handle(loadShareState, async ({ body }) => ({
     body: await shareGroups.loadState(body.groupId, body),
   }))

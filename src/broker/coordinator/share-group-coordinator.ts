@@ -26,6 +26,8 @@ import {
 
 /** The broker cannot push an assignment to a Kafka client, so it heartbeats at this interval while one is due. */
 const PENDING_ASSIGNMENT_HEARTBEAT_MS = 250
+/** Admin clients do not retry a config change that a loading coordinator fails. */
+const LOAD_WAIT_MS = 3_000
 
 export interface ShareGroupCoordinatorOptions extends ShareGroupGateOptions, ShareProgressOptions {
   readonly registry: ShareProgressOptions['registry']
@@ -120,6 +122,7 @@ export class ShareGroupCoordinator {
 
   /** The topics of a share group, including those that do not exist; none if the name is free or of another kind. */
   async topicsOf(groupId: string): Promise<readonly TopicName[]> {
+    await this.#shards.waitWhileLoading(groupId, LOAD_WAIT_MS)
     return await this.#shards.forKey(groupId).apply(groupId, ({ share }) => share?.topicNames ?? [])
   }
 

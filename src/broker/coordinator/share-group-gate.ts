@@ -3,7 +3,7 @@
 
 import { VltavaError } from '../../model/errors.ts'
 import { SHARE_GROUPS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import { enableShareGroups } from '../../protocol/queues/enable-share-groups.ts'
+import { enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
 import type { CoordinatorFinderOptions } from '../coordinator-runtime/coordinator-finder.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 

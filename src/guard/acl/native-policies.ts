@@ -51,7 +51,7 @@ import {
   policy,
   throwIfDenied,
 } from './native-policy.ts'
-import { QUEUE_POLICIES } from './queue-policies.ts'
+import { type AuthorizedQueueRequest, QUEUE_POLICIES } from './queue-policies.ts'
 import { SHARE_POLICIES } from './share-policies.ts'
 import { TRANSACTION_ADMIN_POLICIES } from './transaction-admin-policies.ts'
 
@@ -140,7 +140,11 @@ const TOPIC_POLICIES: readonly Policy[] = [
   authorizeRequest(deleteTopic, ACTIONS.deleteTopic, ({ name }) => name),
   authorizeRequest(createPartitions, ACTIONS.alterTopic, ({ topic }) => topic),
   authorizeRequest(describeConfigs, ACTIONS.describeConfigs, (request) => request),
-  authorizeRequest(alterConfigs, ACTIONS.alterConfigs, (request) => request),
+  policy(alterConfigs, ACTIONS.alterConfigs, ({ body, check, permissions, serve }) => {
+    throwIfDenied(check(body))
+    const caller: AuthorizedQueueRequest = { permissions }
+    return serve({ ...body, ...caller })
+  }),
 ]
 
 const GROUP_POLICIES: readonly Policy[] = [

@@ -6,7 +6,6 @@ import type { Permissions } from './permissions.ts'
 
 /** Only the handler knows which topics a request connects to a dead-letter topic, so it checks that itself. */
 export interface AuthorizedQueueRequest {
-  readonly groupId?: string
   readonly permissions?: Permissions
 }
 

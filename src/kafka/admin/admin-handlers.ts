@@ -57,9 +57,9 @@ export function addAdminHandlers(router: KafkaRouter, broker: BrokerServices): v
   add(createPartitionsApi, handleCreatePartitions)
   add(deleteRecordsApi, handleDeleteRecords)
   add(describeConfigsApi, handleDescribeConfigs)
-  add(alterConfigsApi, handleAlterConfigs)
+  router.handle(alterConfigsApi, (call) => handleAlterConfigs(broker, call))
   const refusalLog = new RateLimitedLog(broker.environment, CONFIG_REFUSAL_LINES_MAX)
-  add(incrementalAlterConfigsApi, (_, request) => handleIncrementalAlterConfigs(broker, request, refusalLog))
+  router.handle(incrementalAlterConfigsApi, (call) => handleIncrementalAlterConfigs(broker, call, refusalLog))
   router.handle(listConfigResourcesApi, ({ request, version }) =>
     handleListConfigResources(broker, request, version),
   )

@@ -2,6 +2,7 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { splitList } from '../../base/text-list.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { checkDeadLetterConfig } from '../../broker/coordinator/dead-letter-config.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type {
   alterConfigsApi,
@@ -17,6 +18,7 @@ import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { defaultsForTopic, topicDefaultsOf } from '../../metadata/settings/topic-defaults.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
+import type { KafkaCall } from '../serving/call.ts'
 import {
   CONFIG_SOURCE_CODES,
   isList,
@@ -72,12 +74,13 @@ export async function handleDescribeConfigs(
 /** AlterConfigs replaces all configs, so each one missing from the request is explicitly reset at the controller. */
 export async function handleAlterConfigs(
   broker: BrokerServices,
-  { resources, validateOnly }: RequestOf<typeof alterConfigsApi>,
+  { request: { resources, validateOnly }, permissions }: KafkaCall<typeof alterConfigsApi>,
 ): Promise<ResponseOf<typeof alterConfigsApi>> {
   const forward = controllerForwarder(broker)
-  const responses = await processEntries(resources, resourceIdentity, (entry) => {
+  const responses = await processEntries(resources, resourceIdentity, async (entry) => {
     const resource = resourceKind(entry)
     const changes = toNativeConfigChanges(resource, entry.configs)
+    await checkDeadLetterConfig(broker, { resource, name: entry.resourceName, changes }, permissions)
     // An older controller refuses num.partitions and the topic defaults, so they are reset only if they are set.
     const nodeId = entry.resourceName === '' ? null : Number(entry.resourceName)
     const set = resource === 'broker' ? broker.newestImage.brokerConfigs.get(nodeId) : undefined
@@ -93,7 +96,7 @@ export async function handleAlterConfigs(
 
 export async function handleIncrementalAlterConfigs(
   broker: BrokerServices,
-  { resources, validateOnly }: RequestOf<typeof incrementalAlterConfigsApi>,
+  { request: { resources, validateOnly }, permissions }: KafkaCall<typeof incrementalAlterConfigsApi>,
   refusalLog: RateLimitedLog,
 ): Promise<ResponseOf<typeof incrementalAlterConfigsApi>> {
   const forward = controllerForwarder(broker)
@@ -114,6 +117,7 @@ export async function handleIncrementalAlterConfigs(
       refusalLog.warn('configs-refused', { resource, name: name.slice(0, 250), validateOnly, reason })
       throw thrown
     }
+    await checkDeadLetterConfig(broker, { resource, name, changes }, permissions)
     await withOlderControllerFallback(changes, async (known) => {
       if (known.length > 0) await forward(alterConfigs, { resource, name, changes: known, validateOnly })
       else if (resource === 'topic') topicNamed(broker.newestImage, name)

@@ -1,7 +1,10 @@
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
+import type { TopicName } from '../../model/ids.ts'
 import { GROUPS_WITH_CONFIGS_MAX } from '../../model/limits.ts'
+import type { ClusterImage } from '../cluster-image.ts'
 import { checkGroupConfigValue, type GroupConfigBounds } from '../settings/group-configs.ts'
+import { newDeadLetterTopic } from '../settings/share-group-configs.ts'
 import { toConfigList } from '../settings/topic-configs.ts'
 import { type ConfigChange, changedConfigs, describeChanges } from './decide-alter-configs.ts'
 import {
@@ -27,6 +30,8 @@ export function decideAlterGroupConfigs(
   const { groupConfigs } = context.image
   const before = groupConfigs.get(checkGroupId(groupId)) ?? new Map<string, string>()
   const after = changedConfigs(before, changes, (name, value) => checkGroupConfigValue(name, value, bounds))
+  const deadLetterTopic = newDeadLetterTopic({ resource: 'group', changes })
+  if (deadLetterTopic !== null) checkDeadLetterTopic(context.image, deadLetterTopic)
   const detail = describeChanges(before, after, 'the default')
   if (detail === '') return decisionOf(context, [])
   if (before.size === 0 && groupConfigs.size >= GROUPS_WITH_CONFIGS_MAX)
@@ -39,4 +44,20 @@ export function decideAlterGroupConfigs(
   return decisionOf(context, [
     { type: 'group-configs-changed', groupId, configs: toConfigList(after), cause },
   ])
+}
+
+/** Kafka checks this only when it writes a dead letter, and then drops the letter. */
+function checkDeadLetterTopic({ topics, topicIds }: ClusterImage, name: TopicName): void {
+  const topic = topics.get(topicIds.get(name) ?? '')
+  const consent = 'errors.deadletterqueue.group.enable'
+  if (topic === undefined)
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      `The dead-letter topic ${name} does not exist. Create it with the config ${consent}=true.`,
+    )
+  if (topic.configs.get(consent) !== 'true')
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      `Topic ${name} does not accept dead letters. Allow them: vltava config alter --topic ${name} --set ${consent}=true`,
+    )
 }

@@ -77,10 +77,4 @@ export const INERT_TOPIC_SETTINGS = {
   'remote.copy.lag.bytes': { ...TIERED_STORAGE_LIMIT, unit: 'bytes', min: -1, default: -1 },
   'local.retention.ms': { ...TIERED_STORAGE_LIMIT, unit: 'ms', min: -2, default: -2 },
   'local.retention.bytes': { ...TIERED_STORAGE_LIMIT, unit: 'bytes', min: -2, default: -2 },
-  'errors.deadletterqueue.group.enable': {
-    ...BOOLEAN,
-    default: 'false',
-    inert: 'missing-feature',
-    doc: 'Vltava has no share groups.',
-  },
 } as const satisfies Readonly<Record<string, TopicSetting>>

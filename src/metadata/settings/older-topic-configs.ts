@@ -5,7 +5,7 @@ import { topicSettingOf } from './topic-configs.ts'
 const TIMESTAMP_AFTER_KAFKA_DEFAULT = 'message.timestamp.after.max.ms=3600000'
 
 export function isUnknownToOlderNodes(name: string): boolean {
-  return topicSettingOf(name)?.inert !== undefined || /^(compression|message\.timestamp)\./.test(name)
+  return topicSettingOf(name)?.inert !== undefined || /^(compression|message\.timestamp|errors)\./.test(name)
 }
 
 /** Whether a canonical value asks for something that an older node does not do. */

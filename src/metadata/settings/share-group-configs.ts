@@ -1,4 +1,5 @@
 // The configs of share groups that override no node setting. The others are in group-configs.ts.
+import type { TopicName } from '../../model/ids.ts'
 import {
   SHARE_BACKOFF_MAX_MS,
   SHARE_BACKOFF_RECORDS_MAX,
@@ -10,8 +11,8 @@ import type { GroupConfigSpec } from './inert-group-configs.ts'
 import type { ComponentSettings } from './node-settings.ts'
 import type { ConfigMap } from './topic-configs.ts'
 
-export const DEAD_LETTER_TOPIC_CONFIG = 'errors.deadletterqueue.topic.name'
-export const DEAD_LETTER_COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
+const DEAD_LETTER_TOPIC_CONFIG = 'errors.deadletterqueue.topic.name'
+const DEAD_LETTER_COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 
 const ENABLED = { type: 'choice', values: ['false', 'true'], default: 'true' } as const
 const BACKOFF = { type: 'integer', unit: 'ms', min: 0, max: SHARE_BACKOFF_MAX_MS } as const
@@ -102,6 +103,16 @@ export function queueConfigOf(
     allowsRenewal: text('share.renew.acknowledge.enable') !== 'false',
     offsetReset: parseOffsetReset(text('share.auto.offset.reset')),
   }
+}
+
+/** The dead-letter topic that a change of configs sets; null if it sets none. */
+export function newDeadLetterTopic(request: {
+  readonly resource: string
+  readonly changes: readonly { readonly name: string; readonly value: string | null }[]
+}): TopicName | null {
+  if (request.resource !== 'group') return null
+  const set = request.changes.filter(({ name, value }) => name === DEAD_LETTER_TOPIC_CONFIG && value?.trim())
+  return set.at(-1)?.value?.trim() ?? null
 }
 
 function parseOffsetReset(value: string | undefined): QueueConfig['offsetReset'] {

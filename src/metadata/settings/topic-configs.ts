@@ -193,6 +193,12 @@ export const TOPIC_SETTINGS = {
     isHidden: true,
     doc: 'A config of Kafka before 4.0. It stands in for `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms` where those set no limit.',
   },
+  'errors.deadletterqueue.group.enable': {
+    type: 'choice',
+    values: ['true', 'false'],
+    default: 'false',
+    doc: "Whether the group config `errors.deadletterqueue.topic.name` may name this topic. A native worker's dead-letter topic does not need it.",
+  },
   ...INERT_TOPIC_SETTINGS,
 } as const satisfies Readonly<Record<string, TopicSetting>>
 

@@ -18,10 +18,10 @@ import { authenticate, hello } from '../hello.ts'
 import { listOffsets } from '../list-offsets.ts'
 import { readMetadataLog } from '../metadata-log.ts'
 import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
-import { enableShareGroups } from '../queues/enable-share-groups.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../queues/queue-admin.ts'
 import { leaveQueue, queueHeartbeat } from '../queues/queue-membership.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../queues/share-fetch.ts'
+import { enableShareGroups, listShareTopics } from '../queues/share-group-peer-apis.ts'
 import { describeSharePartitions, loadShareState, writeShareState } from '../queues/share-peer-apis.ts'
 import { findController, quorumProbe, raftMessage } from '../quorum.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../quorum-admin.ts'
@@ -149,6 +149,7 @@ export const APIS: readonly AnyApi[] = [
   writeShareState,
   describeSharePartitions,
   enableShareGroups,
+  listShareTopics,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))

@@ -1,0 +1,59 @@
+// The brokers write dead letters with their own permissions. So whoever sets a group's dead-letter topic must be allowed to copy
+// the records there: read every topic of the group, and write to that topic (Q-23). Only the group's coordinator knows its
+// topics, so the broker that forwards the change checks this. The coordinator checks the topics that are added later.
+
+import { deadLetterCycleError } from '../../groups/share-topics.ts'
+import { throwIfDenied } from '../../guard/acl/native-policy.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
+import { newDeadLetterTopic } from '../../metadata/settings/share-group-configs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, TopicName } from '../../model/ids.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { RequestOf } from '../../protocol/api.ts'
+import type { alterConfigs } from '../../protocol/configs.ts'
+import { listShareTopics } from '../../protocol/queues/share-group-peer-apis.ts'
+import type { GroupCoordinator } from './group-coordinator.ts'
+
+const LIST_TOPICS_TIMEOUT_MS = 5_000
+
+interface Services {
+  readonly groups: GroupCoordinator
+  readonly connect: (brokerId: NodeId) => Promise<Connection>
+}
+
+/** @param permissions undefined if ACLs do not apply to the caller */
+export async function checkDeadLetterConfig(
+  services: Services,
+  request: Pick<RequestOf<typeof alterConfigs>, 'resource' | 'name' | 'changes'>,
+  permissions: Permissions | undefined,
+): Promise<void> {
+  const deadLetterTopic = newDeadLetterTopic(request)
+  if (deadLetterTopic === null) return
+  throwIfDenied(permissions?.check('write', 'topic', deadLetterTopic) ?? null)
+  const groupId = request.name
+  const topics = await topicsOfGroup(services, groupId)
+  // The message does not name the topic, which the caller may not be allowed to describe.
+  if (topics.some((topic) => permissions?.check('read', 'topic', topic)))
+    throw new VltavaError(
+      'TOPIC_AUTHORIZATION_FAILED',
+      `Dead letters are copies of records, so setting the dead-letter topic of group ${groupId} needs the right "read" on all of its topics. Ask an administrator for a rule (vltava acl add).`,
+    )
+  if (topics.includes(deadLetterTopic)) throw deadLetterCycleError(groupId, deadLetterTopic)
+}
+
+async function topicsOfGroup({ groups, connect }: Services, groupId: string): Promise<readonly TopicName[]> {
+  try {
+    const { brokerId } = await groups.find(groupId, { create: false })
+    const connection = await connect(brokerId)
+    const timeout = { timeoutMs: LIST_TOPICS_TIMEOUT_MS }
+    return (await connection.request(listShareTopics, { groupId }, timeout)).body.topics
+  } catch (error) {
+    if (!(error instanceof VltavaError) || error.code === 'INVALID_GROUP_ID') throw error
+    // There is no offsets topic yet, or the coordinator's release has no share groups.
+    if (error.code === 'GROUP_ID_NOT_FOUND' || error.code === 'UNSUPPORTED_VERSION') return []
+    throw new VltavaError(
+      'COORDINATOR_NOT_AVAILABLE',
+      `The dead-letter topic of group ${groupId} can be set only while its coordinator responds: ${error.message}`,
+    )
+  }
+}

@@ -1,0 +1,34 @@
+// The requests between nodes that concern a share group as a whole.
+import { metadataOffsetSchema } from '../../model/id-schemas.ts'
+import { integer, struct } from '../../schema/schema.ts'
+import { defineApi } from '../api.ts'
+import { COORDINATOR_ERRORS, groupIdSchema, topicNamesSchema } from '../groups/group-schemas.ts'
+
+export const enableShareGroups = defineApi({
+  key: 153,
+  name: 'enable-share-groups',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'controller',
+  oneWay: false,
+  doc: 'Locks out the releases that do not know share groups, before the first one is stored. All nodes must support them.',
+  request: struct({ timeoutMs: integer(0, 300_000) }),
+  response: struct({ metadataOffset: metadataOffsetSchema }),
+  errors: ['UNSUPPORTED_VERSION', 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
+})
+
+export const listShareTopics = defineApi({
+  key: 154,
+  name: 'list-share-topics',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Returns the topics of a share group, at its coordinator. A broker asks before it lets a client set a dead-letter topic.',
+  request: struct({ groupId: groupIdSchema }),
+  response: struct({
+    /** Includes the subscribed topics that do not exist. Empty if there is no such share group. */
+    topics: topicNamesSchema,
+  }),
+  errors: COORDINATOR_ERRORS,
+})
