@@ -26,6 +26,16 @@ export function jvmCompilerSeconds(pid: number): number {
   return seconds
 }
 
+/** @returns a function that returns the processor seconds of these processes since now. */
+export function stopwatch(
+  pids: readonly number[],
+): () => { readonly all: number; readonly compiling: number } {
+  const sum = (secondsOf: (pid: number) => number): number =>
+    pids.reduce((seconds, pid) => seconds + secondsOf(pid), 0)
+  const [all, compiling] = [sum(processCpuSeconds), sum(jvmCompilerSeconds)]
+  return () => ({ all: sum(processCpuSeconds) - all, compiling: sum(jvmCompilerSeconds) - compiling })
+}
+
 /** A process's CPU usage in percent of one core, measured over `durationMs` after waiting half as long. */
 export async function corePercent(pid: number, durationMs: number): Promise<number> {
   await delay(durationMs / 2)

@@ -20,6 +20,7 @@ import { benchmarkPartitions } from './partitions.js'
 import { benchmarkPeers } from './peers/peers.js'
 import { PEER_FLAGS, planOf } from './peers/plan.js'
 import { benchmarkProduce } from './produce.js'
+import { benchmarkQueues } from './queues/queues.js'
 import { benchmarkQuotas } from './quotas/quotas.js'
 import { benchmarkReads } from './reads.js'
 import { benchmarkRecompression } from './recompression.js'
@@ -70,11 +71,12 @@ async function main(args: readonly string[]): Promise<void> {
   const { values, positionals: names } = parseArgs({ args: [...args], options, allowPositionals: true })
   const { small } = values
   // Validate the flags before running any benchmark.
-  if (!names.includes('kafka') && !names.includes('transactions')) planOf(values)
+  if (!['kafka', 'queues', 'transactions'].some((name) => names.includes(name))) planOf(values)
   const all: typeof BENCHMARKS = {
     ...BENCHMARKS,
     kafka: ({ print }) => benchmarkKafka(names.includes('kafka') ? values : { small }, print),
     peers: ({ print }) => benchmarkPeers(planOf(values), print),
+    queues: ({ print }) => benchmarkQueues(names.includes('queues') ? values : { small }, print),
     transactions: ({ print }) =>
       benchmarkTransactions(names.includes('transactions') ? values : { small }, print),
   }

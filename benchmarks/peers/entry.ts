@@ -1,6 +1,6 @@
 // One contender in one scenario: it takes turns and keeps their figures.
 import { setTimeout as delay } from 'node:timers/promises'
-import { jvmCompilerSeconds, processCpuSeconds } from '../cpu-time.js'
+import { stopwatch } from '../cpu-time.js'
 import { consumerPerfTest } from '../kafka/java-tools.js'
 import type { Arena, Setup } from './arena.js'
 import type { ClientProcess } from './client-process.js'
@@ -187,12 +187,4 @@ export class Entry implements Result {
 /** The time until this many records are due. */
 function scheduleMs(records: number): number {
   return Math.ceil((records * 1_000) / FIXED_RATE)
-}
-
-/** @returns a function that returns the processor seconds of these processes since now. */
-function stopwatch(pids: readonly number[]): () => { readonly all: number; readonly compiling: number } {
-  const sum = (secondsOf: (pid: number) => number): number =>
-    pids.reduce((seconds, pid) => seconds + secondsOf(pid), 0)
-  const [all, compiling] = [sum(processCpuSeconds), sum(jvmCompilerSeconds)]
-  return () => ({ all: sum(processCpuSeconds) - all, compiling: sum(jvmCompilerSeconds) - compiling })
 }

@@ -1,0 +1,124 @@
+// Small jobs through Vltava's worker and through BullMQ's.
+import { randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { stopwatch } from '../cpu-time.js'
+import { ClientProcess } from '../peers/client-process.js'
+import { clientSource, installPackages } from '../peers/downloads.js'
+import type { Processes } from '../peers/processes.js'
+import { startLoneRedis } from '../peers/servers/redis.js'
+import type { JobRequest, JobResponse } from './job-client.js'
+import {
+  backlogFor,
+  type Contender,
+  comparedRows,
+  GRACE_MS,
+  ifInstalled,
+  PARTITIONS,
+  processorNote,
+  type Row,
+  type Stage,
+  takeTurns,
+} from './stage.js'
+
+/** The ratios to a Redis with fsync, and to one with its defaults. */
+const GOALS = [3, 1] as const
+const MANY_PARTITIONS = 100
+
+type Load = 'drain' | 'flow' | 'lone'
+
+interface JobSystem {
+  readonly title: string
+  readonly client: ClientProcess<JobRequest, JobResponse>
+  readonly serverPids: readonly number[]
+}
+
+export function measureBacklog(stage: Stage): Promise<readonly Row[]> {
+  return withSystems(stage, async (vltava, peers) => {
+    const partitions = stage.pace.small ? 2 * PARTITIONS : MANY_PARTITIONS
+    const [few, many, ...others] = await takeTurns(stage, { scenario: 'backlog', unit: '/s' }, [
+      contender(stage, vltava, 'drain'),
+      contender(stage, { ...vltava, title: `Vltava, ${partitions} partitions` }, 'drain', partitions),
+      ...peers.map((peer) => contender(stage, peer, 'drain')),
+    ])
+    return [
+      ...comparedRows('jobs from a backlog', few!, others, GOALS),
+      ...comparedRows(`the same on ${partitions} partitions`, many!, []),
+    ]
+  })
+}
+
+export function measureFlow(stage: Stage): Promise<readonly Row[]> {
+  return withSystems(stage, async (vltava, peers) => {
+    const contenders = [vltava, ...peers].map((system) => contender(stage, system, 'flow'))
+    const [own, ...others] = await takeTurns(stage, { scenario: 'flow', unit: '/s' }, contenders)
+    return comparedRows('jobs, sent and processed at once', own!, others, GOALS)
+  })
+}
+
+export function measureLoneJob(stage: Stage): Promise<readonly Row[]> {
+  return withSystems(stage, async (vltava, peers) => {
+    const contenders = [vltava, ...peers].map((system) => contender(stage, system, 'lone'))
+    const [own, ...others] = await takeTurns(stage, { scenario: 'lone', unit: ' ms' }, contenders)
+    return comparedRows('a lone job, from `send()` to its handler', own!, others)
+  })
+}
+
+function contender(
+  stage: Stage,
+  { title, client, serverPids }: JobSystem,
+  load: Load,
+  partitions = PARTITIONS,
+): Contender {
+  const durationMs = stage.pace.turnMs / (load === 'lone' || stage.pace.small ? 3 : 1)
+  const send = (request: JobRequest): Promise<JobResponse> => client.send(request, durationMs + GRACE_MS)
+  let lastRate: number | null = null
+  return {
+    title,
+    // The first backlog is small, and only finds the rate.
+    warmTurns: load === 'drain' ? 2 : 1,
+    async turn() {
+      const backlog = load === 'drain' ? backlogFor(stage, lastRate) : 0
+      await send({ verb: 'create', name: randomUUID(), partitions, jobs: backlog })
+      const [ofServers, ofClient] = [stopwatch(serverPids), stopwatch([client.pid])]
+      const { jobs, figure } = await send({ verb: load, durationMs })
+      const note = processorNote(jobs, { servers: ofServers().all, client: ofClient().all })
+      await send({ verb: 'remove' })
+      lastRate = figure
+      return { figure, note }
+    },
+  }
+}
+
+async function withSystems(
+  stage: Stage,
+  task: (vltava: JobSystem, peers: readonly JobSystem[]) => Promise<readonly Row[]>,
+): Promise<readonly Row[]> {
+  const groups: Processes[] = []
+  const group = (): Processes => groups[groups.push(stage.group()) - 1]!
+  const startClient = (driver: string, address: string): JobSystem['client'] =>
+    new ClientProcess(group(), [
+      process.execPath,
+      fileURLToPath(new URL('job-client.js', import.meta.url)),
+      driver,
+      address,
+    ])
+  const startBullMq = async (title: string, fsync: boolean): Promise<JobSystem> => {
+    const { ports, pids, version } = await startLoneRedis({ processes: group(), fsync, mayDownload: true })
+    await installPackages(true)
+    const { dependencies } = JSON.parse(readFileSync(clientSource('package.json'), 'utf8'))
+    stage.versions.add(`BullMQ ${dependencies.bullmq} on ${version}`)
+    return { title, client: startClient('bullmq', String(ports[0])), serverPids: pids }
+  }
+  const peers = stage.peers.includes('bullmq')
+    ? await ifInstalled(stage, 'BullMQ', async () => [
+        await startBullMq('BullMQ, `appendfsync always`', true),
+        await startBullMq("BullMQ, Redis's defaults", false),
+      ])
+    : null
+  const { bootstrap, pids } = await stage.vltava()
+  const vltava = { title: 'Vltava', client: startClient('vltava', bootstrap), serverPids: pids() }
+  const rows = await task(vltava, peers ?? [])
+  for (const processes of groups) processes.end()
+  return rows
+}

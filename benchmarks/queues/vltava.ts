@@ -1,0 +1,50 @@
+import { type Client, createClient, json, type Topic } from '../../dist/client/node.js'
+import { fail } from '../peers/clients/driver.js'
+import type { JobDriver } from './job-driver.js'
+import { GROUP, type Job } from './jobs.js'
+
+export function jobTopic(client: Client, name: string): Topic<Job> {
+  return client.topic(name, { value: json<Job>() })
+}
+
+/** Three replicas, and the default of an fsync on each. */
+export async function createJobTopic(client: Client, name: string, partitions: number): Promise<Topic<Job>> {
+  // A deleted topic leaves the disk at once, and not in the turn of another contender.
+  const configs = { 'file.delete.delay.ms': '0' }
+  await client.admin.createTopic({ name, partitions, replicationFactor: 3, configs })
+  return jobTopic(client, name)
+}
+
+/** NaN if the brokers do not know. */
+export async function unfinishedJobs(client: Client): Promise<number> {
+  const { waiting, active, backoff, deadLettering, dead } = await client.admin.queues.describe(GROUP)
+  return (waiting ?? Number.NaN) + active + backoff + deadLettering + (dead ?? Number.NaN)
+}
+
+/** Also deletes the group and the topics that its workers created. */
+export async function removeJobTopic(client: Client, name: string): Promise<void> {
+  await client.admin.queues.delete(GROUP)
+  for (const topic of await client.admin.listTopics())
+    if (topic.name.includes(name)) await client.admin.deleteTopic(topic.name)
+}
+
+export async function connect(bootstrap: string): Promise<JobDriver> {
+  const client = createClient({ bootstrap })
+  return {
+    async create(name, partitions) {
+      const topic = await createJobTopic(client, name, partitions)
+      return {
+        add: (jobs) =>
+          jobs.length === 1 ? topic.send(jobs[0]!) : topic.sendAll(jobs.map((value) => ({ value }))),
+        async work(concurrency, handler) {
+          const worker = topic.work(GROUP, ({ value }) => handler(value), { concurrency })
+          worker.done.catch(fail)
+          await worker.ready()
+          return worker
+        },
+        unfinishedCount: () => unfinishedJobs(client),
+        remove: () => removeJobTopic(client, name),
+      }
+    },
+  }
+}
