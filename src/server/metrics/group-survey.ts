@@ -43,24 +43,30 @@ export async function measureGroupLag(
   return { groups, isTruncated }
 }
 
-/** Selects whole groups up to the partition limit. Groups with members come first, so that empty ones do not crowd them out. */
 export function selectGroupsToMeasure(
   views: Iterable<GroupView>,
   partitionsCount: (topicId: TopicId) => number,
 ): { readonly chosen: readonly GroupView[]; readonly isTruncated: boolean } {
-  const seen: { readonly view: GroupView; readonly size: number }[] = []
+  return selectWithinPartitionLimit(views, (view) =>
+    [...topicsOfGroup(view).keys()].reduce((sum, id) => sum + partitionsCount(id), 0),
+  )
+}
+
+/** Selects whole groups up to the partition limit. Groups with members come first, so that empty ones do not crowd them out. */
+export function selectWithinPartitionLimit<View extends { readonly members: readonly unknown[] }>(
+  views: Iterable<View>,
+  partitionsOf: (view: View) => number,
+): { readonly chosen: readonly View[]; readonly isTruncated: boolean } {
+  const seen: { readonly view: View; readonly size: number }[] = []
   let total = 0
   for (const view of views) {
-    const size = Math.max(
-      1,
-      [...topicsOfGroup(view).keys()].reduce((sum, id) => sum + partitionsCount(id), 0),
-    )
+    const size = Math.max(1, partitionsOf(view))
     seen.push({ view, size })
     total += size
     if (total >= LAG_SCAN_PARTITIONS_MAX) break
   }
-  const rank = ({ members }: GroupView): number => (members.length > 0 ? 0 : 1)
-  const chosen: GroupView[] = []
+  const rank = ({ members }: View): number => (members.length > 0 ? 0 : 1)
+  const chosen: View[] = []
   let left = LAG_METRIC_PARTITIONS_MAX
   for (const { view, size } of seen.toSorted((a, b) => rank(a.view) - rank(b.view) || a.size - b.size)) {
     if (size > left) continue

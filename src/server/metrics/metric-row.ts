@@ -3,6 +3,7 @@ import type { ControllerNode } from '../../controller/controller-node.ts'
 import type { SecurityServices } from '../../guard/guard.ts'
 import type { ListenerCapacity } from '../../net/node/listening.ts'
 import type { GroupLagReport } from './group-survey.ts'
+import type { QueueReport } from './queue-survey.ts'
 import type { TrafficSampler } from './traffic-sampler.ts'
 
 export interface MetricsSource {
@@ -32,5 +33,6 @@ export interface MetricDefinition {
   readonly samples: (
     node: MetricsSource,
     lagReport: () => Promise<GroupLagReport>,
+    queueReport: () => Promise<QueueReport>,
   ) => Iterable<Sample> | Promise<Iterable<Sample>>
 }

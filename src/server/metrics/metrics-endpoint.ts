@@ -15,6 +15,8 @@ import { JOURNAL_METRICS } from './journal-metrics.ts'
 import { MEMORY_METRICS } from './memory-metrics.ts'
 import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 import { PARTITION_METRICS } from './partition-metrics.ts'
+import { QUEUE_METRICS } from './queue-metrics.ts'
+import { measureQueues, type QueueReport } from './queue-survey.ts'
 import { QUOTA_METRICS } from './quota-metrics.ts'
 import { TRANSACTION_METRICS } from './transaction-metrics.ts'
 
@@ -23,6 +25,7 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...CLUSTER_METRICS,
   ...PARTITION_METRICS,
   ...GROUP_METRICS,
+  ...QUEUE_METRICS,
   ...TRANSACTION_METRICS,
   ...AUDIT_METRICS,
   ...QUOTA_METRICS,
@@ -38,7 +41,7 @@ export class MetricsEndpoint {
   readonly #node: MetricsSource
   readonly #loadPrometheus: () => Prometheus
   #registry: Registry | null = null
-  #groupLagOfCurrentScrape: Promise<GroupLagReport> | null = null
+  #reportsOfCurrentScrape: Promise<readonly [GroupLagReport, QueueReport]> | null = null
   #scrapeInProgress: Promise<string> | null = null
 
   /** `node` is read on each scrape, because its broker and controller are created later. */
@@ -53,7 +56,7 @@ export class MetricsEndpoint {
     // Concurrent scrapes share one rendering, to bound memory.
     this.#scrapeInProgress ??= render(registry).finally(() => {
       this.#scrapeInProgress = null
-      this.#groupLagOfCurrentScrape = null
+      this.#reportsOfCurrentScrape = null
     })
     return { status: 200, body: await this.#scrapeInProgress, contentType: registry.contentType }
   }
@@ -63,11 +66,13 @@ export class MetricsEndpoint {
     const registry = new prometheus.Registry()
     prometheus.collectDefaultMetrics({ register: registry })
     const node = this.#node
-    // Group lag is measured once per scrape, for all metrics.
-    const lagReport = (): Promise<GroupLagReport> => {
-      this.#groupLagOfCurrentScrape ??= measureGroupLag(node.broker)
-      return this.#groupLagOfCurrentScrape
+    // Groups and queues are measured once per scrape, and together, so that the timeouts for a silent leader do not add up.
+    const reports = (): Promise<readonly [GroupLagReport, QueueReport]> => {
+      this.#reportsOfCurrentScrape ??= Promise.all([measureGroupLag(node.broker), measureQueues(node.broker)])
+      return this.#reportsOfCurrentScrape
     }
+    const lagReport = async (): Promise<GroupLagReport> => (await reports())[0]
+    const queueReport = async (): Promise<QueueReport> => (await reports())[1]
     for (const { name, help, type, labels, needsCurrentMetadata, samples } of METRIC_DEFINITIONS) {
       const metric = {
         name,
@@ -76,7 +81,7 @@ export class MetricsEndpoint {
         registers: [registry],
         async collect(this: Counter | Gauge) {
           const isUnknown = needsCurrentMetadata === true && node.broker?.isMetadataStale === true
-          const found = isUnknown ? [] : await samples(node, lagReport)
+          const found = isUnknown ? [] : await samples(node, lagReport, queueReport)
           this.reset()
           // For a metric without labels, reset() leaves a sample of 0, even if this node has no value to report.
           if (labels.length === 0) this.remove()

@@ -7,6 +7,7 @@ import type { Client } from '../../../src/client/client.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { GROUP_METRICS } from '../../../src/server/metrics/group-metrics.ts'
 import { measureGroupLag } from '../../../src/server/metrics/group-survey.ts'
+import { measureQueues } from '../../../src/server/metrics/queue-survey.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
 let virtual: VirtualCluster
@@ -154,7 +155,15 @@ describe('Admin.groups', () => {
       const surveyed = (await done(client.admin.surveys.lags())).flatMap(({ answer }) => answer!.groups)
       const node = { broker: virtual.cluster.node(coordinator).server!.broker, controller: null }
       const row = GROUP_METRICS.find(({ name }) => name === 'vltava_group_falling_behind')!
-      const [sample] = await done(Promise.resolve(row.samples(node, () => measureGroupLag(node.broker))))
+      const [sample] = await done(
+        Promise.resolve(
+          row.samples(
+            node,
+            () => measureGroupLag(node.broker),
+            () => measureQueues(node.broker),
+          ),
+        ),
+      )
       return [verdict, surveyed[0]!.verdict, sample!.value]
     }
     expect(await views()).toEqual(['falling behind', 'falling behind', 1])

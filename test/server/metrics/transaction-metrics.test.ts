@@ -4,11 +4,13 @@ import type { SimulatedNode } from '../../../src/testing/simulation/simulated-no
 import { WiredTransaction } from '../../broker/transactions/wired-transaction.ts'
 import { withLostMarkers } from '../../client/admin/held-transaction.ts'
 
+const noReport = () => Promise.reject(new Error('needs no report'))
+
 /** The metrics that are not 0, rounded down, without the common start of their names. */
 async function scrape({ server }: SimulatedNode): Promise<Record<string, number>> {
   const values: Record<string, number> = {}
   for (const { name, samples } of TRANSACTION_METRICS)
-    for (const { value } of await samples(server!, () => Promise.reject(new Error('needs no lag'))))
+    for (const { value } of await samples(server!, noReport, noReport))
       if (value !== 0)
         values[name.replace(/^(vltava_[a-z]+|kafka_cluster_partition)_/, '')] = Math.floor(value)
   return values

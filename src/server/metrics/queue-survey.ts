@@ -1,0 +1,82 @@
+// Measures the share groups that this broker coordinates, whether or not they have members.
+import type { BrokerNode } from '../../broker/broker-node.ts'
+import type { ShareGroupView, SharePartitionView } from '../../groups/share/share-views.ts'
+import { largestLag, sumOfLags } from '../../model/group-lag.ts'
+import type { TopicName } from '../../model/ids.ts'
+import { selectWithinPartitionLimit } from './group-survey.ts'
+
+/** One group in one topic. A figure is null if a leader did not report its part. */
+export interface QueueFigures {
+  readonly group: string
+  readonly topic: TopicName
+  readonly members: number
+  readonly waiting: number | null
+  readonly active: number | null
+  readonly backoff: number | null
+  readonly archiving: number | null
+  readonly oldestSeconds: number | null
+}
+
+export interface QueueReport {
+  readonly queues: readonly QueueFigures[]
+  readonly isTruncated: boolean
+}
+
+export async function measureQueues(broker: BrokerNode | null): Promise<QueueReport> {
+  if (broker === null) return { queues: [], isTruncated: false }
+  const { shareGroups } = broker.groups
+  const { chosen, isTruncated } = selectWithinPartitionLimit(shareGroups.views(), ({ topics }) =>
+    topics.reduce((sum, { partitions }) => sum + partitions.length, 0),
+  )
+  const [measured, ages] = await Promise.all([shareGroups.measure(chosen), measureAges(broker, chosen)])
+  const queues = measured.flatMap(({ groupId, members, topics }, groupIndex) =>
+    topics.map(({ topic, partitions }, topicIndex): QueueFigures => {
+      const sum = (count: (partition: (typeof partitions)[number]) => number | null): number | null =>
+        sumOfLags(partitions.map(count))
+      return {
+        group: groupId,
+        topic,
+        members: members.filter(({ topics: subscribed }) => subscribed.includes(topic)).length,
+        waiting: sum(({ status, undeliveredCount }) =>
+          undeliveredCount === null ? null : undeliveredCount + (status?.availableCount ?? 0),
+        ),
+        // Locks are not stored, so only the leader knows them.
+        active: sum(({ status, undeliveredCount }) =>
+          undeliveredCount === null ? null : (status?.acquiredCount ?? 0),
+        ),
+        backoff: sum(({ status }) => status?.backoffCount ?? 0),
+        archiving: sum(({ status }) => status?.archivingCount ?? 0),
+        oldestSeconds: ages[groupIndex]![topicIndex] ?? null,
+      }
+    }),
+  )
+  return { queues, isTruncated }
+}
+
+/** @returns the age in seconds of the oldest unfinished record, for each topic of each group. */
+async function measureAges(
+  broker: BrokerNode,
+  views: readonly ShareGroupView[],
+): Promise<readonly (readonly (number | null)[])[]> {
+  if (views.length === 0) return []
+  const positions = views.map(({ topics }) =>
+    topics.map(({ topicId, partitions }) =>
+      partitions
+        .filter(hasKnownStart)
+        .map(({ partition, summary }) => ({ topicId, partition, offset: summary?.startOffset ?? 0 })),
+    ),
+  )
+  const lags = await broker.lagMeter.measure({ relay: true, positions: positions.flat(2), skipsAges: false })
+  let next = 0
+  return positions.map((topics) =>
+    topics.map((partitions) => {
+      const oldestMs = largestLag(partitions.map(() => lags[next++]?.lagMs ?? null))
+      return oldestMs === null ? null : oldestMs / 1_000
+    }),
+  )
+}
+
+/** The other starts become an offset only at the first fetch. */
+function hasKnownStart({ summary, start }: SharePartitionView): boolean {
+  return summary !== null || start.type === 'beginning'
+}
