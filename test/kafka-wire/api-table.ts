@@ -39,6 +39,14 @@ import {
   listPartitionReassignmentsApi,
 } from '../../src/kafka-wire/apis/replicas.ts'
 import { saslAuthenticateApi, saslHandshakeApi } from '../../src/kafka-wire/apis/sasl.ts'
+import { shareAcknowledgeApi, shareFetchApi } from '../../src/kafka-wire/apis/share-fetch.ts'
+import {
+  alterShareGroupOffsetsApi,
+  deleteShareGroupOffsetsApi,
+  describeShareGroupOffsetsApi,
+  shareGroupDescribeApi,
+  shareGroupHeartbeatApi,
+} from '../../src/kafka-wire/apis/share-groups.ts'
 import {
   createPartitionsApi,
   createTopicsApi,
@@ -118,6 +126,13 @@ const APIS: readonly KafkaApi[] = [
   consumerGroupDescribeApi,
   listConfigResourcesApi,
   describeTopicPartitionsApi,
+  shareGroupHeartbeatApi,
+  shareGroupDescribeApi,
+  shareFetchApi,
+  shareAcknowledgeApi,
+  describeShareGroupOffsetsApi,
+  alterShareGroupOffsetsApi,
+  deleteShareGroupOffsetsApi,
 ]
 
 /** Ordered by API key. */

@@ -175,7 +175,12 @@ function checkExisting(
 
 function planGroups(groups: readonly GroupListing[], { warnings }: Report): readonly string[] {
   for (const { name, type } of groups) {
-    if (type === 'share') warnings.add('share-groups', 'Vltava has no share groups.', name)
+    if (type === 'share')
+      warnings.add(
+        'share-groups',
+        'The progress of share groups is not copied. Let them finish on Kafka, then set their start offsets with "vltava queue reset".',
+        name,
+      )
     if (type === 'streams')
       warnings.add(
         'streams-groups',

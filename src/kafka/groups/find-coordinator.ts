@@ -50,5 +50,8 @@ function findByKey(
 ): Promise<{ readonly brokerId: NodeId }> {
   if (keyType === GROUP_KEY_TYPE) return groups.find(key, { create: true })
   if (keyType === TRANSACTION_KEY_TYPE) return transactions.find(checkTransactionalId(key), { create: true })
-  throw new VltavaError('INVALID_REQUEST', 'Vltava has no share groups. Use a consumer group.')
+  throw new VltavaError(
+    'INVALID_REQUEST',
+    `A key type is 0 for any kind of group or 1 for a transactional id, got ${keyType}. Vltava has no share coordinator.`,
+  )
 }

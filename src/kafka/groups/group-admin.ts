@@ -19,7 +19,7 @@ import { toGroupError } from './group-errors.ts'
 type ClassicGroupDescription = NonNullable<ResponseOf<typeof describeGroupsApi>['groups']>[number]
 type ConsumerGroupDescription = NonNullable<ResponseOf<typeof consumerGroupDescribeApi>['groups']>[number]
 
-const KAFKA_GROUP_STATE_NAMES = {
+export const KAFKA_GROUP_STATE_NAMES = {
   empty: 'Empty',
   joining: 'PreparingRebalance',
   syncing: 'CompletingRebalance',
@@ -103,7 +103,7 @@ export async function deleteGroups(
 }
 
 /** Deduplicates group ids, or a small request could cause a huge response. */
-function mapDistinctGroups<T extends object>(
+export function mapDistinctGroups<T extends object>(
   groupIds: readonly string[],
   result: (groupId: string) => Promise<T>,
 ): Promise<(T | { readonly groupId: string })[]> {
@@ -129,7 +129,15 @@ function toGroupListing({
   groupId,
   classic,
   members,
+  share,
 }: Group): Record<'groupId' | 'groupState' | 'groupType' | 'protocolType', string> {
+  if (share !== null)
+    return {
+      groupId,
+      groupState: KAFKA_GROUP_STATE_NAMES[share.members.state],
+      groupType: 'share',
+      protocolType: 'share',
+    }
   const groupState = KAFKA_GROUP_STATE_NAMES[classic?.phase ?? members.state]
   if (members.epoch > 0)
     return { groupId, groupState, groupType: 'consumer', protocolType: CONSUMER_PROTOCOL_TYPE }

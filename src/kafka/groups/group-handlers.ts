@@ -10,33 +10,18 @@ import { consumerGroupDescribeApi, consumerGroupHeartbeatApi } from '../../kafka
 import { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
 import { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
 import { txnOffsetCommitApi } from '../../kafka-wire/apis/transactions.ts'
-import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
-import type { KafkaCall, KafkaHandler, KafkaRouter } from '../serving/call.ts'
+import type { KafkaRouter } from '../serving/call.ts'
 import { ClassicGroupHandlers } from './classic-handlers.ts'
 import { ConsumerHeartbeats } from './consumer-heartbeats.ts'
 import { findCoordinator } from './find-coordinator.ts'
 import { deleteGroups, describeConsumerGroups, describeGroups, listGroups } from './group-admin.ts'
+import { singleGroupId, whenGroupsLoaded } from './group-loading.ts'
 import { commitOffsets, commitOffsetsInTransaction, deleteOffsets, fetchOffsets } from './offsets.ts'
-
-/** How long a request waits for its groups to load. That takes milliseconds, but librdkafka backs off up to 2 s on an error. */
-const GROUP_LOAD_WAIT_MS = 1_000
 
 export function addGroupHandlers(router: KafkaRouter, broker: BrokerServices): void {
   const classic = new ClassicGroupHandlers(broker)
   const heartbeats = new ConsumerHeartbeats(broker)
-  const { clock } = broker.environment
-  const handleWhenLoaded = <A extends KafkaApi>(
-    api: A,
-    groupIdsOf: (call: KafkaCall<A>) => readonly string[],
-    handler: KafkaHandler<A>,
-  ): void =>
-    router.handle(api, async (call) => {
-      const deadlineMs = clock.monotonicMs() + GROUP_LOAD_WAIT_MS
-      for (const groupId of groupIdsOf(call))
-        if (broker.groups.isLoading(groupId))
-          await broker.groups.waitWhileLoading(groupId, deadlineMs - clock.monotonicMs())
-      return handler(call)
-    })
+  const handleWhenLoaded = whenGroupsLoaded(router, broker)
   router.handle(findCoordinatorApi, (call) => findCoordinator(broker, call))
   router.handle(heartbeatApi, (call) => classic.heartbeat(call))
   router.handle(listGroupsApi, (call) => listGroups(broker, call))
@@ -68,8 +53,4 @@ export function addGroupHandlers(router: KafkaRouter, broker: BrokerServices): v
     ({ request }) => request.groupsNames,
     (call) => deleteGroups(broker, call),
   )
-}
-
-function singleGroupId({ request }: { readonly request: { readonly groupId: string } }): readonly string[] {
-  return [request.groupId]
 }

@@ -7,6 +7,7 @@ import { addMetadataHandler } from '../data/metadata.ts'
 import { addProduceHandler } from '../data/produce.ts'
 import { addGroupHandlers } from '../groups/group-handlers.ts'
 import { kafkaAuthorization } from '../policies/kafka-authorization.ts'
+import { addShareHandlers } from '../share/share-handlers.ts'
 import { addTransactionHandlers } from '../transactions/transaction-handlers.ts'
 import { addApiVersionsHandler } from './api-versions.ts'
 import { Dispatcher } from './dispatch.ts'
@@ -22,6 +23,7 @@ export function allHandlers(broker: BrokerServices): Dispatcher {
   router.handle(listOffsetsApi, (call) => handleListOffsets(broker, call))
   router.handle(offsetForLeaderEpochApi, (call) => handleOffsetForLeaderEpoch(broker, call))
   addGroupHandlers(router, broker)
+  addShareHandlers(router, broker)
   addTransactionHandlers(router, broker)
   return router
 }

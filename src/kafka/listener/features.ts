@@ -8,6 +8,8 @@ export const FEATURE_LEVELS: Readonly<Record<string, number>> = {
   'metadata.version': 25,
   // The consumer group protocol of KIP-848.
   'group.version': 1,
+  // Share groups (KIP-932), with dead letters (KIP-1191).
+  'share.version': 2,
   // KIP-966.
   'eligible.leader.replicas.version': 1,
   // KIP-890. Clients of level 1 are served too: the version of each request selects the protocol.

@@ -139,19 +139,19 @@ export const GROUP_POLICIES: readonly Policy[] = [
   ...GROUP_ADMIN_POLICIES,
 ]
 
-function checkDescribable(permissions: Permissions, topics: readonly string[]): WireError | null {
+export function checkDescribable(permissions: Permissions, topics: readonly string[]): WireError | null {
   const hidden = topics.find((name) => !permissions.mayDescribe(name))
   return hidden === undefined ? null : permissions.check('describe', 'topic', hidden)
 }
 
-function splitAuthorizedGroups(
+export function splitAuthorizedGroups(
   groupIds: readonly string[],
   check: PermissionCheck<string>,
 ): readonly [allowed: string[], denied: { readonly groupId: string }[]] {
   return splitAuthorized(new Set(groupIds), check, (groupId, error) => ({ groupId, ...error }))
 }
 
-function withAuthorizedOperations<
+export function withAuthorizedOperations<
   Group extends { readonly groupId?: string | undefined; readonly authorizedOperations?: number | undefined },
 >(group: Group, permissions: Permissions): Group {
   return {

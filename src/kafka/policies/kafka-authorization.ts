@@ -10,6 +10,7 @@ import { ADMIN_POLICIES } from './admin-policies.ts'
 import { DATA_POLICIES } from './data-policies.ts'
 import { GROUP_POLICIES } from './group-policies.ts'
 import { authorizeRequest, type Policy } from './policy.ts'
+import { SHARE_POLICIES } from './share-policies.ts'
 import { TRANSACTION_POLICIES } from './transaction-policies.ts'
 
 export const KAFKA_POLICIES: ReadonlyMap<KafkaApi, Policy> = new Map(
@@ -20,6 +21,7 @@ export const KAFKA_POLICIES: ReadonlyMap<KafkaApi, Policy> = new Map(
     ...DATA_POLICIES,
     ...ADMIN_POLICIES,
     ...GROUP_POLICIES,
+    ...SHARE_POLICIES,
     ...TRANSACTION_POLICIES,
   ].map((policy) => [policy.api, policy]),
 )

@@ -60,6 +60,15 @@ const ERROR_MAPPINGS = {
     expectedRetriable: ['COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR', 'CONCURRENT_TRANSACTIONS'],
     fallbackRetriable: 'COORDINATOR_NOT_AVAILABLE',
   },
+  shareSession: {
+    expectedRetriable: ['INVALID_SHARE_SESSION_EPOCH', 'SHARE_SESSION_LIMIT_REACHED'],
+    fallbackRetriable: 'SHARE_SESSION_NOT_FOUND',
+  },
+  sharePartition: {
+    expectedRetriable: ['UNKNOWN_TOPIC_ID', 'REQUEST_TIMED_OUT'],
+    fallbackRetriable: 'NOT_LEADER_OR_FOLLOWER',
+    overrides: { FENCED_STATE_EPOCH: 'NOT_LEADER_OR_FOLLOWER' },
+  },
   admin: {
     expectedRetriable: [
       'NOT_CONTROLLER',

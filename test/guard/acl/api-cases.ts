@@ -168,6 +168,7 @@ const NATIVE_BY_NAME: readonly Case[] = [
 export function kafkaCases(topicId: string): readonly Case[] {
   const offsets = { groupId, topics: [{ ...topics[0], topicId }] }
   const produce = { acks: 1, topicData: [{ name, topicId, partitionData: [{}] }] }
+  const shareSession = { groupId, memberId: 'm', topics: [{ topicId, partitions: [{}] }] }
   return [
     ['Produce', ['write topic'], produce],
     ['Produce', ['write transactional-id', 'write topic'], { ...produce, transactionalId }],
@@ -175,6 +176,9 @@ export function kafkaCases(topicId: string): readonly Case[] {
     ['Fetch', ['read topic'], { topics: [{ topic, topicId, partitions: [{}] }] }],
     ['OffsetCommit', ['read group', 'read topic'], offsets],
     ['OffsetFetch', ['describe group', 'describe topic'], { ...offsets, groups: [offsets] }],
+    ['ShareFetch', ['read group', 'read topic'], { ...shareSession, shareSessionEpoch: 0, maxRecords: 1 }],
+    // In the session that the case before it has opened.
+    ['ShareAcknowledge', ['read group', 'read topic'], { ...shareSession, shareSessionEpoch: -1 }, 2],
     ...KAFKA_BY_NAME,
   ]
 }
@@ -213,6 +217,23 @@ const KAFKA_BY_NAME: readonly Case[] = [
   ['Heartbeat', ['read group'], { groupId }],
   ['LeaveGroup', ['read group'], { groupId }],
   ['ConsumerGroupHeartbeat', ['read group', 'describe topic'], { groupId, subscribedTopicNames: [name] }],
+  ['ShareGroupHeartbeat', ['read group', 'describe topic'], { groupId, subscribedTopicNames: [name] }],
+  ['ShareGroupDescribe', ['describe group'], { groupIds: [groupId] }],
+  [
+    'DescribeShareGroupOffsets',
+    ['describe group', 'describe topic'],
+    { groups: [{ groupId, topics: [{ topicName: name, partitions: [0] }] }] },
+  ],
+  [
+    'AlterShareGroupOffsets',
+    ['read group', 'read topic'],
+    { groupId, topics: [{ topicName: name, partitions: [{}] }] },
+  ],
+  [
+    'DeleteShareGroupOffsets',
+    ['delete group', 'read topic'],
+    { groupId: missing, topics: [{ topicName: name }] },
+  ],
   ['OffsetDelete', ['delete group', 'read topic'], { groupId: missing, topics }],
   ['ListGroups', [], {}],
   ['DescribeGroups', ['describe group'], { groups: [groupId] }],

@@ -59,7 +59,7 @@ async function checkAll(doors: Doors, rights: readonly Need[]): Promise<void> {
   await checkNative(doors, rights, nativeCases(cluster.ordersId))
   for (const one of kafkaCases(cluster.ordersId)) {
     const api = [...KAFKA_APIS.values()].find(({ name }) => name === one[0])!
-    for (const version of [one[3] ?? api.minVersion, api.maxVersion]) {
+    for (const version of new Set([one[3] ?? api.minVersion, api.maxVersion])) {
       const answer = await doors.kafka.call(api, version, one[2])
       expect.soft(refusalsIn(answer), `${api.name} ${version}`).toBe(refusalFor(one, rights))
     }

@@ -59,6 +59,7 @@ describe('ApiVersions', () => {
     const levels = [
       ['metadata.version', 25, 25],
       ['group.version', 1, 1],
+      ['share.version', 2, 2],
       ['eligible.leader.replicas.version', 1, 1],
       ['transaction.version', 2, 2],
     ]

@@ -5,11 +5,13 @@ import { createClient } from '../../../src/client/node.ts'
 import { offsetForLeaderEpochApi } from '../../../src/kafka-wire/apis/log-offsets.ts'
 import { metadataApi } from '../../../src/kafka-wire/apis/metadata.ts'
 import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
+import { shareAcknowledgeApi } from '../../../src/kafka-wire/apis/share-fetch.ts'
 import { parseKafkaAddress } from '../../../src/model/kafka-address.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { batchOf, record } from '../../record/batches.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
 import { Nodes } from '../nodes.ts'
+import { ACCEPT, WireMember } from '../share/wire-member.ts'
 import { FOR_EVER_MS, fetch, produce, produceOf } from './calls.ts'
 
 const ONE = batchOf([record('one')])
@@ -72,6 +74,21 @@ describe('a partition whose leadership has moved', () => {
       errorCode: 74,
       currentLeader,
     })
+  })
+
+  it('the old leader -> names them to a member of a share group too', async () => {
+    const member = new WireMember(
+      { groupId: 'g', memberId: 'm' },
+      (await client.admin.describeTopic('t')).id,
+      west,
+    )
+    const redirected = {
+      responses: [{ partitions: [{ errorCode: 6, currentLeader: { leaderId: 1, leaderEpoch } }] }],
+      nodeEndpoints: [{ nodeId: 1, rack: 'east', ...parseKafkaAddress(first.kafka!) }],
+    }
+    expect(await member.fetch()).toMatchObject(redirected)
+    const request = { ...member.ids, shareSessionEpoch: 1, topics: member.topics([[0, 0, ACCEPT]]) }
+    expect(await west.call(shareAcknowledgeApi, 2, request)).toMatchObject(redirected)
   })
 
   it('the new leader -> tells where each epoch ends', async () => {

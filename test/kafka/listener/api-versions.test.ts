@@ -62,6 +62,13 @@ const KAFKA_RANGES: Readonly<Record<string, string>> = {
   ConsumerGroupDescribe: '0-1',
   ListConfigResources: '0-1',
   DescribeTopicPartitions: '0-0',
+  ShareGroupHeartbeat: '1-1',
+  ShareGroupDescribe: '1-1',
+  ShareFetch: '1-2',
+  ShareAcknowledge: '1-2',
+  DescribeShareGroupOffsets: '0-1',
+  AlterShareGroupOffsets: '0-0',
+  DeleteShareGroupOffsets: '0-0',
 }
 /** Only Kafka's brokers may send the later versions. */
 const DIFFERENT_RANGES = { AddPartitionsToTxn: '0-3' }

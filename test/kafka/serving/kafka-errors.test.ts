@@ -10,6 +10,8 @@ describe("errors for Kafka's clients", () => {
     ['transaction', [14, 15, 16, 51]],
     ['read', [6, 74, 75, 78]],
     ['group', [14, 15, 16]],
+    ['shareSession', [122, 123, 133]],
+    ['sharePartition', [6, 7, 100]],
     ['admin', [5, 6, 7, 41, 56, 100]],
   ] as const)('%s: no own number leaves, and a passing error becomes one of %j', (kind, retried) => {
     for (const name of Object.keys(ERRORS) as ErrorName[]) {

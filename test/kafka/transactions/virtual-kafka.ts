@@ -24,6 +24,10 @@ const LISTENER = { protocol: 'kafka', name: null, isDefault: true, port: 9092 } 
 
 const frameOf = (parts: readonly Uint8Array[]): Uint8Array => concatBytes(parts).subarray(4)
 
+export interface VirtualConnection extends Caller {
+  disconnect(): void
+}
+
 class VirtualSocket implements FrameStream {
   readonly remoteHost = '127.0.0.1'
   readonly localHost = '127.0.0.1'
@@ -49,6 +53,11 @@ class VirtualSocket implements FrameStream {
   }
 
   setPaused(): void {}
+
+  /** As when the client's process dies. */
+  disconnect(): void {
+    void this.#handlers.promise.then((handlers) => handlers.onClose(0))
+  }
 
   close(): void {
     for (const awaited of this.#awaited.splice(0)) awaited.reject(new Error('the connection closed'))
@@ -109,7 +118,7 @@ export class VirtualKafka {
     }
   }
 
-  connect(node = this.coordinator): Caller {
+  connect(node = this.coordinator): VirtualConnection {
     const broker = node.server!.broker!
     if (!this.#services.has(broker)) this.#services.set(broker, new KafkaService(broker))
     const socket = new VirtualSocket()
@@ -117,7 +126,10 @@ export class VirtualKafka {
       .get(broker)!
       .accept(socket, { host: 'localhost', port: LISTENER.port }, LISTENER)
       .catch(expect.unreachable)
-    return { call: (api, version, request) => this.run(() => socket.call(api, version, request)) }
+    return {
+      call: (api, version, request) => this.run(() => socket.call(api, version, request)),
+      disconnect: () => socket.disconnect(),
+    }
   }
 
   async producer(protocol: TransactionVersion, transactionalId = this.topic.name): Promise<WireProducer> {

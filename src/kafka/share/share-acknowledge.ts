@@ -1,0 +1,39 @@
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { shareAcknowledgeApi } from '../../kafka-wire/apis/share-fetch.ts'
+import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { KafkaCall } from '../serving/call.ts'
+import { toAcknowledgeError, toSessionError } from './share-errors.ts'
+import { groupByTopic, NO_LEADER, namedPartitions, parseMember, SharePartitions } from './share-partitions.ts'
+import { FINAL_EPOCH, INITIAL_EPOCH, type ShareSessionCache } from './share-session-cache.ts'
+
+type Api = typeof shareAcknowledgeApi
+
+export async function handleShareAcknowledge(
+  broker: BrokerServices,
+  sessions: ShareSessionCache,
+  call: KafkaCall<Api>,
+): Promise<ResponseOf<Api>> {
+  const { request } = call
+  try {
+    const member = parseMember(request)
+    const named = namedPartitions(request)
+    if (request.shareSessionEpoch === INITIAL_EPOCH)
+      throw new VltavaError('INVALID_SHARE_SESSION_EPOCH', 'Only a ShareFetch can open a share session.')
+    const session = sessions.resume(member, request.shareSessionEpoch)
+    const partitions = new SharePartitions(broker, call, session.locks)
+    const acquisitionLockTimeoutMs = partitions.lockDurationMs(named)
+    const outcomes = await partitions.acknowledge(named)
+    if (request.shareSessionEpoch === FINAL_EPOCH) session.close()
+    const responses = groupByTopic(
+      outcomes.map((outcome) => {
+        const error = outcome.error && toAcknowledgeError(outcome.error)
+        const currentLeader = (error && partitions.redirect(error.errorCode, outcome)) ?? NO_LEADER
+        return [outcome.topicId, { partitionIndex: outcome.partition, ...error, currentLeader }] as const
+      }),
+    )
+    return { acquisitionLockTimeoutMs, responses, nodeEndpoints: partitions.hints.nodeEndpoints }
+  } catch (thrown) {
+    return toSessionError(thrown)
+  }
+}

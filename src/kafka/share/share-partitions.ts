@@ -1,0 +1,140 @@
+// What ShareFetch and ShareAcknowledge both do for a partition: check it, apply its acknowledgements, and report its errors.
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { toPartitionError } from '../../broker/common/partition-error.ts'
+import type { ShareMember, ShareSession } from '../../broker/share/share-sessions-api.ts'
+import { ACTIONS } from '../../guard/acl/actions.ts'
+import type { shareAcknowledgeApi, shareFetchApi } from '../../kafka-wire/apis/share-fetch.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { type PartitionKey, partitionKey, type TopicId, type TopicPartition } from '../../model/ids.ts'
+import { toWireError, type WireError, wireError } from '../../protocol/error-schema.ts'
+import { LeaderHints } from '../data/leader-hints.ts'
+import { checkPartitionsCount } from '../data/request-bounds.ts'
+import { checkName } from '../groups/member-names.ts'
+import type { KafkaCall } from '../serving/call.ts'
+import { type AcknowledgementBatch, toAcknowledgements } from './acknowledgement-batches.ts'
+
+export type ShareCall = KafkaCall<typeof shareFetchApi> | KafkaCall<typeof shareAcknowledgeApi>
+
+export interface NamedPartition extends TopicPartition {
+  readonly batches: AcknowledgementBatch[]
+}
+
+export interface PartitionOutcome extends TopicPartition {
+  readonly error: WireError | null
+}
+
+/** Kafka's default is 0 and 0, which a client would take for a leader. */
+export const NO_LEADER = { leaderId: -1, leaderEpoch: -1 } as const
+
+export function parseMember({ groupId, memberId }: ShareCall['request']): ShareMember {
+  if (groupId === null || memberId === null)
+    throw new VltavaError('INVALID_REQUEST', 'The request needs a group id and a member id.')
+  return { groupId: checkName('The group id', groupId), memberId: checkName('The member id', memberId) }
+}
+
+/** A partition that is named twice counts once, so that its acknowledgements still succeed or fail together. */
+export function namedPartitions({ topics }: ShareCall['request']): readonly NamedPartition[] {
+  checkPartitionsCount(topics.map(({ partitions }) => partitions))
+  const named = new Map<PartitionKey, NamedPartition>()
+  for (const { topicId, partitions } of topics)
+    for (const { partitionIndex: partition, acknowledgementBatches } of partitions) {
+      const key = partitionKey(topicId, partition)
+      const entry: NamedPartition = named.get(key) ?? { topicId, partition, batches: [] }
+      named.set(key, entry)
+      for (const batch of acknowledgementBatches) entry.batches.push(batch)
+    }
+  return [...named.values()]
+}
+
+/** Serves one request. */
+export class SharePartitions {
+  readonly hints: LeaderHints
+  readonly #broker: BrokerServices
+  readonly #call: ShareCall
+  readonly #locks: ShareSession
+  /** Each topic is checked once, so that a denial is audited once. */
+  readonly #denials = new Map<TopicId, WireError | null>()
+
+  constructor(broker: BrokerServices, call: ShareCall, locks: ShareSession) {
+    this.hints = new LeaderHints(broker, call.connection)
+    this.#broker = broker
+    this.#call = call
+    this.#locks = locks
+  }
+
+  /** null if the partition exists and the client may read it. */
+  check({ topicId, partition }: TopicPartition): WireError | null {
+    const denial = this.#denial(topicId)
+    if (denial !== null) return denial
+    const topic = this.#broker.newestImage.topics.get(topicId)
+    if (topic === undefined) return wireError('UNKNOWN_TOPIC_ID')
+    return topic.partitions[partition] === undefined ? wireError('UNKNOWN_TOPIC_OR_PARTITION') : null
+  }
+
+  /** Applies the acknowledgements of each partition before it returns, and resolves once all are stored. */
+  acknowledge(partitions: readonly NamedPartition[]): Promise<readonly PartitionOutcome[]> {
+    return Promise.all(
+      partitions.map(async ({ topicId, partition, batches }) => ({
+        topicId,
+        partition,
+        error: await this.#acknowledgePartition({ topicId, partition }, batches),
+      })),
+    )
+  }
+
+  /** The partition's leader, if the error sends the client to another broker. */
+  redirect(
+    errorCode: number,
+    partition: TopicPartition,
+  ): Readonly<Record<'leaderId' | 'leaderEpoch', number>> | undefined {
+    const leader = this.#broker.newestImage.topics.get(partition.topicId)?.partitions[partition.partition]
+      ?.leader
+    return leader === this.#broker.nodeId
+      ? undefined
+      : this.hints.forError(errorCode, partition).currentLeader
+  }
+
+  /** Kafka's responses have one lock duration, but ours can differ by topic. The shortest is safe for all. 0 means unknown. */
+  lockDurationMs(partitions: readonly TopicPartition[]): number {
+    let shortestMs = 0
+    for (const partition of partitions) {
+      const durationMs = this.#locks.lockDurationMs(partition) ?? 0
+      if (durationMs > 0 && (shortestMs === 0 || durationMs < shortestMs)) shortestMs = durationMs
+    }
+    return shortestMs
+  }
+
+  async #acknowledgePartition(
+    partition: TopicPartition,
+    batches: readonly AcknowledgementBatch[],
+  ): Promise<WireError | null> {
+    const refusal = this.check(partition)
+    if (refusal !== null || batches.length === 0) return refusal
+    try {
+      const acknowledgements = toAcknowledgements(batches, this.#call.request.isRenewAck)
+      const error = await this.#locks.acknowledge(partition, acknowledgements)
+      return error && toWireError(error)
+    } catch (thrown) {
+      return toPartitionError(thrown)
+    }
+  }
+
+  #denial(topicId: TopicId): WireError | null {
+    const { permissions } = this.#call
+    if (permissions === undefined) return null
+    if (!this.#denials.has(topicId)) this.#denials.set(topicId, ACTIONS.fetch.check(permissions, { topicId }))
+    return this.#denials.get(topicId) ?? null
+  }
+}
+
+export function groupByTopic<Partition>(
+  entries: Iterable<readonly [TopicId, Partition]>,
+): readonly { readonly topicId: TopicId; readonly partitions: readonly Partition[] }[] {
+  const byTopic = new Map<TopicId, Partition[]>()
+  for (const [topicId, partition] of entries) {
+    const partitions = byTopic.get(topicId)
+    if (partitions === undefined) byTopic.set(topicId, [partition])
+    else partitions.push(partition)
+  }
+  return Array.from(byTopic, ([topicId, partitions]) => ({ topicId, partitions }))
+}
