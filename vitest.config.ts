@@ -18,12 +18,12 @@ const GROUPS: readonly Group[] = [
     files: [
       'browser/*',
       'end-to-end/*',
-      'console/{access-views,broker-views,cluster-views,layout-and-json,records-and-groups,transaction-views}',
+      'console/{access-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
     ],
     slow: [
       'browser/*',
       'end-to-end/!(one-failover)',
-      'console/{access-views,broker-views,cluster-views,layout-and-json,records-and-groups,transaction-views}',
+      'console/{access-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
     ],
     isolate: true,
   },

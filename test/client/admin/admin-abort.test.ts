@@ -44,6 +44,9 @@ const READS: Readonly<Record<string, Call>> = {
   'surveys.replicas': ({ surveys }, options) => surveys.replicas(1, options),
   'surveys.traffic': ({ surveys }, options) => surveys.traffic(null, options),
   'surveys.topics': ({ surveys }, options) => surveys.topics(null, options),
+  'timers.count': ({ timers }, options) => timers.count(options),
+  'timers.list': ({ timers }, options) => timers.list(options),
+  'timers.stream': ({ timers }, options) => timers.stream(options).next(),
   // Brokers store nothing about a token.
   'tokens.create': ({ tokens }, options) => tokens.create({ scopes, ...options }),
   'transactions.describe': ({ transactions }, options) => transactions.describe('x', options),
@@ -158,7 +161,7 @@ function methodsOf(object: object, prefix = ''): readonly string[] {
 }
 
 const isChange = (api: string): boolean =>
-  !/^(describe|list|find|read|measure|survey)-|^(cluster-metadata|create-token)$/.test(api)
+  !/^(count|describe|list|find|read|measure|survey)-|^(cluster-metadata|create-token)$/.test(api)
 
 describe('admin calls with a signal', () => {
   it('the tables of this file -> name every method', () => {

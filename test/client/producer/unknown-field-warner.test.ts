@@ -20,6 +20,7 @@ describe('producer: unknown fields of a record', () => {
     ['timestamp', 'Did you mean "timestampMs"?'],
     ['KEY', 'Did you mean "key"?'],
     ['header', 'Did you mean "headers"?'],
+    ['delay', 'To delay the record, pass it as an option: send(record, { delay }).'],
     ['acks', 'A record has topic, key, value, headers, partition, timestampMs, dependsOn.'],
   ])('%s in two records -> both are sent, with one warning', async (name, remedy) => {
     expect(await warningsFor([{ [name]: 1 }, { [name]: 1 }])).toEqual([

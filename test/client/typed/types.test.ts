@@ -69,6 +69,30 @@ it('send: takes only what the codecs accept', () => {
   })
 })
 
+it('a delayed send: returns timer ids, and other sends keep their receipts', () => {
+  neverCalled(async (client) => {
+    const notes = client.topic('a', { value: text() })
+    const [producer, record] = [client.producer(), { topic: 'a', value: 'v' }]
+    const values = ['a', 'b']
+    expectTypeOf(await notes.send('a', { key: 'k' })).toEqualTypeOf<Receipt>()
+    expectTypeOf(await notes.send('a', { key: 'k', delay: '10m' })).toEqualTypeOf<string>()
+    expectTypeOf(await producer.send(record, { signal: null })).toEqualTypeOf<Receipt>()
+    expectTypeOf(await producer.send(record, { at: new Date() })).toEqualTypeOf<string>()
+    expectTypeOf(await notes.sendAll([])).toEqualTypeOf<Receipt[]>()
+    expectTypeOf(await notes.sendAll(JSON.parse('[]'))).toEqualTypeOf<Receipt[]>()
+    expectTypeOf(await notes.sendAll([{ value: 'a' }], { delay: 5 })).toEqualTypeOf<string[]>()
+    expectTypeOf(await notes.sendAll(values.map((value, delay) => ({ value, delay })))).toEqualTypeOf<
+      string[]
+    >()
+    // @ts-expect-error only one of the two
+    await notes.send('a', { delay: 5, at: 5 })
+    // @ts-expect-error an id needs a delay
+    await notes.send('a', { timerId: 'a' })
+    // @ts-expect-error the broker sets the timestamp
+    await notes.send('a', { delay: 5, timestamp: 5 })
+  })
+})
+
 it('tombstones: add null to the values', () => {
   neverCalled(async (client) => {
     const users = client.topic('a', { value: json(ZodOrder), tombstones: true })
