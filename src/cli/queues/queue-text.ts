@@ -69,14 +69,18 @@ function policyRow({ topic, policy }: QueueTopic): readonly (string | number)[] 
 }
 
 function problems({ topic, policy, partitions }: QueueTopic): readonly string[] {
-  return partitions.flatMap(({ partition, waiting, deadLettering, pauseReason, deadLetterError }) => {
+  return partitions.flatMap((one) => {
+    const { partition, waiting, startOffset, deadLettering, pauseReason, deadLetterError } = one
     const name = `${topic}/${partition}`
     const lines: string[] = []
     if (pauseReason !== null)
       lines.push(`${name} delivers no new records, because ${describePauseReason(pauseReason, policy)}.`)
     if (deadLetterError !== null)
       lines.push(`${name} cannot write ${plural(deadLettering, 'dead letter')}: ${deadLetterError}`)
-    if (waiting === null) lines.push(`${name} was not counted, because its leader did not respond.`)
+    else if (deadLettering > 0)
+      lines.push(`${name} has yet to write ${plural(deadLettering, 'dead letter')}.`)
+    const gap = startOffset === null ? 'no worker has fetched from it yet' : 'its leader did not respond'
+    if (waiting === null) lines.push(`${name} was not counted, because ${gap}.`)
     return lines
   })
 }
