@@ -13,23 +13,29 @@ export interface QueueOptions {
   readonly isolation: IsolationLevel | null
 }
 
+/** How a queue treats the records of one topic. */
 export interface QueuePolicy {
+  /** The most deliveries of a record, including the first. */
   readonly deliveryCountLimit: number
+  /** How long a lock lasts without a renewal. */
   readonly lockDurationMs: number
   /** The wait after the first release of a record. It doubles with each delivery, up to `backoffMaxMs`. */
   readonly backoffMs: number
+  /** The longest wait after a release. */
   readonly backoffMaxMs: number
-  /** The acquired records of one partition. */
+  /** The most acquired records of one partition. */
   readonly locksMax: number
   /** With this many records of a partition in backoff, no new records are delivered. */
   readonly backoffRecordsMax: number
   /** With this many ranges of unfinished records in a partition, no new records are delivered. */
   readonly rangesMax: number
-  /** null discards rejected records and those at the delivery count limit. */
+  /** The topic for failed records. null discards rejected records and those at the delivery count limit. */
   readonly deadLetterTopic: TopicName | null
   /** Whether a dead letter has the key, value and headers of its record. */
   readonly copiesRecord: boolean
+  /** Whether records of aborted and open transactions are delivered. */
   readonly isolation: IsolationLevel
+  /** Whether members may renew their locks. */
   readonly allowsRenewal: boolean
 }
 

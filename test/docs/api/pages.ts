@@ -83,7 +83,7 @@ export const PAGES: readonly Page[] = [
     title: 'Dead letters',
     purpose: 'List the records that workers gave up on, and replay them.',
     intro: `\`client.deadLetters\` does from code what \`vltava dlq\` does from a shell. For a walkthrough, see ${guide('Dead letters', 'dead-letters')}.`,
-    sources: /^src\/client\/(?:dead-letters\/|group\/dead-letter-)/,
+    sources: /^src\/(?:client\/(?:dead-letters\/|group\/dead-letter-)|model\/queues\/dead-letter-)/,
     main: ['DeadLetters'],
   },
   {
