@@ -94,6 +94,33 @@ groups:
         annotations:
           summary: "The lag of group {{ $labels.group }} keeps growing."
           description: "Add members, or make the handler faster. `vltava group describe` shows the rate."
+      - alert: VltavaQueueBehind
+        expr: max by (job, group, topic) (vltava_queue_oldest_unfinished_seconds{job=~"vltava.*"}) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.group }} has not finished a record of {{ $labels.topic }} that is {{ $value | humanizeDuration }} old."
+          description: "`vltava queue describe` shows its workers, and whether records are waiting, active or in backoff."
+      - alert: VltavaQueuePaused
+        expr: count by (job, group, topic, reason) (vltava_queue_partition_paused{job=~"vltava.*"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.group }} gets no new records from {{ $value }} partitions of {{ $labels.topic }}: {{ $labels.reason }}."
+          description: "`vltava queue describe` names the limit and the remedy."
+      - alert: VltavaQueueDeadLettersStuck
+        expr: sum by (job, group, topic) (vltava_queue_stuck_dead_letters{job=~"vltava.*"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} dead letters of queue {{ $labels.group }} cannot be written."
+          description: "`vltava queue describe` shows the error. The records wait until the dead-letter topic takes them."
+      - alert: VltavaQueueLostRecords
+        expr: sum by (job) (rate(vltava_queue_records_lost_to_retention_total{job=~"vltava.*"}[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Records were deleted before a queue had finished them."
+          description: "Raise the retention of the queue's topic, or add workers."
       - alert: VltavaTransactionOpenTooLong
         expr: max by (job) (vltava_transaction_oldest_open_seconds{job=~"vltava.*"}) > 900
         for: 1m
