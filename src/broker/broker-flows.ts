@@ -16,6 +16,7 @@ import type { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import type { ProduceHandler } from './requests/produce-flow.ts'
 import type { ProducerIdAllocator } from './requests/producer-id-flow.ts'
 import type { ShareManager } from './share/share-manager.ts'
+import type { TimerCoordinator } from './timers/timer-coordinator.ts'
 import type { MarkerWriter } from './transactions/marker-writer.ts'
 import type { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
 
@@ -33,6 +34,7 @@ export interface BrokerServices {
   readonly guard: SecurityServices
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator
+  readonly timers: TimerCoordinator
   readonly shares: ShareManager
   readonly markers: MarkerWriter
   readonly metadataDelay: FailoverMetadataDelay

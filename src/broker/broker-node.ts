@@ -56,6 +56,7 @@ import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import { ProduceHandler } from './requests/produce-flow.ts'
 import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
 import { ShareManager } from './share/share-manager.ts'
+import { TimerCoordinator } from './timers/timer-coordinator.ts'
 import { MarkerWriter } from './transactions/marker-writer.ts'
 import { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
 import type { RemovalBlocker } from './upkeep/compaction-peers.ts'
@@ -89,6 +90,7 @@ export class BrokerNode {
   readonly responseBudget: ResponseMemoryBudget
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator
+  readonly timers: TimerCoordinator
   readonly services: BrokerServices
   readonly #options: BrokerNodeOptions
   readonly #heartbeatSleeper: InterruptibleSleep
@@ -267,6 +269,16 @@ export class BrokerNode {
     })
 
     const listOffsets = new ListOffsetsHandler({ registry })
+    const timers = new TimerCoordinator({
+      ...coordinatorOptions,
+      settings,
+      newestImage,
+      connect,
+      transactions: this.transactions,
+      voterClockReader: this.#maintenance.voterClockReader,
+    })
+    this.timers = timers
+
     this.services = {
       nodeId,
       environment,
@@ -290,7 +302,14 @@ export class BrokerNode {
         connect,
         listOffsets,
       }),
-      markers: new MarkerWriter({ environment, registry, newestImage, groups: this.groups }),
+      timers,
+      markers: new MarkerWriter({
+        environment,
+        registry,
+        newestImage,
+        groups: this.groups,
+        onAppended: (role, marker, appended) => timers.onMarker(role, marker, appended),
+      }),
       metadataDelay: new FailoverMetadataDelay({
         clock,
         disconnectedLeaders: () => this.fetchers.connectionLostAtMsByLeader,
@@ -298,7 +317,7 @@ export class BrokerNode {
         waitForNextImage: (timeoutMs) =>
           this.#metadataOffsetWaiters.waitUntilReached(this.image.metadataOffset + 1, timeoutMs),
       }),
-      produce: new ProduceHandler({ environment, registry, counters, verifier }),
+      produce: new ProduceHandler({ environment, registry, counters, verifier, timers }),
       producerIds,
       fetch: new ConsumerFetch({ ...fetchOptions, readBuffers: directory.readBuffers }),
       listOffsets,
@@ -418,6 +437,7 @@ export class BrokerNode {
     this.services.shares.stop()
     this.groups.stop()
     this.transactions.stop()
+    this.timers.stop()
     this.#lagCheck.stop()
     this.lagTrends.stop()
     this.#peerProber.stop()
@@ -466,6 +486,7 @@ export class BrokerNode {
   #onPartitionRolesChanged(): void {
     this.groups.onMetadataImageApplied()
     this.transactions.onMetadataImageApplied()
+    this.timers.onMetadataImageApplied()
     if (this.registry.damagedLogs.length > 0) this.#maintenance.startRepair()
     this.#maintenance.partitionsChanged()
     if (!this.isReady) this.#lifecycle.heartbeatNow()

@@ -1,4 +1,5 @@
 // Registers the broker's handler for each API of the native protocol.
+
 import { permissionsHandler } from '../guard/acl/native-authorization.ts'
 import type { AuthorizedQueueRequest } from '../guard/acl/queue-policies.ts'
 import { type NodeId, partitionKey } from '../model/ids.ts'
@@ -39,6 +40,7 @@ import { ClientAddresses } from './requests/client-addresses.ts'
 import { describeCluster } from './requests/describe-cluster.ts'
 import type { LagMeter } from './requests/lag-meter.ts'
 import { addShareHandlers } from './share/native-shares.ts'
+import { addTimerHandlers } from './timers/native-timers.ts'
 import { addTransactionAdminHandlers } from './transactions/admin-handlers.ts'
 import { addTransactionHandlers } from './transactions/native-transactions.ts'
 import type { CompactionPeers } from './upkeep/compaction-peers.ts'
@@ -69,6 +71,7 @@ export function addNativeHandlers(router: Pick<Router, 'handle'>, options: Nativ
   addShareHandlers(router, services.shares)
   addTransactionHandlers(router, services.transactions, services.markers)
   addTransactionAdminHandlers(router, services)
+  addTimerHandlers(router, services.timers)
 }
 
 function addClusterHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {

@@ -11,6 +11,7 @@ import { decideChangeTopic } from '../metadata/decisions/decide-change-topic.ts'
 import {
   decideEnableShareGroups,
   decideOffsetsTopic,
+  decideTimersTopic,
   decideTransactionsTopic,
 } from '../metadata/decisions/decide-coordinator-topic.ts'
 import { decideCreatePartitions } from '../metadata/decisions/decide-create-partitions.ts'
@@ -41,6 +42,7 @@ import type { readMetadataLog } from '../protocol/metadata-log.ts'
 import type { enableShareGroups } from '../protocol/queues/share-group-peer-apis.ts'
 import type { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
 import type { changeReplicaRole } from '../protocol/replica-role.ts'
+import type { createTimersTopic } from '../protocol/timers/timers.ts'
 import type { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
 import type { createTransactionsTopic } from '../protocol/transactions/create-transactions-topic.ts'
 import type { Controller, DecideCommand } from './controller.ts'
@@ -99,6 +101,16 @@ export class AdminHandlers {
 
   async enableShareGroups({ body }: Call<typeof enableShareGroups>): Reply<typeof enableShareGroups> {
     return { body: await this.#options.controller.run(decideEnableShareGroups, body.timeoutMs) }
+  }
+
+  async createTimersTopic({
+    body: request,
+  }: Call<typeof createTimersTopic>): Reply<typeof createTimersTopic> {
+    const body = await this.#options.controller.run(
+      (context) => decideTimersTopic(this.#placementContext(context), request),
+      request.timeoutMs,
+    )
+    return { body }
   }
 
   createPartitions({ body }: Call<typeof createPartitions>): Reply<typeof createPartitions> {

@@ -28,6 +28,7 @@ import { findController, quorumProbe, raftMessage } from '../protocol/quorum.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../protocol/quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
 import { changeReplicaRole } from '../protocol/replica-role.ts'
+import { createTimersTopic } from '../protocol/timers/timers.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
 import { createTransactionsTopic } from '../protocol/transactions/create-transactions-topic.ts'
 import { makeDurableDirectory } from '../storage/files/file-io.ts'
@@ -169,6 +170,7 @@ export class ControllerNode {
     router.handle(createOffsetsTopic, (call) => admin().createOffsetsTopic(call))
     router.handle(enableShareGroups, (call) => admin().enableShareGroups(call))
     router.handle(createTransactionsTopic, (call) => admin().createTransactionsTopic(call))
+    router.handle(createTimersTopic, (call) => admin().createTimersTopic(call))
     router.handle(createPartitions, (call) => admin().createPartitions(call))
     router.handle(changeTopic, (call) => admin().changeTopic(call))
     router.handle(deleteTopic, (call) => admin().deleteTopic(call))

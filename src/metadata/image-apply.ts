@@ -65,6 +65,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'topic-defaults-enabled':
     case 'transactions-enabled':
     case 'share-groups-enabled':
+    case 'timers-enabled':
       return
     case 'topic-created':
       applyTopicCreated(draft, record)

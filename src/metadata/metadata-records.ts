@@ -284,6 +284,8 @@ export const metadataRecordSchema = union({
   'transactions-enabled': struct({}),
   /** Written before the first share group is stored. Locks out older nodes, which would skip its records. */
   'share-groups-enabled': struct({}),
+  /** Written when `__vltava_timers` is created. Locks out older nodes, which would store timers unchecked and never publish them. */
+  'timers-enabled': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -357,6 +357,10 @@ export const TIMER_TARGETS_PER_PARTITION_MAX = 10_000
 export const TIMER_UNCOMMITTED_MAX = 100_000
 /** The batch size that suits the timer topic, because the broker reads a whole batch to publish one of its timers. */
 export const TIMER_BATCH_BYTES = 16 * 1024
+/** The timers that one transaction publishes. Selecting, reading and encoding them each take a few milliseconds. */
+export const TIMER_ROUND_MAX = 2_500
+/** The transactional ids of one partition of the timer topic. Each unavailable target can keep one from being used. */
+export const TIMER_PUBLISHERS_MAX = 32
 
 assert(
   FETCH_RESPONSE_MAX_BYTES + HEADER_MAX_BYTES <= MESSAGE_MAX_BYTES,

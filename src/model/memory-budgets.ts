@@ -31,6 +31,10 @@ export const MEMORY_BYTES_PER_ITEM = {
   transactionalId: 512,
   /** One partition of an open transaction. */
   transactionPartition: 512,
+  /** The pending timers of one target topic in one partition of the timer topic, excluding their entries. */
+  timerTarget: 512,
+  /** A timer or cancellation in an open transaction. */
+  uncommittedTimer: 320,
   /** A share partition at its leader, excluding its ranges. */
   sharePartition: 8 * KIB,
   /** One range of unfinished records in a share partition. */
@@ -75,6 +79,7 @@ export const MEMORY_BUDGETS = {
   groups: { relativeTo: 'spare', divisor: 8, maxBytes: NO_MAXIMUM },
   group_members: { relativeTo: 'spare', divisor: 8, maxBytes: NO_MAXIMUM },
   transactions: { relativeTo: 'spare', divisor: 16, maxBytes: NO_MAXIMUM },
+  timers: { relativeTo: 'spare', divisor: 4, maxBytes: NO_MAXIMUM },
   share_partitions: { relativeTo: 'spare', divisor: 8, maxBytes: NO_MAXIMUM },
   fetch_sessions: {
     relativeTo: 'spare',

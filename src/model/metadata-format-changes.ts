@@ -31,6 +31,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'topic-defaults-enabled' },
   { record: 'transactions-enabled' },
   { record: 'share-groups-enabled' },
+  { record: 'timers-enabled' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */

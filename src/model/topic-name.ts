@@ -23,7 +23,12 @@ export function isInternalTopicName(name: string): boolean {
 
 /** Whether this is one of the internal topics that exist in Vltava. Each stores the state of a coordinator. */
 export function isCoordinatorTopic(name: string): boolean {
-  return name === OFFSETS_TOPIC || name === TRANSACTIONS_TOPIC
+  return name === OFFSETS_TOPIC || name === TRANSACTIONS_TOPIC || name === TIMERS_TOPIC
+}
+
+/** Whether this is a coordinator's topic to which clients cannot produce. */
+export function isWrittenOnlyByBrokers(name: string): boolean {
+  return isCoordinatorTopic(name) && name !== TIMERS_TOPIC
 }
 
 /** Applies Kafka's rules, and also rejects the names of internal topics. */

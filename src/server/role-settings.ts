@@ -23,6 +23,7 @@ export function brokerSettings(current: CurrentSettings): BrokerSettings {
     cleaner: current.forComponent('cleaner'),
     groups: current.forComponent('groups'),
     transactions: current.forComponent('transactions'),
+    timers: current.forComponent('timers'),
   })
 }
 

@@ -35,7 +35,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['groups', ['base', 'schema', 'model', 'kafka-wire']],
   ['transactions', ['base', 'model', 'kafka-wire']],
   ['share', ['base', 'model', 'record', 'log']],
-  ['timers', ['base', 'model', 'record']],
+  ['timers', ['base', 'model', 'record', 'log']],
   ['history', ['base', 'model']],
   ['access', ['base', 'schema', 'model']],
   // The purity line: from here on, base/async may be imported as well.

@@ -40,6 +40,7 @@ export interface BrokerSettings extends ComponentSettings<'broker'> {
   readonly cleaner: CleanerSettings
   readonly groups: GroupSettings
   readonly transactions: TransactionSettings
+  readonly timers: ComponentSettings<'timers'>
 }
 
 export type CleanerSettings = ComponentSettings<'cleaner'>

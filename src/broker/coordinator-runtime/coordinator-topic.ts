@@ -4,9 +4,10 @@ import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { PartitionIndex, TopicName } from '../../model/ids.ts'
-import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { checkTransactionalId } from '../../model/transactions/transaction.ts'
 import { createOffsetsTopic } from '../../protocol/groups/group-admin.ts'
+import { createTimersTopic } from '../../protocol/timers/timers.ts'
 import { createTransactionsTopic } from '../../protocol/transactions/create-transactions-topic.ts'
 
 export interface CoordinatorTopic {
@@ -16,7 +17,7 @@ export interface CoordinatorTopic {
   readonly checkKey: (key: string) => string
   readonly keyNotFoundCode: ErrorName
   /** This and the following fields are for messages. */
-  readonly contents: 'groups' | 'transactions'
+  readonly contents: 'groups' | 'transactions' | 'timers'
   readonly keyNoun: string
   readonly settingsPrefix: string
   readonly upgradeAdvice: string
@@ -42,6 +43,18 @@ export const TRANSACTION_COORDINATOR_TOPIC: CoordinatorTopic = {
   keyNoun: 'transactional id',
   settingsPrefix: 'transaction.state.log',
   upgradeAdvice: 'Transactions need a release newer than 0.2.0 on all nodes.',
+}
+
+/** Clients choose the partition of a timer, so this topic has no keys to route. */
+export const TIMER_COORDINATOR_TOPIC: CoordinatorTopic = {
+  name: TIMERS_TOPIC,
+  createApi: createTimersTopic,
+  checkKey: (key) => key,
+  keyNotFoundCode: 'UNKNOWN_TOPIC_OR_PARTITION',
+  contents: 'timers',
+  keyNoun: 'timer',
+  settingsPrefix: 'timer.topic',
+  upgradeAdvice: 'Delayed delivery needs a release newer than 0.2.0 on all nodes.',
 }
 
 export function findCoordinatorTopic(

@@ -20,7 +20,7 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
-import { isCoordinatorTopic } from '../../model/topic-name.ts'
+import { isWrittenOnlyByBrokers, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import {
@@ -389,7 +389,9 @@ export class PartitionRegistry {
       ...config,
       topicName: topic.name,
       minInsyncReplicas: minIsrOf(topic, image),
-      isInternal: isCoordinatorTopic(topic.name),
+      // The leader gives a timer without a key one.
+      cleanupCompacts: config.cleanupCompacts && topic.name !== TIMERS_TOPIC,
+      isInternal: isWrittenOnlyByBrokers(topic.name),
     }
     // Clear the outdated flag before the update, so that metadata that arrives meanwhile sets it again.
     this.#outdatedPartitions.delete(key)

@@ -5,6 +5,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { RECORD_ERRORS_MAX } from '../../model/limits.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { wireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
@@ -21,6 +22,7 @@ import type { TransactionVerification } from '../partition/verification-guards.t
 import { type WriteListener, WriteWatcher } from '../partition/write-watcher.ts'
 import { BatchRecompressor, type Recompression, recompressionFor } from './batch-recompressor.ts'
 import { DecompressionScheduler } from './decompression-scheduler.ts'
+import type { TimerAppends } from './timer-append.ts'
 import {
   guardAppend,
   isTransactionalAppend,
@@ -70,6 +72,8 @@ export interface ProduceHandlerOptions {
   readonly registry: PartitionRegistry
   readonly counters: BrokerCounters
   readonly verifier: TransactionVerification
+  /** Without it, the timer topic takes no records. */
+  readonly timers?: TimerAppends
 }
 
 /** What all produce requests of a broker share. */
@@ -227,7 +231,8 @@ class ProduceOperation {
     const { key } = append.partition
     const { batches } = append.target
     try {
-      if (scheduler.isExempt(key, batches) && recompressionOf(append) === null) this.#appendAsSent(append)
+      if (scheduler.isExempt(key, batches) && recompressionOf(append) === null && !isForTimers(append))
+        this.#appendAsSent(append)
       else {
         scheduler.run(key, {
           batches,
@@ -242,6 +247,7 @@ class ProduceOperation {
 
   #appendScheduled(append: HostedAppend): Promise<void> | undefined {
     const { target, counters } = append
+    if (isForTimers(append)) return this.#appendTimers(append)
     try {
       const recompression = recompressionOf(append)
       if (recompression === null) {
@@ -264,6 +270,34 @@ class ProduceOperation {
       this.#reject(append, thrown)
     }
     return undefined
+  }
+
+  #appendTimers(append: HostedAppend): undefined {
+    const { batches, pipelined: isPipelined, expectsMore } = append.target
+    try {
+      const role = requireWritableLeader(append)
+      const { timers } = this.#options
+      if (timers === undefined) throw new VltavaError('INVALID_TOPIC')
+      if (expectsMore === true) role.log.coalesceAppends()
+      const appended = timers.append(role, {
+        batches,
+        acks: this.acks,
+        isPipelined,
+        transactionVersion: append.transaction?.version,
+        authorizeTarget: this.#request.authorizeTarget,
+        requireWritable() {
+          if (requireWritableLeader(append) !== role)
+            throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
+        },
+      })
+      if (appended instanceof Promise)
+        appended
+          .then((result) => this.#onAppended(append, role, result))
+          .catch((thrown: unknown) => this.#reject(append, thrown))
+      else this.#onAppended(append, role, appended)
+    } catch (thrown) {
+      this.#reject(append, thrown)
+    }
   }
 
   #appendAsSent(append: HostedAppend): void {
@@ -338,6 +372,10 @@ function requireWritableLeader({ partition, target, transaction }: HostedAppend)
   role.checkEpoch(target.currentLeaderEpoch)
   if (transaction !== null) requireStillGuarded(transaction)
   return role
+}
+
+function isForTimers({ partition }: HostedAppend): boolean {
+  return partition.leader?.limits.topicName === TIMERS_TOPIC
 }
 
 function recompressionOf({ partition: { leader }, target }: HostedAppend): Recompression | null {

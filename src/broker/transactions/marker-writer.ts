@@ -3,6 +3,7 @@
 // A version 1 marker does not name its transaction, so a delayed copy would end the producer's next one (TX-05). The next one
 // begins only after another copy was committed. That copy came from a newer coordinator, went to a newer leader, or was in a
 // later request; the delayed one is refused in each case.
+
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -12,6 +13,7 @@ import type { TransactionMarker, TransactionVersion } from '../../model/transact
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { type WireError, wireError } from '../../protocol/error-schema.ts'
 import type { writeMarkers } from '../../protocol/transactions/peer-apis.ts'
+import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
@@ -31,6 +33,8 @@ export interface MarkerWriterOptions {
   readonly registry: PartitionRegistry
   readonly newestImage: () => ClusterImage
   readonly groups: Pick<GroupCoordinator, 'writeMarker'>
+  /** Called right after a marker was appended to a partition that clients write to. */
+  readonly onAppended: (role: LeaderRole, marker: TransactionMarker, appended: LeaderAppendResult) => void
 }
 
 export class MarkerWriter {
@@ -60,16 +64,18 @@ export class MarkerWriter {
 
   /** Resolves once the marker is committed. It has no timeout, but rejects when the leadership ends. */
   async write(target: TopicPartition, marker: TransactionMarker, version: TransactionVersion): Promise<void> {
-    const { groups, newestImage } = this.#options
+    const { groups, newestImage, onAppended } = this.#options
     const role = this.#requireLeader(target)
     if (role.isInternal) {
       if (target.topicId !== newestImage().topicIds.get(OFFSETS_TOPIC))
         throw new VltavaError('INVALID_TOPIC', 'The topic is internal, and takes no transactions.')
       return await groups.writeMarker(target.partition, marker, version)
     }
-    const { written, endOffset } = role.appendMarker(marker, version)
-    await written
-    if (!(await whenOffsetCommitted(role, endOffset))) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+    const appended = role.appendMarker(marker, version)
+    onAppended(role, marker, appended)
+    await appended.written
+    if (!(await whenOffsetCommitted(role, appended.endOffset)))
+      throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
   }
 
   #requireLeader({ topicId, partition }: TopicPartition): LeaderRole {

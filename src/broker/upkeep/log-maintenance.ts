@@ -17,12 +17,12 @@ export interface LogMaintenanceOptions extends ReplicaRepairerOptions {
 
 export class LogMaintenance {
   readonly clockCheck: ClockCheck
+  readonly voterClockReader: VoterClockReader
   readonly compactionPeers: CompactionPeers
   readonly #repairer: ReplicaRepairer
   readonly #scrub: LogScrub
   readonly #retention: RetentionCheck
   readonly #cleaner: LogCleaner
-  readonly #voterClockReader: VoterClockReader
 
   constructor(options: LogMaintenanceOptions) {
     const { environment, settings, registry, voters } = options
@@ -32,12 +32,12 @@ export class LogMaintenance {
       settings: settings.scrub,
       logs: () => Array.from(registry.hostedPartitions, ({ log }) => log),
     })
-    this.#voterClockReader = new VoterClockReader({
+    this.voterClockReader = new VoterClockReader({
       ...options,
       clock: environment.clock,
       controllers: () => knownControllers(voters, registry.appliedImage),
     })
-    const clockCheck = new ClockCheck({ environment, registry, voterClockReader: this.#voterClockReader })
+    const clockCheck = new ClockCheck({ environment, registry, voterClockReader: this.voterClockReader })
     this.clockCheck = clockCheck
     this.#retention = new RetentionCheck({ environment, settings, registry, clockCheck })
     const peers = new CompactionPeers(options)
@@ -71,7 +71,7 @@ export class LogMaintenance {
   async stop(): Promise<void> {
     this.#repairer.stop()
     this.#scrub.stop()
-    this.#voterClockReader.stop()
+    this.voterClockReader.stop()
     await this.#retention.stop()
     await this.#cleaner.stop()
   }

@@ -42,6 +42,7 @@ export const ACTIONS = {
   readTopic: topicAction('read'),
   describeTopic: topicAction('describe'),
   createTopic: topicAction('create'),
+  prepareTimers: topicAction('write'),
   alterTopic: topicAction('alter'),
   deleteRecords: topicAction('delete'),
   deleteTopic: actionWithCheck<TopicRef>((permissions, topic) =>

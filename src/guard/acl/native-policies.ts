@@ -53,6 +53,7 @@ import {
 } from './native-policy.ts'
 import { type AuthorizedQueueRequest, QUEUE_POLICIES } from './queue-policies.ts'
 import { SHARE_POLICIES } from './share-policies.ts'
+import { type AuthorizedProduce, TIMER_POLICIES } from './timer-policies.ts'
 import { TRANSACTION_ADMIN_POLICIES } from './transaction-admin-policies.ts'
 
 /** A partition stays in its fetch session across requests, so the broker re-authorizes it before each log read (SEC-28). */
@@ -70,13 +71,14 @@ const RECORD_POLICIES: readonly Policy[] = [
     if (body.transactionalId !== null)
       throwIfDenied(ACTIONS.writeTransaction.check(permissions, body.transactionalId))
     const { denials, allowed, merge } = authorizeEntriesByTopic(check, body.partitions)
-    if (allowed.length === denials.length) return await serve()
+    const request: typeof body & AuthorizedProduce = { ...body, partitions: allowed, authorizeTarget: check }
+    if (allowed.length === denials.length) return await serve(request)
     let end = 0
     const batches = body.partitions.flatMap(({ batchesBytes }, i) => {
       end += batchesBytes
       return denials[i] === null ? [payload.subarray(end - batchesBytes, end)] : []
     })
-    const served = await serve({ ...body, partitions: allowed }, concatBytes(batches))
+    const served = await serve(request, concatBytes(batches))
     const blank = {
       baseOffset: 0,
       leaderEpoch: 0,
@@ -267,6 +269,7 @@ export const NATIVE_POLICIES: ReadonlyMap<AnyApi, Policy> = new Map(
     ...SHARE_POLICIES,
     ...TRANSACTION_POLICIES,
     ...TRANSACTION_ADMIN_POLICIES,
+    ...TIMER_POLICIES,
     ...STATS_POLICIES,
     ...CLUSTER_POLICIES,
   ].map((each) => [each.api, each]),

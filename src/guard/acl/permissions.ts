@@ -11,7 +11,8 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { ANONYMOUS_PRINCIPAL, type Login } from '../../model/login.ts'
-import { isCoordinatorTopic } from '../../model/topic-name.ts'
+import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
+import { isCoordinatorTopic, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { type WireError, wireError } from '../../protocol/error-schema.ts'
 import type { AuditEvent, AuditLog } from '../common/audit-log.ts'
 
@@ -49,6 +50,19 @@ export class Permissions {
   }
 
   may(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): boolean {
+    if (resource === 'topic' && name === TIMERS_TOPIC) {
+      // It has the timers of all topics. The leader checks `write` on the target of each new one.
+      if (operation === 'read') return this.#isUnrestricted
+      if (operation === 'write' || operation === 'describe')
+        return this.mayOnAnyResource(operation, 'topic') && !this.#isDenied(operation, name)
+    }
+    // With the id, a client could commit or abort the broker's transactions.
+    if (
+      resource === 'transactional-id' &&
+      operation === 'write' &&
+      name.startsWith(TIMER_TRANSACTIONAL_ID_PREFIX)
+    )
+      return this.#isUnrestricted
     if (!this.#isAllowedByTokenScopes(operation, resource, name)) return false
     const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
     if (this.#source.aclsFor(client.principal)?.allows(client, operation, resource, name) ?? true) return true
@@ -97,6 +111,7 @@ export class Permissions {
   maySeeLeaders(topic: string): boolean {
     if (this.mayDescribe(topic)) return true
     if (!isCoordinatorTopic(topic)) return false
+    if (topic === TIMERS_TOPIC) return this.may('describe', 'cluster')
     const coordinated = topic === OFFSETS_TOPIC ? 'group' : 'transactional-id'
     return this.may('describe', 'cluster') || this.mayOnAnyResource('describe', coordinated)
   }
@@ -144,10 +159,17 @@ export class Permissions {
 
   /** As in Kafka, `create` and `delete` on the cluster cover all topics. Unlike Kafka, a deny ACL on the topic still wins. */
   #isAllowedByClusterAcl(operation: 'create' | 'delete', topic: string): boolean {
+    return !this.#isDenied(operation, topic) && this.may(operation, 'cluster')
+  }
+
+  #isDenied(operation: Operation, topic: string): boolean {
     const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
-    const isDenied =
-      this.#source.aclsFor(client.principal)?.denies(client, operation, 'topic', topic) ?? false
-    return !isDenied && this.may(operation, 'cluster')
+    return this.#source.aclsFor(client.principal)?.denies(client, operation, 'topic', topic) ?? false
+  }
+
+  get #isUnrestricted(): boolean {
+    const { principal, scopes } = this.#request.caller.login
+    return scopes === null && this.#source.aclsFor(principal) === null
   }
 
   #isAllowedByTokenScopes(operation: Operation, resource: AclResource, name: string): boolean {

@@ -3,7 +3,13 @@ import { metadataApi } from '../../kafka-wire/apis/metadata.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { NO_UUID } from '../../kafka-wire/codec/types.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
-import { isCoordinatorTopic, isInternalTopicName, topicNameValidationError } from '../../model/topic-name.ts'
+import { VltavaError } from '../../model/errors.ts'
+import {
+  isCoordinatorTopic,
+  isInternalTopicName,
+  TIMERS_TOPIC,
+  topicNameValidationError,
+} from '../../model/topic-name.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
@@ -30,7 +36,10 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices):
       const name = requestedName(requested)
       if (name === null) ids.add(requested.topicId)
       else if (!errorsByName.has(name)) {
-        const code = errorIfMissing(broker, name, mayCreate) ?? creator.create(name)
+        const code =
+          createTimerTopic(broker, call, name) ??
+          errorIfMissing(broker, name, mayCreate) ??
+          creator.create(name)
         errorsByName.set(name, typeof code === 'number' ? code : KAFKA_ERRORS.LEADER_NOT_AVAILABLE)
         if (typeof code !== 'number') creating.push(code.then((result) => errorsByName.set(name, result)))
       }
@@ -45,6 +54,26 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices):
     })
     return final
   })
+}
+
+/**
+ * A producer has no other way to get the timer topic, so this ignores auto.create.topics.enable, and the request's flag.
+ * @returns the error code to return if the topic is still missing afterwards; null if there is nothing to create.
+ */
+function createTimerTopic(
+  broker: BrokerServices,
+  { permissions }: Call,
+  name: string,
+): Promise<number> | null {
+  if (name !== TIMERS_TOPIC || broker.newestImage.topicIds.has(name)) return null
+  if (permissions?.may('write', 'topic', name) === false) return null
+  return broker.timers.prepare().then(
+    () => KAFKA_ERRORS.LEADER_NOT_AVAILABLE,
+    (error: unknown) => {
+      if (!(error instanceof VltavaError)) throw error
+      return KAFKA_ERRORS[error.retriable ? 'LEADER_NOT_AVAILABLE' : 'UNKNOWN_TOPIC_OR_PARTITION']
+    },
+  )
 }
 
 /** The requested topic name; null if the topic is requested by id, for which Java sends an empty name. */

@@ -7,7 +7,7 @@ import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
-import { isCoordinatorTopic } from '../../model/topic-name.ts'
+import { isWrittenOnlyByBrokers } from '../../model/topic-name.ts'
 import {
   checkTransactionalId,
   type ProducerIdAndEpoch,
@@ -84,7 +84,7 @@ export class ProducerRequests {
     checkPartitionsCount(topics.map(({ partitions }) => partitions))
     const image = this.#broker.newestImage
     const errorOf = (name: string, index: number): number | null => {
-      if (isCoordinatorTopic(name)) return KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED
+      if (isWrittenOnlyByBrokers(name)) return KAFKA_ERRORS.TOPIC_AUTHORIZATION_FAILED
       return findTopic(image, name)?.partitions[index] ? null : KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
     }
     if (topics.some(({ name, partitions }) => partitions.some((index) => errorOf(name, index) !== null)))

@@ -6,7 +6,7 @@
 import { printableLine } from '../../base/printable.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
-import { checkExistingTopicName, isCoordinatorTopic } from '../../model/topic-name.ts'
+import { checkExistingTopicName, isCoordinatorTopic, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
 import { computeElr, type ElrState, minIsrOf } from '../eligible-replicas.ts'
 import type { Cause } from '../metadata-records.ts'
@@ -72,11 +72,14 @@ function checkCoordinatorTopicConfigs(topic: string, before: ConfigMap, after: C
   const fixed = ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms']
   // A lost decision would leave a transaction committed in some partitions and aborted in others.
   if (topic !== OFFSETS_TOPIC) fixed.push('unclean.leader.election.enable')
+  // Stamped with the broker's time, timers would seem to confirm a wrong clock.
+  if (topic === TIMERS_TOPIC) fixed.push('message.timestamp.type')
+  const contents = topic === OFFSETS_TOPIC ? 'groups' : topic === TIMERS_TOPIC ? 'timers' : 'transactions'
   for (const name of fixed) {
     if (before.get(name) !== after.get(name))
       throw new VltavaError(
         'INVALID_CONFIG',
-        `${name} of ${topic} cannot be changed: ${topic === OFFSETS_TOPIC ? 'groups' : 'transactions'} depend on it.`,
+        `${name} of ${topic} cannot be changed: ${contents} depend on it.`,
       )
   }
 }

@@ -12,6 +12,7 @@ import { GROUP_SETTINGS } from './group-settings.ts'
 import { LISTENER_SETTINGS } from './listener-settings.ts'
 import { LOGIN_SETTINGS } from './login-settings.ts'
 import { SHARE_GROUP_SETTINGS } from './share-group-settings.ts'
+import { TIMER_SETTINGS } from './timer-settings.ts'
 import { TLS_SETTINGS } from './tls-settings.ts'
 import {
   checkedTopicDefault,
@@ -399,6 +400,7 @@ export const NODE_SETTINGS = {
   ...GROUP_SETTINGS,
   ...SHARE_GROUP_SETTINGS,
   ...TRANSACTION_SETTINGS,
+  ...TIMER_SETTINGS,
   'log.tail.cache.bytes': readOnlySetting(
     'storage.tailCacheBytes',
     { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 64 * 1024 * MIB },

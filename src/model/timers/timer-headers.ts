@@ -23,6 +23,9 @@ export const PUBLISHED_TIMER_HEADERS = {
   due: 'vltava-timer-due',
 } as const
 
+/** The transactional ids with which brokers publish timers start with this. */
+export const TIMER_TRANSACTIONAL_ID_PREFIX = '__vltava_timers-'
+
 /** Excludes U+FFFD too, which is what bytes that are not UTF-8 decode to. */
 const TIMER_ID_PATTERN = /^[^\p{Cc}\p{Cs}\uFFFD]+$/u
 

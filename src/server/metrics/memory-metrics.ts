@@ -38,6 +38,7 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
   connections: ({ capacity }) => capacity?.slots.memory,
   groups: ({ broker }) => broker?.groups.memory.groupsMemoryUse,
   transactions: ({ broker }) => broker?.transactions.memory,
+  timers: ({ broker }) => broker?.timers.memory,
   group_members: ({ broker }) => broker?.groups.memory.membersMemoryUse,
   share_partitions: ({ broker }) => broker?.services.shares.memory,
   share_reads: ({ broker }) => broker?.services.shares.readMemory,

@@ -18,6 +18,7 @@ import { PARTITION_METRICS } from './partition-metrics.ts'
 import { QUEUE_METRICS } from './queue-metrics.ts'
 import { measureQueues, type QueueReport } from './queue-survey.ts'
 import { QUOTA_METRICS } from './quota-metrics.ts'
+import { TIMER_METRICS } from './timer-metrics.ts'
 import { TRANSACTION_METRICS } from './transaction-metrics.ts'
 
 export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
@@ -27,6 +28,7 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...GROUP_METRICS,
   ...QUEUE_METRICS,
   ...TRANSACTION_METRICS,
+  ...TIMER_METRICS,
   ...AUDIT_METRICS,
   ...QUOTA_METRICS,
   ...DISK_METRICS,

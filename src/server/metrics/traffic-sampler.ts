@@ -8,7 +8,7 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TRAFFIC_HISTORY_STEP_MS } from '../../model/limits.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
-import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
+import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { type surveyTraffic, TRAFFIC_COUNTERS, type Traffic } from '../../protocol/surveys/traffic.ts'
 import { NO_TRAFFIC, TrafficHistory } from './traffic-history.ts'
@@ -83,7 +83,9 @@ export class TrafficSampler {
 /** The traffic of clients since the broker started. It includes deleted topics, so it never decreases, but no internal ones. */
 export function totalTraffic({ counters, image }: CountingBroker): Traffic {
   const total = { ...trafficOf(counters.deletedTopics) }
-  const internalIds = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC].map((name) => image.topicIds.get(name))
+  const internalIds = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TIMERS_TOPIC].map((name) =>
+    image.topicIds.get(name),
+  )
   for (const [topicId, counted] of counters.topics) {
     if (internalIds.includes(topicId)) continue
     const traffic = trafficOf(counted)

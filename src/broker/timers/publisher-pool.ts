@@ -1,0 +1,151 @@
+// The transactional ids with which one partition of the timer topic publishes. There are several, because an id cannot begin a
+// transaction until every partition of its last one has the marker, and one unavailable target must not stop the others.
+//
+// No id needs to be fenced for safety: a deposed leader cannot commit its tombstones, and so never writes to a target.
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, PartitionIndex } from '../../model/ids.ts'
+import { TIMER_PUBLISHERS_MAX } from '../../model/limits.ts'
+import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
+import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
+import type { Connection } from '../../net/connection.ts'
+import { endTransaction, initTransactions } from '../../protocol/transactions/transactions.ts'
+import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
+import type { TransactionCoordinator } from '../transactions/transaction-coordinator.ts'
+
+/** Above the longest wait for a target. It matters only if a leader dies and its successor does not know of the transaction. */
+const TRANSACTION_TIMEOUT_MS = 60_000
+/** Above the time for which a coordinator holds a request and waits for its write. */
+const REQUEST_TIMEOUT_MS = 8_000
+/** A coordinator stops waiting for the markers after 2 s, and does not tell whether they were written. */
+const SLOW_COMMIT_MS = 1_500
+/** After this long, another id is initialized as well. It probably has another coordinator. */
+const INIT_PATIENCE_MS = 500
+const RETRY_MIN_MS = 50
+const RETRY_MAX_MS = 1_000
+
+export interface PublisherPoolOptions {
+  readonly environment: BrokerEnvironment
+  readonly settings: BrokerSettings
+  readonly connect: (brokerId: NodeId) => Promise<Connection>
+  readonly transactions: Pick<TransactionCoordinator, 'find'>
+}
+
+export interface Publisher extends TransactionalProducerIdentity {
+  readonly number: number
+}
+
+export class PublisherPool {
+  /** Why the last initialization failed; null after one that succeeded. */
+  lastError: VltavaError | null = null
+  readonly #options: PublisherPoolOptions
+  readonly #partition: PartitionIndex
+  readonly #onIdle: () => void
+  readonly #idle: Publisher[] = []
+  /** The numbers that are idle, in use or being initialized. */
+  readonly #known = new Set<number>()
+  readonly #initializing = new Set<number>()
+  readonly #retrySleeper: InterruptibleSleep
+  #grownAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: PublisherPoolOptions, partition: PartitionIndex, onIdle: () => void) {
+    this.#options = options
+    this.#partition = partition
+    this.#onIdle = onIdle
+    this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
+  }
+
+  /** Whether `take` returns a publisher. If not, another id is initialized, as far as the limit allows. */
+  prepare(): boolean {
+    if (this.#idle.length > 0) return true
+    const nowMs = this.#options.environment.clock.monotonicMs()
+    if (this.#known.size >= TIMER_PUBLISHERS_MAX || nowMs < this.#grownAtMs + INIT_PATIENCE_MS) return false
+    this.#grownAtMs = nowMs
+    let number = 0
+    while (this.#known.has(number)) number++
+    this.reset(number)
+    return false
+  }
+
+  /** Give it back with `release`, `commit` or `reset`. */
+  take(): Publisher | null {
+    return this.prepare() ? this.#idle.pop()! : null
+  }
+
+  /** For a publisher that has not begun a transaction. */
+  release(publisher: Publisher): void {
+    this.#idle.push(publisher)
+    this.#onIdle()
+  }
+
+  /** If it throws, the outcome is unknown, and the caller must reset the publisher. */
+  async commit(publisher: Publisher): Promise<void> {
+    const { clock } = this.#options.environment
+    const { transactionalId, producerId, producerEpoch, number } = publisher
+    const startedAtMs = clock.monotonicMs()
+    const coordinator = await this.#connectToCoordinator(transactionalId)
+    const request = { transactionalId, producerId, producerEpoch, commit: true }
+    const { body } = await coordinator.request(endTransaction, request, { timeoutMs: REQUEST_TIMEOUT_MS })
+    if (clock.monotonicMs() - startedAtMs >= SLOW_COMMIT_MS) this.reset(number)
+    else this.release({ ...publisher, ...body })
+  }
+
+  /** Aborts the id's transaction unless it has committed. The id becomes idle once all markers are written. */
+  reset(number: number): void {
+    const { process } = this.#options.environment
+    this.#known.add(number)
+    this.#initializing.add(number)
+    this.#initialize(number).catch((error: unknown) =>
+      process.fail('the publishing of timers stopped', error),
+    )
+  }
+
+  isResetting(number: number): boolean {
+    return this.#initializing.has(number)
+  }
+
+  /** Call when a coordinator may have changed. */
+  retryNow(): void {
+    this.#retrySleeper.wake()
+  }
+
+  stop(): void {
+    this.#retrySleeper.stop()
+  }
+
+  async #initialize(number: number): Promise<void> {
+    const transactionalId = `${TIMER_TRANSACTIONAL_ID_PREFIX}${this.#partition}-${number}`
+    const transactionTimeoutMs = Math.min(
+      TRANSACTION_TIMEOUT_MS,
+      this.#options.settings.transactions.timeoutMaxMs,
+    )
+    const request = { transactionalId, transactionTimeoutMs, current: null, automatic: false }
+    for (
+      let retryMs = RETRY_MIN_MS;
+      !this.#retrySleeper.isStopped;
+      retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)
+    ) {
+      try {
+        const coordinator = await this.#connectToCoordinator(transactionalId)
+        if (this.#retrySleeper.isStopped) return
+        const { body } = await coordinator.request(initTransactions, request, {
+          timeoutMs: REQUEST_TIMEOUT_MS,
+        })
+        this.lastError = null
+        this.#initializing.delete(number)
+        this.#grownAtMs = Number.NEGATIVE_INFINITY
+        this.release({ transactionalId, number, ...body })
+        return
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        this.lastError = error
+      }
+      await this.#retrySleeper.sleep(retryMs)
+    }
+  }
+
+  async #connectToCoordinator(transactionalId: string): Promise<Connection> {
+    const { transactions, connect } = this.#options
+    return await connect((await transactions.find(transactionalId, { create: true })).brokerId)
+  }
+}

@@ -1,0 +1,24 @@
+// Describes a topic of the metadata as the target of timers.
+import type { TopicImage } from '../../metadata/cluster-image.ts'
+import { minIsrOf } from '../../metadata/eligible-replicas.ts'
+import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
+import { HEADER_BYTES } from '../../record/batch-format.ts'
+import type { TargetTopic } from '../../timers/target-topic.ts'
+
+export function toTargetTopic({ topicId, name, partitions, configs }: TopicImage): TargetTopic {
+  const { maxMessageBytes, cleanupCompacts, compressionType } = topicConfigOf(configs)
+  // The target's leader may compress the batch, and random bytes grow a little by that.
+  const mayGrow = compressionType !== 'producer' && compressionType !== 'uncompressed'
+  const reserveBytes = mayGrow ? 64 + (maxMessageBytes >> 7) : 0
+  const batchMaxBytes = Math.max(HEADER_BYTES, maxMessageBytes - reserveBytes)
+  return { topicId, name, partitionsCount: partitions.length, needsKeys: cleanupCompacts, batchMaxBytes }
+}
+
+/** Why the metadata rules out a write with acks=all; null if it does not. */
+export function unavailableReason(topic: TopicImage, index: PartitionIndex): string | null {
+  const partition = topic.partitions[index]!
+  if (partition.leader === null) return `Partition ${index} of ${topic.name} has no leader.`
+  if (partition.isr.length >= minIsrOf(topic, partition)) return null
+  return `Partition ${index} of ${topic.name} has fewer in-sync replicas than min.insync.replicas.`
+}

@@ -1,0 +1,114 @@
+// The time by which timers become due. It is the earlier of this broker's clock and that of most controllers, and there is none while
+// the clock is in doubt: a timer may be late, but never early (Q-26). The controllers are asked only when a timer needs the time.
+import type { VoterWallClockReply } from '../../log/wall-clock-validator.ts'
+import { quorumTimeBounds, type TimeBounds } from '../../timers/quorum-time.ts'
+import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { ClockCheck } from '../upkeep/clock-check.ts'
+
+const REFRESH_INTERVAL_MS = 1_000
+/** A broker without records distrusts its clock, which ends with the first timer. */
+const RETRY_MIN_MS = 10
+/** The best of the readings of this period counts, so that one slow response makes no timer late. */
+const READING_LIFETIME_MS = 5_000
+/** If the wall clock and the monotonic clock part by more, the wall clock was set or the machine was suspended. */
+const JUMP_MIN_MS = 1_000
+
+export interface TimerClockOptions {
+  readonly environment: Pick<BrokerEnvironment, 'clock' | 'process'>
+  readonly clockCheck: Pick<ClockCheck, 'now'>
+  readonly voterClockReader: Pick<VoterClockReader, 'query' | 'isStopped'>
+}
+
+interface Reading extends TimeBounds {
+  readonly monotonicMs: number
+  /** The local wall time minus the monotonic time. */
+  readonly localOffsetMs: number
+}
+
+export class TimerClock {
+  readonly #options: TimerClockOptions
+  #readings: readonly Reading[] = []
+  #lastReading: Reading | null = null
+  #isTrusted = true
+  #doubtsCount = 0
+  #nextRefreshAtMs = Number.NEGATIVE_INFINITY
+  #refreshing: Promise<void> | null = null
+
+  constructor(options: TimerClockOptions) {
+    this.#options = options
+  }
+
+  /** A time that has certainly been reached; null if there is no verified one. Call `refresh` regularly to keep it so. */
+  nowMs(): number | null {
+    const { clock } = this.#options.environment
+    const readings = this.#currentReadings()
+    if (!this.#isTrusted || readings.length === 0) return null
+    const offsetMs = Math.max(...readings.map(({ lowerOffsetMs }) => lowerOffsetMs))
+    return Math.floor(Math.min(clock.wallMs(), clock.monotonicMs() + offsetMs))
+  }
+
+  /** The time from which a delay counts. It errs on the late side, and falls back on older knowledge, so that writes go on. */
+  delayStartMs(): number {
+    const { clock } = this.#options.environment
+    const offsets = this.#currentReadings().map(({ upperOffsetMs }) => upperOffsetMs)
+    if (offsets.length > 0) return Math.ceil(clock.monotonicMs() + Math.min(...offsets))
+    const extrapolatedMs =
+      clock.monotonicMs() + (this.#lastReading?.upperOffsetMs ?? Number.NEGATIVE_INFINITY)
+    return Math.ceil(Math.max(clock.wallMs(), extrapolatedMs))
+  }
+
+  /** Whether `delayStartMs` rests on a recent reading. */
+  get hasReading(): boolean {
+    return this.#currentReadings().length > 0
+  }
+
+  /** Verifies the time, unless that was just done. Returns the verification that is in progress, if any. */
+  refresh(): Promise<void> | null {
+    const { clock, process } = this.#options.environment
+    const hasJumped = this.#readings.length > 0 && !this.hasReading
+    if (this.#refreshing !== null || (!hasJumped && clock.monotonicMs() < this.#nextRefreshAtMs))
+      return this.#refreshing
+    this.#refreshing = this.#read()
+      .catch((error: unknown) => process.fail('the clock of the timers stopped', error))
+      .finally(() => {
+        this.#doubtsCount = this.#isTrusted ? 0 : this.#doubtsCount + 1
+        const retryMs = Math.min(RETRY_MIN_MS * 2 ** this.#doubtsCount, REFRESH_INTERVAL_MS)
+        this.#nextRefreshAtMs = clock.monotonicMs() + (this.#isTrusted ? REFRESH_INTERVAL_MS : retryMs)
+        this.#refreshing = null
+      })
+    return this.#refreshing
+  }
+
+  #currentReadings(): readonly Reading[] {
+    const { clock } = this.#options.environment
+    const nowMs = clock.monotonicMs()
+    const offsetMs = clock.wallMs() - nowMs
+    return this.#readings.filter(
+      ({ monotonicMs, localOffsetMs }) =>
+        nowMs - monotonicMs < READING_LIFETIME_MS && Math.abs(offsetMs - localOffsetMs) <= JUMP_MIN_MS,
+    )
+  }
+
+  async #read(): Promise<void> {
+    const { environment, clockCheck, voterClockReader } = this.#options
+    const { clock } = environment
+    const agreesWithLocalClock = (voters: readonly VoterWallClockReply[]): boolean => {
+      const lowerOffsetMs = quorumTimeBounds(voters)?.lowerOffsetMs ?? Number.NEGATIVE_INFINITY
+      return Math.abs(clock.wallMs() - clock.monotonicMs() - lowerOffsetMs) <= JUMP_MIN_MS
+    }
+    const [checked, voters] = await Promise.all([
+      clockCheck.now(),
+      voterClockReader.query(agreesWithLocalClock),
+    ])
+    if (voterClockReader.isStopped) return
+    const monotonicMs = clock.monotonicMs()
+    const localOffsetMs = clock.wallMs() - monotonicMs
+    const bounds = quorumTimeBounds(voters)
+    if (bounds !== null) this.#lastReading = { ...bounds, monotonicMs, localOffsetMs }
+    this.#readings = [...this.#currentReadings(), ...(bounds === null ? [] : [this.#lastReading!])]
+    // The check's verdict is cached, and may be from before a jump. Markers written now would even seem to confirm the new time.
+    const isCheckCurrent = Math.abs(checked.wallMs - checked.monotonicMs - localOffsetMs) <= JUMP_MIN_MS
+    this.#isTrusted = checked.isTrusted && isCheckCurrent && this.#readings.length > 0
+  }
+}

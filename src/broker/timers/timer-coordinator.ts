@@ -1,0 +1,115 @@
+// Delayed delivery (docs/adr/0061-timers-live-in-a-compacted-topic.md). The leader of each partition of the timer topic indexes
+// its timers, and publishes them when they are due. Without that topic, nothing here runs.
+import { VltavaError } from '../../model/errors.ts'
+import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
+import { TIMERS_TOPIC } from '../../model/topic-name.ts'
+import type { TransactionMarker } from '../../model/transactions/transaction.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import type { countTimers, listTimers, prepareTimers } from '../../protocol/timers/timers.ts'
+import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
+import type { BrokerSettings } from '../common/broker-environment.ts'
+import {
+  CoordinatorFinder,
+  type CoordinatorFinderOptions,
+} from '../coordinator-runtime/coordinator-finder.ts'
+import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import { TIMER_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinator-topic.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { TimerAppend, TimerAppends } from '../requests/timer-append.ts'
+import { TimerClock, type TimerClockOptions } from './timer-clock.ts'
+import type { TimerCounts } from './timer-dispatcher.ts'
+import { type TargetCount, TimerShard, type TimerShardOptions } from './timer-shard.ts'
+
+/** How long a listing waits for a loading shard. */
+const HOLD_MAX_MS = 2_000
+
+export type TimerCoordinatorOptions = Omit<TimerShardOptions, 'timerClock' | 'counts' | 'memory'> &
+  Omit<CoordinatorFinderOptions, 'settings'> &
+  TimerClockOptions & { readonly settings: BrokerSettings; readonly registry: PartitionRegistry }
+
+export class TimerCoordinator implements TimerAppends {
+  readonly counts: TimerCounts = { published: 0, latenessMs: 0, dropped: 0 }
+  readonly #options: TimerCoordinatorOptions
+  readonly #finder: CoordinatorFinder
+  readonly #shards: CoordinatorShards<TimerShard>
+
+  constructor(options: TimerCoordinatorOptions) {
+    const { environment, registry, settings } = options
+    const shardOptions = {
+      ...options,
+      timerClock: new TimerClock(options),
+      counts: this.counts,
+      memory: () => this.memory,
+    }
+    this.#options = options
+    this.#finder = new CoordinatorFinder(TIMER_COORDINATOR_TOPIC, { ...options, settings: settings.timers })
+    this.#shards = new CoordinatorShards({
+      environment,
+      registry,
+      topic: TIMER_COORDINATOR_TOPIC,
+      createShard: (loader) => new TimerShard(shardOptions, loader),
+    })
+  }
+
+  get memory(): MemoryUse {
+    let usedBytes = 0
+    for (const { sizeBytes } of this.#shards.active()) usedBytes += sizeBytes
+    return { usedBytes, limitBytes: budgetBytes('timers', this.#options.environment.process.memoryMaxBytes) }
+  }
+
+  /** Call after the local partitions have taken their roles from a new metadata image. */
+  onMetadataImageApplied(): void {
+    this.#shards.onMetadataImageApplied()
+    for (const shard of this.#shards.active()) shard.onMetadataChanged()
+  }
+
+  stop(): void {
+    this.#shards.stop()
+  }
+
+  /** Creates the timer topic unless it exists. */
+  async prepare(): Promise<ResponseOf<typeof prepareTimers>> {
+    const { topicId } = await this.#finder.partitionOf('')
+    return { topicId, partitions: this.#options.registry.appliedImage.topics.get(topicId)!.partitions.length }
+  }
+
+  append(role: LeaderRole, append: TimerAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
+    const shard = this.#shardOf(role)
+    if (shard !== undefined) return shard.writer.append(append)
+    throw new VltavaError(
+      'NOT_ENOUGH_REPLICAS',
+      `The leader is about to load partition ${role.partition} of ${TIMERS_TOPIC}.`,
+    )
+  }
+
+  /** Call right after a marker was appended to any partition. */
+  onMarker(role: LeaderRole, marker: TransactionMarker, { endOffset }: LeaderAppendResult): void {
+    if (role.limits.topicName === TIMERS_TOPIC) this.#shardOf(role)?.onMarker(marker, endOffset)
+  }
+
+  async list(
+    request: RequestOf<typeof listTimers>,
+    mayRead: (topic: string) => boolean,
+  ): Promise<ResponseOf<typeof listTimers>> {
+    await this.#shards.waitWhileLoading(request.partition, HOLD_MAX_MS)
+    return await this.#shards.forPartition(request.partition).list(request, mayRead)
+  }
+
+  async count({ partition }: RequestOf<typeof countTimers>): Promise<ResponseOf<typeof countTimers>> {
+    await this.#shards.waitWhileLoading(partition, HOLD_MAX_MS)
+    return { targets: this.#shards.forPartition(partition).count() }
+  }
+
+  /** The counts of all loaded partitions that this broker leads. A target can appear once for each. */
+  *localCounts(): Iterable<TargetCount> {
+    for (const shard of this.#shards.active()) yield* shard.count()
+  }
+
+  /** A partition gets its role a moment before the broker is told, and its shard must not miss an append in between. */
+  #shardOf(role: LeaderRole): TimerShard | undefined {
+    const find = (): TimerShard | undefined => [...this.#shards.active()].find((shard) => shard.role === role)
+    if (find() === undefined) this.#shards.onMetadataImageApplied()
+    return find()
+  }
+}

@@ -1,0 +1,316 @@
+// Publishes the due timers of one partition of the timer topic, in rounds of one transaction each. A target is in one round at a
+// time, so its timers keep their order. Timers that their target does not take are set aside, and tried again later.
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { TopicImage } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
+import { TIMER_ROUND_MAX } from '../../model/limits.ts'
+import { type Destination, planPublication } from '../../timers/publication.ts'
+import { TargetBackoff } from '../../timers/target-backoff.ts'
+import { BLOCKED, type IndexedTimer, TimerSelection } from '../../timers/timer-table.ts'
+import { type Publisher, PublisherPool, type PublisherPoolOptions } from './publisher-pool.ts'
+import { toTargetTopic, unavailableReason } from './target-topics.ts'
+import type { TimerClock } from './timer-clock.ts'
+import type { TimerLog } from './timer-log.ts'
+import { type TimerTransactionOptions, type WriteResult, writeTransaction } from './timer-transaction.ts'
+
+/** A transaction costs about seven replicated writes, whatever its size, so timers wait this long to share one. */
+const ROUND_INTERVAL_MS = 50
+const ROUNDS_IN_FLIGHT_MAX = 6
+/** Leaves room for the healthy targets while others hang. */
+const SUSPECT_ROUNDS_IN_FLIGHT_MAX = 3
+const TARGETS_PER_ROUND_MAX = 500
+/** The clock is verified this long before a timer is due. */
+const CLOCK_LEAD_MS = 2_000
+/** A jump of the wall clock is noticed after this long at most. */
+const SLEEP_MAX_MS = 5_000
+const STALLED_RETRY_MS = 250
+const STALLED_WARN_AFTER_MS = 10_000
+const NEVER = Number.POSITIVE_INFINITY
+
+export interface TimerCounts {
+  published: number
+  /** The sum over the published timers. */
+  latenessMs: number
+  dropped: number
+}
+
+export interface TimerDispatcherOptions extends PublisherPoolOptions, TimerTransactionOptions {
+  readonly timerClock: TimerClock
+  readonly counts: TimerCounts
+}
+
+interface TroubledTarget {
+  readonly backoff: TargetBackoff
+  /** As it was when the first timer was blocked. */
+  topic: TopicImage | undefined
+  /** The publisher of its last failed transaction. Another try before that has ended would get the next one stuck too. */
+  stuckPublisher: number | null
+}
+
+export class TimerDispatcher {
+  readonly #options: TimerDispatcherOptions
+  readonly #log: TimerLog
+  readonly #pool: PublisherPool
+  readonly #wakeTimer: WakeTimer
+  readonly #warnings: RateLimitedLog
+  readonly #troubled = new Map<TopicId, TroubledTarget>()
+  /** The targets that a round is reading or writing. */
+  readonly #busy = new Set<TopicId>()
+  readonly #inFlight = { rounds: 0, suspectRounds: 0 }
+  #notBeforeMs = 0
+  #stalledSinceMs: number | null = null
+
+  constructor(options: TimerDispatcherOptions, log: TimerLog) {
+    const { environment } = options
+    this.#options = options
+    this.#log = log
+    this.#pool = new PublisherPool(options, log.role.partition, () => this.wake())
+    this.#wakeTimer = new WakeTimer(environment.clock, () => this.#dispatch())
+    this.#warnings = new RateLimitedLog(environment)
+  }
+
+  /** Also aborts what the previous leader left open, which would otherwise hold its timers until the transaction times out. */
+  start(): void {
+    for (const number of this.#log.index.openPublishers) this.#pool.reset(number)
+    this.wake()
+  }
+
+  /** @param readyMs the wall time at which there may be something to do. */
+  wake(readyMs = 0): void {
+    if (this.#log.hasEnded || readyMs === NEVER) return
+    const { clock } = this.#options.environment
+    this.#wakeAfter(Math.min(readyMs - CLOCK_LEAD_MS - clock.wallMs(), SLEEP_MAX_MS))
+  }
+
+  onMetadataChanged(): void {
+    this.#pool.retryNow()
+    this.wake()
+  }
+
+  blockedReason(topicId: TopicId): string | null {
+    return this.#troubled.get(topicId)?.backoff.reason ?? null
+  }
+
+  stop(): void {
+    this.#pool.stop()
+    this.#wakeTimer.cancel()
+  }
+
+  #wakeAfter(delayMs: number): void {
+    const nowMs = this.#options.environment.clock.monotonicMs()
+    this.#wakeTimer.arm(Math.max(nowMs + Math.max(0, delayMs), this.#notBeforeMs))
+  }
+
+  #dispatch(): void {
+    const { environment, timerClock, newestImage } = this.#options
+    if (this.#log.hasEnded) return
+    this.#retryBlocked()
+    const { topics } = newestImage()
+    const waiting = [...this.#log.index.tables]
+      .filter(([topicId]) => topics.has(topicId) && !this.#busy.has(topicId))
+      .map(([topicId, { firstReadyMs }]) => ({ topicId, firstReadyMs }))
+      .filter(({ firstReadyMs }) => firstReadyMs !== NEVER)
+      .sort((a, b) => a.firstReadyMs - b.firstReadyMs)
+    const firstMs = waiting[0]?.firstReadyMs ?? NEVER
+    if (firstMs - environment.clock.wallMs() > CLOCK_LEAD_MS) return void this.wake(firstMs)
+    const refreshed = timerClock.refresh()
+    const nowMs = timerClock.nowMs()
+    if (nowMs === null) void refreshed?.then(() => this.wake())
+    const hasPublisher = this.#pool.prepare()
+    if (nowMs === null)
+      return void this.#stall('The clock is in doubt. Check the clocks of the brokers and controllers (NTP).')
+    const due = waiting.filter(({ firstReadyMs }) => firstReadyMs <= nowMs).map(({ topicId }) => topicId)
+    const nextMs = waiting[due.length]?.firstReadyMs ?? NEVER
+    if (due.length > 0 && !hasPublisher)
+      this.#stall(
+        `No transaction can begin: ${this.#pool.lastError?.message ?? 'the earlier ones have not ended.'}`,
+      )
+    else if (due.length > 0) this.#startRounds(due, nowMs)
+    this.#wakeAfter(Math.min(nextMs - nowMs, CLOCK_LEAD_MS / 2))
+  }
+
+  #startRounds(due: readonly TopicId[], nowMs: number): void {
+    const isSuspect = (topicId: TopicId): boolean => this.#troubled.get(topicId)?.backoff.isSuspect ?? false
+    const shared = due.filter((topicId) => !isSuspect(topicId)).slice(0, TARGETS_PER_ROUND_MAX)
+    this.#notBeforeMs = this.#options.environment.clock.monotonicMs() + ROUND_INTERVAL_MS
+    if (shared.length > 0) this.#startRound(shared, nowMs, false)
+    for (const topicId of due.filter(isSuspect))
+      if (this.#inFlight.suspectRounds < SUSPECT_ROUNDS_IN_FLIGHT_MAX)
+        this.#startRound([topicId], nowMs, true)
+  }
+
+  #startRound(topicIds: readonly TopicId[], nowMs: number, isSuspect: boolean): void {
+    const publisher = this.#inFlight.rounds < ROUNDS_IN_FLIGHT_MAX ? this.#pool.take() : null
+    if (publisher === null) return
+    const inFlight = this.#inFlight
+    inFlight.rounds++
+    if (isSuspect) inFlight.suspectRounds++
+    this.#runRound(publisher, topicIds, nowMs)
+      .finally(() => {
+        inFlight.rounds--
+        if (isSuspect) inFlight.suspectRounds--
+        this.wake()
+      })
+      .catch((error: unknown) =>
+        this.#options.environment.process.fail('the publishing of timers stopped', error),
+      )
+  }
+
+  async #runRound(publisher: Publisher, topicIds: readonly TopicId[], nowMs: number): Promise<void> {
+    const { counts, timerClock } = this.#options
+    try {
+      for (const topicId of topicIds) this.#busy.add(topicId)
+      const results = await this.#write(publisher, topicIds, nowMs).finally(() => {
+        for (const topicId of topicIds) this.#busy.delete(topicId)
+        this.wake()
+      })
+      if (results === null) return this.#pool.release(publisher)
+      if (results.some(({ error }) => error !== null)) return this.#pool.reset(publisher.number)
+      await this.#pool.commit(publisher)
+      this.#stalledSinceMs = null
+      const publishedAtMs = timerClock.nowMs() ?? nowMs
+      for (const { timers } of results) {
+        counts.published += timers.length
+        for (const { entry } of timers) counts.latenessMs += Math.max(0, publishedAtMs - entry.dueMs)
+      }
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      if (this.#log.hasEnded) return
+      this.#pool.reset(publisher.number)
+      this.#notBeforeMs = this.#options.environment.clock.monotonicMs() + STALLED_RETRY_MS
+      this.#stall(error.message)
+    }
+  }
+
+  /** @returns null if no transaction was begun. */
+  async #write(
+    publisher: Publisher,
+    topicIds: readonly TopicId[],
+    nowMs: number,
+  ): Promise<readonly WriteResult[] | null> {
+    const { environment, timerClock, newestImage } = this.#options
+    const { timers, unreadable } = await this.#log.readTimers(this.#select(topicIds, nowMs))
+    for (const { entry, error } of unreadable)
+      this.#block(entry, `The timer cannot be read: ${error.message}`)
+    const { topics } = newestImage()
+    const destinations = new Map<TopicId, Destination>()
+    for (const topicId of topicIds)
+      if (topics.has(topicId)) destinations.set(topicId, this.#destination(topics.get(topicId)!))
+    const existing = timers.filter(({ entry }) => destinations.has(entry.topicId))
+    const plan = planPublication(existing, (topicId) => destinations.get(topicId)!, environment.cpu)
+    for (const { timer, reason } of plan.blocked) this.#block(timer.entry, reason)
+    const alone = topicIds.length === 1 ? this.#troubled.get(topicIds[0]!) : undefined
+    const results =
+      plan.writes.length === 0
+        ? null
+        : await writeTransaction(this.#options, this.#log, {
+            publisher,
+            writes: plan.writes.map((write) => ({
+              ...write,
+              maxBytes: destinations.get(write.topicId)!.batchMaxBytes,
+            })),
+            timeoutMs: (alone?.backoff ?? new TargetBackoff()).writeTimeoutMs,
+            timestampMs: () => Math.max(nowMs, timerClock.nowMs() ?? 0),
+          })
+    for (const result of results ?? [])
+      this.#onWritten(result, topicIds.length === 1 ? publisher.number : null)
+    for (const topicId of topicIds)
+      this.#troubled
+        .get(topicId)
+        ?.backoff.onRound((this.#log.index.tables.get(topicId)?.firstReadyMs ?? NEVER) > nowMs)
+    return results
+  }
+
+  /** The targets take turns, so that each gets its share if the round cannot read them all. */
+  #select(topicIds: readonly TopicId[], nowMs: number): IndexedTimer[] {
+    const limit = Math.ceil(TIMER_ROUND_MAX / topicIds.length)
+    const ranked = topicIds.flatMap((topicId) => {
+      const selection = new TimerSelection({ limit, untilMs: nowMs, isReadyOnly: true })
+      this.#log.index.tables.get(topicId)?.select(selection)
+      return selection.earliest().map((entry, rank) => ({ entry, rank }))
+    })
+    return ranked.sort((a, b) => a.rank - b.rank).map(({ entry }) => entry)
+  }
+
+  #destination(topic: TopicImage): Destination {
+    const reasons = new Map<number, string | null>(
+      this.#troubled.get(topic.topicId)?.backoff.failedPartitions,
+    )
+    return {
+      ...toTargetTopic(topic),
+      stickyPartition: this.#options.environment.random.below(topic.partitions.length),
+      unavailableReason(partition) {
+        if (!reasons.has(partition)) reasons.set(partition, unavailableReason(topic, partition))
+        return reasons.get(partition)!
+      },
+    }
+  }
+
+  #onWritten({ topicId, partition, timers, error }: WriteResult, ownPublisher: number | null): void {
+    if (error === null) return
+    const name = this.#options.newestImage().topics.get(topicId)?.name ?? topicId
+    const reason = `Partition ${partition} of ${name} did not take the records: ${error.message}`
+    for (const { entry } of timers) this.#block(entry, reason)
+    const target = this.#troubledTarget(topicId)
+    target.backoff.onWriteFailed(partition, reason)
+    target.stuckPublisher = ownPublisher
+  }
+
+  #block(entry: IndexedTimer, reason: string): void {
+    const { topicId } = entry
+    const { environment, newestImage } = this.#options
+    const table = this.#log.index.tables.get(topicId)
+    if (table?.get(entry)?.offset === entry.offset) table.flag(entry, BLOCKED, true)
+    const target = this.#troubledTarget(topicId)
+    target.topic ??= newestImage().topics.get(topicId)
+    target.backoff.onBlocked(reason, environment.clock.monotonicMs())
+    this.#warnings.warn('timers-blocked', { topic: target.topic?.name, reason })
+  }
+
+  #troubledTarget(topicId: TopicId): TroubledTarget {
+    const target = this.#troubled.get(topicId) ?? {
+      backoff: new TargetBackoff(),
+      topic: undefined,
+      stuckPublisher: null,
+    }
+    this.#troubled.set(topicId, target)
+    return target
+  }
+
+  #retryBlocked(): void {
+    const { environment, newestImage } = this.#options
+    const nowMs = environment.clock.monotonicMs()
+    for (const [topicId, target] of this.#troubled) {
+      const { backoff, topic, stuckPublisher } = target
+      const table = this.#log.index.tables.get(topicId)
+      if (this.#busy.has(topicId) || (stuckPublisher !== null && this.#pool.isResetting(stuckPublisher)))
+        continue
+      target.stuckPublisher = null
+      if (table === undefined || backoff.isSettled) {
+        this.#troubled.delete(topicId)
+        continue
+      }
+      // The rest of a backlog may have been cancelled.
+      if (table.firstReadyMs > environment.clock.wallMs()) backoff.onRound(true)
+      const retryAtMs = backoff.retryAtMs(table.blockedCount, newestImage().topics.get(topicId) !== topic)
+      if (retryAtMs > nowMs) {
+        if (retryAtMs !== NEVER) this.#wakeAfter(retryAtMs - nowMs)
+        continue
+      }
+      table.unblockAll()
+      backoff.onRetry()
+      target.topic = undefined
+    }
+  }
+
+  /** Nothing can be published for a reason that is not a target's. That is normal during a failover, so it is logged only later. */
+  #stall(reason: string): void {
+    const nowMs = this.#options.environment.clock.monotonicMs()
+    this.#stalledSinceMs ??= nowMs
+    if (nowMs - this.#stalledSinceMs >= STALLED_WARN_AFTER_MS)
+      this.#warnings.warn('timers-stalled', { partition: this.#log.role.partition, reason })
+    this.#wakeAfter(STALLED_RETRY_MS)
+  }
+}

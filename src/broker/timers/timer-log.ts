@@ -1,0 +1,161 @@
+// One leadership of a partition of the timer topic: its log together with its index. Every append goes through here, so the index
+// always reflects the end of the log, and a check of the index followed by an append is atomic.
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { forEachBatch } from '../../record/batch-reader.ts'
+import { RecordCursor } from '../../record/record-cursor.ts'
+import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
+import type { DueTimer } from '../../timers/publication.ts'
+import { readTimer, TOPIC_ID_BYTES } from '../../timers/stored-timer.ts'
+import type { TimerIndex } from '../../timers/timer-index.ts'
+import type { IndexedTimer } from '../../timers/timer-table.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
+import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+
+/** Small batches that follow each other are read together. */
+const READ_BYTES = 16 * 1024
+const PARALLEL_READS_MAX = 8
+/** Timers that are closer than this are probably in the same read. */
+const PARALLEL_READ_GAP_OFFSETS = 1_000
+/** What one call of `readTimers` reads from the log, and what it keeps, before it stops. */
+const SCANNED_MAX_BYTES = 32 * 1024 * 1024
+const KEPT_MAX_BYTES = 4 * 1024 * 1024
+const YIELD_AFTER_BYTES = 1024 * 1024
+
+export interface ReadTimers {
+  readonly timers: readonly DueTimer[]
+  readonly unreadable: readonly { readonly entry: IndexedTimer; readonly error: VltavaError }[]
+  /** How many of the entries were dealt with, from the first. At least one. */
+  readonly count: number
+}
+
+export class TimerLog {
+  readonly index: TimerIndex
+  readonly role: LeaderRole
+  readonly #environment: BrokerEnvironment
+  readonly #loader: ShardLoader
+  readonly #onAppended: (readyMs: number) => void
+  #lastWrite: Promise<unknown> = Promise.resolve()
+
+  /** @param onAppended gets the earliest time at which a timer may have become ready. */
+  constructor(
+    environment: BrokerEnvironment,
+    loader: ShardLoader,
+    index: TimerIndex,
+    onAppended: (readyMs: number) => void,
+  ) {
+    this.#environment = environment
+    this.#loader = loader
+    this.role = loader.role
+    this.index = index
+    this.#onAppended = onAppended
+  }
+
+  get hasEnded(): boolean {
+    return this.#loader.hasEnded
+  }
+
+  /** Appends one batch in the stored form. */
+  append(batch: Uint8Array, acks: -1 | 0 | 1, isPipelined: boolean, version?: 1 | 2): LeaderAppendResult {
+    if (this.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
+    const appended = this.role.appendValidated(batch, acks, isPipelined, version)
+    if (appended.isDuplicate) return appended
+    this.#lastWrite = appended.written.catch(() => {})
+    this.#onAppended(this.index.addBatch(batch))
+    return appended
+  }
+
+  /** Appends the broker's own batches before it returns, and resolves once they are committed. */
+  async commit(batches: readonly Uint8Array[]): Promise<void> {
+    const last = batches.map((batch) => this.append(batch, -1, false, 2)).at(-1)
+    if (last === undefined) return
+    await last.written
+    if (!(await whenOffsetCommitted(this.role, last.endOffset)))
+      throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+  }
+
+  /** Reads the records of the entries, as far as the limits allow. It leaves out those that were replaced and compacted away. */
+  async readTimers(entries: readonly IndexedTimer[]): Promise<ReadTimers> {
+    const { cpu, clock } = this.#environment
+    const unread = new Map(entries.map((each) => [each.offset, each]))
+    const found = new Map<Offset, DueTimer>()
+    const unreadable: { readonly entry: IndexedTimer; readonly error: VltavaError }[] = []
+    const bytes = { scanned: 0, kept: 0, yieldedAt: 0 }
+    const visit = (cursor: RecordCursor): void => {
+      const wanted = unread.get(cursor.offset)
+      bytes.scanned += cursor.recordEnd - cursor.recordPosition
+      if (wanted === undefined) return
+      found.set(cursor.offset, { entry: wanted, timer: readTimer(cursor, cpu) })
+      unread.delete(cursor.offset)
+      bytes.kept += cursor.recordEnd - cursor.recordPosition
+    }
+    const read = async (entry: IndexedTimer): Promise<void> => {
+      try {
+        await this.#visitFrom(entry.offset, READ_BYTES, visit)
+        if (unread.has(entry.offset) && this.index.isLatest(entry))
+          throw new VltavaError('STORAGE_ERROR', `The log has no timer at offset ${entry.offset}.`)
+      } catch (error) {
+        if (!(error instanceof VltavaError) || this.hasEnded) throw error
+        if (unread.has(entry.offset)) unreadable.push({ entry, error })
+      }
+      unread.delete(entry.offset)
+    }
+    if (entries.some((entry) => entry.offset >= this.role.log.logEndOffset)) await this.#lastWrite
+    while (unread.size > 0 && bytes.scanned < SCANNED_MAX_BYTES && bytes.kept < KEPT_MAX_BYTES) {
+      await Promise.all(nextReads(unread.values()).map(read))
+      if (bytes.scanned - bytes.yieldedAt < YIELD_AFTER_BYTES) continue
+      bytes.yieldedAt = bytes.scanned
+      await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
+    }
+    const firstUnread = entries.findIndex((entry) => unread.has(entry.offset))
+    const count = firstUnread < 0 ? entries.length : firstUnread
+    return {
+      timers: entries.slice(0, count).flatMap((entry) => found.get(entry.offset) ?? []),
+      unreadable,
+      count,
+    }
+  }
+
+  /** The pending timers of the batch at this offset, with the timestamps of their records. */
+  async readBatch(baseOffset: Offset): Promise<readonly (DueTimer & { readonly timestampMs: number })[]> {
+    const { cpu } = this.#environment
+    const timers: (DueTimer & { readonly timestampMs: number })[] = []
+    await this.#visitFrom(baseOffset, 1, (cursor) => {
+      if (cursor.valueBytes < 0) return
+      const key = cursor.key()!
+      const topicId = cpu.decodeUtf8(key.subarray(0, TOPIC_ID_BYTES))
+      const entry = this.index.find(topicId, key.subarray(TOPIC_ID_BYTES))
+      if (entry?.offset === cursor.offset)
+        timers.push({ entry, timer: readTimer(cursor, cpu), timestampMs: cursor.timestampMs })
+    })
+    return timers
+  }
+
+  async #visitFrom(offset: Offset, maxBytes: number, visit: (record: RecordCursor) => void): Promise<void> {
+    const { batches } = await this.role.read({
+      offset,
+      maxBytes,
+      atLeastOneBatch: true,
+      isolation: 'logEndOffset',
+    })
+    for (const bytes of batches)
+      forEachBatch(bytes, (position, sizeBytes) => {
+        for (const cursor = new RecordCursor(bytes.subarray(position, position + sizeBytes)); cursor.next(); )
+          visit(cursor)
+      })
+  }
+}
+
+/** The first unread entry, and some of the next ones that are elsewhere in the log. */
+function nextReads(unread: Iterable<IndexedTimer>): IndexedTimer[] {
+  const reads: IndexedTimer[] = []
+  let seenCount = 0
+  for (const each of unread) {
+    if (reads.every((entry) => Math.abs(entry.offset - each.offset) >= PARALLEL_READ_GAP_OFFSETS))
+      reads.push(each)
+    if (++seenCount === PARALLEL_READS_MAX) break
+  }
+  return reads
+}

@@ -1,0 +1,162 @@
+// The timers of one partition of the timer topic, during one leadership.
+import { VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
+import { TIMER_LISTED_KEY_MAX_BYTES, TIMER_TARGETS_PER_PARTITION_MAX } from '../../model/limits.ts'
+import type { TransactionMarker } from '../../model/transactions/transaction.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import { DETAIL_MAX_CHARACTERS } from '../../protocol/error-schema.ts'
+import type { countTimers, listTimers } from '../../protocol/timers/timers.ts'
+import { idOf } from '../../timers/stored-timer.ts'
+import { TimerIndex } from '../../timers/timer-index.ts'
+import { type IndexedTimer, TimerSelection } from '../../timers/timer-table.ts'
+import type { Shard } from '../coordinator-runtime/coordinator-shards.ts'
+import type { Replay, ShardLoader } from '../coordinator-runtime/shard-loader.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import { TimerDispatcher, type TimerDispatcherOptions } from './timer-dispatcher.ts'
+import { TimerLog } from './timer-log.ts'
+import { TimerUpkeep } from './timer-upkeep.ts'
+import { TimerWriter, type TimerWriterOptions } from './timer-writer.ts'
+
+export type TimerShardOptions = TimerDispatcherOptions & TimerWriterOptions
+export type TargetCount = ResponseOf<typeof countTimers>['targets'][number]
+
+interface Loaded {
+  readonly log: TimerLog
+  readonly dispatcher: TimerDispatcher
+  readonly upkeep: TimerUpkeep
+}
+
+export class TimerShard implements Shard {
+  readonly writer: TimerWriter
+  readonly role: LeaderRole
+  readonly #options: TimerShardOptions
+  readonly #loader: ShardLoader
+  /** Only markers are appended during the load. They are applied after it, which is harmless for those that it has read. */
+  readonly #markersDuringLoad: { readonly marker: TransactionMarker; readonly endOffset: number }[] = []
+  #loaded: Loaded | null = null
+
+  constructor(options: TimerShardOptions, loader: ShardLoader) {
+    this.#options = options
+    this.#loader = loader
+    this.role = loader.role
+    this.writer = new TimerWriter(options, loader)
+  }
+
+  get sizeBytes(): number {
+    return this.#loaded?.log.index.sizeBytes ?? 0
+  }
+
+  async load(): Promise<void> {
+    const { cpu, random } = this.#options.environment
+    const seed = (): [number, number] => [random.u32() | 0, random.u32() | 0]
+    const newReplay = (): Replay & { readonly index: TimerIndex } => {
+      const index = new TimerIndex(cpu, [seed(), seed(), seed()])
+      return { index, addBatch: (batch) => void index.addBatch(batch), flush: () => {} }
+    }
+    await this.#loader.load(newReplay, ({ index }) => this.#install(index))
+    await this.#loaded?.upkeep.run()
+  }
+
+  onMarker(marker: TransactionMarker, endOffset: number): void {
+    if (this.#loaded === null) return void this.#markersDuringLoad.push({ marker, endOffset })
+    const { log, dispatcher } = this.#loaded
+    log.index.endOffset = endOffset
+    dispatcher.wake(log.index.addMarker(marker))
+    this.#wakeUpkeepIfNeeded()
+  }
+
+  onMetadataChanged(): void {
+    this.writer.onMetadataChanged()
+    this.#loaded?.dispatcher.onMetadataChanged()
+    this.#loaded?.upkeep.wake()
+  }
+
+  stop(): void {
+    this.writer.stop()
+    this.#loaded?.dispatcher.stop()
+    this.#loaded?.upkeep.stop()
+  }
+
+  /** Empty while the shard is loading. Leaves out deleted targets. */
+  count(): TargetCount[] {
+    if (this.#loaded === null) return []
+    const { log, dispatcher } = this.#loaded
+    const { topics } = this.#options.newestImage()
+    const counts = [...log.index.tables].flatMap(([topicId, { size, blockedCount, firstDueMs }]) => {
+      const topic = topics.get(topicId)?.name
+      const reason = blockedCount === 0 ? null : dispatcher.blockedReason(topicId)
+      const blockedReason = reason?.slice(0, DETAIL_MAX_CHARACTERS) ?? null
+      return topic === undefined
+        ? []
+        : { topic, pending: size, blocked: blockedCount, blockedReason, nextDueMs: firstDueMs }
+    })
+    // Transactions that were open at the same time can exceed the limit a little.
+    return counts.slice(0, TIMER_TARGETS_PER_PARTITION_MAX)
+  }
+
+  /** The shard must be loaded. */
+  async list(
+    request: RequestOf<typeof listTimers>,
+    mayRead: (topic: string) => boolean,
+  ): Promise<ResponseOf<typeof listTimers>> {
+    const { cpu } = this.#options.environment
+    const { log } = this.#loaded!
+    const { topics } = this.#options.newestImage()
+    const topicIds = [...log.index.tables.keys()].filter((topicId) => {
+      const name = topics.get(topicId)?.name
+      return name !== undefined && name === (request.topic ?? name) && mayRead(name)
+    })
+    const entries = this.#select(log.index, topicIds, request)
+    const { timers, unreadable, count } = await log
+      .readTimers(entries.slice(0, request.limit))
+      .catch((error: unknown) => {
+        throw log.hasEnded ? new VltavaError('NOT_COORDINATOR') : error
+      })
+    if (unreadable.length > 0) throw new VltavaError('STORAGE_ERROR', unreadable[0]!.error.message)
+    const last = count < entries.length ? entries[count - 1]! : null
+    return {
+      timers: timers.map(({ entry, timer }) => ({
+        topic: topics.get(entry.topicId)!.name,
+        id: cpu.decodeUtf8(idOf(timer)),
+        dueMs: timer.dueMs,
+        partition: timer.partition,
+        key: timer.key?.subarray(0, TIMER_LISTED_KEY_MAX_BYTES) ?? null,
+        valueBytes: timer.value?.length ?? null,
+      })),
+      next: last && { dueMs: last.dueMs, offset: last.offset },
+    }
+  }
+
+  /** Selects one more than the limit, to know whether another page follows. */
+  #select(
+    index: TimerIndex,
+    topicIds: readonly TopicId[],
+    { id, after, limit }: RequestOf<typeof listTimers>,
+  ): readonly IndexedTimer[] {
+    const selection = new TimerSelection({ limit: limit + 1, after })
+    const encodedId = id === null ? null : this.#options.environment.cpu.encodeUtf8(id)
+    for (const topicId of topicIds) {
+      const found = encodedId && index.find(topicId, encodedId)
+      if (encodedId === null) index.tables.get(topicId)!.select(selection)
+      else if (found !== null && selection.wants(found.dueMs, found.offset)) selection.add(found)
+    }
+    return selection.earliest()
+  }
+
+  #install(index: TimerIndex): void {
+    index.endOffset = Math.max(index.endOffset, this.role.log.logEndOffset)
+    const log = new TimerLog(this.#options.environment, this.#loader, index, (readyMs) => {
+      dispatcher.wake(readyMs)
+      this.#wakeUpkeepIfNeeded()
+    })
+    const dispatcher = new TimerDispatcher(this.#options, log)
+    this.#loaded = { log, dispatcher, upkeep: new TimerUpkeep(this.#options, log) }
+    for (const { marker, endOffset } of this.#markersDuringLoad.splice(0)) this.onMarker(marker, endOffset)
+    dispatcher.start()
+    this.writer.start(log)
+  }
+
+  #wakeUpkeepIfNeeded(): void {
+    if (this.#loaded!.log.index.scatteredBatches.length > 0) this.#loaded!.upkeep.wake()
+  }
+}

@@ -1,0 +1,149 @@
+// The background writes to one partition of the timer topic, one small step at a time. None of them changes a pending timer of an
+// existing target.
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { TopicId } from '../../model/ids.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, TIMER_BATCH_BYTES, TIMER_ROUND_MAX } from '../../model/limits.ts'
+import { BatchBuilder } from '../../record/batch-builder.ts'
+import { buildTombstones, toStoredRecord } from '../../timers/stored-timer.ts'
+import { TimerSelection } from '../../timers/timer-table.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { TimerClock } from './timer-clock.ts'
+import type { TimerCounts } from './timer-dispatcher.ts'
+import type { TimerLog } from './timer-log.ts'
+
+const IDLE_MS = 60_000
+const RETRY_MS = 1_000
+/** Far below the age of the newest record at which the clock check stops trusting the clock. */
+const CLOCK_RECORD_INTERVAL_MS = 24 * 3_600_000
+const CLOCK_RECORD_KEY = 'clock'
+
+export interface TimerUpkeepOptions {
+  readonly environment: BrokerEnvironment
+  /** It includes the election of this leader, and so the creation of every target in its log. */
+  readonly newestImage: () => ClusterImage
+  readonly timerClock: TimerClock
+  readonly counts: TimerCounts
+}
+
+export class TimerUpkeep {
+  readonly #options: TimerUpkeepOptions
+  readonly #log: TimerLog
+  readonly #sleeper: InterruptibleSleep
+  readonly #warnings: RateLimitedLog
+  /** The deleted targets whose timers are being dropped. */
+  readonly #reportedTargets = new Set<TopicId>()
+  #isIdle = false
+
+  constructor(options: TimerUpkeepOptions, log: TimerLog) {
+    this.#options = options
+    this.#log = log
+    this.#sleeper = new InterruptibleSleep(options.environment.clock)
+    this.#warnings = new RateLimitedLog(options.environment)
+  }
+
+  async run(): Promise<void> {
+    while (!this.#log.hasEnded) {
+      const pauseMs = await this.#step().catch((error: unknown) => {
+        if (!(error instanceof VltavaError)) throw error
+        if (!this.#log.hasEnded)
+          this.#warnings.warn('timer-upkeep-failed', {
+            partition: this.#log.role.partition,
+            reason: error.message,
+          })
+        return RETRY_MS
+      })
+      this.#isIdle = pauseMs === IDLE_MS
+      await this.#sleeper.sleep(pauseMs)
+    }
+  }
+
+  /** Call when a target may have been deleted, or a scattered batch was appended. */
+  wake(): void {
+    if (this.#isIdle) this.#sleeper.wake()
+  }
+
+  stop(): void {
+    this.#sleeper.stop()
+  }
+
+  /** @returns the pause before the next step. */
+  async #step(): Promise<number> {
+    const { index, role } = this.#log
+    const { topics } = this.#options.newestImage()
+    const deleted = [...index.tables].filter(([topicId]) => !topics.has(topicId))
+    let hasWorked = false
+    for (const [topicId] of deleted) hasWorked = (await this.#dropTimers(topicId)) || hasWorked
+    const [scattered] = index.scatteredBatches
+    // The timers of an open transaction are not in the index yet.
+    if (scattered !== undefined && scattered < role.bounds.lastStableOffset) {
+      await this.#rewriteBatch(index.scatteredBatches.shift()!)
+      hasWorked = true
+    }
+    if (hasWorked) return 1
+    await this.#keepClockTrusted()
+    const hasChanged = topics !== this.#options.newestImage().topics
+    return hasChanged || deleted.length > 0 || index.scatteredBatches.length > 0 ? RETRY_MS : IDLE_MS
+  }
+
+  /** A new topic with the same name has another id, and does not get these timers. */
+  async #dropTimers(topicId: TopicId): Promise<boolean> {
+    const { environment, counts } = this.#options
+    const { index, role } = this.#log
+    const table = index.tables.get(topicId)
+    if (table === undefined) return false
+    if (!this.#reportedTargets.has(topicId))
+      environment.log.warn('timers-dropped', {
+        topicId,
+        partition: role.partition,
+        timers: table.size,
+        reason: 'Their target topic was deleted.',
+      })
+    this.#reportedTargets.add(topicId)
+    table.unblockAll()
+    const selection = new TimerSelection({ limit: TIMER_ROUND_MAX, isReadyOnly: true })
+    table.select(selection)
+    const { timers } = await this.#log.readTimers(selection.earliest())
+    const keys = timers.filter(({ entry }) => index.isLatest(entry)).map(({ timer }) => timer.storedKey)
+    if (keys.length === 0) return false
+    await this.#log.commit([buildTombstones(keys, index.newestTimestampMs, environment.cpu)])
+    counts.dropped += keys.length
+    if (!index.tables.has(topicId)) this.#reportedTargets.delete(topicId)
+    return true
+  }
+
+  /** Copies the pending timers of a large batch into small ones, by due time. Compaction then removes the original. */
+  async #rewriteBatch(baseOffset: number): Promise<void> {
+    const { cpu } = this.#options.environment
+    const timers = (await this.#log.readBatch(baseOffset))
+      .filter(({ entry }) => this.#log.index.isLatest(entry))
+      .sort((a, b) => a.entry.dueMs - b.entry.dueMs)
+    const builders: BatchBuilder[] = []
+    const limits = { maxBytes: TIMER_BATCH_BYTES, singleRecordMaxBytes: BATCH_ABSOLUTE_MAX_BYTES }
+    for (const { timer, timestampMs } of timers) {
+      const record = toStoredRecord(timer, timestampMs)
+      while (builders.at(-1)?.tryAppend(record) !== true)
+        builders.push(new BatchBuilder({ cpu, ...limits, expectedBytes: TIMER_BATCH_BYTES }))
+    }
+    await this.#log.commit(builders.map((builder) => builder.build()))
+  }
+
+  /** A broker distrusts a clock that is far ahead of its newest record, so on an idle cluster a far timer would never be due. */
+  async #keepClockTrusted(): Promise<void> {
+    const { environment, timerClock } = this.#options
+    const { index } = this.#log
+    if (
+      index.tables.size === 0 ||
+      environment.clock.wallMs() < index.newestTimestampMs + CLOCK_RECORD_INTERVAL_MS
+    )
+      return
+    await timerClock.refresh()
+    const nowMs = timerClock.nowMs()
+    if (nowMs !== null)
+      await this.#log.commit([
+        buildTombstones([environment.cpu.encodeUtf8(CLOCK_RECORD_KEY)], nowMs, environment.cpu),
+      ])
+  }
+}

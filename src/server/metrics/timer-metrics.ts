@@ -1,0 +1,61 @@
+// The leaders of the timer topic report their timers. Sum over the brokers for the cluster's figures.
+import type { TargetCount } from '../../broker/timers/timer-shard.ts'
+import { brokerCounter, brokerGauge } from './broker-metrics.ts'
+import type { MetricDefinition } from './metric-row.ts'
+
+function targetGauge(
+  name: string,
+  help: string,
+  field: keyof TargetCount & ('pending' | 'blocked'),
+): MetricDefinition {
+  return {
+    name,
+    help,
+    type: 'gauge',
+    labels: ['topic'],
+    samples({ broker }) {
+      const sums = new Map<string, number>()
+      for (const count of broker?.timers.localCounts() ?? [])
+        sums.set(count.topic, (sums.get(count.topic) ?? 0) + count[field])
+      return [...sums].map(([topic, value]) => ({ labels: { topic }, value }))
+    },
+  }
+}
+
+export const TIMER_METRICS: readonly MetricDefinition[] = [
+  targetGauge(
+    'vltava_timers_pending',
+    'Delayed records that this broker has yet to publish, by target topic.',
+    'pending',
+  ),
+  targetGauge(
+    'vltava_timers_blocked',
+    'Delayed records that are due, but that their target topic does not take.',
+    'blocked',
+  ),
+  brokerGauge(
+    'vltava_timer_overdue_seconds',
+    'How long ago the oldest pending timer of this broker was due; 0 if none is due.',
+    ({ timers, services }) => {
+      const nowMs = services.environment.clock.wallMs()
+      let oldestMs = nowMs
+      for (const { nextDueMs } of timers.localCounts()) oldestMs = Math.min(oldestMs, nextDueMs)
+      return (nowMs - oldestMs) / 1_000
+    },
+  ),
+  brokerCounter(
+    'vltava_timers_published_total',
+    'Delayed records that this broker has published.',
+    ({ timers }) => timers.counts.published,
+  ),
+  brokerCounter(
+    'vltava_timer_lateness_seconds_total',
+    'The time from due to committed, summed over the published timers. Divide by their number for the mean.',
+    ({ timers }) => timers.counts.latenessMs / 1_000,
+  ),
+  brokerCounter(
+    'vltava_timers_dropped_total',
+    'Delayed records that this broker dropped because their target topic was deleted.',
+    ({ timers }) => timers.counts.dropped,
+  ),
+]

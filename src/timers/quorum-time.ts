@@ -1,0 +1,26 @@
+// Bounds the time that a majority of the controllers shows, so that no single wrong clock makes a timer early.
+import { CLOCK_SKEW_MAX_MS, type VoterWallClockReply } from '../log/wall-clock-validator.ts'
+
+/** Add either to the local monotonic time. */
+export interface TimeBounds {
+  /** A majority of the controllers shows at least this time. */
+  readonly lowerOffsetMs: number
+  /** A majority of the controllers shows at most this time. */
+  readonly upperOffsetMs: number
+}
+
+/** @returns null unless a majority has responded, and agrees. */
+export function quorumTimeBounds(voters: readonly VoterWallClockReply[]): TimeBounds | null {
+  const lower: number[] = []
+  const upper: number[] = []
+  for (const { response } of voters) {
+    if (response === null || response.wallMs === null) continue
+    lower.push(response.wallMs - response.respondedAtMs)
+    upper.push(response.wallMs - response.requestedAtMs)
+  }
+  const lastOfMajority = voters.length >> 1
+  const lowerOffsetMs = lower.sort((a, b) => b - a)[lastOfMajority]
+  const upperOffsetMs = upper.sort((a, b) => a - b)[lastOfMajority]
+  if (lowerOffsetMs === undefined || upperOffsetMs === undefined) return null
+  return upperOffsetMs - lowerOffsetMs <= CLOCK_SKEW_MAX_MS ? { lowerOffsetMs, upperOffsetMs } : null
+}

@@ -1,0 +1,126 @@
+// The records of the timer topic as the leader stores them (docs/reference/storage-format.md).
+//   key:   the target's topic id (22 characters), then the timer id. So compaction keeps the latest record of each timer.
+//   value: version (1 byte), due time (6), target partition or -1 (4), length of the target's key or -1 (4), whether there is a
+//          value (1), the key, the value. A null value ends the timer: it was cancelled, published or dropped.
+import { concatBytes } from '../base/bytes.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
+import { VltavaError } from '../model/errors.ts'
+import type { PartitionIndex } from '../model/ids.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
+import { PUBLISHED_TIMER_HEADERS } from '../model/timers/timer-headers.ts'
+import { BatchBuilder, type RecordHeader, type RecordInput } from '../record/batch-builder.ts'
+import type { ProducerHeaderFields } from '../record/batch-sequence.ts'
+import type { RecordCursor } from '../record/record-cursor.ts'
+
+export const TOPIC_ID_BYTES = 22
+/** On the first tombstone of a publishing transaction: the number of its transactional id, in decimal. */
+export const PUBLISHER_HEADER = 'publisher'
+
+const VERSION = 0
+const DUE_POSITION = 1
+const PARTITION_POSITION = 7
+const KEY_LENGTH_POSITION = 11
+const HAS_VALUE_POSITION = 15
+const FIXED_BYTES = 16
+
+export interface Timer {
+  /** The stored key. */
+  readonly storedKey: Uint8Array
+  readonly dueMs: number
+  /** null lets the broker choose. */
+  readonly partition: PartitionIndex | null
+  readonly key: Uint8Array | null
+  readonly value: Uint8Array | null
+  readonly headers: readonly RecordHeader[]
+}
+
+export function storedKeyOf(topicId: Uint8Array, id: Uint8Array): Uint8Array {
+  return concatBytes([topicId, id])
+}
+
+export function idOf({ storedKey }: Pick<Timer, 'storedKey'>): Uint8Array {
+  return storedKey.subarray(TOPIC_ID_BYTES)
+}
+
+export function toStoredRecord(timer: Timer, timestampMs: number): RecordInput {
+  const { storedKey, dueMs, partition, key, value, headers } = timer
+  const valuePosition = FIXED_BYTES + (key?.length ?? 0)
+  const bytes = new Uint8Array(valuePosition + (value?.length ?? 0))
+  bytes[0] = VERSION
+  // The high 16 bits come first, so that the low 32 overwrite the rest of them.
+  writeInt32(bytes, DUE_POSITION, Math.floor(dueMs / 2 ** 32) << 16)
+  writeInt32(bytes, DUE_POSITION + 2, dueMs)
+  writeInt32(bytes, PARTITION_POSITION, partition ?? -1)
+  writeInt32(bytes, KEY_LENGTH_POSITION, key?.length ?? -1)
+  bytes[HAS_VALUE_POSITION] = value === null ? 0 : 1
+  if (key !== null) bytes.set(key, FIXED_BYTES)
+  if (value !== null) bytes.set(value, valuePosition)
+  return { key: storedKey, value: bytes, headers, timestampMs }
+}
+
+/** Throws for a format of a later release: skipping the record would lose its timer. */
+export function storedDueMs({ bytes, valuePosition, valueBytes, offset }: RecordCursor): number {
+  if (valueBytes < FIXED_BYTES || bytes[valuePosition] !== VERSION)
+    throw new VltavaError(
+      'INVALID_RECORD',
+      `The timer at offset ${offset} has a format that this release cannot read.`,
+    )
+  const at = valuePosition + DUE_POSITION
+  return (readInt32(bytes, at) >>> 16) * 2 ** 32 + (readInt32(bytes, at + 2) >>> 0)
+}
+
+/** Copies the timer at the cursor, so that it does not keep its batch in memory. */
+export function readTimer(cursor: RecordCursor, cpu: ChecksumsAndCodecs): Timer {
+  const dueMs = storedDueMs(cursor)
+  const bytes = new Uint8Array(cursor.value()!)
+  const partition = readInt32(bytes, PARTITION_POSITION)
+  const keyBytes = readInt32(bytes, KEY_LENGTH_POSITION)
+  const valuePosition = FIXED_BYTES + Math.max(0, keyBytes)
+  return {
+    storedKey: new Uint8Array(cursor.key()!),
+    dueMs,
+    partition: partition < 0 ? null : partition,
+    key: keyBytes < 0 ? null : bytes.subarray(FIXED_BYTES, valuePosition),
+    value: bytes[HAS_VALUE_POSITION] === 0 ? null : bytes.subarray(valuePosition),
+    headers: cursor.headers(cpu).map(({ key, value }) => ({ key, value: value && new Uint8Array(value) })),
+  }
+}
+
+/** The record that the target gets. */
+export function toPublishedRecord(timer: Timer, timestampMs: number, cpu: ChecksumsAndCodecs): RecordInput {
+  const headers = [
+    ...timer.headers,
+    { key: PUBLISHED_TIMER_HEADERS.id, value: idOf(timer) },
+    { key: PUBLISHED_TIMER_HEADERS.due, value: cpu.encodeUtf8(String(timer.dueMs)) },
+  ]
+  return { key: timer.key, value: timer.value, headers, timestampMs }
+}
+
+/** One batch that ends these timers. With `publisher`, it belongs to that publisher's transaction. */
+export function buildTombstones(
+  storedKeys: readonly Uint8Array[],
+  timestampMs: number,
+  cpu: ChecksumsAndCodecs,
+  publisher?: Pick<ProducerHeaderFields, 'producerId' | 'producerEpoch'> & { readonly number: number },
+): Uint8Array {
+  const builder = new BatchBuilder({ cpu, maxBytes: BATCH_ABSOLUTE_MAX_BYTES })
+  let headers = publisher && [{ key: PUBLISHER_HEADER, value: cpu.encodeUtf8(String(publisher.number)) }]
+  for (const key of storedKeys) {
+    builder.tryAppend({ key, value: null, headers, timestampMs })
+    headers = undefined
+  }
+  if (publisher === undefined) return builder.build()
+  const { producerId, producerEpoch } = publisher
+  return builder.build({ producerId, producerEpoch, baseSequence: 0, isTransactional: true })
+}
+
+function writeInt32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24
+  bytes[at + 1] = value >>> 16
+  bytes[at + 2] = value >>> 8
+  bytes[at + 3] = value
+}
+
+function readInt32(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
+}

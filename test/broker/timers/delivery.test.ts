@@ -1,0 +1,233 @@
+import { describe, expect, it } from 'vitest'
+import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
+import { compressBatch } from '../../../src/record/batch-compression.ts'
+import { partitionForKey } from '../../../src/record/key-partition.ts'
+import { TIMER_METRICS } from '../../../src/server/metrics/timer-metrics.ts'
+import { cancel, cpu, type TimerInput, timerBatch } from '../../timers/timer-batches.ts'
+import { servicesOf, TimerStage } from './timer-stage.ts'
+
+const ALL = { partition: 0, topic: null, id: null, after: null, limit: 1_000 }
+
+describe('a timer', () => {
+  it('is published when it is due, with its key, headers and the time of publication', async () => {
+    const stage = await new TimerStage().start()
+    await stage.createTopic('wide', { partitions: 5 })
+    const dueMs = stage.nowMs + 10_000
+    await stage.send(
+      {
+        id: 'a',
+        topic: 'wide',
+        deliverAt: dueMs,
+        key: 'k',
+        headers: [
+          ['trace', '7'],
+          ['vltava-timer-id', 'old'],
+        ],
+      },
+      {
+        id: 'b',
+        topic: 'wide',
+        deliverAt: new Date(dueMs).toISOString(),
+        partition: 4,
+        value: null,
+        tombstone: 'true',
+      },
+    )
+    await stage.virtual.pass(dueMs - stage.nowMs - 1)
+    expect(await stage.records('wide')).toEqual([])
+    await stage.virtual.pass(100)
+    const records = await stage.records('wide')
+    const due = { 'vltava-timer-due': String(dueMs) }
+    expect(records.map(({ timestampMs, ...rest }) => rest)).toEqual([
+      {
+        partition: partitionForKey(cpu.encodeUtf8('k'), 5),
+        key: 'k',
+        value: 'a',
+        headers: { trace: '7', 'vltava-timer-id': 'a', ...due },
+        isCommitted: true,
+      },
+      {
+        partition: 4,
+        key: null,
+        value: null,
+        headers: { 'vltava-timer-id': 'b', ...due },
+        isCommitted: true,
+      },
+    ])
+    for (const { timestampMs } of records) expect(timestampMs).toBeGreaterThanOrEqual(dueMs)
+    expect(await stage.pending()).toEqual({})
+  })
+
+  it('is replaced and cancelled by its id, within its target only', async () => {
+    const stage = await new TimerStage({ nodes: 1 }).start()
+    await stage.createTopic('other')
+    await stage.send(...['a', 'b', 'c'].map((id) => ({ id, delay: '2s' })), {
+      id: 'a',
+      topic: 'other',
+      delay: '2s',
+    })
+    await stage.send(
+      cancel('a'),
+      cancel('unknown'),
+      { id: 'b', value: 'b again', delay: '4s' },
+      { value: 'no id', delay: '1s' },
+    )
+    expect(await stage.pending()).toEqual({ jobs: 3, other: 1 })
+    await stage.virtual.pass(5_000)
+    expect(await stage.values()).toEqual(['no id', 'c', 'b again'])
+    expect(await stage.values('other')).toEqual(['a'])
+  })
+
+  it('in a compressed batch is stored once, although its retry comes after the target was deleted', async () => {
+    const stage = await new TimerStage({ nodes: 1 }).start()
+    const fields = { producerId: 9, producerEpoch: 0, baseSequence: 0 }
+    const batch = (): Uint8Array =>
+      compressBatch(timerBatch([{ value: 'x'.repeat(500), delay: '1s' }], stage.nowMs, fields), 'gzip', cpu)
+    expect(await stage.virtual.done(Promise.all([stage.produce(batch()), stage.produce(batch())]))).toEqual([
+      'stored',
+      'stored',
+    ])
+    await stage.virtual.pass(2_000)
+    expect(await stage.values()).toEqual(['x'.repeat(500)])
+    await stage.virtual.done(stage.admin.deleteTopic('jobs'))
+    expect(await stage.virtual.done(stage.produce(batch()))).toBe('stored')
+  })
+
+  it('waits briefly for a target that is being created, and keeps its place meanwhile', async () => {
+    const stage = await new TimerStage().start()
+    const send = (...timers: TimerInput[]): Promise<string> => stage.produce(timerBatch(timers, stage.nowMs))
+    const sent = Promise.all([
+      send({ id: 'a', delay: '1s' }, { id: 'b', topic: 'new', delay: '1s' }),
+      send(cancel('a')),
+    ])
+    await stage.createTopic('new')
+    expect(await stage.virtual.done(sent)).toEqual(['stored', 'stored'])
+    expect(await stage.pending()).toEqual({ new: 1 })
+    expect(await stage.trySend([{ id: 'c', topic: 'missing', delay: '1s' }])).toMatch(
+      /^INVALID_RECORD: .*"missing", which does not exist/,
+    )
+  })
+
+  it('counts only when its transaction commits, and an open cancellation holds it, also across a failover', async () => {
+    const stage = await new TimerStage().start()
+    await stage.send(
+      { id: 'kept', delay: '1s' },
+      { id: 'cancelled', delay: '1s' },
+      { id: 'free', delay: '1s' },
+    )
+    const endFirst = await stage.sendInTransaction(
+      'first',
+      { id: 'committed', delay: '0s' },
+      cancel('cancelled'),
+    )
+    const endSecond = await stage.sendInTransaction('second', { id: 'aborted', delay: '0s' }, cancel('kept'))
+    await stage.virtual.pass(2_000)
+    stage.leader.kill()
+    await stage.virtual.pass(10_000)
+    expect(await stage.values()).toEqual(['free'])
+    await endFirst(true)
+    await endSecond(false)
+    expect(await stage.values()).toEqual(['free', 'committed', 'kept'])
+    expect(await stage.pending()).toEqual({})
+  })
+
+  it('that is replaced while it is being published -> each version is published at most once, and the last one always', async () => {
+    const stage = await new TimerStage().start()
+    const expected: string[] = []
+    const outcomes = new Set<boolean>()
+    for (let lagMs = -6; lagMs <= 20; lagMs++) {
+      const dueMs = stage.nowMs + 200
+      await stage.send({ id: 'a', value: `old ${lagMs}`, deliverAt: dueMs })
+      await stage.virtual.pass(dueMs + lagMs - stage.nowMs)
+      await stage.send({ id: 'a', value: `new ${lagMs}`, delay: '100ms' })
+      await stage.virtual.pass(300)
+      const isTooLate = (await stage.values()).includes(`old ${lagMs}`)
+      outcomes.add(isTooLate)
+      expected.push(...(isTooLate && lagMs >= 0 ? [`old ${lagMs}`] : []), `new ${lagMs}`)
+    }
+    expect(await stage.values()).toEqual(expected)
+    expect(outcomes.size).toBe(2)
+  })
+})
+
+describe('pending timers', () => {
+  it('are listed by due time in pages, by target and by id, without the targets that the caller may not read', async () => {
+    const stage = await new TimerStage({ nodes: 1 }).start()
+    await stage.createTopic('other')
+    const dueMs = stage.nowMs + 60_000
+    await stage.send(
+      ...[3, 1, 1, 2, 0].map((seconds, i) => ({ id: `t${i}`, deliverAt: dueMs + seconds * 1_000 })),
+      { id: 't0', topic: 'other', deliverAt: dueMs + 5_000, key: 'k', partition: 0, value: 'four' },
+    )
+    const list = (request: Partial<Parameters<typeof stage.timers.list>[0]>, mayRead = (_: string) => true) =>
+      stage.virtual.done(stage.timers.list({ ...ALL, ...request }, mayRead))
+    const first = await list({ limit: 2 })
+    const second = await list({ limit: 4, after: first.next })
+    expect([first, second].map(({ timers }) => timers.map(({ id }) => id))).toEqual([
+      ['t4', 't1'],
+      ['t2', 't3', 't0', 't0'],
+    ])
+    expect(second.next).toBeNull()
+    const other = {
+      topic: 'other',
+      id: 't0',
+      dueMs: dueMs + 5_000,
+      partition: 0,
+      key: Uint8Array.of(107),
+      valueBytes: 4,
+    }
+    expect((await list({ topic: 'other' })).timers).toEqual([other])
+    expect((await list({ id: 't0' })).timers.map(({ topic }) => topic)).toEqual(['jobs', 'other'])
+    expect(await list({ limit: 1 }, (topic) => topic === 'other')).toEqual({ timers: [other], next: null })
+  })
+
+  it('show in the metrics', async () => {
+    const stage = await new TimerStage({ nodes: 1 }).start()
+    await stage.send({ id: 'a', deliverAt: stage.nowMs - 3_000 }, { id: 'b', delay: '1h' })
+    await stage.virtual.pass(500)
+    const source = { broker: stage.leader.server!.broker, controller: null }
+    const samples = await Promise.all(
+      TIMER_METRICS.map(async ({ name, samples }) => [
+        name,
+        [...(await samples(source, expect.unreachable, expect.unreachable))],
+      ]),
+    )
+    expect(Object.fromEntries(samples)).toEqual({
+      vltava_timers_pending: [{ labels: { topic: 'jobs' }, value: 1 }],
+      vltava_timers_blocked: [{ labels: { topic: 'jobs' }, value: 0 }],
+      vltava_timer_overdue_seconds: [{ value: 0 }],
+      vltava_timers_published_total: [{ value: 1 }],
+      vltava_timer_lateness_seconds_total: [{ value: expect.closeTo(3, 0) }],
+      vltava_timers_dropped_total: [{ value: 0 }],
+    })
+  })
+
+  it('beyond the memory budget -> new ones are refused, and stored ones can be replaced and cancelled', async () => {
+    const stage = await new TimerStage({ nodes: 1 }).start()
+    await stage.send(...Array.from({ length: 1_000 }, (_, i) => ({ id: `t${i}`, delay: '1h' })))
+    Object.assign(servicesOf(stage.leader).environment.process, { memoryMaxBytes: 16 * 20_000 })
+    expect(await stage.trySend([{ id: 'new', delay: '1h' }])).toMatch(
+      /^POLICY_VIOLATION: .*memory budget of 20000 bytes/,
+    )
+    await stage.send({ id: 't0', delay: '2h' }, ...Array.from({ length: 500 }, (_, i) => cancel(`t${i + 1}`)))
+    await stage.send({ id: 'new', delay: '1h' })
+  })
+
+  it('cannot be lost by an administrator of the timer topic', async () => {
+    const { admin, virtual, store, leader } = await new TimerStage({ nodes: 1 }).start()
+    const topic = TIMERS_TOPIC
+    const codeOf = (work: Promise<unknown>): Promise<unknown> => virtual.done(work).catch(({ code }) => code)
+    expect(await codeOf(admin.deleteTopic(topic))).toBe('INVALID_TOPIC')
+    expect(await codeOf(admin.createPartitions(topic, 2))).toBe('INVALID_TOPIC')
+    for (const configs of [
+      { 'cleanup.policy': 'compact,delete' },
+      { 'unclean.leader.election.enable': 'true' },
+    ])
+      expect(await codeOf(admin.alterConfigs({ topic, set: configs }))).toBe('INVALID_CONFIG')
+    const partitions = [{ topicId: store.id, partition: 0, currentLeaderEpoch: -1, beforeOffset: null }]
+    const deleted = await virtual.done(
+      servicesOf(leader).deleteRecords.handle({ partitions, timeoutMs: 1_000 }),
+    )
+    expect(deleted.partitions[0]!.error?.detail).toContain('cannot be deleted by offset')
+  })
+})
