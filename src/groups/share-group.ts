@@ -2,6 +2,7 @@
 // group that began anew would repeat or skip jobs.
 import { VltavaError } from '../model/errors.ts'
 import type { TopicId, TopicName, TopicPartition } from '../model/ids.ts'
+import { TOPIC_NAME_MAX_CHARACTERS } from '../model/limits.ts'
 import { type QueueConfig, resolveQueuePolicy } from '../model/queues/queue-config.ts'
 import type { QueueOptions, QueuePolicy, QueueStart } from '../model/queues/queue-policy.ts'
 import type { ShareState } from '../model/queues/share-state.ts'
@@ -75,7 +76,9 @@ export class ShareGroup {
   heartbeat(request: ShareHeartbeat, caller: ShareCaller, ctx: CoordinatorContext): ShareHeartbeatResult {
     const { memberId, memberEpoch, clientId, host } = request
     const known = memberEpoch === 0 ? undefined : this.members.validateMember(memberId, memberEpoch)
-    const topics = request.topics === null ? known?.topics : sortedDistinct(request.topics)
+    // As in Kafka, a name that no topic can have is just a topic that does not exist. One that is too long cannot be stored.
+    const names = request.topics?.filter(({ length }) => length <= TOPIC_NAME_MAX_CHARACTERS)
+    const topics = names === undefined ? known?.topics : sortedDistinct(names)
     if (topics === undefined)
       throw new VltavaError('INVALID_REQUEST', 'A member that joins must send its topics.')
     const rack = request.rack ?? known?.rack ?? null
@@ -83,7 +86,6 @@ export class ShareGroup {
     if (known === undefined || !isSameTopicList(known.topics, topics)) {
       // Kafka's defaults would hand aborted records to the native workers, and end their backoff.
       const native = this.members.subscribedTopics((_, { protocol }) => protocol === 'native')
-      // As in Kafka, a name that no topic can have is just a topic that does not exist.
       const subscriptions = addedTopics(known, topics)
         .filter((topic) => topicNameValidationError(topic) === null)
         .map((topic) => ({ topic, from: null, options: null, setsDefaults: !native.has(topic) }))
@@ -100,7 +102,7 @@ export class ShareGroup {
     const startByTopic = new Map(request.topics.map(({ topic, from }) => [topic, from]))
     const topics = sortedDistinct(startByTopic.keys())
     if (known === undefined || !isSameTopicList(known.topics, topics)) {
-      if (options?.deadLetterTopic) checkTopicName(options.deadLetterTopic)
+      if (options?.deadLetterTopic) requireDeadLetterTopic(options.deadLetterTopic, ctx.catalog)
       const subscriptions = addedTopics(known, topics).map((topic) => ({
         topic: checkTopicName(topic),
         from: startByTopic.get(topic) ?? null,
@@ -240,6 +242,13 @@ function sortedDistinct(topics: Iterable<TopicName>): readonly TopicName[] {
 function addedTopics(known: ShareMemberMetadata | undefined, topics: readonly TopicName[]): TopicName[] {
   const before = new Set(known?.topics)
   return topics.filter((topic) => !before.has(topic))
+}
+
+/** The error is retriable, because a topic that the worker has just created may not be in this broker's metadata yet. */
+function requireDeadLetterTopic(name: TopicName, catalog: TopicCatalog): void {
+  if (catalog.byName(checkTopicName(name)) !== null) return
+  const detail = `The dead-letter topic ${name} does not exist. Create it: vltava topic create ${name}`
+  throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
 }
 
 function requireTopic(topicId: TopicId, catalog: TopicCatalog): TopicInfo {

@@ -107,8 +107,7 @@ export class ShareTopics {
     const addedCount = [...changes.keys()].filter((name) => !this.#topics.has(name)).length
     if (addedCount > 0) checkSubscription(this.#groupId, new Set(after.keys()), ctx.catalog)
     requireMemory(this.#groupId, addedCount * HEAP_BYTES_PER_SHARE_TOPIC, ctx)
-    for (const [name, value] of changes)
-      if (value !== null) this.#validateDeadLetters(name, after, caller, ctx)
+    for (const [name, value] of changes) if (value !== null) this.#validateDeadLetters(name, after, caller)
   }
 
   apply(changes: TopicChanges, { records }: CoordinatorContext): void {
@@ -126,7 +125,6 @@ export class ShareTopics {
     topic: TopicName,
     after: ReadonlyMap<TopicName, ShareTopic>,
     { config, authorizeDeadLetters }: ShareCaller,
-    { catalog }: CoordinatorContext,
   ): void {
     const before = this.#topics.get(topic)
     const { options } = after.get(topic)!
@@ -141,12 +139,6 @@ export class ShareTopics {
       return
     authorizeDeadLetters(topic, target)
     if (after.has(target)) throw deadLetterCycleError(this.#groupId, target)
-    // Retriable, because a topic that the worker has just created may not be in this broker's metadata yet.
-    if (options.deadLetterTopic !== null && catalog.byName(target) === null)
-      throw new VltavaError(
-        'UNKNOWN_TOPIC_OR_PARTITION',
-        `The dead-letter topic ${target} does not exist. Create it: vltava topic create ${target}`,
-      )
   }
 }
 

@@ -60,7 +60,7 @@ function assignPool(
   const assigned = previous.map(() => new Set<PartitionKey>())
   const fill = (keys: Set<PartitionKey>, candidates: Iterable<PartitionKey>, size: number): boolean => {
     for (const key of candidates) {
-      if (keys.size === size) break
+      if (keys.size >= size) break
       const slots = openSlots.get(key)
       if (slots === undefined || keys.has(key)) continue
       keys.add(key)

@@ -1,0 +1,33 @@
+import { expect, it } from 'vitest'
+import {
+  ShareGroupGate,
+  type ShareGroupGateOptions,
+} from '../../../src/broker/coordinator/share-group-gate.ts'
+import { decideEnableShareGroups } from '../../../src/metadata/decisions/decide-coordinator-topic.ts'
+import { downgradeRecords } from '../../../src/metadata/readable-records.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
+import { apply, clusterOf, contextOf } from '../../metadata/cluster-fixture.ts'
+import { expectRefusal } from './wired-group.ts'
+
+it('an older node, then no controller, then neither -> the gate opens only at last, and once for the cluster', async () => {
+  const registry = { appliedImage: clusterOf([1, 2, 3]) }
+  let outdated: readonly number[] | null = [2]
+  const request = async (): Promise<void> => {
+    if (outdated === null) throw new VltavaError('REQUEST_TIMED_OUT')
+    const { records } = decideEnableShareGroups(contextOf(registry.appliedImage))
+    registry.appliedImage = apply(
+      registry.appliedImage,
+      downgradeRecords(records, () => outdated!),
+    )
+  }
+  const options = { registry, controllerChannel: { request } } as unknown as ShareGroupGateOptions
+  const gate = new ShareGroupGate(options)
+  await expectRefusal(gate.open(), 'UNSUPPORTED_VERSION', 'on all nodes. Node 2 cannot read')
+  outdated = null
+  await expectRefusal(gate.open(), 'COORDINATOR_NOT_AVAILABLE', 'needs the controller')
+  expect(gate.isOpen).toBe(false)
+  outdated = []
+  await gate.open()
+  expect([gate.isOpen, new ShareGroupGate(options).isOpen]).toEqual([true, true])
+  expect(decideEnableShareGroups(contextOf(registry.appliedImage)).records).toEqual([])
+})
