@@ -8,6 +8,7 @@ import {
   GROUP_CONFIGS,
   nodeSettingOfGroupConfig,
 } from '../../src/metadata/settings/group-configs.ts'
+import type { GroupConfigSpec } from '../../src/metadata/settings/inert-group-configs.ts'
 import {
   isDynamicSetting,
   NODE_SETTINGS,
@@ -120,6 +121,24 @@ const DIFFERENCES: readonly Difference[] = [
     reason: 'Every change of the members recomputes the whole assignment.',
   })),
   {
+    name: 'group.share.assignment.interval.ms',
+    ours: ofNode('group.share.assignment.interval.ms'),
+    kafka: '1 s',
+    reason: 'Members get their partitions at once. Large groups are rate-limited automatically.',
+  },
+  {
+    name: 'group.share.max.size',
+    ours: ofNode('group.share.max.size'),
+    kafka: '200',
+    reason: 'Native workers count too, and need no assignment.',
+  },
+  {
+    name: 'errors.deadletterqueue.copy.record.enable',
+    ours: code(String(GROUP_CONFIGS['errors.deadletterqueue.copy.record.enable']!.default)),
+    kafka: '`false`',
+    reason: 'A dead letter can be replayed after retention has deleted its record.',
+  },
+  {
     name: 'replica.fetch.max.bytes',
     ours: ofNode('replica.fetch.max.bytes'),
     kafka: '1 MiB',
@@ -204,23 +223,26 @@ describe('docs/reference/configuration.md', () => {
 
   it('the configs of a group: as in the code', () => {
     const configs = Object.entries(GROUP_CONFIGS)
-    const implemented = configs.flatMap(([name, { doc }]) => {
-      const setting = nodeSettingOfGroupConfig(name)
-      if (setting === null) return []
-      const bounds = ['min', 'max'].map((end) =>
-        ofNode(setting.replace('consumer', `consumer.${end}`) as NodeSettingName),
-      )
-      return [[code(name), code(setting), bounds.join(' to '), doc]]
-    })
-    const body = table(['Config', 'Overrides', 'Allowed by default', 'Meaning'], implemented)
+    const rowOf = (name: string, spec: GroupConfigSpec): string[] => [
+      code(name),
+      spec.type === 'text' ? (spec.default && code(spec.default)) || 'empty' : defaultOfTopic(spec),
+      spec.type === 'integer' ? readableRange(spec) : allowedGroupConfigValues(spec),
+    ]
+    const implemented = configs
+      .filter(([, spec]) => spec.inert === undefined)
+      .map(([name, spec]) => {
+        const setting = nodeSettingOfGroupConfig(name)
+        if (setting === null) return [...rowOf(name, spec), spec.doc]
+        const bounds = ['min', 'max'].map((end) =>
+          ofNode(`group.${name.replace('.', `.${end}.`)}` as NodeSettingName),
+        )
+        return [code(name), code(setting), bounds.join(' to '), spec.doc]
+      })
+    const body = table(['Config', 'Default', 'Allowed by default', 'Meaning'], implemented)
     expectGenerated({ path, name: 'group-configs', body })
     const inert = configs
       .filter(([, spec]) => spec.inert !== undefined)
-      .map(([name, spec]) => [
-        code(name),
-        spec.type === 'text' ? (spec.default && code(spec.default)) || 'empty' : defaultOfTopic(spec),
-        spec.type === 'integer' ? readableRange(spec) : allowedGroupConfigValues(spec),
-      ])
+      .map(([name, spec]) => rowOf(name, spec))
     expectGenerated({
       path,
       name: 'inert-group-configs',
