@@ -29,11 +29,7 @@ export interface MemberSessionOptions extends ShareMember, Pick<ShareContext, 'm
   readonly onClosed: () => void
 }
 
-interface Attachment {
-  readonly host: SharePartitionHost
-  /** The host's `nextWrite` when this session began to use it. */
-  readonly sinceWrite: number
-}
+type Attachment = Pick<FetchTarget, 'host' | 'sessionWrite'>
 
 export class MemberSession implements ShareSession {
   readonly connection: FetchConnection
@@ -76,8 +72,8 @@ export class MemberSession implements ShareSession {
     for (let i = 0; i < partitions.length; i++) {
       const partition = partitions[(first + i) % partitions.length]!
       try {
-        const { host, sinceWrite } = this.#attachmentFor(partition)
-        targets.push({ request: partition, host, since: { session: sinceWrite, fetch: host.nextWrite } })
+        const { host, sessionWrite } = this.#attachmentFor(partition)
+        targets.push({ request: partition, host, sessionWrite, fetchWrite: host.onFetch() })
       } catch (thrown) {
         failed.push(failedPartition(partition, toPartitionError(thrown)))
       }
@@ -152,11 +148,10 @@ export class MemberSession implements ShareSession {
   }
 
   #attach(host: SharePartitionHost): Attachment {
-    const attachment = { host, sinceWrite: host.nextWrite }
+    const attachment = { host, sessionWrite: host.attachSession() }
     this.#attachments.set(host.id, attachment)
     this.#hosts.add(host)
     this.#options.memory.usedBytes += MEMORY_BYTES_PER_ITEM.sessionPartition
-    host.attachSession()
     return attachment
   }
 

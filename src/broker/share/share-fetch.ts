@@ -23,8 +23,10 @@ const PREPARATION_WAIT_MS = 1_000
 export interface FetchTarget {
   readonly request: ShareFetchPartition
   readonly host: SharePartitionHost
-  /** The host's `nextWrite` when the session began to use it, and when this fetch arrived. */
-  readonly since: { readonly session: number; readonly fetch: number }
+  /** From the host's `attachSession`. */
+  readonly sessionWrite: number
+  /** From the host's `onFetch`. */
+  readonly fetchWrite: number
 }
 
 export interface ShareFetchOptions {
@@ -46,6 +48,7 @@ export class ShareFetch implements ParkedShareFetch {
   isExpired: boolean
   readonly #options: ShareFetchOptions
   readonly #results: ShareFetchPartitionResult[]
+  readonly #failedTargets = new Set<FetchTarget>()
   readonly #arrivedAtMs: number
   #timer: Timer | null = null
   #endMemoryWait: (() => void) | null = null
@@ -79,14 +82,14 @@ export class ShareFetch implements ParkedShareFetch {
     const ready: FetchTarget[] = []
     let isPreparing = false
     for (const target of targets) {
-      const { host, request, since } = target
+      const { host, request, sessionWrite, fetchWrite } = target
       if (host.endError !== null) this.#fail(target, toWireError(host.endError))
-      else if (!host.isReady) isPreparing = true
+      else if (!host.isConfirmed(sessionWrite)) isPreparing = true
       else if (host.hasRecordsFor(memberId)) {
         const denial = request.authorize?.() ?? null
         if (denial !== null) this.#fail(target, denial)
         // A watching fetch checks the lease too, so that it is renewed by the time that its member acquires.
-        else if (host.checkLease(since) || this.isWatching) ready.push(target)
+        else if (host.checkLease(fetchWrite) || this.isWatching) ready.push(target)
         else isPreparing = true
       }
     }
@@ -94,7 +97,8 @@ export class ShareFetch implements ParkedShareFetch {
       this.#acquire(ready)
       isPreparing ||= this.#results.length === 0 && ready.some(({ host }) => host.hasRecordsFor(memberId))
     }
-    const hasResult = this.#results.length > 0 || (this.isWatching && ready.length > 0)
+    // A watching fetch without a wait asks whether all of its partitions are usable, so it waits for each of them.
+    const hasResult = this.#results.length > 0 || (this.isWatching && !this.isExpired && ready.length > 0)
     if (hasResult || (this.isExpired && !isPreparing)) this.complete()
     return this.#isDone
   }
@@ -102,7 +106,8 @@ export class ShareFetch implements ParkedShareFetch {
   /** Responds with what there is. */
   complete(): void {
     if (this.#isDone) return
-    const { targets, memberId, onComplete } = this.#options
+    const { targets, memberId, request, onComplete } = this.#options
+    if (this.isWatching && request.maxWaitMs <= 0) this.#failUnconfirmed()
     this.#isDone = true
     this.#timer?.cancel()
     this.#endMemoryWait?.()
@@ -171,7 +176,7 @@ export class ShareFetch implements ParkedShareFetch {
   }
 
   #onTimeout(): void {
-    const { clock, targets, memberId } = this.#options
+    const { clock } = this.#options
     this.isExpired = true
     if (this.tryComplete()) return
     const leftMs = this.#arrivedAtMs + PREPARATION_WAIT_MS - clock.monotonicMs()
@@ -179,17 +184,25 @@ export class ShareFetch implements ParkedShareFetch {
       this.#armTimer(leftMs)
       return
     }
-    for (const target of targets) {
-      const { stateError, isReady } = target.host
-      if (isReady && (stateError === null || !target.host.hasRecordsFor(memberId))) continue
-      const detail = `The coordinator has not confirmed the state of the group. ${stateError?.message ?? 'Try again.'}`
-      this.#fail(target, wireError('COORDINATOR_NOT_AVAILABLE', detail))
-    }
+    this.#failUnconfirmed()
     this.complete()
   }
 
-  #fail({ request }: FetchTarget, error: WireError): void {
-    this.#results.push(failedPartition(request, error))
+  #failUnconfirmed(): void {
+    const { targets, memberId } = this.#options
+    for (const target of targets) {
+      const { host, sessionWrite } = target
+      const isBlocked =
+        !host.isConfirmed(sessionWrite) || (host.stateError !== null && host.hasRecordsFor(memberId))
+      const detail = `The coordinator has not confirmed the state of the group. ${host.stateError?.message ?? 'Try again.'}`
+      if (isBlocked) this.#fail(target, wireError('COORDINATOR_NOT_AVAILABLE', detail))
+    }
+  }
+
+  #fail(target: FetchTarget, error: WireError): void {
+    if (this.#failedTargets.has(target)) return
+    this.#failedTargets.add(target)
+    this.#results.push(failedPartition(target.request, error))
   }
 }
 

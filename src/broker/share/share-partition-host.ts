@@ -103,16 +103,6 @@ export class SharePartitionHost implements PartitionWatcher {
     return this.#loaded?.core.policy ?? null
   }
 
-  /** Whether the state is loaded, and its start offset is stored, so that no later leader chooses another (Q-20). */
-  get isReady(): boolean {
-    return this.#loaded?.stateWriter.hasStored ?? false
-  }
-
-  /** The number of the first state write that begins after now. */
-  get nextWrite(): number {
-    return this.#loaded?.stateWriter.nextSequence ?? 1
-  }
-
   /** Why the state cannot be loaded or stored at the moment. */
   get stateError(): VltavaError | null {
     return this.#loaded === null ? this.#loadError : this.#loaded.stateWriter.lastError
@@ -125,9 +115,26 @@ export class SharePartitionHost implements PartitionWatcher {
     return { stateEpoch, status }
   }
 
-  attachSession(): void {
+  /**
+   * The group may have been reset since the last write, so a new session waits for another (Q-24). The first one also stores the
+   * start offset, so that no later leader chooses a different one (Q-20).
+   * @returns the number of that write, for `isConfirmed`
+   */
+  attachSession(): number {
     this.#sessionCount++
     this.#unloadTimer.cancel()
+    void this.#loaded?.stateWriter.confirm()
+    return this.#nextWrite
+  }
+
+  /** Returns the number of the first write that begins after the fetch has arrived, for `checkLease`. */
+  onFetch(): number {
+    this.#loaded?.stateWriter.confirmIfOutdated()
+    return this.#nextWrite
+  }
+
+  isConfirmed(write: number): boolean {
+    return this.#loaded?.stateWriter.isConfirmed(write) ?? false
   }
 
   /** With null, the member keeps its locks. */
@@ -147,8 +154,8 @@ export class SharePartitionHost implements PartitionWatcher {
     return (core.nextOffsetFor(memberId) ?? Number.POSITIVE_INFINITY) < this.#readableEndOffset
   }
 
-  checkLease(since: Parameters<ShareStateWriter['checkLease']>[0]): boolean {
-    return this.#loaded?.stateWriter.checkLease(since) ?? false
+  checkLease(fetchWrite: number): boolean {
+    return this.#loaded?.stateWriter.checkLease(fetchWrite) ?? false
   }
 
   /**
@@ -218,6 +225,10 @@ export class SharePartitionHost implements PartitionWatcher {
     this.#setMemoryBytes(0)
     this.#options.onEnded()
     this.turns.end()
+  }
+
+  get #nextWrite(): number {
+    return this.#loaded?.stateWriter.nextSequence ?? 1
   }
 
   get #readableEndOffset(): Offset {

@@ -13,10 +13,12 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 /** Counted from the start of a write. */
 const LEASE_MS = 1_000
-/** The lease and a margin for clocks that run at different rates. */
-export const PREDECESSOR_LEASE_MS = 1_100
+/** The lease and a margin for clocks that run up to a tenth too fast or too slow. */
+export const PREDECESSOR_LEASE_MS = 1_250
 /** A write may take longer than the lease. The fetches that arrived before it began may still use it for this long. */
 const SLOW_WRITE_GRACE_MS = 250
+/** Without records to deliver, a fetch causes a write this often. It reveals a reset, and brings the current policy. */
+const IDLE_CONFIRMATION_INTERVAL_MS = 10_000
 const RETRY_MIN_MS = 20
 const RETRY_MAX_MS = 500
 /** After this long, a failed write ends the wait of its acknowledgements. They may still be stored. */
@@ -69,26 +71,31 @@ export class ShareStateWriter {
     return this.#sequence + 1
   }
 
-  get hasStored(): boolean {
-    return this.#storedRevision >= 0
-  }
-
   get isIdle(): boolean {
     return !this.#isRunning && this.#next === null
   }
 
+  /** Whether the write with this number, or a later one, is confirmed. */
+  isConfirmed(sequence: number): boolean {
+    return this.#confirmed.sequence >= sequence
+  }
+
   /**
    * Whether a fetch may get records now. If not, a write is started that will allow it.
-   * @param since `nextSequence` when the fetch's session began, which may have been after a reset, and when the fetch arrived
+   * @param fetchSequence `nextSequence` when the fetch arrived
    */
-  checkLease(since: { readonly session: number; readonly fetch: number }): boolean {
+  checkLease(fetchSequence: number): boolean {
     const nowMs = this.#options.environment.clock.monotonicMs()
-    const { sequence, startedAtMs, atMs } = this.#confirmed
-    const isLeased =
-      nowMs < startedAtMs + LEASE_MS || (sequence >= since.fetch && nowMs < atMs + SLOW_WRITE_GRACE_MS)
-    if (isLeased && sequence >= since.session) return true
+    const { startedAtMs, atMs } = this.#confirmed
+    if (nowMs < startedAtMs + LEASE_MS) return true
+    if (this.isConfirmed(fetchSequence) && nowMs < atMs + SLOW_WRITE_GRACE_MS) return true
     if (this.#inFlight.length === 0) void this.confirm()
     return false
+  }
+
+  confirmIfOutdated(): void {
+    const ageMs = this.#options.environment.clock.monotonicMs() - this.#confirmed.atMs
+    if (ageMs >= IDLE_CONFIRMATION_INTERVAL_MS && this.isIdle) void this.confirm()
   }
 
   /** Resolves once all changes so far are stored, or to the reason why that is unknown. Never rejects. */
