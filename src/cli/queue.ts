@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
+import { unlessCallEnded } from '../client/admin/admin-call.ts'
 import type { QueueAdmin, QueueListing } from '../client/admin/queues/queue-admin.ts'
 import type { QueueDescription } from '../client/admin/queues/queue-description.ts'
-import { toVltavaError } from '../model/errors.ts'
 import { formatQueue, queueTotalsRow, resetNotes, TOTALS_HEADER } from './queues/queue-text.ts'
 import {
   type CommonOptions,
@@ -37,6 +37,7 @@ interface DeleteOptions extends CommonOptions {
 
 /** Each count takes several requests, so a long list has only names. */
 const COUNTED_QUEUES_MAX = 50
+const CONCURRENT_COUNTS = 10
 const COUNT_TIMEOUT_MS = 5_000
 
 const STATES_HELP = `
@@ -106,7 +107,11 @@ async function list(options: CommonOptions, terminal: Terminal): Promise<number>
       printToStderr(terminal, 'There is no queue. "vltava consume <topic> --queue <name>" makes one.')
     else if (showsCounts && queues.length <= COUNTED_QUEUES_MAX)
       await printCounts(admin.queues, queues, terminal)
-    else terminal.stdout.write(table('QUEUE MEMBERS', queues.map(listRow)))
+    else {
+      terminal.stdout.write(table('QUEUE MEMBERS', queues.map(listRow)))
+      if (showsCounts)
+        printToStderr(terminal, 'There are too many queues to count. "vltava queue describe" counts one.')
+    }
   })
   return EXIT.done
 }
@@ -121,14 +126,14 @@ async function printCounts(
   queues: readonly QueueListing[],
   terminal: Terminal,
 ): Promise<void> {
-  const descriptions = await Promise.all(
-    queues.map(({ queue }): Promise<QueueDescription | null> => {
-      return admin.describe(queue, { timeoutMs: COUNT_TIMEOUT_MS }).catch((thrown: unknown) => {
-        if (toVltavaError(thrown).code === 'CLOSED') throw thrown
-        return null
-      })
-    }),
-  )
+  const count = ({ queue }: QueueListing): Promise<QueueDescription | null> =>
+    admin.describe(queue, { timeoutMs: COUNT_TIMEOUT_MS }).catch((thrown: unknown) => {
+      unlessCallEnded(thrown)
+      return null
+    })
+  const descriptions: (QueueDescription | null)[] = []
+  for (let i = 0; i < queues.length; i += CONCURRENT_COUNTS)
+    descriptions.push(...(await Promise.all(queues.slice(i, i + CONCURRENT_COUNTS).map(count))))
   // ACLs may hide all topics of a queue, and 0 would then claim that it is empty.
   const totals = descriptions.map((one) => queueTotalsRow(one?.topics.length ? one : null))
   const rows = queues.map((listing, i) => [...listRow(listing), ...totals[i]!])

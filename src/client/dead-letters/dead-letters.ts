@@ -23,7 +23,7 @@ import {
   STREAM_OPTIONS,
   type StreamDeadLettersOptions,
 } from './dead-letter-options.ts'
-import { countLetters, countPendingBySource } from './letter-count.ts'
+import { countLetters, countPending, countPendingBySource } from './letter-count.ts'
 import {
   type DeadLetter,
   type DeadLetterCall,
@@ -183,12 +183,10 @@ export async function countPendingLetters(
   const call = { ...host, abort: new CallAbort(host.context.abortListeners, signal, 'queues.describe') }
   const counts = new Map(topics.map((topic) => [topic, 0]))
   try {
-    const [only] = topics
-    if (topics.length === 1 && deadLetterTopic === deadLetterTopicName(only!, group)) {
-      const { pending } = await describeTopic(call, deadLetterTopic, await listProgressGroups(call))
-      return counts.set(only!, pending)
-    }
     const scan = await startScan(call, await findTopic(call, deadLetterTopic))
+    const [only] = topics
+    if (topics.length === 1 && deadLetterTopic === deadLetterTopicName(only!, group))
+      return counts.set(only!, await countPending(scan))
     return new Map([...counts, ...(await countPendingBySource(scan, { group, topics }))])
   } catch (thrown) {
     if (toVltavaError(thrown).code === 'UNKNOWN_TOPIC_OR_PARTITION') return counts

@@ -28,6 +28,21 @@ export async function countLetters(
   return { total: total + Math.max(0, range.to - offset), done }
 }
 
+/** Counts the pending letters of a topic with a single source, which has no progress of its own. */
+export async function countPending(scan: LetterScan): Promise<number> {
+  let pending = 0
+  for (const scanned of scan.partitions) {
+    const from = Math.max(scanned.logStartOffset, scanned.committedOffset)
+    const { total, done } = await countLetters(scan, scanned, {
+      from,
+      to: scanned.endOffset,
+      readsAll: false,
+    })
+    pending += total - done
+  }
+  return pending
+}
+
 /**
  * Counts a group's pending letters in a topic that it may share with others. That takes reading every one of them.
  * @throws VltavaError POLICY_VIOLATION if there are too many
