@@ -126,6 +126,8 @@ export class FakeBroker {
   onDescribeConfigs: Script<typeof describeConfigs> = () => undefined
   onDeleteTopic: Script<typeof deleteTopic> = () => undefined
   onTransferController: Script<typeof transferController> = () => undefined
+  /** Adds handlers for further APIs at each start. */
+  onStart: (router: Router) => void = () => {}
   isFenced = false
   /** The node id in its answer to hello. */
   nodeId: number
@@ -196,6 +198,7 @@ export class FakeBroker {
     }))
     this.#handle(router, createPartitions, (call) => this.#cluster.createPartitions(call))
     this.#handle(router, deleteTopic, (call) => this.onDeleteTopic(call) ?? this.#cluster.deleteTopic(call))
+    this.onStart(router)
     this.#listener = await network.listen({
       host: host ?? `broker-${this.id}`,
       port: host === null ? 9092 : 0,

@@ -34,6 +34,8 @@ export interface RecordLock {
   heldCount: number
   /** The newest leader epoch that the lock was granted or checked in. */
   leaderEpoch: LeaderEpoch
+  /** Whether it may have expired before it arrived. No handler starts until a renewal has settled that. */
+  isInDoubt: boolean
   expiresAtMs: number
   renewAtMs: number
   /** How late the consumer was for a renewal, since the last successful one. */

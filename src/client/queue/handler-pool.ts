@@ -84,7 +84,9 @@ export class HandlerPool {
         this.#wakeAfterIo()
         break
       }
-      const delivery = this.#waiting.shift()!
+      const delivery = this.#waiting.first!.value
+      if (delivery.lock.isInDoubt && delivery.status === 'open') break
+      this.#waiting.delete(delivery.node)
       this.#waitingCount--
       if (delivery.status === 'open') this.#start(delivery, nowMs)
     }

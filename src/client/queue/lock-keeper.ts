@@ -119,12 +119,15 @@ export class LockKeeper {
       const error = errors[i] ?? null
       if (error === null) continue
       lock.renewalError = error
+      // The group forbids renewals, so there is no way to find out.
+      if (error.code === 'INVALID_REQUEST') lock.isInDoubt = false
       if (LOCK_ENDING_ERRORS.has(error.code)) this.#lose(deliveries, endedLockError(lock, error))
       else notRenewed.add(lock)
     }
     for (const [i, { lock }] of ranges.entries()) {
       if (errors[i] !== null || notRenewed.has(lock)) continue
       lock.expiresAtMs = Math.max(lock.expiresAtMs, sentAtMs + lock.durationMs)
+      lock.isInDoubt = false
       lock.lateMs = 0
       lock.renewalError = null
     }
@@ -141,8 +144,7 @@ export class LockKeeper {
     for (const delivery of deliveries) {
       if (delivery.status !== 'open') continue
       this.end(delivery)
-      if (delivery.startedAtMs === null) continue
-      delivery.abort(error)
+      if (delivery.startedAtMs !== null) delivery.abort(error)
       this.#losses.report(delivery, error)
     }
   }

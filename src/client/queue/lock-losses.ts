@@ -1,4 +1,4 @@
-// Explains lost locks, and reports them to the handlers, to `onFailure` and to the log.
+// Explains lost locks, and reports them to `onFailure` and to the log.
 import { VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { Delivery, RecordLock } from './delivery.ts'
@@ -44,7 +44,7 @@ export class LockLosses {
     this.#context = context
   }
 
-  /** Reports an attempt that does not count, although its handler is running or has succeeded. */
+  /** Reports a delivery that cannot be accepted. Only one whose handler was called is a failed attempt. */
   report(delivery: Delivery, error: VltavaError): void {
     const { clock, log, options } = this.#context
     const nowMs = clock.monotonicMs()
@@ -53,6 +53,6 @@ export class LockLosses {
       const { topic, partition, offset } = delivery.record
       log.warn('lock-lost', { group: options.group, topic, partition, offset, detail: error.message })
     }
-    void options.onFailure(delivery, error, 'lock-lost')
+    if (delivery.startedAtMs !== null) void options.onFailure(delivery, error, 'lock-lost')
   }
 }

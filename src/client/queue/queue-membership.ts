@@ -66,7 +66,7 @@ export class QueueMembership {
       throw new VltavaError('UNSUPPORTED_VERSION', detail)
     }
     const { topics, groupOptions } = options
-    const request = { ...this.member, clientId: client.settings.clientId, topics, options: groupOptions! }
+    const request = { ...this.member, clientId: client.settings.clientId, topics, options: groupOptions }
     return (await connection.request(queueHeartbeat, request, { timeoutMs: COORDINATOR_TIMEOUT_MS })).body
   }
 

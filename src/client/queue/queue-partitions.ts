@@ -19,9 +19,13 @@ export interface QueuePartition {
   /** null without a leader, and once the topic is deleted. */
   leader: NodeId | null
   leaderEpoch: LeaderEpoch
-  /** Whether a fetch has ever succeeded, which fixes the group's start offset. */
+  /** Whether a probe has ever succeeded, which fixes the group's start offset. */
   hasStarted: boolean
+  /** Whether it is new or has failed, and no probe has succeeded since. */
+  needsProbe: boolean
   retryState: RetryState | null
+  /** When `retryState` stops counting. */
+  recoversAtMs: number
   notBeforeMs: number
 }
 
@@ -33,8 +37,7 @@ export interface FetchTarget {
   readonly topics: readonly { readonly topicId: TopicId; readonly partitions: readonly PartitionIndex[] }[]
   /** Equal for targets with the same partitions and leader epochs. */
   readonly key: string
-  /** Whether the last fetch of each partition succeeded. */
-  readonly isHealthy: boolean
+  readonly needsProbe: boolean
 }
 
 interface SubscribedTopic {
@@ -54,6 +57,9 @@ const RECOVERABLE_ERRORS: ReadonlySet<string> = new Set([
   'UNKNOWN_SERVER_ERROR',
   'UNKNOWN_TOPIC_OR_PARTITION',
 ])
+
+/** A probe acquires nothing, so it cannot show that reading works. A failure this soon after it continues the earlier ones. */
+const RECOVERY_MS = 3_000
 
 export class QueuePartitions {
   readonly #context: QueueContext
@@ -92,9 +98,12 @@ export class QueuePartitions {
     )
   }
 
-  get retryStates(): readonly RetryState[] {
+  retryStates(nowMs: number): readonly RetryState[] {
     return this.#topics
-      .flatMap(({ missing, partitions }) => [missing, ...partitions.map(({ retryState }) => retryState)])
+      .flatMap(({ missing, partitions }) => [
+        missing,
+        ...partitions.map((one) => currentRetryState(one, nowMs)),
+      ])
       .filter((state) => state !== null)
   }
 
@@ -126,13 +135,15 @@ export class QueuePartitions {
     return isOutdated
   }
 
-  /** Records a fetch of the target, in which all partitions but those in `failed` succeeded. */
-  recordSuccess(target: FetchTarget, failed: ReadonlySet<QueuePartition>): void {
-    if (target.isHealthy) return
+  /** Records a probe in which all partitions but those in `failed` succeeded. */
+  recordProbe(target: FetchTarget, failed: ReadonlySet<QueuePartition>, hasMore: boolean): void {
+    const recoversAtMs = this.#context.clock.monotonicMs() + (hasMore ? RECOVERY_MS : 0)
     for (const partition of partitionsOf(target)) {
-      if (failed.has(partition) || partition.leader !== target.broker.brokerId) continue
+      if (!partition.needsProbe || failed.has(partition) || partition.leader !== target.broker.brokerId)
+        continue
       partition.hasStarted = true
-      partition.retryState = null
+      partition.needsProbe = false
+      partition.recoversAtMs = recoversAtMs
     }
     this.#outdatedAtMs = 0
   }
@@ -148,10 +159,8 @@ export class QueuePartitions {
     let notBeforeMs: number | undefined
     for (const partition of partitions) {
       if (partition.leader !== brokerId) continue
-      partition.retryState = nextRetryState(partition.retryState, error, nowMs)
-      notBeforeMs ??=
-        nowMs +
-        Math.max(1, retryDelayMs(partition.retryState.failures, client.settings, client.environment.random))
+      const { failures } = markFailed(partition, error, nowMs)
+      notBeforeMs ??= nowMs + Math.max(1, retryDelayMs(failures, client.settings, client.environment.random))
       partition.notBeforeMs = notBeforeMs
     }
     this.#outdatedAtMs = 0
@@ -180,7 +189,13 @@ export class QueuePartitions {
     for (const { partition, leader, leaderEpoch } of partitions) {
       const known = topic.partitions[partition]
       if (known === undefined) {
-        const state = { hasStarted: false, retryState: null, notBeforeMs: 0 }
+        const state = {
+          hasStarted: false,
+          needsProbe: true,
+          retryState: null,
+          recoversAtMs: 0,
+          notBeforeMs: 0,
+        }
         topic.partitions.push({ topic: name, topicId, partition, leader, leaderEpoch, ...state })
       } else if (leaderEpoch > known.leaderEpoch) {
         known.leader = leader
@@ -204,7 +219,7 @@ export class QueuePartitions {
     for (const partition of this.#topics.flatMap(({ partitions }) => partitions)) {
       const broker = partition.leader === null ? null : metadata.view.broker(partition.leader)
       if (broker === null) {
-        partition.retryState = nextRetryState(partition.retryState, noLeaderError(partition), nowMs)
+        markFailed(partition, noLeaderError(partition), nowMs)
         metadata.requestRefresh()
       } else if (partition.notBeforeMs > nowMs) {
         this.#outdatedAtMs = Math.min(this.#outdatedAtMs, partition.notBeforeMs)
@@ -224,6 +239,17 @@ export function partitionsOf(target: FetchTarget): readonly QueuePartition[] {
   return [...target.partitions.values()].flatMap((byIndex) => [...byIndex.values()])
 }
 
+function currentRetryState({ retryState, recoversAtMs }: QueuePartition, nowMs: number): RetryState | null {
+  return nowMs < recoversAtMs ? retryState : null
+}
+
+function markFailed(partition: QueuePartition, error: VltavaError, nowMs: number): RetryState {
+  partition.retryState = nextRetryState(currentRetryState(partition, nowMs), error, nowMs)
+  partition.recoversAtMs = Number.POSITIVE_INFINITY
+  partition.needsProbe = true
+  return partition.retryState
+}
+
 function toTarget(broker: BrokerView, all: readonly QueuePartition[]): FetchTarget {
   const partitions = new Map<TopicId, Map<PartitionIndex, QueuePartition>>()
   for (const one of all)
@@ -234,7 +260,7 @@ function toTarget(broker: BrokerView, all: readonly QueuePartition[]): FetchTarg
     partitions,
     topics,
     key: JSON.stringify([topics, all.map(({ leaderEpoch }) => leaderEpoch)]),
-    isHealthy: all.every(({ hasStarted, retryState }) => hasStarted && retryState === null),
+    needsProbe: all.some(({ needsProbe }) => needsProbe),
   }
 }
 

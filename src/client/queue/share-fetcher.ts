@@ -2,6 +2,9 @@
 //
 // With one leader, that fetch is parked until records arrive. With several, a parked fetch would keep its slots from the others.
 // So they take turns at fetches that do not wait, and one without records gets a parked fetch that acquires nothing: a watch.
+//
+// A new or failed partition first gets a probe, which neither acquires nor waits. So it fixes the start offset and shows a recovery
+// even while the consumer is busy or paused.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ReceivedMessage } from '../../net/connection.ts'
@@ -101,11 +104,12 @@ export class ShareFetcher {
       const leader = this.#leaderOf(target)
       if (leader === null || !this.#canFetch(leader, nowMs)) continue
       const current = [...leader.fetches].filter((one) => one.target.key === target.key)
-      if (!target.isHealthy) {
-        // Acquires nothing and does not wait, so it reports the partitions' state even while the consumer is busy or paused.
+      if (target.needsProbe) {
         if (!current.some(({ maxWaitMs }) => maxWaitMs === 0)) this.#send(leader, target, 0, 0)
-      } else if (freeSlots <= 0) {
-      } else if (leader.hasMore || (hasSingleLeader && current.length === 0)) {
+        continue
+      }
+      if (freeSlots <= 0) continue
+      if (leader.hasMore || (hasSingleLeader && current.length === 0)) {
         if (canAcquire(current) && (next === null || leader.lastTurn < next.leader.lastTurn))
           next = { leader, target }
       } else if (current.length === 0) {
@@ -219,14 +223,14 @@ export class ShareFetcher {
       if (partition?.leader !== session.brokerId) continue
       try {
         if (result.error !== null) throw fromWireError(result.error)
-        pool.offer(session.hold(partition, result, { batches, nowMs }))
+        pool.offer(session.hold(partition, result, { batches, sentAtMs, nowMs }))
       } catch (thrown) {
         if (!(thrown instanceof VltavaError)) throw thrown
         failed.add(partition)
         this.#recordFailure(leader, [partition], thrown)
       }
     }
-    partitions.recordSuccess(target, failed)
+    if (target.needsProbe) partitions.recordProbe(target, failed, body.hasMore)
     if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
     const isInVain = maxRecords > 0 || (maxWaitMs > 0 && !body.hasMore)
     if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)

@@ -48,9 +48,15 @@ export class ShareSession {
   hold(
     partition: QueuePartition,
     response: PartitionResponse,
-    { batches, nowMs }: { readonly batches: Uint8Array; readonly nowMs: number },
+    {
+      batches,
+      sentAtMs,
+      nowMs,
+    }: { readonly batches: Uint8Array; readonly sentAtMs: number; readonly nowMs: number },
   ): readonly Delivery[] {
     const { lockId, lockDurationMs: durationMs, deliveryCountLimit, hasDeadLetterTopic, acquired } = response
+    // The lock began after the fetch was sent, but a parked fetch or a blocked event loop hides how much later.
+    const isInDoubt = nowMs - sentAtMs > durationMs / 2
     const lock: RecordLock = {
       partition,
       lockId,
@@ -61,9 +67,9 @@ export class ShareSession {
       deliveries: [],
       heldCount: 0,
       leaderEpoch: partition.leaderEpoch,
-      // The fetch may have been parked, so the lock's start is known only from the response.
-      expiresAtMs: nowMs + durationMs,
-      renewAtMs: nowMs + durationMs / RENEWALS_PER_LOCK,
+      isInDoubt,
+      expiresAtMs: (isInDoubt ? nowMs : sentAtMs) + durationMs,
+      renewAtMs: Math.max(nowMs, sentAtMs + durationMs / RENEWALS_PER_LOCK),
       lateMs: 0,
       renewalError: null,
     }
