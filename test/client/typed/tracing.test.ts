@@ -47,6 +47,19 @@ describe('tracing', () => {
     )
   })
 
+  it('a delayed send -> its span names the timer, and the published record has its context', async () => {
+    const { orders } = await start()
+    const spans = startSdk()
+    const timerId = await orders.send({ id: 1 }, { delay: 0 })
+    const [span] = spans('send orders')
+    const { traceId, spanId } = span!.spanContext()
+    expect(span!.attributes['messaging.vltava.timer.id']).toBe(timerId)
+    for await (const { headers } of orders.records({ from: 'beginning' })) {
+      expect(headers['traceparent']).toBe(`00-${traceId}-${spanId}-01`)
+      break
+    }
+  })
+
   it('a request, its send, each attempt and the work in the handler -> one trace', async () => {
     const { orders } = await start({ clientId: 'shop' })
     const spans = startSdk()
