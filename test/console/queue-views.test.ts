@@ -1,0 +1,92 @@
+import { expect, it } from 'vitest'
+import { deferred } from '../../src/base/async/deferred.ts'
+import { PermanentError, text } from '../../src/index.ts'
+import { consoleUrl } from './chromium.ts'
+import { describeInChromium, eventually } from './harness.ts'
+import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start } from './steps.ts'
+
+const SETTINGS = {
+  'offsets.topic.num.partitions': 1,
+  'transaction.state.log.num.partitions': 1,
+  'timer.topic.num.partitions': 2,
+}
+
+describeInChromium('console: queues and timers', (open) => {
+  it('a queue with a record in each state, on a phone -> counted; its letter is replayed, and its timer cancelled', async () => {
+    const { cluster, client } = await start({ settings: SETTINGS })
+    const emails = client.topic('emails', { value: text() })
+    await emails.create()
+    await emails.send('later', { delay: '1h', timerId: '<b>reminder</b>\u202e', key: 'ada' })
+    await emails.sendAll(['dead', 'backoff', 'active', 'waiting', 'waiting'].map((value) => ({ value })))
+    const [release, replayed] = [deferred<void>(), deferred<void>()]
+    const worker = emails.work(
+      'senders',
+      async ({ value, isReplay }) => {
+        if (isReplay) replayed.resolve()
+        else if (value === 'dead') throw new PermanentError('no such <i>address</i>')
+        else if (value === 'backoff') throw new Error('busy')
+        else await release.promise
+      },
+      { concurrency: 1, retry: { attempts: 3, backoff: '5m' } },
+    )
+    const page = await open(consoleUrl(cluster), PHONE)
+    await follow(page, 'Queues')
+    await eventually(() => rows(page, 'Queues')).toEqual([['senders', '2', '1', '1', '1', '1', '1']])
+    expect(await overflowOf(page)).toBe(0)
+    await follow(page, 'senders')
+    await eventually(async () => (await rows(page, 'Topics'))[0]).toEqual(['emails', '2', '1', '1', '1', '1'])
+    expect((await rows(page, 'Policy'))[0]).toEqual([
+      'emails',
+      '3',
+      '5 min',
+      '30 s',
+      'read_committed',
+      'dlq.emails.senders',
+    ])
+    expect([(await rows(page, 'Members')).length, await overflowOf(page)]).toEqual([1, 0])
+    release.resolve()
+
+    await page.getByTitle('Timers of emails').click()
+    await eventually(() => column(page, 'Timers', 0)).toEqual(['<b>reminder</b>\\u202e'])
+    expect(await overflowOf(page)).toBe(0)
+    await button(page, 'Cancel…').click()
+    await button(page, 'Discard the record').click()
+    await shows(page, 'No pending timers')
+
+    await page.goBack()
+    await page.getByTitle('Dead letters of emails').click()
+    await shows(page, 'no such <i>address</i>')
+    expect(await overflowOf(page)).toBe(0)
+    await button(page, 'Replay all…').click()
+    await button(page, 'Replay').click()
+    await replayed.promise
+    await worker.close()
+  })
+
+  it('a paused partition, and a user who may only describe -> the reason and the counts, but no timers, letters or buttons', async () => {
+    const { cluster, client, admin } = await start({
+      settings: { ...SETTINGS, login: 'required', authorizer: 'on' },
+    })
+    const emails = client.topic('emails', { value: text() })
+    await emails.create()
+    await emails.send('later', { delay: '1h' })
+    await emails.sendAll(Array.from({ length: 101 }, () => ({ value: 'v' })))
+    await admin.groups.alterConfigs({ group: 'senders', set: { 'share.partition.max.record.locks': '100' } })
+    const release = deferred<void>()
+    const worker = emails.work('senders', () => release.promise, { concurrency: 101 })
+    await admin.users.create({ name: 'eve', password: 'a long password' })
+    await admin.acls.add([
+      { principal: 'User:eve', operation: 'describe', resource: 'topic', name: '*' },
+      { principal: 'User:eve', operation: 'describe', resource: 'group', name: 'senders' },
+    ])
+    const page = await open(consoleUrl(cluster, '/queues/senders'))
+    await logIn(page, 'eve', 'a long password')
+    await shows(page, 'emails/0 is paused, because workers hold 100 of its records')
+    expect(await page.getByRole('link', { name: 'dlq.emails.senders' }).count()).toBe(0)
+    await page.getByTitle('Timers of emails').click()
+    await shows(page, 'To list the timers, you need read on the topic.')
+    expect(await button(page, 'Cancel…').count()).toBe(0)
+    release.resolve()
+    await worker.close()
+  })
+})
