@@ -1,5 +1,6 @@
 // A harmless request for every API that clients may call, and the rights that it needs. A new API needs a case here.
 import type { Operation } from '../../../src/access/operations.ts'
+import { NO_QUEUE_OPTIONS } from '../../../src/model/queues/queue-config.ts'
 
 export type Need = `${Operation} ${'topic' | 'group' | 'cluster' | 'transactional-id'}`
 export type Case = readonly [api: string, needs: readonly Need[], request: object, minVersion?: number]
@@ -79,6 +80,11 @@ export function nativeCases(topicId: string): readonly Case[] {
       ['read group', 'write transactional-id'],
       { groupId, member: null, initial: false, positions: [stored], transaction: producer },
     ],
+    [
+      'reset-queue',
+      ['read group', 'read topic'],
+      { groupId, partitions: [{ topicId, partition: 0, startOffset: 0 }] },
+    ],
     ['abort-transaction', ['alter cluster'], { target: { type: 'hanging', ...place, firstOffset: 0 } }],
     ['identify-transactions', [], { transactions: [{ ...place, ...producer }], statePartitions: null }],
     ...NATIVE_BY_NAME.map(([api, needs, request]): Case => [api, needs, { ...request, timeoutMs }]),
@@ -94,6 +100,7 @@ const noRule = {
   name: null,
   pattern: null,
 }
+const worker = { groupId, memberId: 'w', clientId: '', topics: [{ topic, from: null }] }
 const entity = { user: 'none', clientId: null, ip: null }
 
 const NATIVE_BY_NAME: readonly Case[] = [
@@ -127,6 +134,17 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['list-groups', [], { partition: 0 }],
   ['describe-group', ['describe group'], { groupId }],
   ['delete-group', ['delete group'], { groupId: missing }],
+  ['queue-heartbeat', ['read group', 'read topic'], { ...worker, options: null }],
+  [
+    'queue-heartbeat',
+    ['read group', 'read topic', 'write topic'],
+    { ...worker, options: { ...NO_QUEUE_OPTIONS, deadLetterTopic: missing } },
+  ],
+  ['leave-queue', ['read group'], { groupId, memberId: 'w' }],
+  ['list-queues', [], { partition: 0 }],
+  ['describe-queue', ['describe group'], { groupId }],
+  ['delete-queue', ['delete group'], { groupId: missing, topics: null }],
+  ['delete-queue', ['delete group', 'read topic'], { groupId: missing, topics: [topic] }],
   ['find-transaction-coordinator', ['describe transactional-id'], { transactionalId, create: true }],
   [
     'init-transactions',
