@@ -65,7 +65,7 @@ const GROUPS: readonly Group[] = [
       'raft/simulation',
     ],
     slow: [
-      'broker/{coordinator/group-coordinator,coordinator/offset-transactions,fetch/unread-responses,transactions/transaction-coordinator}',
+      'broker/{coordinator/group-coordinator,coordinator/offset-transactions,coordinator/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
       'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
       'cli/{kafka-client/reading,migrate/commands}',
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',

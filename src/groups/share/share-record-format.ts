@@ -17,7 +17,7 @@ import {
   uuid,
 } from '../../kafka-wire/codec/types.ts'
 import type { QueueStart } from '../../model/queues/queue-policy.ts'
-import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { ShareMemberMetadata, ShareRecord, ShareTopic, StoredSharePartition } from './share-records.ts'
 
 const KEY_TYPES = {
@@ -29,6 +29,8 @@ const KEY_TYPES = {
 export const SHARE_VALUE_VERSION = 0
 /** As in Kafka's ListOffsets. */
 const START_TIMESTAMPS = { beginning: -2, end: -1 } as const
+/** At the index of their stored id, which is Kafka's. */
+const ISOLATION_LEVELS: readonly IsolationLevel[] = ['read_uncommitted', 'read_committed']
 const UNSET = -1
 /** Fits the value of a share partition, apart from its snapshot. */
 const PARTITION_VALUE_FIXED_BYTES = 96
