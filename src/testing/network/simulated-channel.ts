@@ -22,10 +22,19 @@ export interface SimulatedChannelOptions {
   readonly onClosed: (channel: SimulatedChannel) => void
 }
 
+/** Sees the traffic of one end of a connection, at the moment when its process sends or gets it. */
+export interface ChannelTap {
+  onReceived(message: Uint8Array): void
+  onSent(message: Uint8Array): void
+  /** No message follows. May be called more than once. */
+  onClosed(): void
+}
+
 /** One end of a simulated WebSocket, with closing handshake and keepalive. Its pipes simulate TCP. */
 export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   readonly process: NetworkProcess
   readonly remoteAddress: string
+  tap: ChannelTap | null = null
   readonly #context: NetworkContext
   readonly #onOpened: ((channel: SimulatedChannel) => void) | undefined
   readonly #onClosed: (channel: SimulatedChannel) => void
@@ -88,12 +97,14 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     const message = { kind: 'message', number, bytes } as const
     this.#context.counts.messagesSent++
     this.#context.trace?.traceMessageSent(this.#outgoingPipe.traceLabel, message)
+    this.tap?.onSent(bytes)
     this.#outgoingPipe.send(message)
   }
 
   close(code: number, reason: string): void {
     if (this.#state !== 'open') return
     this.#state = 'closing'
+    this.tap?.onClosed()
     this.#context.trace?.traceEvent(`close ${this.#outgoingPipe.traceLabel} ${code}`)
     this.#outgoingPipe.send({ kind: 'close', reason: { code, reason: sanitizeCloseReason(reason) } })
     this.#closeTimer = setProcessTimer(this.process, CLOSE_TIMEOUT_MS, () => this.abort())
@@ -175,6 +186,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     }
     this.#context.counts.messagesDelivered++
     this.#context.trace?.traceEvent(`receive ${this.#incomingPipe.traceLabel}.${message.number}`)
+    this.tap?.onReceived(bytes)
     this.#handlers?.onMessage(bytes)
   }
 
@@ -220,6 +232,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
 
   #markClosed(): void {
     this.#state = 'closed'
+    this.tap?.onClosed()
     this.#incomingPipe.onTargetClosed()
     this.#keepalive?.stop()
     this.#closeTimer?.cancel()

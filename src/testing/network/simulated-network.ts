@@ -16,7 +16,7 @@ import {
 } from './network-context.ts'
 import { type NetworkLinkState, NetworkLinkTable } from './network-link.ts'
 import type { NetworkMachine, NetworkProcess } from './network-process.ts'
-import type { SimulatedChannel } from './simulated-channel.ts'
+import type { ChannelTap, SimulatedChannel } from './simulated-channel.ts'
 import type { SimulatedListener } from './simulated-listener.ts'
 
 export interface SimulatedNetworkOptions {
@@ -48,6 +48,8 @@ const RETRANSMIT_TIMEOUT_MS = { minMs: 5_000, maxMs: 60_000 } as const
  */
 export class SimulatedNetwork {
   readonly counts: Readonly<NetworkCounts>
+  /** Makes a tap for each connection that a host accepts from now on. */
+  tapAccepted: ((hostName: string) => ChannelTap) | null = null
   readonly #context: NetworkContext
   readonly #links: NetworkLinkTable
   readonly #machines = new Map<string, NetworkMachine>()
@@ -269,6 +271,7 @@ export class SimulatedNetwork {
       onBothEndsClosed: (closed) => this.#connections.delete(closed),
     })
     this.#connections.add(pair)
+    pair.acceptedChannel.tap = this.tapAccepted?.(listener.process.name) ?? null
     listener.accept(pair.acceptedChannel)
     return pair.dialerChannel
   }
