@@ -1,9 +1,7 @@
 // Rare branches that a set of runs must have reached, or it has tested nothing there (SIM-25). Marks are the names of
 // faults that took effect, of events that nodes logged, of outcomes that clients saw, and of what became of messages.
 import { FAULT_NAMES } from '../../src/testing/simulation/nemesis.ts'
-
-/** Runs from which on every mark has to be hit. */
-export const RUNS_FOR_COVERAGE = 150
+import type { LoadKind } from './seed-ranges.ts'
 
 export const REQUIRED_MARKS: readonly string[] = [
   'log log-retention',
@@ -75,10 +73,7 @@ export const REQUIRED_MARKS: readonly string[] = [
   'log client-throttled',
 ]
 
-/** Seeds with transactions from which on each of their marks has to be hit. */
-export const TRANSACTION_SEEDS_FOR_COVERAGE = 50
-
-export const TRANSACTION_MARKS: readonly string[] = [
+const TRANSACTION_MARKS: readonly string[] = [
   'transaction committed',
   'transaction aborted',
   'transaction abandoned',
@@ -103,6 +98,50 @@ export const TRANSACTION_MARKS: readonly string[] = [
   'TX-20 marker compacted away',
   'TX-22 marker truncated',
 ]
+
+const QUEUE_MARKS: readonly string[] = [
+  'job accepted',
+  'job dead-lettered',
+  'job removed',
+  'aborted job',
+  'dead letter repeated',
+  'accept refused',
+  'accept unknown',
+  'reject confirmed',
+  'release confirmed',
+  'renew confirmed',
+  'return confirmed',
+  'Q-01 delivered again after an unconfirmed accept',
+  'delivered again after a release',
+  'delivered again after a lost connection',
+  'delivered again after an expired lock',
+  'delivered again by another leader',
+  'backoff ended under another leader',
+  'queue worker dies',
+  'queue worker freezes',
+  'handler blocks its process',
+  'handler was aborted',
+  'timer acknowledged: published',
+  'timer aborted: not published',
+  'timer not acknowledged: published',
+  'timer not acknowledged: not published',
+  'timer withdrawn in time: not published',
+  'timer withdrawn late: published',
+  'timer cancelled: acknowledged',
+  'timer replaced: acknowledged',
+  'Q-26 publication aborted',
+  'log log-compacted',
+  'fault clock',
+]
+
+/** For each kind of load: the marks, and the number of its runs from which on all of them have to be hit. */
+export const COVERAGE: Readonly<
+  Record<LoadKind, { readonly runs: number; readonly marks: readonly string[] }>
+> = {
+  plain: { runs: 150, marks: REQUIRED_MARKS },
+  transactions: { runs: 50, marks: TRANSACTION_MARKS },
+  queues: { runs: 200, marks: QUEUE_MARKS },
+}
 
 export function missingMarks(
   marks: ReadonlyMap<string, number>,

@@ -2,27 +2,22 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { FAULT_NAMES, type FaultName } from '../../src/testing/simulation/nemesis.ts'
-import {
-  missingMarks,
-  REQUIRED_MARKS,
-  RUNS_FOR_COVERAGE,
-  TRANSACTION_MARKS,
-  TRANSACTION_SEEDS_FOR_COVERAGE,
-} from './coverage.ts'
+import { COVERAGE, missingMarks } from './coverage.ts'
 import { Lanes } from './lanes.ts'
 import type { RunReport } from './messages.ts'
 import { commitOf, describeDivergence, describeFailure, Totals } from './report.ts'
 import { runSeed } from './run-seed.ts'
+import { FIRST_SEEDS, type LoadKind, loadKindOf, SEED_MAX } from './seed-ranges.ts'
 import { freshSeeds, regressionSeeds, seedsFrom } from './seeds.ts'
 import { shrink } from './shrink.ts'
-import { FIRST_TRANSACTION_SEED } from './transactions/transaction-plan.ts'
 import { orUsageError, reportUsageError, UsageError } from './usage.ts'
 import { PLAIN, UNDER_PRESSURE, Worker } from './worker-pool.ts'
 
-const SEED_MAX = 2 ** 32 - 1
 const FIXED_SEEDS = 270
 const FIXED_TRANSACTION_SEEDS = 60
+const FIXED_QUEUE_SEEDS = 20
 const FRESH_SEEDS = 5
+const FRESH_QUEUE_SEEDS = 2
 /** A second run only checks determinism and finds no other bug, so CI repeats only the first of its fixed seeds. */
 const FIXED_SEEDS_RUN_TWICE = 50
 /** Of the measurement of speed: enough that compiling does not count. */
@@ -32,10 +27,11 @@ const USAGE = `npm run sim -- [options]
 
   --minutes N       fresh seeds on all cores for so long (default: 1)
   --seeds N         N fresh seeds instead
-  --transactions    take fresh seeds that run transactions: those from ${FIRST_TRANSACTION_SEED} on
+  --transactions    take fresh seeds that run transactions: those from ${FIRST_SEEDS.transactions} on
+  --queues          take fresh seeds that run queues and timers: those from ${FIRST_SEEDS.queues} on
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
-  --ci              what CI runs: ${FIXED_SEEDS + FIXED_TRANSACTION_SEEDS} fixed seeds, all regressions and ${2 * FRESH_SEEDS} fresh ones; most fixed seeds once, the others twice
+  --ci              what CI runs: ${FIXED_SEEDS + FIXED_TRANSACTION_SEEDS + FIXED_QUEUE_SEEDS} fixed seeds, all regressions and ${2 * FRESH_SEEDS + FRESH_QUEUE_SEEDS} fresh ones; most fixed seeds once, the others twice
   --seed S          one seed, in this process
     --verbose       print its trace
     --until E       stop it after E events
@@ -76,7 +72,7 @@ interface Flags {
   readonly until?: number
   readonly faults?: readonly FaultName[]
   readonly twice: boolean
-  readonly transactions: boolean
+  readonly kind: LoadKind
   readonly ci: boolean
   readonly verbose: boolean
   readonly invariants: boolean
@@ -96,6 +92,7 @@ const OPTIONS = {
   faults: TEXT,
   twice: FLAG,
   transactions: FLAG,
+  queues: FLAG,
   ci: FLAG,
   verbose: FLAG,
   'no-invariants': FLAG,
@@ -112,15 +109,23 @@ function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: 
 /** Options that mean something only with a seed, or only without one. */
 function checkTogether(values: ReturnType<typeof parse>): void {
   const withSeed = (['until', 'verbose', 'shrink', 'no-invariants'] as const).filter((name) => values[name])
-  const withoutSeed = (['minutes', 'seeds', 'from', 'twice', 'ci', 'marks', 'transactions'] as const).filter(
-    (name) => values[name],
-  )
+  const withoutSeed = (
+    ['minutes', 'seeds', 'from', 'twice', 'ci', 'marks', 'transactions', 'queues'] as const
+  ).filter((name) => values[name])
   if (values.seed === undefined && withSeed.some((name) => name !== 'no-invariants'))
     throw new UsageError(`--${withSeed[0]}: needs --seed`)
   if (values.seed !== undefined && withoutSeed.length > 0)
     throw new UsageError(`--${withoutSeed[0]}: does not go with --seed, which runs one seed once`)
-  if (values.transactions && (values.from !== undefined || values.ci))
-    throw new UsageError('--transactions: does not go with --from or --ci, which choose the seeds themselves')
+  if (values.transactions && values.queues)
+    throw new UsageError('--queues: does not go with --transactions, because a seed runs one kind of load')
+  const kind = kindFlag(values)
+  if (kind !== 'plain' && (values.from !== undefined || values.ci))
+    throw new UsageError(`--${kind}: does not go with --from or --ci, which choose the seeds themselves`)
+}
+
+function kindFlag({ transactions, queues }: ReturnType<typeof parse>): LoadKind {
+  if (queues) return 'queues'
+  return transactions ? 'transactions' : 'plain'
 }
 
 function readFlags(args: readonly string[]): Flags | null {
@@ -136,11 +141,11 @@ function readFlags(args: readonly string[]): Flags | null {
   }
   const given = Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined))
   checkTogether(values)
-  const { twice, transactions, ci, verbose, measure, marks, shrink: shrinks } = values
+  const { twice, ci, verbose, measure, marks, shrink: shrinks } = values
   return {
     ...given,
     twice: twice || ci,
-    transactions,
+    kind: kindFlag(values),
     ci,
     verbose,
     measure,
@@ -162,18 +167,26 @@ interface ChosenSeeds {
 function chooseSeeds(flags: Flags): ChosenSeeds {
   if (!flags.ci) {
     const count = flags.seeds ?? 1_000_000
-    const seeds = flags.from === undefined ? freshSeeds(count, flags) : seedsFrom(flags.from, count)
+    const seeds = flags.from === undefined ? freshSeeds(count, flags.kind) : seedsFrom(flags.from, count)
     const described = `${flags.seeds ?? 'all'} seeds from ${seeds[0]} on${flags.twice ? ', each twice' : ''}`
     return { seeds, isCompared: () => flags.twice, described }
   }
   const regressions = regressionSeeds().map(({ seed }) => seed)
-  const fresh = [false, true].flatMap((transactions) => freshSeeds(FRESH_SEEDS, { transactions }))
-  const fixed = [...seedsFrom(1, FIXED_SEEDS), ...seedsFrom(FIRST_TRANSACTION_SEED, FIXED_TRANSACTION_SEEDS)]
+  const fresh = [
+    freshSeeds(FRESH_SEEDS),
+    freshSeeds(FRESH_SEEDS, 'transactions'),
+    freshSeeds(FRESH_QUEUE_SEEDS, 'queues'),
+  ]
+  const fixed = [
+    ...seedsFrom(1, FIXED_SEEDS),
+    ...seedsFrom(FIRST_SEEDS.transactions, FIXED_TRANSACTION_SEEDS),
+    ...seedsFrom(FIRST_SEEDS.queues, FIXED_QUEUE_SEEDS),
+  ]
   const once = new Set(fixed.slice(FIXED_SEEDS_RUN_TWICE))
   return {
-    seeds: [...new Set([...regressions, ...fixed, ...fresh])],
+    seeds: [...new Set([...regressions, ...fixed, ...fresh.flat()])],
     isCompared: (seed) => !once.has(seed),
-    described: `seeds 1 to ${FIXED_SEEDS}, ${FIXED_TRANSACTION_SEEDS} from ${FIRST_TRANSACTION_SEED} on, ${regressions.length} regressions, and ${FRESH_SEEDS} fresh ones each from ${fresh[0]} and ${fresh[FRESH_SEEDS]} on, each twice except the fixed ones after ${FIXED_SEEDS_RUN_TWICE}`,
+    described: `seeds 1 to ${FIXED_SEEDS}, ${FIXED_TRANSACTION_SEEDS} from ${FIRST_SEEDS.transactions} on, ${FIXED_QUEUE_SEEDS} from ${FIRST_SEEDS.queues} on, ${regressions.length} regressions, and fresh ones: ${fresh.map((seeds) => `${seeds.length} from ${seeds[0]} on`).join(', ')}; each twice except the fixed ones after ${FIXED_SEEDS_RUN_TWICE}`,
   }
 }
 
@@ -185,8 +198,7 @@ class Runner {
   readonly #workers = new Set<Worker>()
   readonly #startMs = performance.now()
   #lastSaidMs = performance.now()
-  #plainRuns = 0
-  #transactionSeeds = 0
+  readonly #runs: Record<LoadKind, number> = { plain: 0, transactions: 0, queues: 0 }
 
   constructor(flags: Flags) {
     this.#flags = flags
@@ -228,8 +240,8 @@ class Runner {
   #judge(reports: readonly RunReport[]): void {
     const failed = reports.find(({ failure }) => failure !== null)
     const [a, b] = reports
-    if (a!.seed < FIRST_TRANSACTION_SEED) this.#plainRuns += reports.length
-    else this.#transactionSeeds++
+    const kind = loadKindOf(a!.seed)
+    this.#runs[kind] += kind === 'plain' ? reports.length : 1
     if (failed !== undefined) this.#problem(describeFailure(failed, this.#commit))
     else if (b !== undefined && a!.digest !== b.digest) this.#problem(describeDivergence(a!, b))
   }
@@ -249,10 +261,9 @@ class Runner {
   }
 
   #conclude(): boolean {
-    const required = [
-      ...(this.#plainRuns >= RUNS_FOR_COVERAGE ? REQUIRED_MARKS : []),
-      ...(this.#transactionSeeds >= TRANSACTION_SEEDS_FOR_COVERAGE ? TRANSACTION_MARKS : []),
-    ]
+    const required = Object.entries(COVERAGE).flatMap(([kind, { runs, marks }]) =>
+      this.#runs[kind as LoadKind] >= runs ? marks : [],
+    )
     const missing = this.#flags.faults === undefined ? missingMarks(this.#totals.marks, required) : []
     if (this.#flags.marks) {
       const sorted = [...this.#totals.marks].sort(([a], [b]) => (a < b ? -1 : 1))

@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { FIRST_TRANSACTION_SEED } from './transactions/transaction-plan.ts'
+import { endOfRange, FIRST_SEEDS, type LoadKind, SEED_MAX } from './seed-ranges.ts'
 
 /** A seed that once found something. */
 export interface RegressionSeed {
@@ -10,7 +10,6 @@ export interface RegressionSeed {
 }
 
 const CORPUS = fileURLToPath(new URL('../../../test/simulation/regressions.json', import.meta.url))
-const SEED_LIMIT = 2 ** 32
 
 /** Seeds that found bugs, run for ever after (SIM-24). */
 export function regressionSeeds(): readonly RegressionSeed[] {
@@ -18,13 +17,10 @@ export function regressionSeeds(): readonly RegressionSeed[] {
 }
 
 /** This many seeds one after the other, from a start that was never used before, as far as chance goes. */
-export function freshSeeds(count: number, { transactions = false } = {}): readonly number[] {
-  const start = transactions
-    ? randomInt(FIRST_TRANSACTION_SEED, SEED_LIMIT - count)
-    : randomInt(FIRST_TRANSACTION_SEED - count)
-  return seedsFrom(start, count)
+export function freshSeeds(count: number, kind: LoadKind = 'plain'): readonly number[] {
+  return seedsFrom(randomInt(FIRST_SEEDS[kind], endOfRange(kind) - count), count)
 }
 
 export function seedsFrom(start: number, count: number): readonly number[] {
-  return Array.from({ length: count }, (_, i) => (start + i) % SEED_LIMIT)
+  return Array.from({ length: count }, (_, i) => (start + i) % (SEED_MAX + 1))
 }

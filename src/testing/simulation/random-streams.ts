@@ -7,7 +7,7 @@ const encoder = new TextEncoder()
 export class RandomStreams {
   readonly #seed: number
 
-  /** @param seed an integer from 0 to 2^32-1 */
+  /** @param seed a non-negative integer */
   constructor(seed: number) {
     this.#seed = seed
   }

@@ -164,7 +164,7 @@ function outcomeOf(failure: string | null, { expected }: SimulationKiller): Outc
 /** The invariant or check that a failure begins with; the whole first line where it begins with none. */
 export function nameOf(failure: string): string {
   const named =
-    /\b(?:INV|CHK|SIM|JEP|REP|STO|TXN?)-\d+\b|\b(?:ABORTED-READ|AT-LEAST-ONCE|ATOMICITY|BLACKOUT|CAUSAL|CRASH|EXACTLY-ONCE|GRAY|HANGING|LIVENESS|MONOTONIC|ONE-OWNER|OWN-WRITES|RACKS|REMOVAL|STABLE-OFFSET)\b/.exec(
+    /\b(?:INV|CHK|SIM|JEP|REP|STO|TXN?)-\d+\b|\b(?:ABORTED-READ|AFTER-ACCEPT|AT-LEAST-ONCE|ATOMICITY|BLACKOUT|CAUSAL|CRASH|DRAIN|EARLY|EXACTLY-ONCE|GRAY|HANGING|LIVENESS|LOST-JOB|MONOTONIC|ONE-HOLDER|ONE-OWNER|OWN-WRITES|RACKS|REMOVAL|STABLE-OFFSET|TIMER-ONCE)\b/.exec(
       failure,
     )
   const line = failure.split('\n')[0]!.slice(0, 160)

@@ -1,7 +1,7 @@
 // npm run mutants: proves that the mutants are noticed.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { FIRST_TRANSACTION_SEED } from '../transactions/transaction-plan.ts'
+import { FIRST_SEEDS, SEED_MAX } from '../seed-ranges.ts'
 import { orUsageError, reportUsageError, UsageError } from '../usage.ts'
 import { Judge, type Verdict } from './judge.ts'
 import type { Mutant } from './mutant.ts'
@@ -18,7 +18,7 @@ Proves that the tests notice faults that are put into the product on purpose. Wi
 its recorded seeds or its tests, as in CI. Without a <mutant>, such as M1, all of them run.
 
   --prove           search for seeds instead, until ${RECORDED_MAX} have noticed the mutant
-    --from S        begin with seed S (default: 1, or ${FIRST_TRANSACTION_SEED} for a mutant of transactions)
+    --from S        begin with seed S (default: 1, ${FIRST_SEEDS.transactions} for a mutant of transactions, ${FIRST_SEEDS.queues} for one of queues)
     --seeds N       try at most N seeds for each mutant (default: ${PROOF_SEEDS})
   --record          write the seeds that noticed into killing-seeds.json
   --jobs N          run N processes at once (default: one for each core)
@@ -67,8 +67,8 @@ function readOptions(args: readonly string[]): Options | null {
 }
 
 function wholeNumber(name: string, text: string): number {
-  if (/^\d+$/.test(text) && Number(text) < 2 ** 32) return Number(text)
-  throw new UsageError(`--${name}: must be an integer from 0 to ${2 ** 32 - 1}, got ${JSON.stringify(text)}`)
+  if (/^\d+$/.test(text) && Number(text) <= SEED_MAX) return Number(text)
+  throw new UsageError(`--${name}: must be an integer from 0 to ${SEED_MAX}, got ${JSON.stringify(text)}`)
 }
 
 async function main(options: Options): Promise<boolean> {
@@ -98,7 +98,7 @@ async function main(options: Options): Promise<boolean> {
 }
 
 function firstSeedFor(mutant: Mutant): number {
-  return TRANSACTION_MUTANTS.includes(mutant) ? FIRST_TRANSACTION_SEED : 1
+  return TRANSACTION_MUTANTS.includes(mutant) ? FIRST_SEEDS.transactions : 1
 }
 
 function lineOf({ id, name }: Mutant, verdict: Verdict): string {

@@ -63,7 +63,11 @@ export async function prepareAccess(cluster: SimulatedCluster, plan: SimulationP
   const { acls, quotas, users } = client.admin
   const limit = { timeoutMs: TIMEOUT_MS }
   const steps = [
-    () => acls.add(plan.transactions === undefined ? RULES : [...RULES, ...TRANSACTION_RULES], limit),
+    () =>
+      acls.add(
+        (plan.transactions ?? plan.queues) === undefined ? RULES : [...RULES, ...TRANSACTION_RULES],
+        limit,
+      ),
     () => quotas.set({ user: 'writer' }, { producer_byte_rate: bytesPerSecond }, limit),
     () => quotas.set({ user: 'reader' }, { consumer_byte_rate: bytesPerSecond }, limit),
     ...USERS.map(

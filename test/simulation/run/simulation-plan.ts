@@ -19,7 +19,7 @@ export interface TopicPlan {
   readonly observers?: number
   readonly configs: Readonly<Record<string, string>>
   /** Absent: the recorded producers and consumers use the topic. */
-  readonly usedBy?: 'sessions' | 'groups' | 'transactions'
+  readonly usedBy?: 'sessions' | 'groups' | 'transactions' | 'queues'
 }
 
 export interface TransactionsPlan {
@@ -31,6 +31,30 @@ export interface TransactionsPlan {
   /** Whether an operator moves leaders and coordinators, and aborts transactions. */
   readonly hasOperator: boolean
   readonly recreatesTopic: boolean
+  /** The leader that appends the nth marker of the run loses its links; null for none. */
+  readonly isolatesLeaderAtMarker: number | null
+}
+
+/** The options of a worker that decide how its group treats records. */
+export interface WorkerPolicy {
+  readonly attempts: number
+  readonly backoffMs: number
+  readonly backoffMaxMs: number
+  readonly lockMs: number
+}
+
+export interface QueuesPlan {
+  /** The group of each worker. */
+  readonly workerGroups: readonly string[]
+  /** A worker starts with any of these, and so changes the policy of its group. */
+  readonly policies: readonly WorkerPolicy[]
+  readonly failurePercent: number
+  /** How many operations of a producer concern timers. */
+  readonly timerPercent: number
+  /** Whether an operator moves leaders and coordinators. */
+  readonly hasOperator: boolean
+  /** The leader that confirms the nth accept of the run loses its links to the other nodes; null for none. */
+  readonly isolatesLeaderAtAccept: number | null
   /** The leader that appends the nth marker of the run loses its links; null for none. */
   readonly isolatesLeaderAtMarker: number | null
 }
@@ -78,6 +102,8 @@ export interface SimulationPlan extends EnvironmentConfig {
   readonly access?: { readonly bytesPerSecond: number | null }
   /** Absent: the run has no transactions. */
   readonly transactions?: TransactionsPlan
+  /** Absent: the run has no queues and no timers. */
+  readonly queues?: QueuesPlan
 }
 
 /**

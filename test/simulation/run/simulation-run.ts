@@ -22,7 +22,9 @@ import type {
   StopReason,
 } from '../../../src/testing/simulation/simulation-kernel.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
-import { FIRST_TRANSACTION_SEED, withTransactions } from '../transactions/transaction-plan.ts'
+import { withQueues } from '../queues/queue-plan.ts'
+import { loadKindOf } from '../seed-ranges.ts'
+import { withTransactions } from '../transactions/transaction-plan.ts'
 import { accessSettings, loginOf } from './access.ts'
 import { BitFlips } from './bit-flips.ts'
 import { ClusterAtRest } from './cluster-at-rest.ts'
@@ -57,7 +59,7 @@ const QUICK_SCRUB = {
 const LOOK_EVERY_EVENTS = 50
 
 export interface SimulationOptions {
-  /** An integer from 0 to 2^32-1. */
+  /** An integer from 0 to SEED_MAX. */
   readonly seed: number
   /** Allows only these faults. Default: all faults that the seed draws. */
   readonly faults?: readonly FaultName[]
@@ -93,6 +95,13 @@ export function runSimulation(options: SimulationOptions): Promise<SimulationRes
   return new SimulationRun(options).run()
 }
 
+function planOfSeed(streams: RandomStreams, { seed, faults }: SimulationOptions): SimulationPlan {
+  const plan = planOf(streams, faults)
+  const kind = loadKindOf(seed)
+  if (kind === 'plain') return plan
+  return (kind === 'queues' ? withQueues : withTransactions)(plan, streams.stream(kind))
+}
+
 class SimulationRun {
   readonly #options: SimulationOptions
   readonly #streams: RandomStreams
@@ -117,11 +126,7 @@ class SimulationRun {
   constructor(options: SimulationOptions) {
     this.#options = options
     this.#streams = new RandomStreams(options.seed)
-    const plan = planOf(this.#streams, options.faults)
-    this.#plan =
-      options.seed < FIRST_TRANSACTION_SEED
-        ? plan
-        : withTransactions(plan, this.#streams.stream('transactions'))
+    this.#plan = planOfSeed(this.#streams, options)
     this.#world = this.#newWorld()
     this.#kernel = this.#world.kernel
     this.#network = this.#world.network
@@ -208,7 +213,7 @@ class SimulationRun {
     }
     this.#inTurn(() => this.#workload.start())
     // Most clusters form without faults. The others must survive faults during their formation.
-    if (this.#plan.transactions === undefined) {
+    if (this.#workload.modelledLoad === null) {
       if (randomChance(random, 70)) await this.#advance(3_000)
     } else if (randomChance(random, 90)) await this.#whenDone('the set-up', () => this.#workload.ready)
     this.#inTurn(() => this.#world.nemesis.start())
@@ -236,8 +241,8 @@ class SimulationRun {
       budgetMs: HEAL_BUDGET_MS,
       what: () => `the replicas do not become equal: ${rest.whyNotLevel()}`,
     })
-    const { transactions } = this.#workload
-    if (this.#plan.faults.includes('blackout') && transactions === null) await this.#cutAllLinks()
+    const { modelledLoad } = this.#workload
+    if (this.#plan.faults.includes('blackout') && modelledLoad === null) await this.#cutAllLinks()
     await this.#until(() => this.#bitFlips.left.length === 0, {
       budgetMs: HEAL_BUDGET_MS,
       what: () => `STO-05: flipped bits stay: ${this.#bitFlips.left.join('; ')}`,
@@ -248,8 +253,8 @@ class SimulationRun {
     })
     this.#invariants.checkDeep(this.#cluster.runningNodes())
     rest.checkEqual()
-    if (transactions === null) rest.checkLatest()
-    else transactions.logs.checkFiles(this.#cluster.runningNodes())
+    if (modelledLoad === null) rest.checkLatest()
+    else modelledLoad.checkFiles(this.#cluster.runningNodes())
     rest.checkTopics(this.#workload.extraTopics)
     rest.checkPartitions(this.#workload.partitionCounts)
     this.#foreignFiles.check()
@@ -301,9 +306,8 @@ class SimulationRun {
   }
 
   async #finalPhase(): Promise<void> {
-    const { transactions } = this.#workload
-    if (transactions !== null)
-      return this.#whenDone('every replica is read', () => transactions.checkAtRest())
+    const { modelledLoad } = this.#workload
+    if (modelledLoad !== null) return this.#whenDone('the checks at rest', () => modelledLoad.checkAtRest())
     const ends = this.#committedEnds()
     const behind = await this.#whenDone('everything is read once more', () => this.#workload.readAll(ends))
     if (behind.length > 0) throw new Error(`LIVENESS: not everything could be read: ${behind.join('; ')}`)
@@ -350,8 +354,7 @@ class SimulationRun {
     const nodes = this.#cluster.runningNodes()
     if (changed?.size !== 0) this.#noteLogStarts(nodes)
     if (checks) this.#invariants.check(nodes, changed)
-    for (const node of nodes)
-      if (changed?.has(node.id) ?? true) this.#workload.transactions?.logs.observe(node)
+    this.#workload.modelledLoad?.observe(nodes.filter(({ id }) => changed?.has(id) ?? true))
   }
 
   #noteLogStarts(nodes: readonly RunningNodeView[]): void {

@@ -26,12 +26,13 @@ import { consumeLoop, produceLoop } from '../../../src/testing/recording/workloa
 import type { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 import type { SimulatedClient, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulationKernel } from '../../../src/testing/simulation/simulation-kernel.ts'
+import { QueueLoad } from '../queues/queue-load.ts'
 import { TransactionLoad } from '../transactions/transaction-load.ts'
-import { BALANCES } from '../transactions/transaction-plan.ts'
 import { intrude, loginOf, prepareAccess } from './access.ts'
 import { removeBrokers } from './broker-operator.ts'
 import { GroupWorkers, prepareGroups } from './group-workers.ts'
 import type { KeptCopies } from './kept-copies.ts'
+import type { ModelledLoad } from './modelled-load.ts'
 import {
   changeFlush,
   changeRoles,
@@ -83,8 +84,8 @@ export class Workload {
   readonly extraTopics = new Map<string, ExtraTopic>()
   /** The smallest number of partitions that each topic of the plan must have at the end. */
   readonly partitionCounts = new Map<string, number>()
-  /** null in a run without transactions. */
-  readonly transactions: TransactionLoad | null
+  /** null in a run without transactions and queues. */
+  readonly modelledLoad: ModelledLoad | null
   /** After `start`: resolves when the users and topics exist. */
   ready = Promise.resolve()
   readonly #options: WorkloadOptions
@@ -101,22 +102,14 @@ export class Workload {
 
   constructor(options: WorkloadOptions) {
     this.#options = options
-    const { topics, valuePadding, transactions } = options.plan
+    const { topics, valuePadding } = options.plan
     this.#keys = topics
       .filter(({ usedBy }) => usedBy === undefined)
       .flatMap(({ name, partitions }) =>
         Array.from({ length: partitions }, (_, partition) => topicPartitionKey(name, partition)),
       )
     this.#codec = paddedCodec(valuePadding)
-    this.transactions =
-      transactions === undefined
-        ? null
-        : new TransactionLoad({
-            ...this.#sideLoad(topics[0]!),
-            ...this.#recording(),
-            transactions,
-            onAcknowledged: options.onAcknowledged,
-          })
+    this.modelledLoad = this.#newModelledLoad()
   }
 
   /** Starts all clients. They run until `stop`. */
@@ -156,11 +149,11 @@ export class Workload {
       this.#running.push(
         setUp.then(() => intrude(this.#sideLoad(plan.topics[0]!))).catch(this.#options.onFailure),
       )
-    const { transactions } = this
-    if (transactions !== null)
-      this.#running.push(setUp.then(() => transactions.run()).catch(this.#options.onFailure))
+    const { modelledLoad } = this
+    if (modelledLoad !== null)
+      this.#running.push(setUp.then(() => modelledLoad.run()).catch(this.#options.onFailure))
     for (const topic of plan.topics) {
-      if (topic.usedBy === undefined || topic.usedBy === 'transactions') continue
+      if (topic.usedBy !== 'sessions' && topic.usedBy !== 'groups') continue
       const Load = topic.usedBy === 'sessions' ? SessionUsers : GroupWorkers
       const load = setUp.then(() => new Load(this.#sideLoad(topic)).run())
       this.#running.push(load.catch(this.#options.onFailure))
@@ -238,6 +231,14 @@ export class Workload {
     return offsets.filter((offset) => offset >= logStart).length <= 1
   }
 
+  #newModelledLoad(): ModelledLoad | null {
+    const { plan, onAcknowledged } = this.#options
+    const { topics, transactions, queues } = plan
+    const options = { ...this.#sideLoad(topics[0]!), ...this.#recording(), onAcknowledged }
+    if (transactions !== undefined) return new TransactionLoad({ ...options, transactions })
+    return queues === undefined ? null : new QueueLoad({ ...options, queues })
+  }
+
   async #setUp(operator: SimulatedClient): Promise<void> {
     const { cluster, plan } = this.#options
     if (plan.access !== undefined) await prepareAccess(cluster, plan)
@@ -245,7 +246,7 @@ export class Workload {
       await this.#createSurely(operator, topic)
       if (usedBy === 'groups') await prepareGroups(operator, topic.name)
     }
-    if (this.transactions !== null) await this.transactions.prepare(operator)
+    if (this.modelledLoad !== null) await this.modelledLoad.prepare(operator)
   }
 
   async #createSurely({ client, clock }: SimulatedClient, topic: TopicPlan): Promise<void> {
@@ -425,7 +426,9 @@ export class Workload {
     while (!this.#isStopping) {
       await sleep(clock, Math.max(20 * plan.thinkMs, this.#thinkMsMin) * randomExponential(random))
       const key =
-        this.transactions === null ? randomElement(random, this.#keys) : topicPartitionKey(BALANCES, 0)
+        this.modelledLoad === null
+          ? randomElement(random, this.#keys)
+          : topicPartitionKey(this.modelledLoad.cleanedTopic, 0)
       const { topic, partition } = parseTopicPartitionKey(key)
       const options = { topic, partition, timeoutMs: ADMIN_TIMEOUT_MS }
       try {

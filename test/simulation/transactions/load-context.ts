@@ -12,6 +12,11 @@ import { idHeaders } from './record-ids.ts'
 import { BALANCES, PARTITIONS, SCRATCH } from './transaction-plan.ts'
 
 export const REQUEST_TIMEOUT_MS = 3_000
+export const PRODUCER_LIMITS = {
+  deliveryTimeoutMs: REQUEST_TIMEOUT_MS,
+  requestTimeoutMs: 1_000,
+  maxBlockMs: REQUEST_TIMEOUT_MS,
+}
 
 export interface LoadContext extends SideLoadOptions, RecordedProcessOptions {
   readonly transactions: TransactionsPlan
@@ -48,7 +53,7 @@ const BUGS: readonly VltavaError['code'][] = [
 ]
 
 /** Writes an error that faults can cause into the trace, and throws any other. */
-export function tolerate({ onTrace }: LoadContext, who: string, error: unknown): VltavaError {
+export function tolerate({ onTrace }: SideLoadOptions, who: string, error: unknown): VltavaError {
   if (!(error instanceof VltavaError) || BUGS.includes(error.code)) throw error
   onTrace(`${who}: ${error.code} ${error.message}`)
   return error

@@ -5,7 +5,7 @@ import type { Partition } from '../../../src/broker/partition/partition.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import { TRANSACTION_STATES, type TransactionState } from '../../../src/model/transactions/transaction.ts'
 import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
-import { readBatchHeader, readRecords } from '../../../src/record/batch-reader.ts'
+import { type RecordView, readBatchHeader, readRecords } from '../../../src/record/batch-reader.ts'
 import { readMarker } from '../../../src/record/transaction-marker.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { storedBatches } from '../invariants/latest-records.ts'
@@ -38,9 +38,15 @@ interface StoredState {
   readonly leaderEpoch: number
 }
 
+export interface LogObserverOptions {
+  readonly onMark: (name: string) => void
+  readonly onMarkerAppended: (leaderId: number) => void
+  /** Called once the model has the record. Its bytes are valid only during the call. */
+  readonly onRecord?: (model: PartitionModel, record: RecordView) => void
+}
+
 export class LogObserver {
-  readonly #onMark: (name: string) => void
-  readonly #onMarkerAppended: (leaderId: number) => void
+  readonly #options: LogObserverOptions
   readonly #cpu = createNodeCpu()
   /** By topic id and partition. */
   readonly #models = new Map<string, PartitionModel>()
@@ -50,9 +56,8 @@ export class LogObserver {
   /** By producer id and epoch, which identify a native client's transaction. */
   readonly #outcomes = new Map<string, Outcome>()
 
-  constructor(onMark: (name: string) => void, onMarkerAppended: (leaderId: number) => void) {
-    this.#onMarkerAppended = onMarkerAppended
-    this.#onMark = onMark
+  constructor(options: LogObserverOptions) {
+    this.#options = options
   }
 
   /** Without the topic that gets deleted, whose transactions may never get a marker. */
@@ -119,7 +124,7 @@ export class LogObserver {
           ({ markerOffset }) => markerOffset >= model.logStartOffset && !stored.has(markerOffset),
         )
       )
-        this.#onMark('TX-20 marker compacted away')
+        this.#options.onMark('TX-20 marker compacted away')
     }
   }
 
@@ -154,16 +159,17 @@ export class LogObserver {
     if (marker !== null) {
       const ended = model.addMarker(marker.producerId, marker.commit)
       if (ended !== undefined) this.#checkOutcome(model, ended)
-      else if (marker.commit) this.#onMark('TX-06 commit marker repeated')
+      else if (marker.commit) this.#options.onMark('TX-06 commit marker repeated')
       return
     }
     for (const record of readRecords(batch, { cpu: this.#cpu })) {
       const { value } = record
-      const key = toBase64Url(record.key!)
+      const key = record.key === null ? '' : toBase64Url(record.key)
       model.addRecord(
         { id: recordId(record), key, isTombstone: value === null },
         header.isTransactional ? header : null,
       )
+      this.#options.onRecord?.(model, record)
       if (model.topic !== TRANSACTIONS_TOPIC) continue
       const state = value === null ? 'empty' : TRANSACTION_STATES[value[STATE_POSITION]!]!
       this.#setState(key, { state, nodeId: node.id, leaderEpoch: header.leaderEpoch })
@@ -186,7 +192,7 @@ export class LogObserver {
     const previous = this.#states.get(key)
     this.#states.set(key, next)
     if (!previous?.state.startsWith('prepare') || previous.leaderEpoch === next.leaderEpoch) return
-    this.#onMark(
+    this.#options.onMark(
       `TX-07 completed by ${previous.nodeId === next.nodeId ? 'a re-elected' : 'another'} coordinator`,
     )
   }
@@ -196,8 +202,9 @@ export class LogObserver {
     if (logEndOffset !== seen.logEndOffset) {
       const open = transactions.openTransactions().length
       if (logEndOffset < seen.logEndOffset && open > seen.openTransactions)
-        this.#onMark('TX-22 marker truncated')
-      if (seen.partition.leader !== null && open < seen.openTransactions) this.#onMarkerAppended(seen.node.id)
+        this.#options.onMark('TX-22 marker truncated')
+      if (seen.partition.leader !== null && open < seen.openTransactions)
+        this.#options.onMarkerAppended(seen.node.id)
       seen.logEndOffset = logEndOffset
       seen.openTransactions = open
     }
@@ -205,8 +212,8 @@ export class LogObserver {
     if (compactedBelow === seen.compactedBelow) return
     const recovered = seen.model.records(seen.compactedBelow, Math.min(compactedBelow, seen.endOffsetAtStart))
     if (recovered.some((record) => outcomeOf(record) === 'aborted'))
-      this.#onMark('TX-18 aborted records compacted after a restart')
-    if (seen.openTransactions > 0) this.#onMark('TX-18 compacted with a transaction open')
+      this.#options.onMark('TX-18 aborted records compacted after a restart')
+    if (seen.openTransactions > 0) this.#options.onMark('TX-18 compacted with a transaction open')
     seen.compactedBelow = compactedBelow
   }
 }

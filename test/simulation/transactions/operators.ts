@@ -1,4 +1,6 @@
 // Operators who disturb open transactions.
+import type { Random } from '../../../src/base/random.ts'
+import type { Client } from '../../../src/client/client.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import {
@@ -7,12 +9,27 @@ import {
   randomExponential,
 } from '../../../src/testing/process/random-choices.ts'
 import { nodesOf, sleep } from '../run/operator.ts'
+import type { SimulationPlan } from '../run/simulation-plan.ts'
 import { type LoadContext, REQUEST_TIMEOUT_MS, tolerate } from './load-context.ts'
-import { BALANCES, ORDERS, SCRATCH } from './transaction-plan.ts'
+import { BALANCES, ORDERS, SCRATCH, TINY_SEGMENTS } from './transaction-plan.ts'
 
 const LIMIT = { timeoutMs: REQUEST_TIMEOUT_MS }
 
-/** Moves leaders twice in a row, so that a coordinator can return while its markers are in flight (TX-07), and aborts transactions. */
+export async function compactOften({ admin }: Client, topic: string): Promise<void> {
+  await admin.alterConfigs({ topic, set: { ...TINY_SEGMENTS, 'segment.ms': '2000' }, ...LIMIT })
+}
+
+/** Twice in a row, so that a leader can return while its writes are in flight (TX-07, Q-02). */
+export async function moveLeadersTwice(
+  { admin }: Client,
+  { topic, random, plan }: { readonly topic: string; readonly random: Random; readonly plan: SimulationPlan },
+): Promise<void> {
+  for (let i = 0; i < 2; i++) {
+    const replica = randomElement(random, nodesOf(plan))
+    await admin.electLeaders({ topic, election: { kind: 'replica', replica }, ...LIMIT })
+  }
+}
+
 export async function moveLeadersAndAbort(context: LoadContext): Promise<void> {
   const { client, clock } = context.cluster.client()
   const random = context.random('operator')
@@ -25,10 +42,7 @@ export async function moveLeadersAndAbort(context: LoadContext): Promise<void> {
         ORDERS,
         BALANCES,
       ])
-      for (let i = 0; i < 2; i++) {
-        const replica = randomElement(random, nodesOf(context.plan))
-        await client.admin.electLeaders({ topic, election: { kind: 'replica', replica }, ...LIMIT })
-      }
+      await moveLeadersTwice(client, { topic, random, plan: context.plan })
       const listed = randomChance(random, 30)
         ? (await client.admin.transactions.list(LIMIT)).transactions
         : []

@@ -29,6 +29,7 @@ export function outcomeOf({ transaction }: ModelRecord): Outcome {
 
 export class PartitionModel {
   readonly topic: string
+  readonly partition: number
   readonly name: string
   readonly transactions: ModelTransaction[] = []
   /** The largest log start offset of any replica, counting deletions in progress. */
@@ -45,6 +46,7 @@ export class PartitionModel {
     readonly isCompacted: boolean
   }) {
     this.topic = options.topic
+    this.partition = options.partition
     this.name = `${options.topic}/${options.partition}`
     this.#isCompacted = options.isCompacted
   }
@@ -55,6 +57,16 @@ export class PartitionModel {
 
   records(from = 0, to = this.endOffset): readonly ModelRecord[] {
     return this.#log.slice(from, to).filter((record) => record !== null)
+  }
+
+  /** null for a marker, and beyond the end. */
+  record(offset: Offset): ModelRecord | null {
+    return this.#log[offset] ?? null
+  }
+
+  /** Whether retention, a deletion or compaction may have removed the record. */
+  mayBeRemoved(record: ModelRecord): boolean {
+    return record.offset < this.logStartOffset || (this.#isCompacted && this.#isSuperseded(record))
   }
 
   /** @param producer null outside of a transaction */
@@ -105,7 +117,7 @@ export class PartitionModel {
     read: { readonly from: Offset; readonly to: Offset; readonly offsets: readonly Offset[] },
   ): void {
     for (const offset of read.offsets) {
-      const record = this.#log[offset] ?? null
+      const record = this.record(offset)
       const outcome = record === null ? 'no replicated record' : outcomeOf(record)
       demand(
         outcome === 'committed',

@@ -16,7 +16,7 @@ import { sleep } from '../run/operator.ts'
 import {
   type LoadContext,
   type PlannedRecord,
-  REQUEST_TIMEOUT_MS,
+  PRODUCER_LIMITS,
   randomRecord,
   tolerate,
 } from './load-context.ts'
@@ -24,11 +24,6 @@ import { readOwnWrite, readTail } from './readers.ts'
 import { BALANCES, ORDERS, SCRATCH } from './transaction-plan.ts'
 import type { SentTransaction } from './transaction-promises.ts'
 
-const LIMITS = {
-  deliveryTimeoutMs: REQUEST_TIMEOUT_MS,
-  requestTimeoutMs: 1_000,
-  maxBlockMs: REQUEST_TIMEOUT_MS,
-}
 const THINK_MS = 250
 const HISTORY_TYPES = { committed: 'ok', aborted: 'fail', unknown: 'info' } as const
 
@@ -60,7 +55,7 @@ export class ProducerProcess {
   /** Ends when the faults are over, the producer is fenced or its client is closed. */
   async run(): Promise<void> {
     const { process, random } = this.#options
-    const plain = process.client.producer(LIMITS)
+    const plain = process.client.producer(PRODUCER_LIMITS)
     while (this.#canContinue && !this.#context.isCalm()) {
       await this.transact()
       if (randomChance(random, 15))
@@ -107,7 +102,11 @@ export class ProducerProcess {
           await this.#misbehave(tx, sends)
           transaction.state = 'committing'
         },
-        { transactionalId, timeoutMs: transactions.timeoutMs, producer: { ...LIMITS, ...this.#batching } },
+        {
+          transactionalId,
+          timeoutMs: transactions.timeoutMs,
+          producer: { ...PRODUCER_LIMITS, ...this.#batching },
+        },
       ),
     )
     transaction.state = state

@@ -1,40 +1,39 @@
 // The clients of a run with transactions, and the order of its checks once the faults are over.
-import type { Random } from '../../../src/base/random.ts'
 import { checkHistory } from '../../../src/history/check-history.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
-import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
+import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from '../invariants/violation.ts'
 import { prepareGroups } from '../run/group-workers.ts'
+import { LoadDriver, type ModelledLoad, POLL_MS } from '../run/modelled-load.ts'
 import { sleep } from '../run/operator.ts'
-import { supervise } from '../run/supervisor.ts'
 import { type LoadContext, REQUEST_TIMEOUT_MS, tolerate } from './load-context.ts'
 import { LogObserver } from './log-observer.ts'
-import { moveLeadersAndAbort, recreateTopic } from './operators.ts'
+import { compactOften, moveLeadersAndAbort, recreateTopic } from './operators.ts'
 import { outcomeOf } from './partition-model.ts'
 import { ProducerProcess } from './producers.ts'
 import { follow, readAnywhere, readReplica } from './readers.ts'
 import { idHeaders } from './record-ids.ts'
-import { BALANCES, GROUP, ORDERS, PARTITIONS, SCRATCH, TINY_SEGMENTS } from './transaction-plan.ts'
+import { BALANCES, GROUP, ORDERS, PARTITIONS, SCRATCH } from './transaction-plan.ts'
 import { type Attempt, checkAtomicity, checkResults, type SentTransaction } from './transaction-promises.ts'
 import { runWorker } from './workers.ts'
 
-/** For each step of the recovery, in a cluster that is whole. Many times the longest transaction timeout. */
-const SETTLE_MAX_MS = 45_000
-const POLL_MS = 100
-
-export class TransactionLoad {
-  readonly logs: LogObserver
+export class TransactionLoad implements ModelledLoad {
+  readonly cleanedTopic = BALANCES
+  readonly #logs: LogObserver
   readonly #context: LoadContext
-  readonly #supervisor: SimulatedClient
+  readonly #driver: LoadDriver
   readonly #sent: SentTransaction[] = []
   readonly #attempts: Attempt[] = []
   #markerCount = 0
 
   constructor(options: Omit<LoadContext, 'logs'>) {
-    this.logs = new LogObserver(options.onMark, (leaderId) => this.#onMarkerAppended(leaderId))
-    this.#context = { ...options, logs: this.logs }
-    this.#supervisor = options.cluster.client()
+    this.#logs = new LogObserver({
+      onMark: options.onMark,
+      onMarkerAppended: (leaderId) => this.#onMarkerAppended(leaderId),
+    })
+    this.#context = { ...options, logs: this.#logs }
+    this.#driver = new LoadDriver(options)
   }
 
   /** Has the internal topics created before an operator can remove the brokers that they need, and makes them compact often. */
@@ -47,11 +46,7 @@ export class TransactionLoad {
         const first = { topic: BALANCES, key: 'first', value: 'first', headers: idHeaders('first') }
         await client.transaction((tx) => tx.send(first), { timeoutMs: REQUEST_TIMEOUT_MS })
         for (const topic of [TRANSACTIONS_TOPIC, ...(hasGroup ? [OFFSETS_TOPIC] : [])])
-          await client.admin.alterConfigs({
-            topic,
-            set: { ...TINY_SEGMENTS, 'segment.ms': '2000' },
-            timeoutMs: REQUEST_TIMEOUT_MS,
-          })
+          await compactOften(client, topic)
         return
       } catch (error) {
         tolerate(this.#context, 'set-up', error)
@@ -67,7 +62,7 @@ export class TransactionLoad {
     await Promise.all([
       this.#produceAndDrain().then(() => done.abort()),
       ...Array.from({ length: workers }, (_, i) =>
-        this.#supervise(
+        this.#driver.supervise(
           { role: 'exactly-once worker', name: `worker-${i + 1}`, isDone: () => done.signal.aborted },
           (process, random) => runWorker(context, { process, random, attempts: this.#attempts }),
         ),
@@ -81,15 +76,23 @@ export class TransactionLoad {
     if (workers > 0) await this.#checkCommittedOffsets()
   }
 
+  observe(changed: readonly RunningNodeView[]): void {
+    for (const node of changed) this.#logs.observe(node)
+  }
+
+  checkFiles(nodes: readonly RunningNodeView[]): void {
+    this.#logs.checkFiles(nodes)
+  }
+
   /** Reads every replica, so that all must agree on what is aborted. @throws InvariantViolation */
   async checkAtRest(): Promise<void> {
     const context = this.#context
     const { cluster, recorder, nowMs, onMark } = context
     await this.#awaitAllFinished()
-    checkAtomicity(this.logs.models, this.#sent, onMark)
-    checkResults(this.logs.models, this.#attempts)
+    checkAtomicity(this.#logs.models, this.#sent, onMark)
+    checkResults(this.#logs.models, this.#attempts)
     recorder.record({ process: recorder.newProcess(), timeMs: nowMs(), operation: { f: 'final-phase' } })
-    const replicas = this.logs
+    const replicas = this.#logs
       .replicas(cluster.runningNodes())
       .filter(({ model }) => model.topic !== SCRATCH && model.transactions.length > 0)
     const reader = cluster.client()
@@ -104,37 +107,37 @@ export class TransactionLoad {
     const sent = this.#sent
     await Promise.all(
       producerIds.map((transactionalId, i) =>
-        this.#supervise(
+        this.#driver.supervise(
           { role: 'producer', name: `producer-${i + 1}`, isDone: context.isCalm },
           (process, random) => new ProducerProcess(context, { process, random, transactionalId, sent }).run(),
         ),
       ),
     )
-    while (!context.isStopping()) await sleep(this.#supervisor.clock, POLL_MS)
+    while (!context.isStopping()) await sleep(this.#driver.process.clock, POLL_MS)
     // Abandoned transactions must end by themselves, before a new instance of their producer would abort them.
     await this.#awaitAllFinished()
     const successor = new ProducerProcess(context, {
-      process: this.#supervisor,
+      process: this.#driver.process,
       random: context.random('successor'),
       transactionalId: producerIds.at(-1)!,
       sent,
     })
-    await this.#settle('LIVENESS', async () =>
+    await this.#driver.settle('LIVENESS', async () =>
       (await successor.transact()) ? null : 'no transaction commits',
     )
     await this.#awaitAllFinished()
     if (workers === 0) return
-    await this.#settle('EXACTLY-ONCE', async () => {
+    await this.#driver.settle('EXACTLY-ONCE', async () => {
       // While its markers are in flight, a transaction is committed in only some partitions.
       await this.#awaitAllFinished()
-      const missing = checkResults(this.logs.models, this.#attempts)
+      const missing = checkResults(this.#logs.models, this.#attempts)
       return missing.length === 0 ? null : `${missing.join(', ')} have no result`
     })
   }
 
   /** A new member gets its start offsets only when none is pending (TX-24), and must start after every processed input. */
   async #checkCommittedOffsets(): Promise<void> {
-    const member = this.#supervisor.client.consumer({
+    const member = this.#driver.process.client.consumer({
       group: GROUP,
       topics: [ORDERS],
       from: 'beginning',
@@ -145,11 +148,11 @@ export class TransactionLoad {
       member
         .health()
         .partitions.filter(({ partition, position }) => partition < PARTITIONS && position !== null)
-    await this.#settle('HANGING', () =>
+    await this.#driver.settle('HANGING', () =>
       started().length === PARTITIONS ? null : 'a new member gets no stable offsets',
     )
     for (const { partition, position } of started()) {
-      const again = this.logs
+      const again = this.#logs
         .model(ORDERS, partition)!
         .records(position!)
         .find((record) => outcomeOf(record) === 'committed')
@@ -165,41 +168,16 @@ export class TransactionLoad {
 
   /** Random faults rarely hit the moment in which only the leader has a marker (TX-22). */
   #onMarkerAppended(leaderId: number): void {
-    const { transactions, plan, cluster, network, isCalm, onTrace } = this.#context
+    const { transactions, cluster, isCalm, onTrace } = this.#context
     if (++this.#markerCount !== transactions.isolatesLeaderAtMarker || isCalm()) return
     const { name } = cluster.node(leaderId)
     onTrace(`${name} is isolated with a new marker`)
-    network.partition([[name], cluster.hostNames.filter((host) => host !== name)])
-    this.#supervisor.clock.setTimer(plan.settings['broker.session.timeout.ms']! + 1_000, () => network.heal())
+    this.#driver.isolate(name, cluster.hostNames)
   }
 
   #awaitAllFinished(): Promise<void> {
-    return this.#settle('HANGING', () => this.logs.whyUnfinished(this.#context.cluster.runningNodes()))
-  }
-
-  async #settle(invariant: string, whyNot: () => string | null | Promise<string | null>): Promise<void> {
-    const { clock } = this.#supervisor
-    const deadlineMs = clock.monotonicMs() + SETTLE_MAX_MS
-    for (;;) {
-      const why = await whyNot()
-      if (why === null) return
-      demand(clock.monotonicMs() < deadlineMs, invariant, () => why)
-      await sleep(clock, POLL_MS)
-    }
-  }
-
-  #supervise(
-    { role, name, isDone }: { readonly role: string; readonly name: string; readonly isDone: () => boolean },
-    main: (process: SimulatedClient, random: Random) => Promise<void>,
-  ): Promise<void> {
-    const context = this.#context
-    const random = context.random(name)
-    return supervise({ ...context, role, clock: this.#supervisor.clock, random, isDone }, () => {
-      const supervised = { process: context.cluster.client({ name }), hasEnded: false }
-      main(supervised.process, random).then(() => {
-        supervised.hasEnded = true
-      }, context.onFailure)
-      return supervised
-    })
+    return this.#driver.settle('HANGING', () =>
+      this.#logs.whyUnfinished(this.#context.cluster.runningNodes()),
+    )
   }
 }

@@ -4,9 +4,6 @@ import { retryTopicName } from '../../../src/model/queues/dead-letter-format.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import type { SimulationPlan, TopicPlan } from '../run/simulation-plan.ts'
 
-/** Seeds from this one on run transactions. With a range of their own, a seed alone still decides a run. */
-export const FIRST_TRANSACTION_SEED = 4_000_000_000
-
 /** The input of the workers. It keeps every record. */
 export const ORDERS = 'tx-orders'
 /** Written by producers and workers. It is compacted, or subject to retention and deletions, or both. */
@@ -25,12 +22,18 @@ export const TINY_SEGMENTS = {
   'min.cleanable.dirty.ratio': '0',
 }
 
-export function withTransactions(plan: SimulationPlan, random: Random): SimulationPlan {
+export const KEEPS_ALL = {
+  'segment.bytes': '16384',
+  'cleanup.policy': 'delete',
+  'retention.ms': '-1',
+  'retention.bytes': '-1',
+}
+
+/** What the plans of transactions and of queues have in common. */
+export function withCoordinators(plan: SimulationPlan, random: Random): SimulationPlan {
   const replicationFactor = Math.min(3, plan.nodes)
-  const workers = randomElement(random, [0, 2, 2])
   return {
     ...plan,
-    topics: randomTopics(plan, random, workers > 0),
     settings: {
       ...plan.settings,
       'offsets.topic.num.partitions': 1,
@@ -54,6 +57,15 @@ export function withTransactions(plan: SimulationPlan, random: Random): Simulati
     failsGrayly: false,
     // The internal topics may still be missing when the dead node is chosen.
     leavesOneDead: false,
+  }
+}
+
+export function withTransactions(plan: SimulationPlan, random: Random): SimulationPlan {
+  const workers = randomElement(random, [0, 2, 2])
+  const topics = randomTopics(plan, random, workers > 0)
+  return {
+    ...withCoordinators(plan, random),
+    topics,
     transactions: {
       producerIds: randomElement(random, [
         [null, null],
@@ -65,24 +77,19 @@ export function withTransactions(plan: SimulationPlan, random: Random): Simulati
       recordKeys: randomElement(random, [2, 8]),
       hasOperator: randomChance(random, 50),
       recreatesTopic: plan.makesTopics,
-      // Beside a lost disk, an isolated leader could be one failure too many.
-      isolatesLeaderAtMarker:
-        plan.faults.includes('partition') && !plan.faults.includes('wipe')
-          ? randomIntBetween(random, 3, 25)
-          : null,
+      isolatesLeaderAtMarker: mayIsolateLeader(plan) ? randomIntBetween(random, 3, 25) : null,
     },
   }
 }
 
+/** Beside a lost disk, an isolated leader could be one failure too many. */
+export function mayIsolateLeader({ faults }: SimulationPlan): boolean {
+  return faults.includes('partition') && !faults.includes('wipe')
+}
+
 function randomTopics(plan: SimulationPlan, random: Random, hasWorkers: boolean): readonly TopicPlan[] {
   const first: TopicPlan = { ...plan.topics[0]!, partitions: PARTITIONS, usedBy: 'transactions' }
-  const keepsAll = {
-    ...first.configs,
-    'segment.bytes': '16384',
-    'cleanup.policy': 'delete',
-    'retention.ms': '-1',
-    'retention.bytes': '-1',
-  }
+  const keepsAll = { ...first.configs, ...KEEPS_ALL }
   const cleaned = {
     ...first.configs,
     ...TINY_SEGMENTS,

@@ -1,0 +1,236 @@
+// The clients of a run with queues and timers, and the order of its checks once the faults are over.
+import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
+import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
+import type { RecordView } from '../../../src/record/batch-reader.ts'
+import { randomElement, randomExponential } from '../../../src/testing/process/random-choices.ts'
+import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
+import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
+import { prepareGroups } from '../run/group-workers.ts'
+import { LoadDriver, type ModelledLoad, POLL_MS } from '../run/modelled-load.ts'
+import { sleep } from '../run/operator.ts'
+import { REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
+import { LogObserver } from '../transactions/log-observer.ts'
+import { compactOften, moveLeadersTwice } from '../transactions/operators.ts'
+import type { PartitionModel } from '../transactions/partition-model.ts'
+import { recordId } from '../transactions/record-ids.ts'
+import { ClockErrors } from './clock-errors.ts'
+import { DeliveryLedger, type Job } from './delivery-ledger.ts'
+import { JobLedger } from './job-ledger.ts'
+import type { QueueContext, QueueLoadOptions } from './queue-context.ts'
+import { DEAD_LETTERS, JOBS } from './queue-plan.ts'
+import { JobProducer } from './queue-producers.ts'
+import { runQueueWorker } from './queue-workers.ts'
+import { ShareTap } from './share-tap.ts'
+import { TimerLedger } from './timer-ledger.ts'
+
+const PRODUCERS = 2
+const LIMIT = { timeoutMs: REQUEST_TIMEOUT_MS }
+
+export class QueueLoad implements ModelledLoad {
+  readonly cleanedTopic = JOBS
+  readonly #context: QueueContext
+  readonly #driver: LoadDriver
+  readonly #logs: LogObserver
+  readonly #clocks: ClockErrors
+  readonly #groups: readonly string[]
+  /** The deliveries of the current event. The models get its records only after it. */
+  #delivered: Job[] = []
+  #acceptCount = 0
+  #markerCount = 0
+
+  constructor(options: QueueLoadOptions) {
+    const { cluster, network, queues, onMark } = options
+    this.#driver = new LoadDriver(options)
+    this.#groups = [...new Set(queues.workerGroups)]
+    this.#clocks = new ClockErrors(options, this.#driver.process.clock)
+    this.#logs = new LogObserver({
+      onMark,
+      onMarkerAppended: (leaderId) => this.#onMarkerAppended(cluster.node(leaderId)),
+      onRecord: (model, record) => this.#onRecord(model, record),
+    })
+    const deliveries = new DeliveryLedger({
+      policies: queues.policies,
+      wereClocksRight: () => this.#clocks.wereAllRight,
+      onMark,
+    })
+    const jobs = new JobLedger({
+      models: () => this.#logs.models.filter(({ topic }) => topic === JOBS),
+      deliveries,
+      onMark,
+    })
+    const timers = new TimerLedger({
+      clockErrorMs: ({ isDelay }) => this.#clocks.timerErrorMs(isDelay),
+      onMark,
+    })
+    this.#context = { ...options, deliveries, jobs, timers }
+    const shares = new ShareTap({
+      ...options,
+      ledger: deliveries,
+      onDelivered: (job) => this.#delivered.push(job),
+      onAccept: (job) => jobs.checkAccept(job),
+      onAcceptConfirmed: (node) => this.#onAcceptConfirmed(node),
+    })
+    network.tapAccepted = (host) => shares.tap(cluster.nodes.find(({ name }) => name === host)!)
+  }
+
+  /** Has the internal topics created before an operator can remove the brokers that they need. */
+  async prepare(operator: SimulatedClient): Promise<void> {
+    const { client, clock } = operator
+    await prepareGroups(operator, JOBS)
+    const timer = { topic: JOBS, timerId: 'none' }
+    for (;;) {
+      try {
+        await client.transaction((tx) => tx.cancelTimer(timer), LIMIT)
+        for (const topic of [TRANSACTIONS_TOPIC, OFFSETS_TOPIC, TIMERS_TOPIC])
+          await compactOften(client, topic)
+        return
+      } catch (error) {
+        tolerate(this.#context, 'set-up', error)
+        await sleep(clock, POLL_MS)
+      }
+    }
+  }
+
+  async run(): Promise<void> {
+    const context = this.#context
+    const driver = this.#driver
+    let isDrained = false
+    await Promise.all([
+      this.#produceAndDrain().then(() => {
+        isDrained = true
+      }),
+      ...context.queues.workerGroups.map((group, i) =>
+        driver.supervise(
+          { role: 'queue worker', name: `worker-${i + 1}`, isDone: () => isDrained },
+          (process, random) =>
+            runQueueWorker(context, { process, random, group, block: (ms) => this.#block(process, ms) }),
+        ),
+      ),
+      context.queues.hasOperator && this.#moveLeaders(),
+    ])
+    await driver.settle('DRAIN', () => this.#whySessions())
+  }
+
+  observe(changed: readonly RunningNodeView[]): void {
+    this.#clocks.observe()
+    for (const node of changed) this.#logs.observe(node)
+    for (const job of this.#delivered.splice(0)) this.#context.jobs.checkDelivered(job)
+  }
+
+  checkFiles(nodes: readonly RunningNodeView[]): void {
+    this.#logs.checkFiles(nodes)
+  }
+
+  async checkAtRest(): Promise<void> {
+    await this.#awaitTransactions()
+    this.#context.timers.checkAtRest(this.#context.jobs.checkAtRest(this.#groups))
+  }
+
+  async #produceAndDrain(): Promise<void> {
+    const context = this.#context
+    const driver = this.#driver
+    await Promise.all(
+      Array.from({ length: PRODUCERS }, (_, i) =>
+        driver.supervise(
+          { role: 'producer', name: `producer-${i + 1}`, isDone: context.isCalm },
+          (process, random) => new JobProducer(context, process, random).run(),
+        ),
+      ),
+    )
+    while (!context.isStopping()) await sleep(driver.process.clock, POLL_MS)
+    this.#clocks.synchronize()
+    await this.#awaitTransactions()
+    await driver.settle('DRAIN', () => this.#asking(() => this.#whyTimers()))
+    await this.#awaitTransactions()
+    await driver.settle('LOST-JOB', () => context.jobs.whyUnfinished(this.#groups))
+    for (const group of this.#groups)
+      await driver.settle('DRAIN', () => this.#asking(() => this.#whyBacklog(group)))
+  }
+
+  #awaitTransactions(): Promise<void> {
+    return this.#driver.settle('HANGING', () =>
+      this.#logs.whyUnfinished(this.#context.cluster.runningNodes()),
+    )
+  }
+
+  async #whyTimers(): Promise<string | null> {
+    const [left] = await this.#driver.process.client.admin.timers.count(LIMIT)
+    return left === undefined ? null : `timers are left: ${JSON.stringify(left)}`
+  }
+
+  async #whyBacklog(group: string): Promise<string | null> {
+    const { waiting, active, backoff, deadLettering } =
+      await this.#driver.process.client.admin.queues.describe(group, LIMIT)
+    const counts = { waiting, active, backoff, deadLettering }
+    return Object.values(counts).every((count) => count === 0)
+      ? null
+      : `${group} has ${JSON.stringify(counts)}`
+  }
+
+  #whySessions(): string | null {
+    for (const { id, server } of this.#context.cluster.runningNodes()) {
+      const count = server.broker?.services.shares.sessionCount ?? 0
+      if (count > 0) return `node ${id} has ${count} share sessions, but no worker runs`
+    }
+    return null
+  }
+
+  #asking(whyNot: () => Promise<string | null>): Promise<string | null> {
+    return whyNot().catch((error: unknown) => tolerate(this.#context, 'operator', error).message)
+  }
+
+  async #moveLeaders(): Promise<void> {
+    const context = this.#context
+    const { client, clock } = context.cluster.client()
+    const random = context.random('operator')
+    while (!context.isCalm()) {
+      const topic = randomElement(random, [
+        JOBS,
+        JOBS,
+        OFFSETS_TOPIC,
+        TIMERS_TOPIC,
+        TRANSACTIONS_TOPIC,
+        DEAD_LETTERS,
+      ])
+      await moveLeadersTwice(client, { topic, random, plan: context.plan }).catch((error: unknown) =>
+        tolerate(context, 'operator', error),
+      )
+      await sleep(clock, 700 * randomExponential(random))
+    }
+  }
+
+  #block({ clock }: SimulatedClient, ms: number): void {
+    clock.pause()
+    this.#driver.process.clock.setTimer(ms, () => clock.resume())
+  }
+
+  #onRecord({ topic }: PartitionModel, record: RecordView): void {
+    const { jobs, timers } = this.#context
+    if (topic === DEAD_LETTERS) jobs.addDeadLetter(record)
+    if (topic !== JOBS) return
+    jobs.checkStored(record)
+    timers.checkPublished(recordId(record), this.#driver.process.clock.wallMs())
+  }
+
+  /** The workers still reach the leader, which does not learn that it is deposed (Q-01, Q-02). */
+  #onAcceptConfirmed({ name }: SimulatedNode): void {
+    const { queues, cluster, isCalm, onTrace } = this.#context
+    if (++this.#acceptCount !== queues.isolatesLeaderAtAccept) return
+    this.#driver.process.clock.setTimer(0, () => {
+      if (isCalm()) return
+      onTrace(`${name} is isolated after an accept`)
+      this.#driver.isolate(
+        name,
+        cluster.nodes.map((node) => node.name),
+      )
+    })
+  }
+
+  /** Random faults rarely hit the moment in which a timer is half published (Q-26). */
+  #onMarkerAppended({ name }: SimulatedNode): void {
+    const { queues, cluster, isCalm, onTrace } = this.#context
+    if (++this.#markerCount !== queues.isolatesLeaderAtMarker || isCalm()) return
+    onTrace(`${name} is isolated with a new marker`)
+    this.#driver.isolate(name, cluster.hostNames)
+  }
+}

@@ -1,0 +1,21 @@
+// Each kind of load has a range of seeds, so that a seed alone decides a run.
+
+export type LoadKind = 'plain' | 'transactions' | 'queues'
+
+export const FIRST_SEEDS: Readonly<Record<LoadKind, number>> = {
+  plain: 0,
+  transactions: 4_000_000_000,
+  queues: 5_000_000_000,
+}
+
+export const SEED_MAX = 5_999_999_999
+
+export function loadKindOf(seed: number): LoadKind {
+  if (seed >= FIRST_SEEDS.queues) return 'queues'
+  return seed >= FIRST_SEEDS.transactions ? 'transactions' : 'plain'
+}
+
+/** Exclusive. */
+export function endOfRange(kind: LoadKind): number {
+  return Object.values(FIRST_SEEDS).find((first) => first > FIRST_SEEDS[kind]) ?? SEED_MAX + 1
+}
