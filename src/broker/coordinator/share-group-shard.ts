@@ -108,13 +108,13 @@ export class ShareGroupShard {
   ): Promise<T> {
     const { admitMember, apply, scheduleMemberExpiry } = this.#options
     if (mayWrite) admitMember(groupId, memberId)
-    return apply(groupId, (group, ctx) => {
-      return group.applyToShareGroup('INCONSISTENT_GROUP_PROTOCOL', ctx, (share) => {
+    return apply(groupId, (group, ctx) =>
+      group.applyToShareGroup('INCONSISTENT_GROUP_PROTOCOL', ctx, (share) => {
         const outcome = operation(share, ctx)
         scheduleMemberExpiry(share.members.nextExpiryMs(memberId))
         return outcome
-      })
-    })
+      }),
+    )
   }
 
   /**
