@@ -56,6 +56,13 @@ export class CoordinatorShards<S extends Shard> {
     this.#loadWaiters.wake()
   }
 
+  /** Replaces a shard by one that is loaded from the log again. Does nothing if the shard has ended. */
+  reload(loader: ShardLoader): void {
+    if (loader.hasEnded) return
+    this.#stopShard(loader.role.partition)
+    this.#startShard(loader.role)
+  }
+
   stop(): void {
     this.#loadWaiters.stop()
     for (const partition of this.#byPartition.keys()) this.#stopShard(partition)

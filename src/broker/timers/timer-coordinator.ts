@@ -48,7 +48,7 @@ export class TimerCoordinator implements TimerAppends {
       environment,
       registry,
       topic: TIMER_COORDINATOR_TOPIC,
-      createShard: (loader) => new TimerShard(shardOptions, loader),
+      createShard: (loader) => new TimerShard(shardOptions, loader, () => this.#shards.reload(loader)),
     })
   }
 
@@ -84,8 +84,8 @@ export class TimerCoordinator implements TimerAppends {
   }
 
   /** Call right after a marker was appended to any partition. */
-  onMarker(role: LeaderRole, marker: TransactionMarker, { endOffset }: LeaderAppendResult): void {
-    if (role.limits.topicName === TIMERS_TOPIC) this.#shardOf(role)?.onMarker(marker, endOffset)
+  onMarker(role: LeaderRole, marker: TransactionMarker, appended: LeaderAppendResult): void {
+    if (role.limits.topicName === TIMERS_TOPIC) this.#shardOf(role)?.onMarker(marker, appended)
   }
 
   async list(

@@ -114,7 +114,11 @@ export class TimerDispatcher {
       .filter(({ firstReadyMs }) => firstReadyMs !== NEVER)
       .sort((a, b) => a.firstReadyMs - b.firstReadyMs)
     const firstMs = waiting[0]?.firstReadyMs ?? NEVER
-    if (firstMs - environment.clock.wallMs() > CLOCK_LEAD_MS) return void this.wake(firstMs)
+    if (firstMs - environment.clock.wallMs() > CLOCK_LEAD_MS) {
+      if (this.#inFlight.rounds === 0) this.#stalledSinceMs = null
+      this.wake(firstMs)
+      return
+    }
     const refreshed = timerClock.refresh()
     const nowMs = timerClock.nowMs()
     if (nowMs === null) void refreshed?.then(() => this.wake())

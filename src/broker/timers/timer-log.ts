@@ -31,20 +31,22 @@ export interface ReadTimers {
   readonly count: number
 }
 
+/** @param readyMs the earliest time at which a timer may have become ready. */
+type AppendListener = (written: Promise<void>, readyMs: number) => void
+
 export class TimerLog {
   readonly index: TimerIndex
   readonly role: LeaderRole
   readonly #environment: BrokerEnvironment
   readonly #loader: ShardLoader
-  readonly #onAppended: (readyMs: number) => void
+  readonly #onAppended: AppendListener
   #lastWrite: Promise<unknown> = Promise.resolve()
 
-  /** @param onAppended gets the earliest time at which a timer may have become ready. */
   constructor(
     environment: BrokerEnvironment,
     loader: ShardLoader,
     index: TimerIndex,
-    onAppended: (readyMs: number) => void,
+    onAppended: AppendListener,
   ) {
     this.#environment = environment
     this.#loader = loader
@@ -63,7 +65,7 @@ export class TimerLog {
     const appended = this.role.appendValidated(batch, acks, isPipelined, version)
     if (appended.isDuplicate) return appended
     this.#lastWrite = appended.written.catch(() => {})
-    this.#onAppended(this.index.addBatch(batch))
+    this.#onAppended(appended.written, this.index.addBatch(batch))
     return appended
   }
 
@@ -72,7 +74,7 @@ export class TimerLog {
     const last = batches.map((batch) => this.append(batch, -1, false, 2)).at(-1)
     if (last === undefined) return
     await last.written
-    if (!(await whenOffsetCommitted(this.role, last.endOffset)))
+    if (!(await whenOffsetCommitted(this.role, last.endOffset)) || this.hasEnded)
       throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
   }
 

@@ -1,4 +1,5 @@
 // The timers of one partition of the timer topic, during one leadership.
+
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TIMER_LISTED_KEY_MAX_BYTES, TIMER_TARGETS_PER_PARTITION_MAX } from '../../model/limits.ts'
@@ -6,6 +7,7 @@ import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { DETAIL_MAX_CHARACTERS } from '../../protocol/error-schema.ts'
 import type { countTimers, listTimers } from '../../protocol/timers/timers.ts'
+import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import { idOf } from '../../timers/stored-timer.ts'
 import { TimerIndex } from '../../timers/timer-index.ts'
 import { type IndexedTimer, TimerSelection } from '../../timers/timer-table.ts'
@@ -31,11 +33,14 @@ export class TimerShard implements Shard {
   readonly role: LeaderRole
   readonly #options: TimerShardOptions
   readonly #loader: ShardLoader
+  readonly #reload: () => void
   /** Only markers are appended during the load. They are applied after it, which is harmless for those that it has read. */
   readonly #markersDuringLoad: { readonly marker: TransactionMarker; readonly endOffset: number }[] = []
   #loaded: Loaded | null = null
 
-  constructor(options: TimerShardOptions, loader: ShardLoader) {
+  /** @param reload called when a write fails: the index then has records that the log lacks, and their offsets are used again. */
+  constructor(options: TimerShardOptions, loader: ShardLoader, reload: () => void) {
+    this.#reload = reload
     this.#options = options
     this.#loader = loader
     this.role = loader.role
@@ -53,16 +58,15 @@ export class TimerShard implements Shard {
       const index = new TimerIndex(cpu, [seed(), seed(), seed()])
       return { index, addBatch: (batch) => void index.addBatch(batch), flush: () => {} }
     }
+    // The shard before a reload may have left appends in the queue. If the disk has failed, the load reports that.
+    await this.role.log.flush().catch(() => {})
     await this.#loader.load(newReplay, ({ index }) => this.#install(index))
     await this.#loaded?.upkeep.run()
   }
 
-  onMarker(marker: TransactionMarker, endOffset: number): void {
-    if (this.#loaded === null) return void this.#markersDuringLoad.push({ marker, endOffset })
-    const { log, dispatcher } = this.#loaded
-    log.index.endOffset = endOffset
-    dispatcher.wake(log.index.addMarker(marker))
-    this.#wakeUpkeepIfNeeded()
+  onMarker(marker: TransactionMarker, { endOffset, written }: LeaderAppendResult): void {
+    written.catch(this.#reload)
+    this.#applyMarker(marker, endOffset)
   }
 
   onMetadataChanged(): void {
@@ -145,15 +149,25 @@ export class TimerShard implements Shard {
 
   #install(index: TimerIndex): void {
     index.endOffset = Math.max(index.endOffset, this.role.log.logEndOffset)
-    const log = new TimerLog(this.#options.environment, this.#loader, index, (readyMs) => {
+    const log = new TimerLog(this.#options.environment, this.#loader, index, (written, readyMs) => {
+      written.catch(this.#reload)
       dispatcher.wake(readyMs)
       this.#wakeUpkeepIfNeeded()
     })
     const dispatcher = new TimerDispatcher(this.#options, log)
     this.#loaded = { log, dispatcher, upkeep: new TimerUpkeep(this.#options, log) }
-    for (const { marker, endOffset } of this.#markersDuringLoad.splice(0)) this.onMarker(marker, endOffset)
+    for (const { marker, endOffset } of this.#markersDuringLoad.splice(0))
+      this.#applyMarker(marker, endOffset)
     dispatcher.start()
     this.writer.start(log)
+  }
+
+  #applyMarker(marker: TransactionMarker, endOffset: number): void {
+    if (this.#loaded === null) return void this.#markersDuringLoad.push({ marker, endOffset })
+    const { log, dispatcher } = this.#loaded
+    log.index.endOffset = endOffset
+    dispatcher.wake(log.index.addMarker(marker))
+    this.#wakeUpkeepIfNeeded()
   }
 
   #wakeUpkeepIfNeeded(): void {

@@ -16,6 +16,7 @@ import type { TimerLog } from './timer-log.ts'
 
 const IDLE_MS = 60_000
 const RETRY_MS = 1_000
+const COMMIT_POLL_MS = 100
 /** Far below the age of the newest record at which the clock check stops trusting the clock. */
 const CLOCK_RECORD_INTERVAL_MS = 24 * 3_600_000
 const CLOCK_RECORD_KEY = 'clock'
@@ -85,7 +86,8 @@ export class TimerUpkeep {
     if (hasWorked) return 1
     await this.#keepClockTrusted()
     const hasChanged = topics !== this.#options.newestImage().topics
-    return hasChanged || deleted.length > 0 || index.scatteredBatches.length > 0 ? RETRY_MS : IDLE_MS
+    if (index.scatteredBatches.length > 0) return COMMIT_POLL_MS
+    return hasChanged || deleted.length > 0 ? RETRY_MS : IDLE_MS
   }
 
   /** A new topic with the same name has another id, and does not get these timers. */

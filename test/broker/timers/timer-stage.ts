@@ -184,6 +184,11 @@ export class TimerStage {
     return (await this.records(topic)).filter(({ isCommitted }) => isCommitted).map(({ value }) => value)
   }
 
+  /** Moves the true time, by which producers stamp their records. */
+  skipTime(byMs: number): void {
+    this.#wallOffsetMs += byMs
+  }
+
   jumpClocks(byMs: number, nodes = this.virtual.cluster.nodes): void {
     for (const node of nodes) node.currentIncarnation!.clock.jumpWall(byMs)
   }
