@@ -121,6 +121,13 @@ groups:
         annotations:
           summary: "Records were deleted before a queue had finished them."
           description: "Raise the retention of the queue's topic, or add workers."
+      - alert: VltavaTimersOverdue
+        expr: max by (job) (vltava_timer_overdue_seconds{job=~"vltava.*"}) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A delayed record is {{ $value | humanizeDuration }} late."
+          description: "The log events `timers-blocked` and `timers-stalled` have the reason."
       - alert: VltavaTransactionOpenTooLong
         expr: max by (job) (vltava_transaction_oldest_open_seconds{job=~"vltava.*"}) > 900
         for: 1m
@@ -129,7 +136,7 @@ groups:
           summary: "A transaction has been open for {{ $value | humanizeDuration }}, and consumers cannot read past it."
           description: "`vltava transaction list` names it. If not, try `vltava transaction list --hanging`."
       - alert: VltavaMemoryBudgetNearlyUsed
-        expr: vltava_memory_used_bytes{job=~"vltava.*",budget=~"connections|replicas|groups|group_members|transactions|waiting_fetches"} / vltava_memory_limit_bytes > 0.9
+        expr: vltava_memory_used_bytes{job=~"vltava.*",budget=~"connections|replicas|groups|group_members|timers|transactions|waiting_fetches"} / vltava_memory_limit_bytes > 0.9
         for: 5m
         labels: { severity: warning }
         annotations:
