@@ -220,7 +220,8 @@ export class Client {
     if (this.#closing !== null) throw closedError('client')
     const consumer = create()
     this.#groupConsumers.add(consumer)
-    void consumer.closed.then(() => this.#groupConsumers.delete(consumer))
+    const forget = (): boolean => this.#groupConsumers.delete(consumer)
+    consumer.closed.then(forget, forget)
     return consumer
   }
 

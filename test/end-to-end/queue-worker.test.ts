@@ -20,7 +20,7 @@ async function startWorker(topic: string, handlerAndOptions: string) {
   await jobs.create()
   await jobs.send('job')
   const program = `
-    import { createClient, text } from '${new URL('../../dist/index.js', import.meta.url)}'
+    import { createClient, text } from '${new URL('../../dist/index.js', import.meta.url).href}'
     const client = createClient({ bootstrap: '${cluster.bootstrap}' })
     await client.topic('${topic}', { value: text() }).work('${topic}', ${handlerAndOptions}).done
     await client.close()`

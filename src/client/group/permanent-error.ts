@@ -5,8 +5,8 @@ import { VltavaError } from '../../model/errors.ts'
 const PERMANENT = Symbol.for('vltava.permanent')
 
 /**
- * Throw it from a handler when a retry cannot help. The record goes straight to the dead-letter topic; without one, the worker
- * stops. Subclasses work too.
+ * Throw it from a handler when a retry cannot help. The record goes straight to the dead-letter topic; without one, a consumer
+ * group's worker stops, and a queue discards the record. Subclasses work too.
  * @example
  * ```ts
  * import { createClient, json, PermanentError } from 'vltava/client'

@@ -78,7 +78,7 @@ export class LockKeeper {
       const held = due.flatMap(({ deliveries }) => deliveries.filter(({ status }) => status !== 'ended'))
       const ranges = toRanges(held, () => true)
       for (let i = 0; i < ranges.length; i += SHARE_LOCKS_MAX)
-        void this.#renew(ranges.slice(i, i + SHARE_LOCKS_MAX), nowMs)
+        this.#renew(ranges.slice(i, i + SHARE_LOCKS_MAX), nowMs).catch(this.#context.fail)
     }
     if (this.#locks.size > 0) this.#context.wakeAt(this.#dueMs)
   }

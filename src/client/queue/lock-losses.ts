@@ -53,6 +53,7 @@ export class LockLosses {
       const { topic, partition, offset } = delivery.record
       log.warn('lock-lost', { group: options.group, topic, partition, offset, detail: error.message })
     }
-    if (delivery.startedAtMs !== null) void options.onFailure(delivery, error, 'lock-lost')
+    if (delivery.startedAtMs !== null)
+      options.onFailure(delivery, error, 'lock-lost').catch(this.#context.fail)
   }
 }

@@ -94,9 +94,9 @@ export class QueueConsumer {
     })
     this.#stallCheckAtMs = clock.monotonicMs() + STALLED_AFTER_MS
     const { signal } = options
-    if (signal?.aborted === true) void this.close()
+    if (signal?.aborted === true) this.#beginClosing()
     else if (signal !== null)
-      this.#removeAbortListener = client.abortListeners.add(signal, () => void this.close())
+      this.#removeAbortListener = client.abortListeners.add(signal, () => this.#beginClosing())
     this.#start().catch((thrown: unknown) => this.#fail(thrown))
   }
 
@@ -142,7 +142,12 @@ export class QueueConsumer {
    * Never rejects.
    * @param timeoutMs how long running handlers may take. A repeated call can only shorten that time.
    */
-  async close(timeoutMs: number = this.#context.options.shutdownTimeoutMs): Promise<void> {
+  async close(timeoutMs?: number): Promise<void> {
+    this.#beginClosing(timeoutMs)
+    await this.closed
+  }
+
+  #beginClosing(timeoutMs: number = this.#context.options.shutdownTimeoutMs): void {
     const wasClosing = this.isClosing
     this.#shutdownDeadlineMs = Math.min(
       this.#shutdownDeadlineMs,
@@ -153,7 +158,6 @@ export class QueueConsumer {
     if (timeoutMs === 0) this.#pool.abandonRunning()
     this.#loop.wake()
     if (!wasClosing) this.#shutDown().then(() => this.#closed.resolve(this.#fatalError), this.#closed.reject)
-    await this.closed
   }
 
   async #start(): Promise<void> {
@@ -195,7 +199,7 @@ export class QueueConsumer {
       if (nowMs >= this.#shutdownDeadlineMs) this.#pool.abandonRunning()
       else this.#loop.wakeAt(this.#shutdownDeadlineMs)
       this.#fetcher.maintainSessions(nowMs, false)
-      if (this.#pool.hasReachedLimit && !this.isClosing) void this.close()
+      if (this.#pool.hasReachedLimit && !this.isClosing) this.#beginClosing()
       if (!this.isClosing && this.#membership.hasJoined) this.#fetcher.fetch(nowMs)
       if (nowMs >= this.#stallCheckAtMs) this.#logStall(nowMs)
     } catch (thrown) {
@@ -232,7 +236,7 @@ export class QueueConsumer {
   #fail(thrown: unknown): void {
     if (this.isClosing) return
     this.#fatalError = toVltavaError(thrown)
-    void this.close()
+    this.#beginClosing()
   }
 
   #checkOpen(): void {

@@ -210,7 +210,7 @@ export class ShareFetcher {
     const { target, maxRecords, maxWaitMs, sentAtMs } = fetch
     leader.fetches.delete(fetch)
     // A fetch that a quota delayed may have opened the session again.
-    if (this.#isClosed && payload.length > 0) void session.close()
+    if (this.#isClosed && payload.length > 0) session.close().catch(this.#context.fail)
     if (this.#isClosed || !session.connection.isOpen) return
     const nowMs = this.#context.clock.monotonicMs()
     const failed = new Set<QueuePartition>()

@@ -141,7 +141,7 @@ describe('a queue worker with several leaders', () => {
       turns.push([...queue.fetches][0]!.brokerId)
       await queue.respond({ records: [offset, 2], hasMore: true }, turns.at(-1))
     }
-    expect([turns.slice(0, 3).sort(), turns.slice(3)]).toEqual([[1, 2, 3], turns.slice(0, 3)])
+    expect([turns.slice(0, 3).sort((a, b) => a - b), turns.slice(3)]).toEqual([[1, 2, 3], turns.slice(0, 3)])
   })
 
   it('a leader that does not respond -> its slots go to the others, and it gets no more', async () => {

@@ -245,17 +245,17 @@ describe('closing a queue worker', () => {
 
   it.each<[string, (queue: ScriptedQueue) => unknown]>([
     ['shutdownTimeout passes', (queue) => queue.run(800)],
-    ['a second close has a shorter timeout', (queue) => void queue.worker.close({ timeout: 0 })],
+    ['a second close has a shorter timeout', (queue) => watch(queue.worker.close({ timeout: 0 }))],
   ])('Q-10: %s -> the signal aborts, and the record is returned uncounted', async (_, expire) => {
     const queue = await scriptedQueue()
     await queue.startWith(1, { shutdownTimeout: 800 })
-    void queue.worker.close()
+    const closed = watch(queue.worker.close())
     await expire(queue)
     queue.jobs.get(0)!.fail(queue.abortReason(0))
     await queue.run()
     expect(queue.abortReason(0)?.code).toBe('CLOSED')
     expect(queue.requests).toEqual(['return 0-0', 'close-share-session', 'leave-queue'])
-    expect([queue.done.state, queue.failures]).toEqual(['done', []])
+    expect([closed.state, queue.failures]).toEqual(['done', []])
   })
 
   it('a confirmation that never comes -> close ends, and reports it as unknown', async () => {

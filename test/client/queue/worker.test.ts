@@ -272,14 +272,14 @@ describe('topic.work()', () => {
       const processed = new Set<number>()
       const process = sim.process(
         'worker',
-        async ({ client, sleep }) => {
+        async (run) => {
           await new Promise((_, crash) => {
             const handler = async ({ value: { id } }: QueueRecord<{ id: number }>): Promise<void> => {
               if (id === 123) crash(new Error('out of memory'))
-              await sleep(10)
+              await run.sleep(10)
               processed.add(id)
             }
-            work(client(), handler, { concurrency: 500 })
+            work(run.client(), handler, { concurrency: 500 })
           })
         },
         { onError: 'restart' },
@@ -369,13 +369,13 @@ describe('topic.work()', () => {
     await simulate(options, async (sim) => {
       const [sent, processed, accepted]: [number[], Set<number>, number[]] = [[], new Set(), []]
       for (const name of ['worker-a', 'worker-b']) {
-        const main = async ({ client, sleep }: SimulationProcess): Promise<void> => {
+        const main = async (run: SimulationProcess): Promise<void> => {
           const handler = async ({ value: { id }, attempt }: QueueRecord<{ id: number }>): Promise<void> => {
-            await sleep(id % 10 === 0 ? 3_000 : 20)
+            await run.sleep(id % 10 === 0 ? 3_000 : 20)
             if (id % 3 === 0 && attempt === 1) throw new Error('busy')
             processed.add(id)
           }
-          await work(client(), handler, {
+          await work(run.client(), handler, {
             concurrency: 4,
             lockDuration: '2s',
             retry: { attempts: 100 },

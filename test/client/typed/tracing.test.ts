@@ -60,6 +60,27 @@ describe('tracing', () => {
     }
   })
 
+  it("each attempt of a queue worker -> a span in the send's trace", async () => {
+    const { orders } = await start()
+    const spans = startSdk()
+    await orders.send({ id: 1 })
+    const handler = ({ attempt }: { readonly attempt: number }): void => {
+      if (attempt === 1) throw new Error('busy')
+    }
+    await orders.work('senders', handler, { limit: 2, retry: { backoff: 0 }, deadLetter: false }).done
+    const { traceId } = spans('send orders')[0]!.spanContext()
+    expect(
+      spans('process orders').map((span) => [
+        span.spanContext().traceId,
+        span.attributes['messaging.vltava.attempt'],
+        span.status.code,
+      ]),
+    ).toEqual([
+      [traceId, 1, api.SpanStatusCode.ERROR],
+      [traceId, 2, api.SpanStatusCode.UNSET],
+    ])
+  })
+
   it('a request, its send, each attempt and the work in the handler -> one trace', async () => {
     const { orders } = await start({ clientId: 'shop' })
     const spans = startSdk()
