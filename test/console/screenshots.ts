@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { Page } from 'playwright-core'
-import { type Client, createClient } from '../../src/client/node.ts'
+import { type Client, createClient, PermanentError, text } from '../../src/client/node.ts'
 import { packageFile } from '../../src/server/package-files.ts'
 import { consoleUrl, launchChromium } from './chromium.ts'
 
@@ -46,6 +46,22 @@ async function fill(client: Client): Promise<NodeJS.Timeout> {
   }, 250)
 }
 
+/** A queue with records in every state. */
+async function fillQueue(client: Client): Promise<void> {
+  const emails = client.topic('emails', { value: text() })
+  await emails.create({ partitions: 2 })
+  const records = (count: number) =>
+    Array.from({ length: count }, (_, i) => ({ key: `customer-${i}`, value: String(i) }))
+  await emails.sendAll(records(14).map((record, i) => ({ ...record, delay: (i + 1) * 600_000 })))
+  await emails.sendAll(records(5_000))
+  const handle = async ({ value }: { readonly value: string }): Promise<void> => {
+    await sleep(400)
+    if (Number(value) % 90 === 0) throw new PermanentError('The mailbox does not exist.')
+    if (Number(value) % 20 === 0) throw new Error('The mail server is busy.')
+  }
+  emails.work('senders', handle, { concurrency: 20, retry: { backoff: '1m' } }).done.catch(console.error)
+}
+
 async function shoot(page: Page, name: string, height: number): Promise<void> {
   const save = async (suffix: string, width: number, isDark: boolean): Promise<void> => {
     await page.setViewportSize({ width, height: suffix === '-phone' ? 1_400 : height })
@@ -64,11 +80,18 @@ async function shoot(page: Page, name: string, height: number): Promise<void> {
   await save('', 1_200, name === 'records')
 }
 
-async function tour(page: Page, killBroker: () => void): Promise<void> {
+async function tour(page: Page, client: Client, killBroker: () => void): Promise<void> {
   const more = reviewFolder === undefined ? [] : ['partitions', 'settings']
+  await fillQueue(client)
   await page.goto(consoleUrl(CLUSTER, '/groups/billing'))
   await sleep(CHART_MS)
   await shoot(page, 'group', 900)
+  await page.goto(consoleUrl(CLUSTER, '/queues/senders'))
+  await shoot(page, 'queue', 900)
+  for (const view of reviewFolder === undefined ? [] : ['queues', 'topics/emails/timers']) {
+    await page.goto(consoleUrl(CLUSTER, `/${view}`))
+    await shoot(page, view.split('/').at(-1)!, 700)
+  }
   await page.goto(consoleUrl(CLUSTER, '/topics'))
   await shoot(page, 'topics', 430)
   for (const tab of ['activity', 'records', ...more]) {
@@ -104,7 +127,7 @@ try {
   await cluster('up', '--detach', '--base-port', String(PORT), '--set', 'kafka.listener.port=-1')
   const { brokers } = JSON.parse((await cluster('status', '--json')).stdout) as { brokers: { pid: number }[] }
   load = await fill(client)
-  await tour(await browser.newPage({ timezoneId: 'Europe/Prague' }), () =>
+  await tour(await browser.newPage({ timezoneId: 'Europe/Prague' }), client, () =>
     process.kill(brokers[2]!.pid, 'SIGKILL'),
   )
 } finally {
