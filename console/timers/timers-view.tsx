@@ -135,7 +135,11 @@ function CancelDialog(props: {
   const client = useClient()
   const cancel = async (): Promise<void> => {
     const producer = client.producer({ deliveryTimeoutMs: SHORT_TIMEOUT.timeoutMs })
-    await producer.cancelTimer(props.timer).finally(() => producer.close())
+    try {
+      await producer.cancelTimer(props.timer)
+    } finally {
+      await producer.close()
+    }
     props.onCancelled()
   }
   return (

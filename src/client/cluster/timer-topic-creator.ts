@@ -19,24 +19,32 @@ export class TimerTopicCreator {
   poll(): VltavaError | null {
     const failure = this.#failure
     this.#failure = null
-    if (failure === null && !this.#isRunning) void this.#create()
+    if (failure === null && !this.#isRunning) this.#create()
     return failure
   }
 
-  async #create(): Promise<void> {
-    const { calls, metadata } = this.#context
+  #create(): void {
+    const { calls } = this.#context
     this.#isRunning = true
-    try {
-      await calls.sendToAny((connection, timeoutMs) => {
+    calls
+      .sendToAny((connection, timeoutMs) => {
         if (connection.supports(prepareTimers)) return connection.request(prepareTimers, {}, { timeoutMs })
         throw new VltavaError('UNSUPPORTED_VERSION', 'A broker is too old for it. Upgrade all nodes.')
       }, calls.deadlineMs())
-    } catch (thrown) {
-      const cause = toVltavaError(thrown)
-      const detail = `Delayed delivery is not available. ${cause.message}`
-      this.#failure = new VltavaError(cause.code, detail, { cause, definite: true })
-    }
+      .then(
+        () => this.#end(null),
+        (thrown: unknown) => this.#end(toVltavaError(thrown)),
+      )
+  }
+
+  #end(cause: VltavaError | null): void {
     this.#isRunning = false
-    metadata.requestRefresh()
+    this.#failure =
+      cause &&
+      new VltavaError(cause.code, `Delayed delivery is not available. ${cause.message}`, {
+        cause,
+        definite: true,
+      })
+    this.#context.metadata.requestRefresh()
   }
 }

@@ -109,7 +109,7 @@ function resolveDueMs(at: Date | number, nowMs: number, call: string): number {
   if (dueMs - nowMs > TIMER_DELAY_MAX_MS)
     throw fail(
       `may be at most ${duration(TIMER_DELAY_MAX_MS)} ahead`,
-      `; it is ${new Date(nowMs).toISOString()}`,
+      `, which is in ${duration(dueMs - nowMs)}`,
     )
   return Math.ceil(dueMs)
 }

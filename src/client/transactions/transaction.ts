@@ -29,7 +29,7 @@ export interface OffsetToCommit extends TopicPartition {
 export interface Transaction {
   /** The id under which `vltava transaction list` shows the transaction. */
   readonly transactionalId: string
-  /** Like a delayed `producer.send`. The timer exists only once the transaction has committed, but its delay counts from this call. */
+  /** Like a delayed `producer.send`. The delay counts from this call, not from the commit. */
   send(record: ProducerRecord, options: Delayed): Promise<string>
   /** Like `producer.send`. The receipt and its token count only once the transaction has committed. */
   send(record: ProducerRecord): Promise<Receipt>
@@ -51,10 +51,7 @@ export type TransactionCallback<T> = (tx: Transaction) => T | PromiseLike<T>
 
 /** The output of one attempt of an `exactlyOnce` handler. Pass it to typed topics as `{ tx }`. */
 export interface WorkerTransaction {
-  /**
-   * Checks and buffers a delayed record. Its `delay` counts from when the worker writes its output.
-   * @returns the id of its timer
-   */
+  /** Buffers a delayed record, and returns its timer id. The delay counts from when it is written. */
   send(record: ProducerRecord, options: Delayed): Promise<string>
   /**
    * Checks and buffers a record, which is written only if the attempt succeeds. If the call fails, so does the attempt, even if you

@@ -83,6 +83,12 @@ export function withPeriod(text: string): string {
   return text === '' || /[.!?]$/.test(text) ? text : `${text}.`
 }
 
+/** The comment of the overload that stands for its method: the fullest one, because special cases must be declared first. */
+export function mainDoc(docs: readonly DocComment[]): DocComment {
+  const size = (doc: DocComment): number => JSON.stringify(doc).length
+  return docs.reduce((main, doc) => (size(doc) > size(main) ? doc : main))
+}
+
 export function firstSentence(summary: string): string {
   return /^.*?(?:\.(?= [A-Z`])|$)/m.exec(summary)![0].replace(/:$/, '.')
 }

@@ -1,7 +1,7 @@
 // Writes one page: its classes and functions first, each method followed by the types that it introduces, then the other types.
 import ts from 'typescript'
 import { code, table } from '../markdown.ts'
-import { docOfMember, docOfSymbol, firstSentence } from './doc-comment.ts'
+import { docOfMember, docOfSymbol, firstSentence, mainDoc } from './doc-comment.ts'
 import { type Context, fieldsOf, fieldTable, isMethod, isPublic, isWorthALink, memberName } from './fields.ts'
 import { heading, linkTo, type Target } from './links.ts'
 import { type Page, RECEIVERS } from './pages.ts'
@@ -120,7 +120,9 @@ export class PageWriter {
     if (methods.length >= OVERVIEW_METHODS_MIN) {
       const rows = methods.map(({ callee, target, signatures }) => [
         linkTo(code(`${/\[.*|[^.[]*$/.exec(callee)![0]}()`), target),
-        firstSentence(docOfMember(this.#context.checker, signatures[0]!.declaration).summary),
+        firstSentence(
+          mainDoc(signatures.map((one) => docOfMember(this.#context.checker, one.declaration))).summary,
+        ),
       ])
       this.#blocks.push(table(['Method', 'Purpose'], rows))
     }
