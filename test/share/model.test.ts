@@ -1,11 +1,17 @@
 // The ranges of a share partition against one entry for each record.
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import type { AcknowledgeType } from '../../src/model/queues/share-state.ts'
 import { offsetsOf, Queue } from './partitions.ts'
 
-const LIMIT = 3
-const LOCK_MS = 1_000
-const BACKOFF_MS = 100
+const RECORDS = 40
+const POLICY = {
+  deliveryCountLimit: 3,
+  lockDurationMs: 1_000,
+  backoffMs: 100,
+  backoffMaxMs: 100,
+  locksMax: 12,
+}
 
 interface Entry {
   state: 'available' | 'acquired' | 'backoff' | 'archiving' | 'done'
@@ -14,101 +20,120 @@ interface Entry {
   dueMs?: number
 }
 
+/** Each step goes to both the share partition and the model. */
+class Pair {
+  readonly #queue = new Queue(RECORDS, POLICY)
+  readonly #model: Entry[] = Array.from({ length: RECORDS }, () => ({ state: 'available', count: 0 }))
+
+  constructor() {
+    this.#queue.nowMs = 0
+  }
+
+  acquire(member: string, count: number): void {
+    const heldCount = this.#in('acquired').length
+    const acquired = this.#queue.acquire(member, count)
+    expect(offsetsOf(acquired).length).toBeLessThanOrEqual(Math.min(count, POLICY.locksMax - heldCount))
+    if (heldCount === 0) expect(acquired.length > 0).toBe(this.#in('available').length > 0)
+    const dueMs = this.#queue.nowMs + POLICY.lockDurationMs
+    for (const range of acquired)
+      for (const offset of offsetsOf([range])) {
+        expect(this.#model[offset]).toEqual(
+          expect.objectContaining({ state: 'available', count: range.deliveryCount - 1 }),
+        )
+        this.#model[offset] = { state: 'acquired', count: range.deliveryCount, member, dueMs }
+      }
+  }
+
+  acknowledge(pick: number, length: number, type: AcknowledgeType): void {
+    const held = this.#in('acquired')
+    if (held.length === 0) return
+    const first = this.#model.indexOf(held[pick % held.length]!)
+    const entries = this.#model.slice(first, first + length)
+    const owner = entries[0]!.member!
+    const isHeld = entries.every(({ state, member }) => state === 'acquired' && member === owner)
+    expect(this.#queue.ack(owner, type, first, first + entries.length - 1) === null).toBe(isHeld)
+    for (const entry of isHeld ? entries : []) {
+      if (type === 'release') this.#endAttempt(entry, 'backoff')
+      else if (type === 'renew') entry.dueMs = this.#queue.nowMs + POLICY.lockDurationMs
+      else if (type === 'return') takeBack(entry)
+      else entry.state = type === 'accept' ? 'done' : 'archiving'
+    }
+  }
+
+  pass(ms: number): void {
+    this.#queue.pass(ms)
+    for (const entry of [...this.#in('acquired'), ...this.#in('backoff')])
+      if (entry.dueMs! <= this.#queue.nowMs) this.#endAttempt(entry, 'available')
+  }
+
+  close(member: string): void {
+    this.#queue.core.releaseMember(member, 'release')
+    for (const entry of this.#in('acquired'))
+      if (entry.member === member) this.#endAttempt(entry, 'available')
+  }
+
+  failOver(): void {
+    this.#queue.failOver()
+    for (const entry of this.#in('acquired')) takeBack(entry)
+  }
+
+  writeLetters(): void {
+    this.#queue.core.onDeadLettersWritten(0, RECORDS - 1)
+    for (const entry of this.#in('archiving')) entry.state = 'done'
+  }
+
+  expectEqual(): void {
+    const { state, summary } = this.#queue.core
+    const actual = this.#model.map((_, offset): string => (offset < state.endOffset ? 'done' : 'available 0'))
+    for (const range of state.ranges)
+      for (const offset of offsetsOf([range])) actual[offset] = `${range.state} ${range.deliveryCount}`
+    expect(actual.join()).toBe(
+      this.#model.map(({ state, count }) => (state === 'done' ? state : `${state} ${count}`)).join(),
+    )
+    expect(summary.acquiredCount).toBe(this.#in('acquired').length)
+  }
+
+  #in(state: Entry['state']): Entry[] {
+    return this.#model.filter((entry) => entry.state === state)
+  }
+
+  #endAttempt(entry: Entry, state: Entry['state']): void {
+    entry.state = entry.count >= POLICY.deliveryCountLimit ? 'archiving' : state
+    entry.dueMs = this.#queue.nowMs + POLICY.backoffMs
+  }
+}
+
+function takeBack(entry: Entry): void {
+  entry.state = 'available'
+  entry.count--
+}
+
 const member = fc.constantFrom('a', 'b', 'c')
+const acquire = fc.tuple(member, fc.integer({ min: 1, max: 8 }))
+const acknowledge = fc.tuple(
+  fc.nat(),
+  fc.integer({ min: 1, max: 3 }),
+  fc.constantFrom('accept', 'release', 'reject', 'renew', 'return'),
+)
 const step = fc.oneof(
-  {
-    weight: 3,
-    arbitrary: fc.record({ do: fc.constant('acquire'), member, count: fc.integer({ min: 1, max: 8 }) }),
-  },
-  {
-    weight: 6,
-    arbitrary: fc.record({
-      do: fc.constant('ack'),
-      pick: fc.nat(),
-      length: fc.integer({ min: 1, max: 3 }),
-      type: fc.constantFrom('accept', 'release', 'reject', 'renew', 'return'),
-    }),
-  },
+  { weight: 3, arbitrary: acquire.map((args) => (pair: Pair) => pair.acquire(...args)) },
+  { weight: 6, arbitrary: acknowledge.map((args) => (pair: Pair) => pair.acknowledge(...args)) },
   // Whole multiples of the backoff's step, so that rounding moves no due time.
-  fc.record({ do: fc.constant('pass'), ms: fc.constantFrom(100, 600) }),
-  fc.record({ do: fc.constant('close'), member }),
-  fc.record({ do: fc.constantFrom('failover', 'letters') }),
+  fc.constantFrom(100, 600).map((ms) => (pair: Pair) => pair.pass(ms)),
+  member.map((name) => (pair: Pair) => pair.close(name)),
+  fc.constantFrom(
+    (pair: Pair) => pair.failOver(),
+    (pair: Pair) => pair.writeLetters(),
+  ),
 )
 
 it('Q-11: any deliveries, acknowledgements, expiries and failovers -> each record is in the state of the model', () => {
-  fc.assert(
-    fc.property(fc.array(step, { minLength: 30, maxLength: 120 }), (steps) => {
-      const policy = {
-        deliveryCountLimit: LIMIT,
-        lockDurationMs: LOCK_MS,
-        backoffMs: BACKOFF_MS,
-        backoffMaxMs: BACKOFF_MS,
-        locksMax: 12,
-      }
-      const queue = new Queue(40, policy)
-      queue.nowMs = 0
-      const model: Entry[] = Array.from({ length: 40 }, () => ({ state: 'available', count: 0 }))
-      const end = (entry: Entry, state: Entry['state']) => {
-        entry.state = entry.count >= LIMIT ? 'archiving' : state
-        entry.dueMs = queue.nowMs + BACKOFF_MS
-      }
-      const takeBack = (entry: Entry) => Object.assign(entry, { state: 'available', count: entry.count - 1 })
-      for (const one of steps) {
-        const held = model.filter(({ state }) => state === 'acquired')
-        if (one.do === 'acquire') {
-          const acquired = queue.acquire(one.member, one.count)
-          expect(offsetsOf(acquired).length).toBeLessThanOrEqual(Math.min(one.count, 12 - held.length))
-          if (held.length === 0)
-            expect(acquired.length > 0).toBe(model.some(({ state }) => state === 'available'))
-          for (const range of acquired)
-            for (const offset of offsetsOf([range])) {
-              expect(model[offset]).toMatchObject({ state: 'available', count: range.deliveryCount - 1 })
-              model[offset] = {
-                state: 'acquired',
-                count: range.deliveryCount,
-                member: one.member,
-                dueMs: queue.nowMs + LOCK_MS,
-              }
-            }
-        } else if (one.do === 'ack' && held.length > 0) {
-          const first = model.indexOf(held[one.pick % held.length]!)
-          const entries = model.slice(first, first + one.length)
-          const owner = entries[0]!.member!
-          const isHeld = entries.every(({ state, member }) => state === 'acquired' && member === owner)
-          expect(queue.ack(owner, one.type, first, first + entries.length - 1) === null).toBe(isHeld)
-          for (const entry of isHeld ? entries : []) {
-            if (one.type === 'release') end(entry, 'backoff')
-            else if (one.type === 'renew') entry.dueMs = queue.nowMs + LOCK_MS
-            else if (one.type === 'return') takeBack(entry)
-            else entry.state = one.type === 'accept' ? 'done' : 'archiving'
-          }
-        } else if (one.do === 'pass') {
-          queue.pass(one.ms)
-          for (const entry of model)
-            if (['acquired', 'backoff'].includes(entry.state) && entry.dueMs! <= queue.nowMs)
-              end(entry, 'available')
-        } else if (one.do === 'close') {
-          queue.core.releaseMember(one.member, 'release')
-          for (const entry of held) if (entry.member === one.member) end(entry, 'available')
-        } else if (one.do === 'failover') {
-          queue.failOver()
-          for (const entry of held) takeBack(entry)
-        } else if (one.do === 'letters') {
-          queue.core.onDeadLettersWritten(0, 39)
-          for (const entry of model) if (entry.state === 'archiving') entry.state = 'done'
-        }
-        const { endOffset, ranges } = queue.core.state
-        const actual = model.map((_, offset) => (offset < endOffset ? 'done' : 'available 0')) as string[]
-        for (const range of ranges)
-          for (const offset of offsetsOf([range])) actual[offset] = `${range.state} ${range.deliveryCount}`
-        expect(actual.join()).toBe(
-          model.map(({ state, count }) => (state === 'done' ? state : `${state} ${count}`)).join(),
-        )
-        expect(queue.core.summary.acquiredCount).toBe(
-          model.filter(({ state }) => state === 'acquired').length,
-        )
-      }
-    }),
-    { seed: 932, numRuns: 100 },
-  )
+  const property = fc.property(fc.array(step, { minLength: 30, maxLength: 120 }), (steps) => {
+    const pair = new Pair()
+    for (const apply of steps) {
+      apply(pair)
+      pair.expectEqual()
+    }
+  })
+  fc.assert(property, { seed: 932, numRuns: 100 })
 })

@@ -24,6 +24,8 @@ const transactionalId = 'shop.checkout'
 /** No coordinator has given out this producer id. */
 const producer = { transactionalId, producerId: 2 ** 40, producerEpoch: 0 }
 
+const ACCEPT = { lockId: 0, firstOffset: 0, lastOffset: 0, type: 'accept', error: null, cause: null }
+
 export function nativeCases(topicId: string): readonly Case[] {
   const place = { topicId, partition: 0, currentLeaderEpoch: -1 }
   const reading = { maxWaitMs: 0, minBytes: 0, maxBytes: 1, isolation: 'read_committed' }
@@ -56,6 +58,16 @@ export function nativeCases(topicId: string): readonly Case[] {
         partitions: [{ ...place, spec: { type: 'timestamp', timestampMs: 0 } }],
         isolation: 'read_committed',
       },
+    ],
+    [
+      'share-fetch',
+      ['read group', 'read topic'],
+      { ...member, ...reading, topics: [{ topicId, partitions: [0] }], maxRecords: 0 },
+    ],
+    [
+      'share-acknowledge',
+      ['read group', 'read topic'],
+      { ...member, acknowledgements: [{ ...place, ...ACCEPT }] },
     ],
     ['describe-replicas', ['describe topic'], { partitions: [place] }],
     ['delete-records', ['delete topic'], { partitions: [{ ...place, beforeOffset: 0 }], timeoutMs }],
@@ -144,6 +156,7 @@ const NATIVE_BY_NAME: readonly Case[] = [
     { ...worker, options: { ...NO_QUEUE_OPTIONS, deadLetterTopic: missing } },
   ],
   ['leave-queue', ['read group'], { groupId, memberId: 'w' }],
+  ['close-share-session', ['read group'], { groupId, memberId: 'w' }],
   ['list-queues', [], { partition: 0 }],
   ['describe-queue', ['describe group'], { groupId }],
   ['delete-queue', ['delete group'], { groupId: missing, topics: null }],
