@@ -183,7 +183,7 @@ function parseQueueStart(
   if (readFrom !== 'leader')
     throw new UsageError('--read-from does not work with --queue: only leaders serve a queue')
   if (options.from === undefined && options.fromBeginning !== true) return null
-  if (typeof from === 'string' || from instanceof Date) return from
+  if (typeof from === 'string') return from
   if (typeof from === 'object' && 'timestampMs' in from) return new Date(from.timestampMs)
   throw new UsageError(
     'with --queue, --from must be beginning, end or a time; "vltava queue reset" moves a queue to an offset',
