@@ -74,7 +74,7 @@ const GROUPS: readonly Group[] = [
       'client/queue/worker',
       'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
       'guard/{acl/clients,authentication/locked-cluster,quotas/clients}',
-      'kafka/listener/bad-input',
+      'kafka/{listener/bad-input,share/share-fetch}',
       'raft/simulation',
       'scenarios/faults/{controller-link,damaged-logs,dropped-tails,flips-above-high-watermark,gray-failures}',
       'scenarios/faults/{last-node-stops,restart-order,starting-cluster,storage-faults}',

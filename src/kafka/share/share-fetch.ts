@@ -97,7 +97,7 @@ class ShareFetch {
       wantsRecords ? this.#fetch() : NOTHING_FETCHED,
     ])
     const acquired = this.#returnOutdated(fetched.acquired, acknowledged)
-    const response = this.#toResponse(acknowledged, { acquired, failed: fetched.failed })
+    const response = this.#toResponse(acknowledged, { ...fetched, acquired })
     if (isFinal) this.#session.close()
     return response
   }
@@ -174,11 +174,16 @@ class ShareFetch {
     acknowledged: readonly PartitionOutcome[],
   ): Fetched['acquired'] {
     if (!acknowledged.some(({ error }) => error !== null && isFailedWrite(error))) return acquired
-    for (const { topicId, partition, lockId, acquired: ranges } of acquired)
-      void this.#session.locks.acknowledge(
-        { topicId, partition },
-        ranges.map(({ firstOffset, lastOffset }) => ({ firstOffset, lastOffset, type: 'return', lockId })),
+    const { process } = this.#broker.environment
+    for (const { topicId, partition, lockId, acquired: ranges } of acquired) {
+      const returned = ranges.map(
+        ({ firstOffset, lastOffset }) => ({ firstOffset, lastOffset, type: 'return', lockId }) as const,
       )
+      // The response does not wait for another write that may fail. The records are unlocked in either case.
+      this.#session.locks
+        .acknowledge({ topicId, partition }, returned)
+        .catch((error: unknown) => process.fail('returning acquired records stopped', error))
+    }
     return []
   }
 
@@ -202,20 +207,16 @@ class ShareFetch {
     // Java fails the acknowledgements of a partition that the response leaves out.
     for (const outcome of acknowledged) {
       const error = outcome.error && toAcknowledgeError(outcome.error)
-      report(
-        outcome,
-        error === null
-          ? {}
-          : {
-              acknowledgeErrorCode: error.errorCode,
-              acknowledgeErrorMessage: error.errorMessage,
-              ...leader(error.errorCode, outcome),
-            },
-      )
+      report(outcome, {
+        acknowledgeErrorCode: error?.errorCode,
+        acknowledgeErrorMessage: error?.errorMessage,
+        ...(error && leader(error.errorCode, outcome)),
+      })
     }
+    const locked = acquired.length > 0 ? acquired : acknowledged
     return {
       acquisitionLockTimeoutMs: this.#partitions.lockDurationMs(
-        acquired.length > 0 ? acquired : acknowledged,
+        locked.length > 0 ? locked : this.#session.partitions,
       ),
       responses: groupByTopic(responses.values()),
       nodeEndpoints: this.#partitions.hints.nodeEndpoints,

@@ -94,14 +94,15 @@ export class SharePartitions {
       : this.hints.forError(errorCode, partition).currentLeader
   }
 
-  /** Kafka's responses have one lock duration, but ours can differ by topic. The shortest is safe for all. 0 means unknown. */
-  lockDurationMs(partitions: readonly TopicPartition[]): number {
-    let shortestMs = 0
-    for (const partition of partitions) {
-      const durationMs = this.#locks.lockDurationMs(partition) ?? 0
-      if (durationMs > 0 && (shortestMs === 0 || durationMs < shortestMs)) shortestMs = durationMs
-    }
-    return shortestMs
+  /**
+   * Kafka's responses have one lock duration, but ours can differ by topic, and the shortest is safe for all. If none is known,
+   * the broker's default stands in, because franz-go logs a warning for each response without one.
+   */
+  lockDurationMs(partitions: Iterable<TopicPartition>): number {
+    let shortestMs = Number.POSITIVE_INFINITY
+    for (const partition of partitions)
+      shortestMs = Math.min(shortestMs, this.#locks.lockDurationMs(partition) ?? shortestMs)
+    return Number.isFinite(shortestMs) ? shortestMs : this.#broker.settings.groups.shareLockDurationMs
   }
 
   async #acknowledgePartition(
