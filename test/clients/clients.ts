@@ -86,6 +86,7 @@ export const CLIENTS: Readonly<Record<string, KafkaClient>> = {
   },
   'java-tools': {
     title: "Kafka's tools",
+    hasShareGroups: true,
     catchesUpFirst: 'consumer',
     protocols: ['classic', 'consumer'],
     cannotWrite: ['timestamps', 'bytes that are not text'],
@@ -99,6 +100,7 @@ export const CLIENTS: Readonly<Record<string, KafkaClient>> = {
   },
   java: {
     title: 'Java client',
+    hasShareGroups: true,
     catchesUpFirst: 'consumer',
     protocols: ['classic', 'consumer'],
     install: async () =>
@@ -108,6 +110,7 @@ export const CLIENTS: Readonly<Record<string, KafkaClient>> = {
   },
   'franz-go': {
     title: 'franz-go',
+    hasShareGroups: true,
     commitsOnlyRecords: true,
     protocols: ['classic', 'consumer'],
     install: async () =>

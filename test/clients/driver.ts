@@ -13,6 +13,25 @@ export interface Membership {
   readonly onRecord: (record: StoredRecord) => void
 }
 
+/** In the mode `explicit`, the value of a record names its acknowledgement: accept, release, reject or renew. */
+export type ShareMode = 'implicit' | 'explicit' | 'record_limit'
+
+export interface Delivery {
+  readonly deliveryCount: number
+  /** The records that the same poll returned. */
+  readonly pollSize: number
+  /** On the wall clock, before the acknowledgement. */
+  readonly atMs: number
+  readonly value: string
+}
+
+export interface ShareMembership {
+  /** Of the share group and of its topic. */
+  readonly name: string
+  readonly mode: ShareMode
+  readonly onDelivery: (delivery: Delivery) => void
+}
+
 export interface SaslLogin {
   readonly mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512' | 'PLAIN' | 'OAUTHBEARER'
   readonly user: string
@@ -32,6 +51,10 @@ export interface Driver {
   produce(codec: CompressionType, records: readonly TestRecord[]): Promise<unknown>
   /** Starts one member, which commits by itself. Without a position it reads from the beginning. */
   join(membership: Membership): Promise<unknown> | undefined
+  /** Starts one member of a share group. */
+  share?(membership: ShareMembership): Promise<unknown>
+  /** Writes a record for the topic to the timer topic, with the client's own producer. */
+  schedule?(topic: string, dueMs: number, value: string): Promise<unknown>
   /** Closes all members. */
   leave(): Promise<unknown>
   /**
@@ -46,6 +69,8 @@ export interface Driver {
   readonly more?: Readonly<Record<string, () => Promise<void>>>
   /** Further checks by name, after the steps of transactions. */
   readonly withTransactions?: Readonly<Record<string, () => Promise<void>>>
+  /** Checks of share groups by name, for a driver without `share`. */
+  readonly withQueues?: Readonly<Record<string, () => Promise<void>>>
 }
 
 export interface Installed {
@@ -72,6 +97,7 @@ export interface KafkaClient {
   readonly refusals?: readonly [RegExp, RegExp]
   /** It commits the offset after the last record that it delivered, instead of its position after markers. */
   readonly commitsOnlyRecords?: true
+  readonly hasShareGroups?: true
   readonly note?: string
   /** The client is skipped if this fails. */
   install(): Promise<Installed>

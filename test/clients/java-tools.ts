@@ -6,6 +6,7 @@ import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import type { Driver, SaslLogin } from './driver.ts'
 import type { Program } from './programs.ts'
 import { parseHeaders, type StoredRecord, type TestRecord } from './records.ts'
+import { shareToolSteps } from './share-tools.ts'
 import { PARTITIONS, type Stage, TOPIC } from './stage.ts'
 import { startProducer } from './transaction-scenario.ts'
 
@@ -112,6 +113,7 @@ export function javaTools(stage: Stage, java: CommandLine): Driver {
       await tool(`TopicCommand --delete --topic ${TOPIC}`)
     },
     withTransactions: { 'kafka-transactions': () => administerTransaction(stage, java) },
+    withQueues: shareToolSteps(stage, command),
     more: furtherTools(stage, tool),
   }
 }

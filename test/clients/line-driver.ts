@@ -2,12 +2,12 @@
 // The program reads one command a line and answers each with `done`; an error ends it.
 //
 //   create | produce CODEC FILE | join GROUP PROTOCOL MEMBER [FETCH-BYTES] | leave | reset GROUP OFFSET | delete GROUP...
-//   login MECHANISM USER SECRET CA-FILE | transact GROUP OUTCOME...
+//   login MECHANISM USER SECRET CA-FILE | transact GROUP OUTCOME... | share NAME MODE MEMBER | schedule TOPIC DUE-MS VALUE
 //
 // A record is the line `TIMESTAMP KEY VALUE NAME=VALUE...`, with bytes in hex and `-` for null. Members print each record
-// behind `MEMBER PARTITION OFFSET`.
+// behind `MEMBER PARTITION OFFSET`. Members of share groups print `delivery MEMBER COUNT POLL-SIZE TIME VALUE`, with text.
 import type { CommandLine } from '../../benchmarks/peers/processes.ts'
-import type { Driver, Membership } from './driver.ts'
+import type { Driver, Membership, ShareMembership } from './driver.ts'
 import { type Bytes, bufferOf, type StoredRecord, type TestRecord } from './records.ts'
 import { PARTITIONS, type Stage, TOPIC } from './stage.ts'
 
@@ -38,12 +38,24 @@ function recordOf(line: string): StoredRecord {
 /** Calls that only one program has. */
 export type OwnCalls = (ask: (...words: readonly string[]) => Promise<void>, stage: Stage) => Partial<Driver>
 
+function reportDelivery(members: readonly ShareMembership[], line: string): void {
+  const [, member, deliveryCount, pollSize, atMs, value] = line.split(' ')
+  members[Number(member)]!.onDelivery({
+    deliveryCount: Number(deliveryCount),
+    pollSize: Number(pollSize),
+    atMs: Number(atMs),
+    value: value!,
+  })
+}
+
 export function lineDriver(stage: Stage, command: CommandLine, own?: OwnCalls): Driver {
   const members: Membership[] = []
+  const shareMembers: ShareMembership[] = []
   const waiting: (() => void)[] = []
   const program = stage.programs.start([...command, stage.brokers, TOPIC, String(PARTITIONS)], (line) => {
     if (line === 'done') waiting.shift()!()
     else if (/^\d+ \d+ \d+ /.test(line)) members[Number.parseInt(line, 10)]!.onRecord(recordOf(line))
+    else if (line.startsWith('delivery ')) reportDelivery(shareMembers, line)
     else stage.programs.note(line)
   })
   const ask = (...words: readonly (string | number)[]): Promise<void> =>
@@ -64,6 +76,8 @@ export function lineDriver(stage: Stage, command: CommandLine, own?: OwnCalls): 
         ...(member.readCommitted ? [member.readCommitted.fetchBytes] : []),
       ),
     transact: (group, outcomes) => ask('transact', group, ...outcomes),
+    share: (member) => ask('share', member.name, member.mode, shareMembers.push(member) - 1),
+    schedule: (topic, dueMs, value) => ask('schedule', topic, dueMs, value),
     leave: () => ask('leave'),
     reset: (group, offset) => ask('reset', group, offset),
     delete: (groups) => ask('delete', ...groups),

@@ -4,6 +4,7 @@ import { CLIENTS } from './clients.ts'
 import { compareCodecs } from './codec/compare.ts'
 import type { Installed } from './driver.ts'
 import { lockedStepsOf } from './locked-scenario.ts'
+import { queueStepsOf } from './queue-scenario.ts'
 import { type Outcome, publish, type Result, tableOf } from './report.ts'
 import { stepsOf } from './scenario.ts'
 import { Stage } from './stage.ts'
@@ -13,6 +14,7 @@ import { transactionStepsOf } from './transaction-scenario.ts'
 const SCENARIOS = {
   groups: { brokers: 3, isLocked: false, stepsOf },
   transactions: { brokers: 1, isLocked: false, stepsOf: transactionStepsOf },
+  queues: { brokers: 3, isLocked: false, stepsOf: queueStepsOf },
   logins: { brokers: 1, isLocked: true, stepsOf: lockedStepsOf },
 } as const
 type Scenario = (typeof SCENARIOS)[keyof typeof SCENARIOS]
@@ -47,6 +49,7 @@ const names = Object.keys(CLIENTS).filter((name) => command.args.length === 0 ||
 
 async function play(name: string, installed: Installed, scenario: Scenario): Promise<Result['steps']> {
   const client = CLIENTS[name]!
+  if (scenario === SCENARIOS.queues && !client.hasShareGroups) return new Map()
   const stage = await Stage.create({
     records: options.records,
     stepMs: options.stepSeconds * 1_000,
@@ -85,7 +88,7 @@ async function run(name: string, installed: Installed): Promise<Result> {
 // The stages end their processes at the exit.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1))
 
-// The tools start thirty JVMs and take longest, so they go first.
+// The tools start forty JVMs and take longest, so they go first.
 const inTurn = names.toSorted((a, b) => Number(b === 'java-tools') - Number(a === 'java-tools'))
 const waiting = inTurn.map((name) => ({
   name,

@@ -4,12 +4,14 @@ import { COMPRESSION_TYPES } from '../../src/record/batch-format.ts'
 import { packageFile } from '../../src/server/package-files.ts'
 import { table, withSection } from '../docs/markdown.ts'
 import type { KafkaClient } from './driver.ts'
+import { SHARE_STEP } from './queue-scenario.ts'
 import { GROUP_STEPS } from './scenario.ts'
 
 const COLUMNS = [
   'create',
   'produce',
   ...Object.values(GROUP_STEPS),
+  SHARE_STEP,
   'transactions',
   'read_committed',
   'reset',

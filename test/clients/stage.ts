@@ -25,11 +25,14 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'num.partitions': String(PARTITIONS),
   'offsets.topic.num.partitions': '3',
   'transaction.state.log.num.partitions': '3',
-  // These four only shorten the run.
+  // These only shorten the run.
   'log.retention.check.interval.ms': '500',
   'log.cleaner.backoff.ms': '200',
   'group.consumer.heartbeat.interval.ms': '500',
   'group.consumer.session.timeout.ms': '10000',
+  'group.share.heartbeat.interval.ms': '500',
+  'group.share.min.record.lock.duration.ms': '1000',
+  'timer.topic.num.partitions': '1',
   // Only the kill moves a coordinator, even on a busy machine.
   'broker.session.timeout.ms': '9000',
   'leader.imbalance.check.interval.seconds': '0',
@@ -92,6 +95,10 @@ export class Stage {
   clientOf(auth: Auth | null): Client {
     const { bootstrap, hasTls } = this.cluster
     return createClient({ bootstrap, auth, ...(hasTls && { tls: { ca: readFileSync(this.caFile) } }) })
+  }
+
+  get client(): Client {
+    return this.#client
   }
 
   get admin(): Client['admin'] {

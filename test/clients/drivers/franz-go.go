@@ -59,6 +59,12 @@ func main() {
 			member := join(words[1], words[2], words[4:])
 			members = append(members, member)
 			go consume(member, words[3])
+		case "share":
+			member := joinShareGroup(words[1], words[2])
+			members = append(members, member)
+			go work(member, words[2], words[3])
+		case "schedule":
+			schedule(words[1], words[2], words[3])
 		case "leave":
 			for _, member := range members {
 				member.Close()
@@ -197,6 +203,52 @@ func consume(client *kgo.Client, member string) {
 		})
 		fmt.Print(text.String())
 	}
+}
+
+func joinShareGroup(name, mode string) *kgo.Client {
+	options := []kgo.Opt{kgo.ShareGroup(name), kgo.ConsumeTopics(name), kgo.FetchMaxWait(500 * time.Millisecond)}
+	if mode == "record_limit" {
+		options = append(options, kgo.ShareMaxRecords(3), kgo.ShareMaxRecordsStrict())
+	}
+	if mode == "explicit" {
+		options = append(options, kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+			for _, result := range results {
+				check(result.Err)
+			}
+		}))
+	}
+	return connect(options...)
+}
+
+// The next poll accepts the records that have no acknowledgement.
+func work(client *kgo.Client, mode, member string) {
+	statuses := map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject, "renew": kgo.AckAccept}
+	for fetches := client.PollFetches(ctx); !fetches.IsClientClosed(); fetches = client.PollFetches(ctx) {
+		fetches.EachError(func(_ string, _ int32, err error) { log.Print(err) })
+		pollSize := fetches.NumRecords()
+		fetches.EachRecord(func(r *kgo.Record) {
+			start := time.Now()
+			fmt.Printf("delivery %s %d %d %d %s\n", member, r.DeliveryCount(), pollSize, start.UnixMilli(), r.Value)
+			if mode != "explicit" {
+				return
+			}
+			for string(r.Value) == "renew" && time.Since(start) < 5*time.Second {
+				r.Ack(kgo.AckRenew)
+				check(client.FlushAcks(ctx))
+				time.Sleep(300 * time.Millisecond)
+			}
+			r.Ack(statuses[string(r.Value)])
+		})
+	}
+}
+
+func schedule(target, dueMs, value string) {
+	client := connect()
+	defer client.Close()
+	record := kgo.KeyStringRecord("timer-1", value)
+	record.Topic = "__vltava_timers"
+	record.Headers = []kgo.RecordHeader{{Key: "vltava-target-topic", Value: []byte(target)}, {Key: "vltava-deliver-at", Value: []byte(dueMs)}}
+	check(client.ProduceSync(ctx, record).FirstErr())
 }
 
 func bytesOf(text string) []byte {

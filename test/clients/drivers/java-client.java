@@ -3,6 +3,7 @@ import java.nio.file.*;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.Future;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
@@ -10,6 +11,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 
 class JavaClient {
+  static final long RENEW_MS = 5_000;
   static final List<Thread> members = new ArrayList<>();
   static volatile boolean leaving;
   static final Properties common = new Properties();
@@ -52,11 +54,9 @@ class JavaClient {
       case "create" -> admin().createTopics(List.of(new NewTopic(topic, partitions, (short) 3))).all().get();
       case "produce" -> produce(words[1], Path.of(words[2]));
       case "transact" -> transact(words[1], List.of(words).subList(2, words.length));
-      case "join" -> {
-        var member = new Thread(() -> consume(words[1], words[2], words[3], words.length > 4 ? words[4] : null));
-        members.add(member);
-        member.start();
-      }
+      case "join" -> start(() -> consume(words[1], words[2], words[3], words.length > 4 ? words[4] : null));
+      case "share" -> start(() -> share(words[1], words[2], words[3]));
+      case "schedule" -> schedule(words[1], words[2], words[3]);
       case "leave" -> {
         leaving = true;
         while (!members.isEmpty()) members.remove(0).join();
@@ -75,6 +75,12 @@ class JavaClient {
       }
       default -> throw new IllegalArgumentException(words[0]);
     }
+  }
+
+  static void start(Runnable work) {
+    var member = new Thread(work);
+    members.add(member);
+    member.start();
   }
 
   static void produce(String codec, Path file) throws Exception {
@@ -133,6 +139,43 @@ class JavaClient {
         }
         System.out.print(text);
       }
+    }
+  }
+
+  static void share(String name, String mode, String member) {
+    var settings = with(Map.of("group.id", name));
+    var isExplicit = mode.equals("explicit");
+    if (isExplicit) settings.put("share.acknowledgement.mode", mode);
+    if (mode.equals("record_limit")) settings.putAll(Map.of("share.acquire.mode", mode, "max.poll.records", 3));
+    // A poll returns a renewed record again, with the same delivery count.
+    var firstSeenMs = new HashMap<String, Long>();
+    try (var consumer = new KafkaShareConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+      consumer.subscribe(List.of(name));
+      while (!leaving) {
+        var records = consumer.poll(Duration.ofMillis(200));
+        var text = new StringBuilder();
+        for (var record : records) {
+          long nowMs = System.currentTimeMillis();
+          var count = record.deliveryCount().orElseThrow();
+          var seenMs = isExplicit ? firstSeenMs.putIfAbsent(record.offset() + "/" + count, nowMs) : null;
+          if (seenMs == null) text.append("delivery " + member + " " + count + " " + records.count() + " " + nowMs + " " + record.value() + "\n");
+          if (!isExplicit) continue;
+          var type = AcknowledgeType.valueOf(record.value().toUpperCase(Locale.ROOT));
+          consumer.acknowledge(record, seenMs != null && nowMs - seenMs > RENEW_MS ? AcknowledgeType.ACCEPT : type);
+          if (type == AcknowledgeType.RENEW) LockSupport.parkNanos(300_000_000);
+        }
+        System.out.print(text);
+        // The other modes acknowledge with their next fetch.
+        if (isExplicit) consumer.commitSync().values().forEach(error -> error.ifPresent(thrown -> { throw thrown; }));
+      }
+    }
+  }
+
+  static void schedule(String target, String dueMs, String value) throws Exception {
+    try (var producer = new KafkaProducer<>(common, new StringSerializer(), new StringSerializer())) {
+      var record = new ProducerRecord<>("__vltava_timers", "timer-1", value);
+      record.headers().add("vltava-target-topic", target.getBytes()).add("vltava-deliver-at", dueMs.getBytes());
+      producer.send(record).get();
     }
   }
 

@@ -1,0 +1,172 @@
+// A client's share consumers work on queues. Each step has a topic and a share group of one name.
+import assert from 'node:assert/strict'
+import { parseDeadLetter } from '../../src/model/queues/dead-letter-format.ts'
+import type { Delivery, Driver, ShareMode } from './driver.ts'
+import type { Run } from './scenario.ts'
+import { PARTITIONS, type Stage } from './stage.ts'
+
+export const SHARE_STEP = 'share group'
+const MEMBERS = 3
+const JOBS = 3_000
+const BACKOFF_MS = 400
+const DELAY_MS = 2_000
+/** The drivers hold a record with the value `renew` for a second longer. */
+const LOCK_MS = 4_000
+/** What the drivers ask for in the mode `record_limit`. */
+const RECORD_LIMIT = 3
+
+export function queueStepsOf(run: Run): Readonly<Record<string, () => Promise<void>>> {
+  if (run.driver.share === undefined) return run.driver.withQueues ?? {}
+  return {
+    'explicit acknowledgements, renewals, backoff, dead letters, record_limit, delayed records': async () => {
+      await Promise.all([settle, renew, limitRecords, delay].map((step) => step(run)))
+      await run.driver.leave()
+    },
+    [SHARE_STEP]: () => failOver(run),
+  }
+}
+
+export async function createQueue(
+  { admin }: Stage,
+  name: string,
+  {
+    partitions = 1,
+    configs = {},
+  }: { readonly partitions?: number; readonly configs?: Record<string, string> } = {},
+): Promise<void> {
+  await admin.createTopic({ name, partitions })
+  await admin.groups.alterConfigs({ group: name, set: { 'share.auto.offset.reset': 'earliest', ...configs } })
+}
+
+export async function sendJobs({ client }: Stage, topic: string, values: readonly string[]): Promise<void> {
+  const { partitions } = await client.admin.describeTopic(topic)
+  const producer = client.producer({ compression: 'gzip' })
+  await Promise.all(
+    values.map((value, i) => producer.send({ topic, partition: i % partitions.length, value })),
+  )
+  await producer.close()
+}
+
+export function whenFinished(stage: Stage, name: string): Promise<void> {
+  return stage.until(`the queue ${name} has finished every record`, async () => {
+    const { topics, waiting, active, backoff, deadLettering } = await stage.admin.queues.describe(name)
+    return topics.length > 0 && waiting === 0 && active + backoff + deadLettering === 0
+  })
+}
+
+export const numbered = (prefix: string, count: number): string[] =>
+  Array.from({ length: count }, (_, i) => `${prefix}-${i}`)
+
+/** The list grows as the members get records. */
+async function startMembers(driver: Driver, name: string, mode: ShareMode, count = 1): Promise<Delivery[]> {
+  const deliveries: Delivery[] = []
+  for (let i = 0; i < count; i++)
+    await driver.share!({ name, mode, onDelivery: (one) => deliveries.push(one) })
+  return deliveries
+}
+
+/** Also waits for the lines of the driver, which may print after the broker has stored an acknowledgement. */
+async function whenDelivered(
+  stage: Stage,
+  name: string,
+  deliveries: readonly Delivery[],
+  count: number,
+): Promise<void> {
+  await stage.until(`${name} has had ${count} deliveries`, () => deliveries.length >= count)
+  await whenFinished(stage, name)
+  assert.equal(deliveries.length, count)
+}
+
+/** The driver acknowledges each record as its value says. */
+async function settle({ stage, driver }: Run): Promise<void> {
+  const [name, deadLetters] = ['settle', 'dlq.settle']
+  await stage.admin.createTopic({
+    name: deadLetters,
+    partitions: 1,
+    configs: { 'errors.deadletterqueue.group.enable': 'true' },
+  })
+  const configs = {
+    'share.delivery.count.limit': '3',
+    'share.retry.backoff.ms': String(BACKOFF_MS),
+    'errors.deadletterqueue.topic.name': deadLetters,
+  }
+  await createQueue(stage, name, { configs })
+  await sendJobs(stage, name, ['accept', 'release', 'accept', 'reject', 'accept'])
+  const deliveries = await startMembers(driver, name, 'explicit')
+  await whenDelivered(stage, name, deliveries, 7)
+  const released = deliveries.filter(({ value }) => value === 'release')
+  assert.deepEqual(
+    released.map(({ deliveryCount }) => deliveryCount),
+    [1, 2, 3],
+  )
+  // The two waits are one and two times the backoff. The margin is for the client's wall clock.
+  assert.ok(
+    released[2]!.atMs - released[0]!.atMs >= 2.5 * BACKOFF_MS,
+    'a record came back before its backoff ended',
+  )
+  const letters: unknown[] = []
+  for await (const record of stage.client.consumer({ topic: deadLetters, from: 'beginning' })) {
+    const { offset, attempts } = parseDeadLetter(record)!
+    if (letters.push([Buffer.from(record.value!).toString(), offset, attempts]) === 2) break
+  }
+  assert.deepEqual(letters, [
+    ['reject', 3, 1],
+    ['release', 1, 3],
+  ])
+}
+
+async function renew({ stage, driver }: Run): Promise<void> {
+  await createQueue(stage, 'renew', { configs: { 'share.record.lock.duration.ms': String(LOCK_MS) } })
+  await sendJobs(stage, 'renew', ['renew'])
+  await whenDelivered(stage, 'renew', await startMembers(driver, 'renew', 'explicit'), 1)
+}
+
+/** The records share a batch, which the default mode would deliver in one poll. */
+async function limitRecords({ stage, driver }: Run): Promise<void> {
+  const values = numbered('job', 20)
+  await createQueue(stage, 'limit')
+  await sendJobs(stage, 'limit', values)
+  const deliveries = await startMembers(driver, 'limit', 'record_limit')
+  await whenDelivered(stage, 'limit', deliveries, values.length)
+  assert.deepEqual(new Set(deliveries.map(({ value }) => value)), new Set(values))
+  assert.equal(Math.max(...deliveries.map(({ pollSize }) => pollSize)), RECORD_LIMIT)
+}
+
+async function delay({ stage, driver }: Run): Promise<void> {
+  await createQueue(stage, 'delay')
+  const deliveries = await startMembers(driver, 'delay', 'implicit')
+  const dueMs = Date.now() + DELAY_MS
+  await driver.schedule!('delay', dueMs, 'later')
+  await whenDelivered(stage, 'delay', deliveries, 1)
+  assert.equal(deliveries[0]!.value, 'later')
+  assert.ok(deliveries[0]!.atMs >= dueMs, 'a delayed record came early')
+}
+
+/** No record is lost with the coordinator and a third of the leaders, and none comes again once its accept is stored. */
+async function failOver({ stage, driver }: Run): Promise<void> {
+  const name = 'jobs'
+  await createQueue(stage, name, { partitions: PARTITIONS })
+  const [before, during] = [numbered('before', JOBS), numbered('during', JOBS)]
+  await sendJobs(stage, name, before)
+  const deliveries = await startMembers(driver, name, 'implicit', MEMBERS)
+  await whenDelivered(stage, name, deliveries, JOBS)
+  assert.deepEqual(new Set(deliveries.splice(0).map(({ value }) => value)), new Set(before))
+  const { coordinator } = await stage.admin.queues.describe(name)
+  // The description may show accepts that are not stored yet. Members wait for theirs when they close.
+  await driver.leave()
+  const again = await startMembers(driver, name, 'implicit', MEMBERS)
+  const inFlight = sendJobs(stage, name, during)
+  await stage.until('the members are at work', () => again.length > 0)
+  stage.cluster.signal(coordinator, 'SIGKILL')
+  await inFlight
+  const after = numbered('after', JOBS)
+  await sendJobs(stage, name, after)
+  const values = (): Set<string> => new Set(again.map(({ value }) => value))
+  await stage.until('every record is delivered', () => values().size >= 2 * JOBS)
+  await whenFinished(stage, name)
+  assert.deepEqual(values(), new Set([...during, ...after]))
+  await driver.leave()
+  await stage.until('the members have left', async () => {
+    return (await stage.admin.queues.describe(name)).members.length === 0
+  })
+}
