@@ -76,7 +76,7 @@ function contender(
   return {
     title,
     // The first backlog is small, and only finds the rate.
-    warmTurns: load === 'drain' ? 2 : 1,
+    warmTurns: load === 'drain' ? 4 : 2,
     async turn() {
       const backlog = load === 'drain' ? backlogFor(stage, lastRate) : 0
       await send({ verb: 'create', name: randomUUID(), partitions, jobs: backlog })

@@ -25,7 +25,7 @@ const KAFKA_CONFIG = [
   'group.share.heartbeat.interval.ms=500',
 ]
 /** JVMs compile for long on few cores. */
-const WARM_TURNS = { kafka: 6, vltava: 2 } as const
+const WARM_TURNS = { kafka: 6, vltava: 3 } as const
 const GOAL = 1.5
 const CONSUMERS = {
   hundred: { 'max.poll.records': '100', 'share.acquire.mode': 'record_limit' },
