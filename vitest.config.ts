@@ -71,7 +71,7 @@ const GROUPS: readonly Group[] = [
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
       'client/{dead-letters,transactions}/exactly-once',
       'client/producer/producer-idempotence',
-      'client/queue/worker',
+      'client/queue/{processes,worker}',
       'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
       'guard/{acl/clients,authentication/locked-cluster,quotas/clients}',
       'kafka/{listener/bad-input,share/share-fetch}',

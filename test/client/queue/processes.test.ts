@@ -1,10 +1,10 @@
-// Queue workers in processes of their own, which can really die or block.
+// Queue workers in processes of their own, which can really die or block. They run the build.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { text } from '../../src/index.ts'
-import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { text } from '../../../src/index.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 
 let cluster: TestCluster
 
@@ -20,7 +20,7 @@ async function startWorker(topic: string, handlerAndOptions: string) {
   await jobs.create()
   await jobs.send('job')
   const program = `
-    import { createClient, text } from '${new URL('../../dist/index.js', import.meta.url).href}'
+    import { createClient, text } from '${new URL('../../../dist/index.js', import.meta.url).href}'
     const client = createClient({ bootstrap: '${cluster.bootstrap}' })
     await client.topic('${topic}', { value: text() }).work('${topic}', ${handlerAndOptions}).done
     await client.close()`
