@@ -67,7 +67,7 @@ const GROUPS: readonly Group[] = [
     slow: [
       'broker/{coordinator/group-coordinator,coordinator/offset-transactions,coordinator/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
       'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
-      'cli/{kafka-client/reading,migrate/commands}',
+      'cli/{kafka-client/reading,migrate/commands,queue}',
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
       'client/{dead-letters,transactions}/exactly-once',
       'client/producer/producer-idempotence',
