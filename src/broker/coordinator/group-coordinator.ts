@@ -114,9 +114,11 @@ export class GroupCoordinator {
     if (this.#shards.size > 0 && this.#catalog.differsFrom(before))
       for (const shard of this.#shards.active()) shard.forEachGroup((group, ctx) => group.topicsChanged(ctx))
     this.#scheduleOffsetExpiry()
+    this.shareGroups.onMetadataImageApplied()
   }
 
   stop(): void {
+    this.shareGroups.stop()
     this.#offsetRetentionTimer.cancel()
     this.#shards.stop()
   }

@@ -14,6 +14,7 @@ import type { QueueConfig, QueueProtocol } from '../../model/queues/queue-config
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import { DeadLetterReminder } from './dead-letter-reminder.ts'
 import type { GroupShard } from './group-shard.ts'
 import { heartbeatDelayMs } from './heartbeat-delay.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
@@ -46,11 +47,21 @@ export class ShareGroupCoordinator {
   readonly #options: ShareGroupCoordinatorOptions
   readonly #shards: CoordinatorShards<GroupShard>
   readonly #gate: ShareGroupGate
+  readonly #deadLetterReminder: DeadLetterReminder
 
   constructor(options: ShareGroupCoordinatorOptions) {
     this.#options = options
     this.#shards = options.shards
     this.#gate = new ShareGroupGate(options)
+    this.#deadLetterReminder = new DeadLetterReminder(options, () => this.views())
+  }
+
+  onMetadataImageApplied(): void {
+    if (this.#gate.isOpen) this.#deadLetterReminder.start()
+  }
+
+  stop(): void {
+    this.#deadLetterReminder.stop()
   }
 
   /** The loaded share groups, for metrics, including changes that are not replicated yet. */

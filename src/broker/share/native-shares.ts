@@ -6,7 +6,7 @@ import type { Router } from '../../net/router.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { toWireError } from '../../protocol/error-schema.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../../protocol/queues/share-fetch.ts'
-import { describeSharePartitions } from '../../protocol/queues/share-peer-apis.ts'
+import { describeSharePartitions, resumeDeadLetters } from '../../protocol/queues/share-peer-apis.ts'
 import type { ShareManager } from './share-manager.ts'
 import { noLocksError } from './share-partition-host.ts'
 import type { ShareFetchPartition } from './share-sessions-api.ts'
@@ -41,6 +41,10 @@ export function addShareHandlers(router: Pick<Router, 'handle'>, shares: ShareMa
     const session = shares.find(body)
     if (session?.connection === connection) session.close('return')
     return { body: {} }
+  })
+  router.handle(resumeDeadLetters, ({ body }) => {
+    shares.load(body)
+    return null
   })
   router.handle(describeSharePartitions, ({ body }) => ({
     body: { partitions: [...shares.loadedPartitions()].filter(({ groupId }) => groupId === body.groupId) },

@@ -13,7 +13,7 @@ import { MemberSession } from './member-session.ts'
 import { ShareReadBudget } from './share-log-reader.ts'
 import { type ShareContext, SharePartitionHost } from './share-partition-host.ts'
 import type { LoadedSharePartition, ShareCounts, ShareMember, ShareSessions } from './share-sessions-api.ts'
-import { ShareStateClient } from './share-state-client.ts'
+import { type SharePartitionId, ShareStateClient } from './share-state-client.ts'
 
 export interface ShareManagerOptions
   extends Pick<ShareContext, 'environment' | 'newestImage' | 'connect' | 'listOffsets'> {
@@ -109,6 +109,12 @@ export class ShareManager implements ShareSessions {
       const described = host.describe()
       if (described !== null) yield { ...host.id, ...described }
     }
+  }
+
+  /** Does nothing unless this broker leads the partition. Without sessions, it is unloaded once its dead letters are written. */
+  load({ groupId, topicId, partition }: SharePartitionId): void {
+    const leader = this.#options.registry.find(partitionKey(topicId, partition))?.leader ?? null
+    if (leader !== null && !this.#isStopped) this.#hostOf(groupId, { topicId, partition })
   }
 
   stop(): void {

@@ -94,6 +94,7 @@ export class SharePartitionHost implements PartitionWatcher {
     this.#dueTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#onDue()))
     this.#unloadTimer = new WakeTimer(clock, () => this.#unloadIfUnused())
     this.#setMemoryBytes(MEMORY_BYTES_PER_ITEM.sharePartition)
+    this.#armUnloadTimer()
     options.highWatermarkWaiters.watch(this)
     this.#load().catch((error: unknown) => process.fail('loading a share partition stopped', error))
   }

@@ -125,3 +125,16 @@ export const describeSharePartitions = defineApi({
   }),
   errors: [],
 })
+
+export const resumeDeadLetters = defineApi({
+  key: 155,
+  name: 'resume-dead-letters',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: true,
+  doc: 'Asks a leader to load a share partition whose stored state has pending dead letters, unless it has done so.',
+  request: struct({ groupId: groupIdSchema, topicId: topicIdSchema, partition: partitionIndexSchema }),
+  response: struct({}),
+  errors: [],
+})

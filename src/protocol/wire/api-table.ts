@@ -22,7 +22,12 @@ import { deleteQueue, describeQueue, listQueues, resetQueue } from '../queues/qu
 import { leaveQueue, queueHeartbeat } from '../queues/queue-membership.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../queues/share-fetch.ts'
 import { enableShareGroups, listShareTopics } from '../queues/share-group-peer-apis.ts'
-import { describeSharePartitions, loadShareState, writeShareState } from '../queues/share-peer-apis.ts'
+import {
+  describeSharePartitions,
+  loadShareState,
+  resumeDeadLetters,
+  writeShareState,
+} from '../queues/share-peer-apis.ts'
 import { findController, quorumProbe, raftMessage } from '../quorum.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../reassign.ts'
@@ -148,6 +153,7 @@ export const APIS: readonly AnyApi[] = [
   loadShareState,
   writeShareState,
   describeSharePartitions,
+  resumeDeadLetters,
   enableShareGroups,
   listShareTopics,
 ]

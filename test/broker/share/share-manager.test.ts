@@ -245,7 +245,7 @@ describe('dead letters', () => {
     })
   })
 
-  it('Q-21: the topic is missing, and the leader dies -> the record waits with its reason, and the letter follows', async () => {
+  it('Q-21: the topic is missing, and the leader dies with the last member -> the record waits with its reason, and the letter follows', async () => {
     const queue = await new WiredQueue().start(2)
     const { virtual } = queue
     await virtual.done(queue.admin.deleteTopic('dlq.jobs'))
@@ -262,7 +262,6 @@ describe('dead letters', () => {
     await virtual.pass(2_000)
     old.start()
     await virtual.pass(15_000)
-    expect(await (await queue.member()).fetch(9, 5_000)).toEqual([1])
     await VirtualTopic.create(virtual, { name: 'dlq.jobs' })
     await virtual.until(() => queue.status?.archivingCount === 0)
     expect((await queue.letters()).map(parseDeadLetter)).toMatchObject([
