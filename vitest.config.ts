@@ -66,6 +66,7 @@ const GROUPS: readonly Group[] = [
     ],
     slow: [
       'broker/{coordinator/group-coordinator,coordinator/offset-transactions,coordinator/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
+      'broker/share/share-manager',
       'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
       'cli/{kafka-client/reading,migrate/commands,queue}',
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
@@ -90,6 +91,7 @@ const GROUPS: readonly Group[] = [
     name: 'unit',
     files: ['**/*'],
     slow: [
+      'share/share-partition',
       'storage/journal/journal-sweep',
       'storage/transactions/transaction-properties',
       'storage/upkeep/compaction-replicas',

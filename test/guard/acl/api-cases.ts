@@ -24,7 +24,21 @@ const transactionalId = 'shop.checkout'
 /** No coordinator has given out this producer id. */
 const producer = { transactionalId, producerId: 2 ** 40, producerEpoch: 0 }
 
-const ACCEPT = { lockId: 0, firstOffset: 0, lastOffset: 0, type: 'accept', error: null, cause: null }
+function queueCases(topicId: string): readonly Case[] {
+  const needs = ['read group', 'read topic'] as const
+  const member = { groupId, memberId: 'm' }
+  const range = { topicId, partition: 0, lockId: 0, firstOffset: 0, lastOffset: 0 }
+  const limits = { maxRecords: 0, maxBytes: 1, maxWaitMs: 0 }
+  return [
+    ['share-fetch', needs, { ...member, ...limits, topics: [{ topicId, partitions: [0] }] }],
+    [
+      'share-acknowledge',
+      needs,
+      { ...member, acknowledgements: [{ ...range, type: 'accept', error: null, cause: null }] },
+    ],
+    ['reset-queue', needs, { groupId, partitions: [{ topicId, partition: 0, startOffset: 0 }] }],
+  ]
+}
 
 export function nativeCases(topicId: string): readonly Case[] {
   const place = { topicId, partition: 0, currentLeaderEpoch: -1 }
@@ -59,16 +73,6 @@ export function nativeCases(topicId: string): readonly Case[] {
         isolation: 'read_committed',
       },
     ],
-    [
-      'share-fetch',
-      ['read group', 'read topic'],
-      { ...member, ...reading, topics: [{ topicId, partitions: [0] }], maxRecords: 0 },
-    ],
-    [
-      'share-acknowledge',
-      ['read group', 'read topic'],
-      { ...member, acknowledgements: [{ ...place, ...ACCEPT }] },
-    ],
     ['describe-replicas', ['describe topic'], { partitions: [place] }],
     ['delete-records', ['delete topic'], { partitions: [{ ...place, beforeOffset: 0 }], timeoutMs }],
     ['measure-lag', ['describe topic'], { relay: true, positions: [stored], skipsAges: false }],
@@ -92,11 +96,7 @@ export function nativeCases(topicId: string): readonly Case[] {
       ['read group', 'write transactional-id'],
       { groupId, member: null, initial: false, positions: [stored], transaction: producer },
     ],
-    [
-      'reset-queue',
-      ['read group', 'read topic'],
-      { groupId, partitions: [{ topicId, partition: 0, startOffset: 0 }] },
-    ],
+    ...queueCases(topicId),
     ['abort-transaction', ['alter cluster'], { target: { type: 'hanging', ...place, firstOffset: 0 } }],
     ['identify-transactions', [], { transactions: [{ ...place, ...producer }], statePartitions: null }],
     ...NATIVE_BY_NAME.map(([api, needs, request]): Case => [api, needs, { ...request, timeoutMs }]),
