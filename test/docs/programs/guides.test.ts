@@ -36,6 +36,14 @@ const prints =
     else expect(stdout).toMatch(expected)
   }
 
+const leavesTimers =
+  (expected: Readonly<Record<string, number>>): Check =>
+  async ({ start, client }) => {
+    await start().succeeded()
+    const counts = await client.admin.timers.count()
+    expect(Object.fromEntries(counts.map(({ topic, pending }) => [topic, pending]))).toEqual(expected)
+  }
+
 const stores =
   (topic: string, count: number): Check =>
   async ({ start, client }) => {
@@ -118,6 +126,12 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     'Configure the producer': stores('logs', 1),
     'Send bytes with the plain producer': stores('images', 1),
     'Increase throughput and apply backpressure': stores('readings', 10_000),
+  },
+  'docs/guides/delayed-delivery.md': {
+    'Delay a record': leavesTimers({ reminders: 1 }),
+    'Replace or cancel a timer': leavesTimers({}),
+    'Delay many records': leavesTimers({ digests: 6 }),
+    'Delay a record in a transaction': leavesTimers({ 'overdue-invoices': 1 }),
   },
   'docs/guides/consuming.md': CONSUMING,
   'docs/guides/transactions.md': {
