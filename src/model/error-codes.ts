@@ -231,15 +231,10 @@ export const ERRORS = {
   ),
   // Share group errors.
   INVALID_RECORD_STATE: row(121, false, true, 'The member does not hold the lock of the record.'),
-  SHARE_SESSION_NOT_FOUND: row(122, true, true, 'The broker has no share session of this member.'),
-  INVALID_SHARE_SESSION_EPOCH: row(123, true, true, 'The request is not the next one of its share session.'),
-  FENCED_STATE_EPOCH: row(
-    124,
-    false,
-    true,
-    'The share partition was reset, deleted or loaded by another leader.',
-  ),
-  SHARE_SESSION_LIMIT_REACHED: row(133, true, true, 'The broker has no room for another share session.'),
+  SHARE_SESSION_NOT_FOUND: row(122, true, true, 'The share session does not exist.'),
+  INVALID_SHARE_SESSION_EPOCH: row(123, true, true, 'The share session epoch is wrong.'),
+  FENCED_STATE_EPOCH: row(124, false, true, 'The state epoch is outdated.'),
+  SHARE_SESSION_LIMIT_REACHED: row(133, true, true, 'The broker has too many share sessions.'),
   // Errors that Kafka does not have.
   PROTOCOL_VIOLATION: row(1000, false, true, 'The bytes received are not a valid message.'),
   AUTHENTICATION_FAILED: row(1001, false, true, 'The proof of the cluster secret is wrong.'),
@@ -271,7 +266,7 @@ export const ERRORS = {
   TOKEN_TOO_LARGE: row(1122, false, true, 'The token would not fit into a cookie.'),
   DEPENDENCY_NOT_MET: row(1123, false, true, 'A record was delivered before one that it depends on.'),
   HANDLER_FAILED: row(1130, false, true, 'A handler or a callback of a consumer has failed.'),
-  LOCK_LOST: row(1131, false, true, 'A queue worker lost the lock of a record, and cannot acknowledge it.'),
+  LOCK_LOST: row(1131, false, true, 'The worker lost the lock of the record.'),
   INVALID_VALUE: row(1140, false, true, 'A key or value does not match the codec or schema of its topic.'),
   DECODE_FAILED: row(1141, false, true, 'A stored record does not match the codec or schema of its topic.'),
   ABORTED: row(1142, false, false, 'The signal of the call was aborted.'),
