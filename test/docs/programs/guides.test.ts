@@ -132,6 +132,11 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     'Replace or cancel a timer': leavesTimers({}),
     'Delay many records': leavesTimers({ digests: 6 }),
     'Delay a record in a transaction': leavesTimers({ 'overdue-invoices': 1 }),
+    'Delay a record from a Kafka producer': async (run) => {
+      await run.client.admin.createTopic({ name: 'reminders' })
+      const start = () => startProgram(run.text, run.cluster.kafka[0]!)
+      await leavesTimers({ reminders: 1 })({ ...run, start })
+    },
   },
   'docs/guides/consuming.md': CONSUMING,
   'docs/guides/transactions.md': {
