@@ -42,10 +42,15 @@ export function idOf({ storedKey }: Pick<Timer, 'storedKey'>): Uint8Array {
   return storedKey.subarray(TOPIC_ID_BYTES)
 }
 
-export function toStoredRecord(timer: Timer, timestampMs: number): RecordInput {
+/** @param scratch gets the value if it fits, which saves an allocation. The record is then valid only until its next use. */
+export function toStoredRecord(timer: Timer, timestampMs: number, scratch?: Uint8Array): RecordInput {
   const { storedKey, dueMs, partition, key, value, headers } = timer
   const valuePosition = FIXED_BYTES + (key?.length ?? 0)
-  const bytes = new Uint8Array(valuePosition + (value?.length ?? 0))
+  const sizeBytes = valuePosition + (value?.length ?? 0)
+  const bytes =
+    scratch !== undefined && sizeBytes <= scratch.length
+      ? scratch.subarray(0, sizeBytes)
+      : new Uint8Array(sizeBytes)
   bytes[0] = VERSION
   // The high 16 bits come first, so that the low 32 overwrite the rest of them.
   writeInt32(bytes, DUE_POSITION, Math.floor(dueMs / 2 ** 32) << 16)

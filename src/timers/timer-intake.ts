@@ -28,6 +28,7 @@ import { invalid, type Refusal, refusalBy, type TargetTopic } from './target-top
 const CONTROL_HEADERS: ReadonlySet<string> = new Set(Object.values(TIMER_HEADERS))
 /** A consumer may pass on the headers of a published record, but the new record gets its own. */
 const REPLACED_HEADERS: ReadonlySet<string> = new Set(Object.values(PUBLISHED_TIMER_HEADERS))
+const SCRATCH_BYTES = 1024
 
 export interface IntakeContext {
   readonly cpu: ChecksumsAndCodecs
@@ -91,6 +92,7 @@ interface SplitHeaders {
 
 class RecordConverter {
   readonly #context: IntakeContext
+  readonly #scratch = new Uint8Array(SCRATCH_BYTES)
   readonly #targets = new Map<string, Target | Refusal>()
 
   constructor(context: IntakeContext) {
@@ -142,7 +144,7 @@ class RecordConverter {
     if (refusal !== null) return refusal
     const shortage = this.#context.shortageFor(target.topicId, id)
     if (shortage !== null) return { code: 'POLICY_VIOLATION', problem: `cannot be stored: ${shortage}` }
-    return toStoredRecord(timer, timestampMs)
+    return toStoredRecord(timer, timestampMs, this.#scratch)
   }
 
   #target(name: string | null): Target | Refusal {

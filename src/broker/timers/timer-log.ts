@@ -16,9 +16,10 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 
 /** Small batches that follow each other are read together. */
 const READ_BYTES = 16 * 1024
-const PARALLEL_READS_MAX = 8
+/** A read takes several turns of a busy event loop, so many run at once, as far as the batches seen so far are small. */
+const PARALLEL_READS = { first: 8, max: 128, bytes: 2 * 1024 * 1024 } as const
 /** Timers that are closer than this are probably in the same read. */
-const PARALLEL_READ_GAP_OFFSETS = 1_000
+const PARALLEL_READ_GAP_OFFSETS = 250
 /** What one call of `readTimers` reads from the log, and what it keeps, before it stops. */
 const SCANNED_MAX_BYTES = 32 * 1024 * 1024
 const KEPT_MAX_BYTES = 4 * 1024 * 1024
@@ -105,8 +106,15 @@ export class TimerLog {
       unread.delete(entry.offset)
     }
     if (entries.some((entry) => entry.offset >= this.role.log.logEndOffset)) await this.#lastWrite
-    while (unread.size > 0 && bytes.scanned < SCANNED_MAX_BYTES && bytes.kept < KEPT_MAX_BYTES) {
-      await Promise.all(nextReads(unread.values()).map(read))
+    for (
+      let readsCount = 0;
+      unread.size > 0 && bytes.scanned < SCANNED_MAX_BYTES && bytes.kept < KEPT_MAX_BYTES;
+    ) {
+      const fitting =
+        readsCount === 0 ? PARALLEL_READS.first : (PARALLEL_READS.bytes * readsCount) / bytes.scanned
+      const reads = nextReads(unread.values(), Math.min(fitting, PARALLEL_READS.max))
+      readsCount += reads.length
+      await Promise.all(reads.map(read))
       if (bytes.scanned - bytes.yieldedAt < YIELD_AFTER_BYTES) continue
       bytes.yieldedAt = bytes.scanned
       await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
@@ -151,13 +159,13 @@ export class TimerLog {
 }
 
 /** The first unread entry, and some of the next ones that are elsewhere in the log. */
-function nextReads(unread: Iterable<IndexedTimer>): IndexedTimer[] {
+function nextReads(unread: Iterable<IndexedTimer>, countMax: number): IndexedTimer[] {
   const reads: IndexedTimer[] = []
   let seenCount = 0
   for (const each of unread) {
     if (reads.every((entry) => Math.abs(entry.offset - each.offset) >= PARALLEL_READ_GAP_OFFSETS))
       reads.push(each)
-    if (++seenCount === PARALLEL_READS_MAX) break
+    if (++seenCount >= countMax) break
   }
   return reads
 }
