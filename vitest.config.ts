@@ -67,6 +67,7 @@ const GROUPS: readonly Group[] = [
     slow: [
       'broker/{coordinator/group-coordinator,coordinator/offset-transactions,coordinator/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
       'broker/share/share-manager',
+      'broker/timers/faults',
       'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
       'cli/{kafka-client/reading,migrate/commands,queue}',
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
