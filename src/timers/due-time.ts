@@ -61,16 +61,24 @@ function parseTime(text: string): number | string {
   ] = match
   if (utc === undefined && sign === undefined)
     return 'has no time zone. Append Z, or an offset such as +01:00'
-  const dayMs = Date.UTC(Number(year), Number(month) - 1, Number(day))
+  const days = daysSince1970(Number(year), Number(month), Number(day))
   const exists =
-    Number(year) >= 1970 &&
-    [Number(month), Number(day)].every((part) => part >= 1) &&
-    Number(month) <= 12 &&
-    dayMs < Date.UTC(Number(year), Number(month), 1) &&
+    days !== null &&
     [hour, zoneHour].every((part) => Number(part) < 24) &&
     [minute, second, zoneMinute].every((part) => Number(part) < 60)
   if (!exists) return 'is no valid time since 1970'
   const zoneMinutes = (sign === '-' ? -1 : 1) * (Number(zoneHour) * 60 + Number(zoneMinute))
   const seconds = (Number(hour) * 60 + Number(minute) - zoneMinutes) * 60 + Number(second)
-  return Math.max(0, dayMs + seconds * 1_000 + Math.ceil(Number(fraction.padEnd(9, '0')) / 1e6))
+  return Math.max(0, days * DAY_MS + seconds * 1_000 + Math.ceil(Number(fraction.padEnd(9, '0')) / 1e6))
+}
+
+/** null if the date does not exist, or is before 1970. */
+function daysSince1970(year: number, month: number, day: number): number | null {
+  const leapYearsUpTo = (last: number): number =>
+    Math.floor(last / 4) - Math.floor(last / 100) + Math.floor(last / 400)
+  const februaryDays = 28 + leapYearsUpTo(year) - leapYearsUpTo(year - 1)
+  const monthDays = [31, februaryDays, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
+  if (year < 1970 || day < 1 || day > (monthDays[month - 1] ?? 0)) return null
+  const beforeYear = 365 * (year - 1970) + leapYearsUpTo(year - 1) - leapYearsUpTo(1969)
+  return monthDays.slice(0, month - 1).reduce((sum, each) => sum + each, beforeYear + day - 1)
 }

@@ -56,6 +56,11 @@ describe('the due time', () => {
     expect(readDueTime(at, delay, NOW_MS)).toBe(NOW_MS + inMs)
   })
 
+  it('every day of five years, with a leap day -> as Date has it', () => {
+    for (let timeMs = Date.UTC(2096, 0, 1); timeMs < Date.UTC(2101, 0, 1); timeMs += 86_400_001)
+      expect(readDueTime(new Date(timeMs).toISOString(), null, timeMs)).toBe(timeMs)
+  })
+
   it.each([
     [null, null, 'has no due time'],
     [String(NOW_MS), '1s', 'has both'],

@@ -121,10 +121,15 @@ export class TimerDispatcher {
     }
     const refreshed = timerClock.refresh()
     const nowMs = timerClock.nowMs()
-    if (nowMs === null) void refreshed?.then(() => this.wake())
     const hasPublisher = this.#pool.prepare()
-    if (nowMs === null)
-      return void this.#stall('The clock is in doubt. Check the clocks of the brokers and controllers (NTP).')
+    if (nowMs === null) {
+      const wake = (): void => this.wake()
+      refreshed?.then(wake, wake)
+      this.#stall(
+        'The time is in doubt. Check that most controllers run, and that all clocks are right (NTP).',
+      )
+      return
+    }
     const due = waiting.filter(({ firstReadyMs }) => firstReadyMs <= nowMs).map(({ topicId }) => topicId)
     const nextMs = waiting[due.length]?.firstReadyMs ?? NEVER
     if (due.length > 0 && !hasPublisher)

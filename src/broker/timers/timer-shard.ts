@@ -163,7 +163,10 @@ export class TimerShard implements Shard {
   }
 
   #applyMarker(marker: TransactionMarker, endOffset: number): void {
-    if (this.#loaded === null) return void this.#markersDuringLoad.push({ marker, endOffset })
+    if (this.#loaded === null) {
+      this.#markersDuringLoad.push({ marker, endOffset })
+      return
+    }
     const { log, dispatcher } = this.#loaded
     log.index.endOffset = endOffset
     dispatcher.wake(log.index.addMarker(marker))

@@ -9,7 +9,7 @@ import { type Decision, type DecisionContext, decisionOf, type MetadataChangeRes
 
 /** Small segments, because a new coordinator must replay the whole active segment, which is never compacted. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
-const COORDINATOR_CONFIGS = { 'segment.bytes': SEGMENT_BYTES }
+const COORDINATOR_CONFIGS = { 'segment.bytes': SEGMENT_BYTES } as const
 const TIMER_CONFIGS = {
   // Ten million timers take gigabytes.
   'segment.bytes': 8 * SEGMENT_BYTES,
@@ -19,7 +19,7 @@ const TIMER_CONFIGS = {
   'delete.retention.ms': 3_600_000,
   // The limit of the target topic applies instead.
   'max.message.bytes': BATCH_ABSOLUTE_MAX_BYTES,
-}
+} as const
 
 type TopicSize = Pick<CreateTopic, 'partitions' | 'replicationFactor'>
 

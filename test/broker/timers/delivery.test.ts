@@ -38,7 +38,7 @@ describe('a timer', () => {
     await stage.virtual.pass(100)
     const records = await stage.records('wide')
     const due = { 'vltava-timer-due': String(dueMs) }
-    expect(records.map(({ timestampMs, ...rest }) => rest)).toEqual([
+    expect(records).toMatchObject([
       {
         partition: partitionForKey(cpu.encodeUtf8('k'), 5),
         key: 'k',
@@ -159,8 +159,10 @@ describe('pending timers', () => {
       ...[3, 1, 1, 2, 0].map((seconds, i) => ({ id: `t${i}`, deliverAt: dueMs + seconds * 1_000 })),
       { id: 't0', topic: 'other', deliverAt: dueMs + 5_000, key: 'k', partition: 0, value: 'four' },
     )
-    const list = (request: Partial<Parameters<typeof stage.timers.list>[0]>, mayRead = (_: string) => true) =>
-      stage.virtual.done(stage.timers.list({ ...ALL, ...request }, mayRead))
+    const list = (
+      request: Partial<Parameters<typeof stage.timers.list>[0]>,
+      mayRead: (topic: string) => boolean = () => true,
+    ) => stage.virtual.done(stage.timers.list({ ...ALL, ...request }, mayRead))
     const first = await list({ limit: 2 })
     const second = await list({ limit: 4, after: first.next })
     expect([first, second].map(({ timers }) => timers.map(({ id }) => id))).toEqual([

@@ -49,7 +49,7 @@ describe('Q-26: a failover around the due time', () => {
         await virtual.pass(1_000)
       }
       await virtual.pass(3_000)
-      expect((await stage.values()).sort()).toEqual(ids.sort())
+      expect((await stage.values()).map(String).sort()).toEqual(ids.sort())
       for (const { timestampMs, headers } of await stage.records())
         expect(timestampMs).toBeGreaterThanOrEqual(Number(headers['vltava-timer-due']))
       expect(await stage.pending()).toEqual({})
@@ -188,9 +188,31 @@ describe('a target', () => {
       lonely.start()
       virtual.network.heal()
       await virtual.pass(30_000)
-      expect((await stage.values('lonely')).sort()).toEqual(idsOf(8).flatMap((id) => [`${id}/0`, `${id}/1`]))
+      expect((await stage.values('lonely')).map(String).sort()).toEqual(
+        idsOf(8).flatMap((id) => [`${id}/0`, `${id}/1`]),
+      )
     },
   )
+
+  it('whose disk is full -> blocks no other target, and gets its timers when there is space', async () => {
+    const { stage, lonely } = await withLonelyTarget()
+    const { fileSystem } = lonely.disk
+    const { totalBytes, availableBytes } = await stage.virtual.done(fileSystem.space('/data'))
+    fileSystem.capacityBytes = Math.ceil((totalBytes - availableBytes) / 0.99)
+    await stage.virtual.pass(10_000)
+    const delays = idsOf(4).map((id, second) => ({ id, delay: `${second}s` }))
+    await stage.send(...delays, ...delays.map((timer) => ({ ...timer, topic: 'lonely', partition: 0 })))
+    await stage.virtual.pass(3_500)
+    expect(await stage.values()).toEqual(idsOf(4))
+    expect(await blockedOf(stage, 'lonely')).toMatchObject({
+      pending: 4,
+      blockedReason: expect.stringContaining('full'),
+    })
+    fileSystem.capacityBytes = totalBytes
+    await stage.virtual.pass(20_000)
+    expect(await stage.values('lonely')).toEqual(idsOf(4))
+    expect(stage.virtual.logged.splice(0).filter((line) => !line.includes('disk-full'))).toEqual([])
+  })
 
   it('that no longer takes one timer -> the others pass it, and it follows when the config is restored', async () => {
     const stage = await new TimerStage({ nodes: 1 }).start()
