@@ -34,6 +34,8 @@ export interface IntakeContext {
   readonly cpu: ChecksumsAndCodecs
   /** The time from which delays count. */
   readonly nowMs: number
+  /** false if `nowMs` is only the local clock, by which a delay could end early. */
+  readonly isTimeConfirmed: boolean
   /** The partition of the timer topic, and how many it has. */
   readonly partition: PartitionIndex
   readonly partitionsCount: number
@@ -48,7 +50,7 @@ export interface IntakeContext {
 
 /**
  * @param batch a valid batch, and its records if it is compressed.
- * @throws VltavaError with the code of the first refusal, and the records at fault.
+ * @throws VltavaError with the code of the first refusal, and the records at fault; NOT_ENOUGH_REPLICAS, which producers retry.
  */
 export function toStoredBatch(
   batch: Uint8Array,
@@ -127,6 +129,11 @@ class RecordConverter {
     }
     const dueMs = readDueTime(text(TIMER_HEADERS.deliverAt), text(TIMER_HEADERS.delay), nowMs)
     if (typeof dueMs === 'string') return invalid(dueMs)
+    if (!this.#context.isTimeConfirmed && text(TIMER_HEADERS.delay) !== null)
+      throw new VltavaError(
+        'NOT_ENOUGH_REPLICAS',
+        'A delay cannot begin until most controllers agree on the time. Try again, and check that they run and that their clocks are right.',
+      )
     const partition = text(TIMER_HEADERS.partition)
     if (partition !== null && !/^\d{1,9}$/.test(partition))
       return invalid(

@@ -15,6 +15,7 @@ const TARGET = { topicId: 'A'.repeat(22), partitionsCount: 3, batchMaxBytes: 1_0
 const CONTEXT: IntakeContext = {
   cpu,
   nowMs: NOW_MS,
+  isTimeConfirmed: true,
   partition: 0,
   partitionsCount: 1,
   baseOffset: 40,

@@ -48,14 +48,16 @@ export class TimerClock {
     return Math.floor(Math.min(clock.wallMs(), clock.monotonicMs() + offsetMs))
   }
 
-  /** The time from which a delay counts. It errs on the late side, and falls back on older knowledge, so that writes go on. */
-  delayStartMs(): number {
+  /**
+   * The time from which a delay counts. It errs on the late side, and falls back on an older reading, so that writes go on.
+   * null if the controllers have never confirmed a time: the local clock alone could be behind.
+   */
+  delayStartMs(): number | null {
     const { clock } = this.#options.environment
     const offsets = this.#currentReadings().map(({ upperOffsetMs }) => upperOffsetMs)
     if (offsets.length > 0) return Math.ceil(clock.monotonicMs() + Math.min(...offsets))
-    const extrapolatedMs =
-      clock.monotonicMs() + (this.#lastReading?.upperOffsetMs ?? Number.NEGATIVE_INFINITY)
-    return Math.ceil(Math.max(clock.wallMs(), extrapolatedMs))
+    if (this.#lastReading === null) return null
+    return Math.ceil(Math.max(clock.wallMs(), clock.monotonicMs() + this.#lastReading.upperOffsetMs))
   }
 
   /** Whether `delayStartMs` rests on a recent reading. */

@@ -151,9 +151,11 @@ export class TimerWriter {
         'POLICY_VIOLATION',
         `Open transactions may hold ${TIMER_UNCOMMITTED_MAX} timers in a partition of ${TIMERS_TOPIC}. Commit smaller transactions.`,
       )
+    const confirmedMs = timerClock.delayStartMs()
     return toStoredBatch(batches, decompressed, {
       cpu: environment.cpu,
-      nowMs: timerClock.delayStartMs(),
+      nowMs: confirmedMs ?? Math.ceil(environment.clock.wallMs()),
+      isTimeConfirmed: confirmedMs !== null,
       partition: role.partition,
       partitionsCount: topics.get(role.topicId)!.partitions.length,
       baseOffset: index.endOffset,

@@ -82,6 +82,24 @@ describe('Q-26: the clock', () => {
     expect(await stage.values()).toEqual(['a'])
   })
 
+  it('of the leader is behind, and a controller is down -> a delay is refused until most controllers agree', async () => {
+    const stage = await new TimerStage().start()
+    const other = stage.virtual.cluster.nodes.find((node) => node !== stage.leader)!
+    other.kill()
+    stage.jumpClocks(-HOUR_MS, [stage.leader])
+    await stage.virtual.pass(10_000)
+    expect(await stage.trySend([{ id: 'a', delay: '10m' }])).toMatch(
+      /^NOT_ENOUGH_REPLICAS: A delay cannot begin/,
+    )
+    await stage.send({ id: 'b', deliverAt: stage.nowMs + HOUR_MS })
+    other.start()
+    await stage.virtual.pass(10_000)
+    const earliestMs = stage.nowMs + 600_000
+    await stage.send({ id: 'a', delay: '10m' })
+    const { targets } = await stage.virtual.done(stage.timers.count({ partition: 0 }))
+    expect(targets[0]!.nextDueMs).toBeGreaterThanOrEqual(earliestMs)
+  })
+
   it('of the only node jumps -> timers wait, with a warning, until a producer confirms the time', async () => {
     const stage = await new TimerStage({ nodes: 1 }).start()
     await stage.send({ id: 'soon', delay: '1s' }, { id: 'later', delay: '1h' })
