@@ -6,6 +6,7 @@ import { FAULT_NAMES } from '../../src/testing/simulation/nemesis.ts'
 import { missingMarks, REQUIRED_MARKS } from './coverage.ts'
 import type { RunReport } from './messages.ts'
 import { commitOf, describeDivergence, describeFailure, Totals } from './report.ts'
+import { SEED_MAX } from './seed-ranges.ts'
 import { freshSeeds, seedsFrom } from './seeds.ts'
 
 function report(change: Partial<RunReport> = {}): RunReport {
@@ -132,7 +133,7 @@ describe('coverage', () => {
 describe('seeds', () => {
   it('seedsFrom: at the end of the range -> goes on from 0', () => {
     expect(seedsFrom(5, 3)).toEqual([5, 6, 7])
-    expect(seedsFrom(2 ** 32 - 2, 4)).toEqual([2 ** 32 - 2, 2 ** 32 - 1, 0, 1])
+    expect(seedsFrom(SEED_MAX - 1, 4)).toEqual([SEED_MAX - 1, SEED_MAX, 0, 1])
   })
 
   it('freshSeeds: twice -> valid seeds, others each time', () => {

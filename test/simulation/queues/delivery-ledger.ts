@@ -93,6 +93,8 @@ export function jobName({ group, topic, partition, offset }: Job): string {
 export class DeliveryLedger {
   readonly #options: DeliveryLedgerOptions
   readonly #histories = new Map<string, History>()
+  /** By group. */
+  readonly #unansweredFetches = new Map<string, number>()
 
   constructor(options: DeliveryLedgerOptions) {
     this.#options = options
@@ -166,18 +168,24 @@ export class DeliveryLedger {
     }
   }
 
+  /** A fetch whose connection closed before the response may have used up an attempt of any record, which no message shows. */
+  addUnansweredFetch(group: string): void {
+    this.#unansweredFetches.set(group, (this.#unansweredFetches.get(group) ?? 0) + 1)
+  }
+
   isConfirmed(job: Job, type: AcknowledgeType): boolean {
     return this.#historyOf(job).acknowledgements.some(
       (each) => each.type === type && each.outcome === 'confirmed',
     )
   }
 
-  /** Whether the record was rejected, or has had a last attempt. */
+  /** Whether the record was rejected, or may have had a last attempt. */
   mayHaveFailed(job: Job): boolean {
     const { locks, acknowledgements } = this.#historyOf(job)
     const attempts = Math.min(...this.#options.policies.map((policy) => policy.attempts))
+    const seenCount = Math.max(0, ...locks.map(({ deliveryCount }) => deliveryCount))
     return (
-      locks.some(({ deliveryCount }) => deliveryCount >= attempts) ||
+      seenCount + (this.#unansweredFetches.get(job.group) ?? 0) >= attempts ||
       acknowledgements.some(({ type, outcome }) => type === 'reject' && outcome !== 'refused')
     )
   }

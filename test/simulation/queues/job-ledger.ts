@@ -2,8 +2,8 @@
 import { parseDeadLetter } from '../../../src/model/queues/dead-letter-format.ts'
 import type { RecordView } from '../../../src/record/batch-reader.ts'
 import { demand } from '../invariants/violation.ts'
-import { outcomeOf, type PartitionModel } from '../transactions/partition-model.ts'
-import { recordId } from '../transactions/record-ids.ts'
+import { outcomeOf, type PartitionModel } from '../modelled/partition-model.ts'
+import { recordId } from '../modelled/record-ids.ts'
 import { type DeliveryLedger, type Job, jobName } from './delivery-ledger.ts'
 
 export interface JobContent {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { failureHeaders } from '../../../src/model/queues/dead-letter-format.ts'
 import type { AcknowledgeType } from '../../../src/model/queues/share-state.ts'
-import { PartitionModel } from '../transactions/partition-model.ts'
+import { PartitionModel } from '../modelled/partition-model.ts'
 import { type AcknowledgementOutcome, DeliveryLedger } from './delivery-ledger.ts'
 import { JobLedger } from './job-ledger.ts'
 import { TimerLedger, type TimerVersion } from './timer-ledger.ts'
@@ -19,7 +19,7 @@ function verdictOf(check: () => unknown): string {
   }
 }
 
-/** Each step is `time member action [outcome]`. `failover` begins a leader epoch, and `skew` makes a clock wrong. */
+/** Each step is `time member action [outcome, or time of the fetch]`. `failover` begins a leader epoch, and `skew` makes a clock wrong. */
 function replay(script: string): DeliveryLedger {
   let wereClocksRight = true
   const ledger = new DeliveryLedger({
@@ -37,7 +37,18 @@ function replay(script: string): DeliveryLedger {
     if (step === 'failover') leadership = { ...leadership, leaderEpoch: leadership.leaderEpoch + 1 }
     else if (step === 'skew') wereClocksRight = false
     else if (action === 'disconnects') holder.closes++
-    else if (action === 'gets') {
+    else if (action === 'gets-from-deposed') {
+      const deposed = { ...leadership, leaderEpoch: leadership.leaderEpoch - 1 }
+      const lock = { lockId: 2, lockDurationMs: POLICY.lockMs, deliveryCount: 1 }
+      holder.closes++
+      ledger.addDelivery(JOB, {
+        holder,
+        leadership: deposed,
+        ...lock,
+        requestedMs: Number(outcome),
+        sent: now,
+      })
+    } else if (action === 'gets') {
       const times = { requestedMs: now.trueMs, sent: now }
       const lock = { lockId: 1, lockDurationMs: POLICY.lockMs, deliveryCount: ++deliveryCount }
       ledger.addDelivery(JOB, { holder, leadership, ...lock, ...times })
@@ -60,6 +71,8 @@ describe('the ledger of deliveries', () => {
     ['0 a gets, 5 a accept, 6 b gets', 'AFTER-ACCEPT'],
     ['0 a gets, 5 a accept, failover, 9000 b gets', 'AFTER-ACCEPT'],
     ['0 a gets, 5 a accept unknown, failover, 6 b gets', 'clean'],
+    ['0 a gets, failover, 1 b gets, 5 b accept, 6 a gets-from-deposed 4', 'clean'],
+    ['0 a gets, failover, 1 b gets, 5 b accept, 2000 a gets-from-deposed 6', 'AFTER-ACCEPT'],
     ['0 a gets, 990 b gets', 'ONE-HOLDER'],
     ['0 a gets, 1000 b gets', 'clean'],
     ['0 a gets, 500 a renew, 1400 b gets', 'ONE-HOLDER'],
@@ -88,6 +101,20 @@ describe('the ledger of deliveries', () => {
     ['0 a gets, 1 a reject', false],
   ])('%s -> may be accepted: %s', (script, expected) => {
     expect(replay(script).mayBeAccepted(JOB)).toBe(expected)
+  })
+})
+
+describe('the reasons for a dead letter', () => {
+  it.each([
+    ['0 a gets, 1 a reject', 0, true],
+    ['0 a gets, 1 a reject refused', 0, false],
+    ['0 a gets, 1000 a gets, 2000 a gets, 3000 a gets', 0, false],
+    ['0 a gets, 1000 a gets, 2000 a gets, 3000 a gets', 1, true],
+    ['0 a gets, 1000 a gets, 2000 a gets, 3000 a gets, 4000 a gets', 0, true],
+  ])('%s, and %i fetches lost their connection -> may have failed: %s', (script, unanswered, expected) => {
+    const ledger = replay(script)
+    for (let i = 0; i < unanswered; i++) ledger.addUnansweredFetch(JOB.group)
+    expect(ledger.mayHaveFailed(JOB)).toBe(expected)
   })
 })
 

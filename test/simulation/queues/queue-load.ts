@@ -1,18 +1,18 @@
 // The clients of a run with queues and timers, and the order of its checks once the faults are over.
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
+import type { NodeId } from '../../../src/model/ids.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import type { RecordView } from '../../../src/record/batch-reader.ts'
 import { randomElement, randomExponential } from '../../../src/testing/process/random-choices.ts'
 import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
-import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
+import { LogObserver } from '../modelled/log-observer.ts'
+import { LoadDriver, type ModelledLoad, POLL_MS } from '../modelled/modelled-load.ts'
+import type { PartitionModel } from '../modelled/partition-model.ts'
+import { recordId } from '../modelled/record-ids.ts'
 import { prepareGroups } from '../run/group-workers.ts'
-import { LoadDriver, type ModelledLoad, POLL_MS } from '../run/modelled-load.ts'
 import { sleep } from '../run/operator.ts'
 import { REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
-import { LogObserver } from '../transactions/log-observer.ts'
 import { compactOften, moveLeadersTwice } from '../transactions/operators.ts'
-import type { PartitionModel } from '../transactions/partition-model.ts'
-import { recordId } from '../transactions/record-ids.ts'
 import { ClockErrors } from './clock-errors.ts'
 import { DeliveryLedger, type Job } from './delivery-ledger.ts'
 import { JobLedger } from './job-ledger.ts'
@@ -21,6 +21,7 @@ import { DEAD_LETTERS, JOBS } from './queue-plan.ts'
 import { JobProducer } from './queue-producers.ts'
 import { runQueueWorker } from './queue-workers.ts'
 import { ShareTap } from './share-tap.ts'
+import { TimedFaults } from './timed-faults.ts'
 import { TimerLedger } from './timer-ledger.ts'
 
 const PRODUCERS = 2
@@ -32,20 +33,20 @@ export class QueueLoad implements ModelledLoad {
   readonly #driver: LoadDriver
   readonly #logs: LogObserver
   readonly #clocks: ClockErrors
+  readonly #faults: TimedFaults
   readonly #groups: readonly string[]
   /** The deliveries of the current event. The models get its records only after it. */
-  #delivered: Job[] = []
-  #acceptCount = 0
-  #markerCount = 0
+  readonly #delivered: Job[] = []
+  #isRunning = false
 
   constructor(options: QueueLoadOptions) {
     const { cluster, network, queues, onMark } = options
     this.#driver = new LoadDriver(options)
+    this.#faults = new TimedFaults(options, this.#driver)
     this.#groups = [...new Set(queues.workerGroups)]
     this.#clocks = new ClockErrors(options, this.#driver.process.clock)
     this.#logs = new LogObserver({
       onMark,
-      onMarkerAppended: (leaderId) => this.#onMarkerAppended(cluster.node(leaderId)),
       onRecord: (model, record) => this.#onRecord(model, record),
     })
     const deliveries = new DeliveryLedger({
@@ -68,7 +69,8 @@ export class QueueLoad implements ModelledLoad {
       ledger: deliveries,
       onDelivered: (job) => this.#delivered.push(job),
       onAccept: (job) => jobs.checkAccept(job),
-      onAcceptConfirmed: (node) => this.#onAcceptConfirmed(node),
+      onAcceptConfirmed: ({ id }) =>
+        this.#faults.onStep('accept', () => [id, ...this.#leadersOf(({ topic }) => topic === OFFSETS_TOPIC)]),
     })
     network.tapAccepted = (host) => shares.tap(cluster.nodes.find(({ name }) => name === host)!)
   }
@@ -92,6 +94,7 @@ export class QueueLoad implements ModelledLoad {
   }
 
   async run(): Promise<void> {
+    this.#isRunning = true
     const context = this.#context
     const driver = this.#driver
     let isDrained = false
@@ -204,33 +207,22 @@ export class QueueLoad implements ModelledLoad {
     this.#driver.process.clock.setTimer(ms, () => clock.resume())
   }
 
-  #onRecord({ topic }: PartitionModel, record: RecordView): void {
+  #onRecord(model: PartitionModel, record: RecordView): void {
+    const { topic } = model
     const { jobs, timers } = this.#context
     if (topic === DEAD_LETTERS) jobs.addDeadLetter(record)
+    // A publication begins with the tombstones of its timers. Cancellations look the same.
+    if (topic === TIMERS_TOPIC && record.value === null && this.#isRunning)
+      this.#faults.onStep('publication', () => this.#leadersOf((each) => each === model))
     if (topic !== JOBS) return
     jobs.checkStored(record)
     timers.checkPublished(recordId(record), this.#driver.process.clock.wallMs())
   }
 
-  /** The workers still reach the leader, which does not learn that it is deposed (Q-01, Q-02). */
-  #onAcceptConfirmed({ name }: SimulatedNode): void {
-    const { queues, cluster, isCalm, onTrace } = this.#context
-    if (++this.#acceptCount !== queues.isolatesLeaderAtAccept) return
-    this.#driver.process.clock.setTimer(0, () => {
-      if (isCalm()) return
-      onTrace(`${name} is isolated after an accept`)
-      this.#driver.isolate(
-        name,
-        cluster.nodes.map((node) => node.name),
-      )
-    })
-  }
-
-  /** Random faults rarely hit the moment in which a timer is half published (Q-26). */
-  #onMarkerAppended({ name }: SimulatedNode): void {
-    const { queues, cluster, isCalm, onTrace } = this.#context
-    if (++this.#markerCount !== queues.isolatesLeaderAtMarker || isCalm()) return
-    onTrace(`${name} is isolated with a new marker`)
-    this.#driver.isolate(name, cluster.hostNames)
+  #leadersOf(isWanted: (model: PartitionModel) => boolean): readonly NodeId[] {
+    return this.#logs
+      .replicas(this.#context.cluster.runningNodes())
+      .filter(({ model, partition }) => isWanted(model) && partition.leader !== null)
+      .map(({ node }) => node.id)
   }
 }

@@ -2,7 +2,7 @@
 import type { Random } from '../../../src/base/random.ts'
 import { retryTopicName } from '../../../src/model/queues/dead-letter-format.ts'
 import { randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
-import type { SimulationPlan, TopicPlan, WorkerPolicy } from '../run/simulation-plan.ts'
+import type { SimulationPlan, TimedFault, TopicPlan, WorkerPolicy } from '../run/simulation-plan.ts'
 import {
   KEEPS_ALL,
   mayIsolateLeader,
@@ -25,8 +25,6 @@ export function withQueues(plan: SimulationPlan, random: Random): SimulationPlan
     ['mail', 'mail', 'mail'],
     ['mail', 'mail', 'audit'],
   ])
-  const isolatesAt = (last: number): number | null =>
-    mayIsolateLeader(plan) && random.below(2) === 0 ? randomIntBetween(random, 2, last) : null
   return {
     ...coordinated,
     topics: topicsOf(plan, [...new Set(workerGroups)]),
@@ -44,8 +42,7 @@ export function withQueues(plan: SimulationPlan, random: Random): SimulationPlan
       failurePercent: randomElement(random, [5, 25, 50]),
       timerPercent: randomElement(random, [0, 20, 50]),
       hasOperator: random.below(2) === 0,
-      isolatesLeaderAtAccept: isolatesAt(40),
-      isolatesLeaderAtMarker: isolatesAt(10),
+      timedFaults: randomTimedFaults(plan, random),
     },
   }
 }
@@ -58,6 +55,19 @@ function randomPolicy(random: Random): WorkerPolicy {
     backoffMaxMs: Math.min(2_000, 4 * backoffMs),
     lockMs: randomElement(random, [1_000, 1_000, 3_000]),
   }
+}
+
+function randomTimedFaults(plan: SimulationPlan, random: Random): readonly TimedFault[] {
+  const mayKill = plan.faults.some((name) => name.includes('kill')) && !plan.faults.includes('wipe')
+  const effects = (['kill', 'isolate'] as const).filter((effect) =>
+    effect === 'kill' ? mayKill : mayIsolateLeader(plan),
+  )
+  if (effects.length === 0) return []
+  return (['accept', 'publication'] as const).map((step) => ({
+    step,
+    nth: randomIntBetween(random, 1, step === 'accept' ? 40 : 12),
+    effect: randomElement(random, effects),
+  }))
 }
 
 function topicsOf(plan: SimulationPlan, groups: readonly string[]): readonly TopicPlan[] {

@@ -11,15 +11,15 @@ import {
   randomIntBetween,
 } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { idHeaders } from '../modelled/record-ids.ts'
 import { sleep } from '../run/operator.ts'
 import { PRODUCER_LIMITS, tolerate } from '../transactions/load-context.ts'
-import { idHeaders } from '../transactions/record-ids.ts'
 import type { JobContent } from './job-ledger.ts'
 import type { QueueContext } from './queue-context.ts'
 import { JOBS, PARTITIONS } from './queue-plan.ts'
 import type { TimerVersion } from './timer-ledger.ts'
 
-const THINK_MS = 300
+const THINK_MS = 150
 const TRANSACTION_TIMEOUT_MS = 2_000
 
 type Outcome = TimerVersion['state']
@@ -119,7 +119,7 @@ export class JobProducer {
   async #write(writes: (sender: Sender) => Promise<unknown>): Promise<Outcome> {
     const { client, clock, name } = this.#process
     const random = this.#random
-    const isTransactional = randomChance(random, 25)
+    const isTransactional = randomChance(random, 30)
     try {
       if (!isTransactional) await writes(this.#producer)
       else

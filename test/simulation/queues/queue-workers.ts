@@ -71,13 +71,13 @@ async function handle(
   { process, random, block }: QueueWorkerOptions,
   lockMs: number,
 ): Promise<void> {
-  if (!isCalm() && randomChance(random, 1)) {
+  if (!isCalm() && random.below(200) === 0) {
     onMark('handler blocks its process')
     block(randomIntBetween(random, lockMs / 2, 2 * lockMs))
   }
   // A stall needs renewals, and leaves finished records behind an unfinished one.
-  const stalls = !isCalm() && randomChance(random, 5)
-  if (randomChance(random, 70)) await sleep(process.clock, (stalls ? lockMs : 10) * randomExponential(random))
+  const stalls = !isCalm() && randomChance(random, 15)
+  if (randomChance(random, 70)) await sleep(process.clock, (stalls ? 700 : 10) * randomExponential(random))
   if (!randomChance(random, isCalm() ? 5 : queues.failurePercent)) return
   throw randomChance(random, 15) ? new PermanentError('hopeless') : new Error('declined')
 }

@@ -58,6 +58,8 @@ class ConnectionTap implements ChannelTap {
   readonly #options: ConnectionTapOptions
   /** By correlation id. */
   readonly #awaited = new Map<number, (response: Frame) => void>()
+  /** The groups of the awaited fetches that may acquire records, by correlation id. */
+  readonly #acquiring = new Map<number, string>()
 
   constructor(options: ConnectionTapOptions) {
     this.#options = options
@@ -65,9 +67,11 @@ class ConnectionTap implements ChannelTap {
 
   onReceived(message: Uint8Array): void {
     this.#read(message, FRAME_KIND.request, ({ apiKey, correlationId, body }) => {
-      if (apiKey === shareFetch.key)
-        this.#awaited.set(correlationId, this.#onFetch(decodeRequestBody(shareFetch, body)))
-      else if (apiKey === shareAcknowledge.key)
+      if (apiKey === shareFetch.key) {
+        const request = decodeRequestBody(shareFetch, body)
+        this.#awaited.set(correlationId, this.#onFetch(request))
+        if (request.maxRecords > 0) this.#acquiring.set(correlationId, request.groupId)
+      } else if (apiKey === shareAcknowledge.key)
         this.#awaited.set(correlationId, this.#onAcknowledge(decodeRequestBody(shareAcknowledge, body)))
       else if (apiKey === closeShareSession.key)
         this.#endSession(this.#memberOf(decodeRequestBody(closeShareSession, body)))
@@ -79,12 +83,15 @@ class ConnectionTap implements ChannelTap {
     this.#read(message, FRAME_KIND.response, (frame) => {
       const onResponse = this.#awaited.get(frame.correlationId)
       this.#awaited.delete(frame.correlationId)
+      this.#acquiring.delete(frame.correlationId)
       if (frame.errorCode === 0) onResponse?.(frame)
     })
   }
 
   onClosed(): void {
     for (const member of this.#options.members.values()) this.#endSession(member)
+    for (const group of this.#acquiring.values()) this.#options.ledger.addUnansweredFetch(group)
+    this.#acquiring.clear()
   }
 
   #endSession(member: Member): void {

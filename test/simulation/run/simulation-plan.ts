@@ -43,6 +43,13 @@ export interface WorkerPolicy {
   readonly lockMs: number
 }
 
+/** Strikes the leader that confirms the nth accept of the run, or that begins to publish the nth timer. */
+export interface TimedFault {
+  readonly step: 'accept' | 'publication'
+  readonly nth: number
+  readonly effect: 'kill' | 'isolate'
+}
+
 export interface QueuesPlan {
   /** The group of each worker. */
   readonly workerGroups: readonly string[]
@@ -53,10 +60,7 @@ export interface QueuesPlan {
   readonly timerPercent: number
   /** Whether an operator moves leaders and coordinators. */
   readonly hasOperator: boolean
-  /** The leader that confirms the nth accept of the run loses its links to the other nodes; null for none. */
-  readonly isolatesLeaderAtAccept: number | null
-  /** The leader that appends the nth marker of the run loses its links; null for none. */
-  readonly isolatesLeaderAtMarker: number | null
+  readonly timedFaults: readonly TimedFault[]
 }
 
 export interface SimulationPlan extends EnvironmentConfig {

@@ -26,13 +26,13 @@ import { consumeLoop, produceLoop } from '../../../src/testing/recording/workloa
 import type { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 import type { SimulatedClient, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulationKernel } from '../../../src/testing/simulation/simulation-kernel.ts'
+import type { ModelledLoad } from '../modelled/modelled-load.ts'
 import { QueueLoad } from '../queues/queue-load.ts'
 import { TransactionLoad } from '../transactions/transaction-load.ts'
 import { intrude, loginOf, prepareAccess } from './access.ts'
 import { removeBrokers } from './broker-operator.ts'
 import { GroupWorkers, prepareGroups } from './group-workers.ts'
 import type { KeptCopies } from './kept-copies.ts'
-import type { ModelledLoad } from './modelled-load.ts'
 import {
   changeFlush,
   changeRoles,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { PartitionModel } from './partition-model.ts'
+import { PartitionModel } from '../modelled/partition-model.ts'
 import { BALANCES, DEAD_LETTERS, ORDERS } from './transaction-plan.ts'
 import { type Attempt, checkAtomicity, checkResults } from './transaction-promises.ts'
 

@@ -5,10 +5,10 @@ import type { TopicPartitionKey } from '../../../src/history/history.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { randomChance } from '../../../src/testing/process/random-choices.ts'
 import type { RecordedProcessOptions } from '../../../src/testing/recording/recorded-process.ts'
+import type { LogObserver } from '../modelled/log-observer.ts'
+import { idHeaders } from '../modelled/record-ids.ts'
 import type { SideLoadOptions } from '../run/side-load.ts'
 import type { TransactionsPlan } from '../run/simulation-plan.ts'
-import type { LogObserver } from './log-observer.ts'
-import { idHeaders } from './record-ids.ts'
 import { BALANCES, PARTITIONS, SCRATCH } from './transaction-plan.ts'
 
 export const REQUEST_TIMEOUT_MS = 3_000

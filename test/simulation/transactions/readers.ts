@@ -5,10 +5,10 @@ import type { SendOrPollMicroOp } from '../../../src/history/history.ts'
 import { randomElement, randomExponential } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from '../invariants/violation.ts'
+import type { Replica } from '../modelled/log-observer.ts'
+import { recordId } from '../modelled/record-ids.ts'
 import { sleep } from '../run/operator.ts'
 import { type LoadContext, REQUEST_TIMEOUT_MS, tolerate } from './load-context.ts'
-import type { Replica } from './log-observer.ts'
-import { recordId } from './record-ids.ts'
 import { BALANCES, ORDERS, PARTITIONS } from './transaction-plan.ts'
 
 const READ_EVERY_MS = 150

@@ -1,6 +1,6 @@
 // Compares what producers and workers did, and what was reported to them, with the records that the partition models hold.
 import { demand } from '../invariants/violation.ts'
-import { outcomeOf, type PartitionModel } from './partition-model.ts'
+import { outcomeOf, type PartitionModel } from '../modelled/partition-model.ts'
 import { DEAD_LETTERS, ORDERS } from './transaction-plan.ts'
 
 export interface SentTransaction {

@@ -2,9 +2,9 @@
 import type { Random } from '../../../src/base/random.ts'
 import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from '../invariants/violation.ts'
-import { sleep } from './operator.ts'
-import type { SideLoadOptions } from './side-load.ts'
-import { supervise } from './supervisor.ts'
+import { sleep } from '../run/operator.ts'
+import type { SideLoadOptions } from '../run/side-load.ts'
+import { supervise } from '../run/supervisor.ts'
 
 /** For each step of the recovery, in a cluster that is whole. Many times the longest transaction timeout. */
 const SETTLE_MAX_MS = 45_000

@@ -10,9 +10,9 @@ import { readMarker } from '../../../src/record/transaction-marker.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { storedBatches } from '../invariants/latest-records.ts'
 import { demand } from '../invariants/violation.ts'
+import { SCRATCH } from '../transactions/transaction-plan.ts'
 import { type ModelTransaction, type Outcome, outcomeOf, PartitionModel } from './partition-model.ts'
 import { recordId } from './record-ids.ts'
-import { SCRATCH } from './transaction-plan.ts'
 
 /** In a value of `__transaction_state`: after the version, producer id, producer epoch and timeout. */
 const STATE_POSITION = 16
@@ -40,7 +40,7 @@ interface StoredState {
 
 export interface LogObserverOptions {
   readonly onMark: (name: string) => void
-  readonly onMarkerAppended: (leaderId: number) => void
+  readonly onMarkerAppended?: (leaderId: number) => void
   /** Called once the model has the record. Its bytes are valid only during the call. */
   readonly onRecord?: (model: PartitionModel, record: RecordView) => void
 }
@@ -204,7 +204,7 @@ export class LogObserver {
       if (logEndOffset < seen.logEndOffset && open > seen.openTransactions)
         this.#options.onMark('TX-22 marker truncated')
       if (seen.partition.leader !== null && open < seen.openTransactions)
-        this.#options.onMarkerAppended(seen.node.id)
+        this.#options.onMarkerAppended?.(seen.node.id)
       seen.logEndOffset = logEndOffset
       seen.openTransactions = open
     }
