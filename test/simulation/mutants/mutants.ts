@@ -6,6 +6,7 @@ import { GROUP_MUTANTS } from './group-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { PRODUCER_MUTANTS } from './producer-mutants.ts'
+import { QUEUE_MUTANTS } from './queues/queue-mutants.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
 import { READ_MUTANTS } from './read-mutants.ts'
 import { REPLICATION_MUTANTS } from './replication-mutants.ts'
@@ -24,6 +25,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PLACEMENT_MUTANTS,
   ...GRAY_MUTANTS,
   ...TRANSACTION_MUTANTS,
+  ...QUEUE_MUTANTS,
   ...CANARIES,
 ]
 

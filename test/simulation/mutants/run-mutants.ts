@@ -7,6 +7,7 @@ import { Judge, type Verdict } from './judge.ts'
 import type { Mutant } from './mutant.ts'
 import { MUTANTS, mutantOf } from './mutants.ts'
 import { mutantsTable } from './mutants-table.ts'
+import { QUEUE_MUTANTS } from './queues/queue-mutants.ts'
 import { RECORDED_MAX, type RecordedSeeds, readRecordedSeeds, writeRecordedSeeds } from './recorded-seeds.ts'
 import { TRANSACTION_MUTANTS } from './transactions/transaction-mutants.ts'
 
@@ -98,6 +99,7 @@ async function main(options: Options): Promise<boolean> {
 }
 
 function firstSeedFor(mutant: Mutant): number {
+  if (QUEUE_MUTANTS.includes(mutant)) return FIRST_SEEDS.queues
   return TRANSACTION_MUTANTS.includes(mutant) ? FIRST_SEEDS.transactions : 1
 }
 

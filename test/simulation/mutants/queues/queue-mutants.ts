@@ -1,0 +1,93 @@
+// Bugs in queues and timers. Only the seeds that run queues can detect them.
+import type { Mutant } from '../mutant.ts'
+
+export const QUEUE_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'U1',
+    name: 'the stored state leaves out the records that members hold',
+    item: 'Q-11',
+    edit: {
+      file: 'src/share/snapshot-format.ts',
+      text: "appendMerged(ranges, range.state === 'acquired' ? returned(range) : range)",
+      replacement: "if (range.state !== 'acquired') appendMerged(ranges, range)",
+    },
+    killer: { kind: 'simulation', expected: /LOST-JOB/ },
+  },
+  {
+    id: 'U2',
+    name: 'a dead letter lacks the key and value of its record',
+    item: 'LOST-JOB',
+    edit: {
+      file: 'src/broker/share/dead-letter-writer.ts',
+      text: 'copiesRecord: core.policy.copiesRecord',
+      replacement: 'copiesRecord: false',
+    },
+    killer: { kind: 'simulation', expected: /LOST-JOB/ },
+  },
+  {
+    id: 'U3',
+    name: 'a queue delivers the records of aborted transactions',
+    item: 'Q-14',
+    edit: {
+      file: 'src/share/read-batch.ts',
+      text: 'new AbortedBatches(read.aborted)',
+      replacement: 'new AbortedBatches([])',
+    },
+    killer: { kind: 'simulation', expected: /ABORTED-READ/ },
+  },
+  {
+    id: 'U4',
+    name: 'an acknowledgement is confirmed before it is stored',
+    item: 'Q-01',
+    edit: {
+      file: 'src/broker/share/share-partition-host.ts',
+      text: 'const storeError = await stateWriter.whenStored()',
+      replacement: 'const storeError = null as VltavaError | null',
+    },
+    killer: { kind: 'simulation', expected: /AFTER-ACCEPT/ },
+  },
+  {
+    id: 'U5',
+    name: 'the end of one session releases the records of all members',
+    item: 'ONE-HOLDER',
+    edit: {
+      file: 'src/share/share-partition.ts',
+      text: 'if (range.lock?.memberId !== memberId) return range',
+      replacement: 'if (range.lock === null) return range',
+    },
+    killer: { kind: 'simulation', expected: /ONE-HOLDER/ },
+  },
+  {
+    id: 'U6',
+    name: 'a new leader forgets the backoffs',
+    item: 'EARLY',
+    edit: {
+      file: 'src/share/snapshot-format.ts',
+      text: 'reader.integer() - elapsedMs',
+      replacement: 'Math.min(0, reader.integer())',
+    },
+    killer: { kind: 'simulation', expected: /EARLY/ },
+  },
+  {
+    id: 'U7',
+    name: "a timer becomes due by its broker's clock alone",
+    item: 'Q-26',
+    edit: {
+      file: 'src/broker/timers/timer-clock.ts',
+      text: '    if (!this.#isTrusted || readings.length === 0) return null\n',
+      replacement: '    if (clock.wallMs() > 0) return clock.wallMs()\n',
+    },
+    killer: { kind: 'simulation', expected: /EARLY/ },
+  },
+  {
+    id: 'U8',
+    name: 'a timer is removed outside of the transaction that publishes it',
+    item: 'Q-26',
+    edit: {
+      file: 'src/broker/timers/timer-transaction.ts',
+      text: 'buildTombstones(storedKeys, timestampMs, cpu, publisher)',
+      replacement: 'buildTombstones(storedKeys, timestampMs, cpu)',
+    },
+    killer: { kind: 'simulation', expected: /TIMER-ONCE/ },
+  },
+]
