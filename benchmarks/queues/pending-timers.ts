@@ -14,10 +14,10 @@ const GOALS = { memoryMiB: 100, latenessMs: 250 } as const
 const SENDING = { senders: 8, bulkJobs: 2_000 } as const
 /**
  * `plainJobs` fill the caches and the heap that a busy broker has without any timer. `spare` timers come on top of the pending ones,
- * because some are due during the run. The first window begins `settleMs` after the last timer was sent.
+ * because some are due during the run. The first window begins `settleMs` after the brokers have caught up.
  */
 const SIZES = {
-  full: { plainJobs: 2_000_000, pending: 10_000_000, spare: 300_000, settleMs: 3_000, windowTurns: 3 },
+  full: { plainJobs: 2_000_000, pending: 10_000_000, spare: 300_000, settleMs: 1_000, windowTurns: 3 },
   small: { plainJobs: 2_000, pending: 10_000, spare: 20_000, settleMs: 200, windowTurns: 0.5 },
 } as const
 
@@ -72,8 +72,13 @@ async function run({ pace, print }: Stage, vltava: Vltava): Promise<Outcome> {
     topic.sendAll(bulk.map((id) => ({ value: jobWithId(id), at: firstDueMs + id }))),
   )
   const sendingMs = Date.now() - firstDueMs
-  print(`queues: timers, ${ids.length} sent in ${Math.round(sendingMs / 1_000)} s`)
-  const [firstId, windowMs] = [sendingMs + size.settleMs, size.windowTurns * pace.turnMs]
+  // Some timers were overdue when they were sent, and the sender took the brokers' processor time.
+  await withinGrace('the overdue timers are delivered', arrivals.tally.reach(Math.min(sendingMs, ids.length)))
+  const caughtUpMs = Date.now() - firstDueMs
+  print(
+    `queues: timers, ${ids.length} sent in ${sendingMs} ms; those due by then came within ${caughtUpMs - sendingMs} ms`,
+  )
+  const [firstId, windowMs] = [caughtUpMs + size.settleMs, size.windowTurns * pace.turnMs]
   const windows = arrivals.measure({ firstId, windowMs, count: pace.rounds })
   if (arrivals.endId > ids.length)
     throw new Error(`the timers took ${sendingMs} ms to send, so too few are still pending`)
