@@ -150,7 +150,11 @@ export class Producer {
    * @throws VltavaError INVALID_RECORD if the topic does not exist or would refuse the record; POLICY_VIOLATION if the broker has
    * too many timers; UNSUPPORTED_VERSION, and the errors of an immediate send
    */
-  send(record: ProducerRecord, options: Delayed & AbortOptions): Promise<string>
+  send<TimerId extends string = string>(
+    record: ProducerRecord,
+    options: Delayed & AbortOptions,
+  ): Promise<TimerId>
+  // TypeScript ignores the type parameter above when it compares overloads. So a mock that returns only receipts is still a `send`.
   /**
    * Sends one record, unless `signal` aborts first. A record that still waits for buffer space or metadata is withdrawn, and the
    * error is `definite`. A record that is already in a batch may still be stored.

@@ -6,7 +6,6 @@ import { formatKeyRanges } from '../../../src/cli/stories/labels.ts'
 import { runDemoScenario } from '../../../src/cli/stories/play-story.ts'
 import type { DemoScenarioCluster } from '../../../src/cli/stories/stage.ts'
 import type { DemoScenario } from '../../../src/cli/stories/story.ts'
-import type { ProducerRecord } from '../../../src/client/common/records.ts'
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
 import { capture } from '../capture.ts'
 
@@ -48,7 +47,7 @@ function electOnAlarm(stage: DemoScenarioCluster): void {
 function sendTwice({ client }: DemoScenarioCluster): void {
   const producer = client.producer()
   const send = producer.send.bind(producer)
-  producer.send = ((record: ProducerRecord) => send(record).then(() => send(record))) as typeof send
+  producer.send = (record) => send(record).then(() => send(record))
   client.producer = () => producer
 }
 
