@@ -60,7 +60,8 @@ const PUBLISHED_HEADERS: ReadonlySet<string> = new Set(Object.values(PUBLISHED_T
 
 /** Runs for every send with options, which may be any value: programs pass `send` to `map`. */
 export function hasDelayOptions(options: unknown): options is DelayOptions {
-  if (typeof options !== 'object' || options === null) return false
+  // An array has a method `at`.
+  if (typeof options !== 'object' || options === null || Symbol.iterator in options) return false
   const { delay, at, timerId } = options as DelayOptions
   return delay !== undefined || at !== undefined || timerId !== undefined
 }
