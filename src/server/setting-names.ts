@@ -31,6 +31,7 @@ const MAX_EDITS_PER_TEN_CHARACTERS = 3
 
 export function nearestSetting(name: string): NodeSettingName | null {
   const given = name.toLowerCase().replaceAll(/[-_]/g, '.')
+  if (isNodeSetting(given)) return given
   const other = SETTING_BY_MISTAKEN_NAME.get(given) ?? defaultNamesOf(given)[0]
   if (other !== undefined) return other
   const words = given.split('.')
