@@ -196,6 +196,12 @@ describe('request time', () => {
       'abort-transaction': 'priority',
       'fetch-positions': 'priority',
       'alter-quotas': 'priority',
+      'share-fetch': 'fetch',
+      'queue-heartbeat': 'priority',
+      'leave-queue': 'priority',
+      'share-acknowledge': 'priority',
+      'close-share-session': 'priority',
+      'reset-queue': 'priority',
     })
   })
 })
