@@ -143,7 +143,7 @@ export class Producer {
    * UNKNOWN_TOPIC_OR_PARTITION, RECORD_TOO_LARGE, INVALID_TOPIC, INVALID_TOKEN, INVALID_ARGUMENT, CLOSED, or a broker's
    * non-retriable error. `definite` is true if the record was certainly not appended.
    */
-  send(record: ProducerRecord): Promise<Receipt>
+  send<_ extends string = string>(record: ProducerRecord): Promise<Receipt>
   /**
    * Sends a record that the broker publishes later. Such records are published by due time, and not in the order of the calls.
    * @returns the id of the record's timer, once the timer is acknowledged according to `acks`
@@ -154,13 +154,14 @@ export class Producer {
     record: ProducerRecord,
     options: Delayed & AbortOptions,
   ): Promise<TimerId>
-  // TypeScript ignores the type parameter above when it compares overloads. So a mock that returns only receipts is still a `send`.
   /**
    * Sends one record, unless `signal` aborts first. A record that still waits for buffer space or metadata is withdrawn, and the
    * error is `definite`. A record that is already in a batch may still be stored.
    * @throws VltavaError ABORTED, and the errors of `send` without options
    */
-  send(record: ProducerRecord, options: AbortOptions | undefined): Promise<Receipt>
+  send<_ extends string = string>(record: ProducerRecord, options: AbortOptions | undefined): Promise<Receipt>
+  // The type parameters let a mock that returns only receipts replace `send`. TypeScript erases `TimerId` when it compares overloads,
+  // and infers the mock's parameters only if all overloads have the same type parameters.
   send(record: ProducerRecord, options?: AbortOptions): Promise<Receipt | string> {
     if (options === undefined) return this.#send(record)
     return hasDelayOptions(options)
