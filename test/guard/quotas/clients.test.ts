@@ -1,6 +1,7 @@
 // Whole nodes and clients under quotas, on virtual time.
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
+import { text } from '../../../src/index.ts'
 import { Connection } from '../../../src/net/connection.ts'
 import { take, textOf } from '../../scenarios/reads/stage.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
@@ -60,6 +61,31 @@ describe('a producer over its quota', () => {
     virtual.cluster.node(1).kill()
     await expect(virtual.done(sending, 16_000)).rejects.toMatchObject({ code: 'DELIVERY_TIMEOUT' })
   })
+})
+
+it("delayed records -> count against their sender's quota", async () => {
+  const { virtual, client } = await start()
+  await virtual.done(client.admin.quotas.set({ user: 'ANONYMOUS' }, { producer_byte_rate: RATE }))
+  const producer = client.producer({ batchBytes: 6_000 })
+  const startMs = virtual.kernel.nowMs
+  const sends = VALUES.map((value) => producer.send({ topic, value: value.padEnd(5_000) }, { delay: '1h' }))
+  await virtual.done(Promise.all(sends), LIMIT_MS)
+  expect((virtual.kernel.nowMs - startMs) / 40_000).toBeCloseTo(1, 0.7)
+})
+
+it('a queue worker over its quota -> gets each record once, at the rate', async () => {
+  const { virtual, client } = await start()
+  await virtual.done(sendAll(client))
+  await virtual.done(client.admin.quotas.set({ clientId: 'slow' }, { consumer_byte_rate: RATE }))
+  const jobs = virtual.cluster
+    .client({ options: { clientId: 'slow' } })
+    .client.topic(topic, { value: text() })
+  const values: string[] = []
+  const startMs = virtual.kernel.nowMs
+  const options = { concurrency: 20, limit: VALUES.length }
+  await virtual.done(jobs.work('q', ({ value }) => void values.push(value.trim()), options).done, LIMIT_MS)
+  expect(values.toSorted()).toEqual(VALUES.toSorted())
+  expect((virtual.kernel.nowMs - startMs) / 40_000).toBeCloseTo(1, 0.7)
 })
 
 it('a member whose debt outlasts its session -> keeps its partitions, and reads each record once', async () => {
