@@ -118,12 +118,34 @@ group.consumer.min.heartbeat.interval.ms: {"min":10,"max":3600000,"pattern":"^([
 group.consumer.max.heartbeat.interval.ms: {"min":10,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 group.consumer.min.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 group.consumer.max.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.max.size: {"min":1,"max":1000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 1000"}
+group.share.max.share.sessions: {"min":1,"max":2147483647,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 2^31-1"}
+group.share.session.timeout.ms: {"min":100,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.heartbeat.interval.ms: {"min":10,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.record.lock.duration.ms: {"min":1000,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 s to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.delivery.count.limit: {"min":1,"max":1000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 1000"}
+group.share.partition.max.record.locks: {"min":1,"max":10000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 10000"}
+group.share.min.session.timeout.ms: {"min":100,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.max.session.timeout.ms: {"min":100,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.min.heartbeat.interval.ms: {"min":10,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.max.heartbeat.interval.ms: {"min":10,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.min.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.max.assignment.interval.ms: {"min":0,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.min.record.lock.duration.ms: {"min":1000,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 s to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.max.record.lock.duration.ms: {"min":1000,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 s to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+group.share.min.delivery.count.limit: {"min":1,"max":1000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 1000"}
+group.share.max.delivery.count.limit: {"min":1,"max":1000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 1000"}
+group.share.min.partition.max.record.locks: {"min":1,"max":10000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 10000"}
+group.share.max.partition.max.record.locks: {"min":1,"max":10000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 10000"}
 transaction.state.log.num.partitions: {"min":1,"max":1000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 1000"}
 transaction.state.log.replication.factor: {"min":0,"max":64,"pattern":"^[0-9]+$","allowed":"an integer, 0 to 64"}
 transaction.state.log.commit.timeout.ms: {"min":10,"max":300000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 5 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 transaction.max.timeout.ms: {"min":10,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 transactional.id.expiration.ms: {"min":10,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 transaction.remove.expired.transaction.cleanup.interval.ms: {"min":10,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+timer.topic.num.partitions: {"min":1,"max":100,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 100"}
+timer.topic.replication.factor: {"min":0,"max":64,"pattern":"^[0-9]+$","allowed":"an integer, 0 to 64"}
 log.tail.cache.bytes: {"min":0,"max":68719476736,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 64 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 log.journal.bytes: {"min":0,"max":4294967296,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 4 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 log.journal.buffer.bytes: {"min":8192,"max":4294967296,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"8 KiB to 4 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
