@@ -124,7 +124,7 @@ export class SharePartitionHost implements PartitionWatcher {
   attachSession(): number {
     this.#sessionCount++
     this.#unloadTimer.cancel()
-    void this.#loaded?.stateWriter.confirm()
+    this.#loaded?.stateWriter.requestWrite()
     return this.#nextWrite
   }
 
@@ -334,7 +334,7 @@ export class SharePartitionHost implements PartitionWatcher {
     if (this.endError !== null || this.#loaded === null) return
     const { core, stateWriter, deadLetters } = this.#loaded
     core.onLogStart(role.log.logStartOffset)
-    void stateWriter.whenStored()
+    stateWriter.storeChanges()
     deadLetters.wake()
     this.#dueTimer.arm(core.nextDueMs)
     const { sharePartition, shareRange } = MEMORY_BYTES_PER_ITEM

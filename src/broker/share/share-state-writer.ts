@@ -89,13 +89,13 @@ export class ShareStateWriter {
     const { startedAtMs, atMs } = this.#confirmed
     if (nowMs < startedAtMs + LEASE_MS) return true
     if (this.isConfirmed(fetchSequence) && nowMs < atMs + SLOW_WRITE_GRACE_MS) return true
-    if (this.#inFlight.length === 0) void this.confirm()
+    if (this.#inFlight.length === 0) this.requestWrite()
     return false
   }
 
   confirmIfOutdated(): void {
     const ageMs = this.#options.environment.clock.monotonicMs() - this.#confirmed.atMs
-    if (ageMs >= IDLE_CONFIRMATION_INTERVAL_MS && this.isIdle) void this.confirm()
+    if (ageMs >= IDLE_CONFIRMATION_INTERVAL_MS && this.isIdle) this.requestWrite()
   }
 
   /** Resolves once all changes so far are stored, or to the reason why that is unknown. Never rejects. */
@@ -109,9 +109,19 @@ export class ShareStateWriter {
   /** Like `whenStored`, but always waits for a new write, which proves that the state epoch is current. */
   confirm(): Promise<VltavaError | null> {
     if (this.#stopError !== null) return Promise.resolve(this.#stopError)
+    this.requestWrite()
+    return this.#next!.result.promise
+  }
+
+  /** Starts a write, now or after the one in flight, even if nothing has changed. */
+  requestWrite(): void {
     this.#next ??= { sinceMs: this.#options.environment.clock.monotonicMs(), result: deferred() }
     if (!this.#isRunning) this.#start.schedule()
-    return this.#next.result.promise
+  }
+
+  /** A failed write is repeated anyway, so only changes that no write has taken need a new one. */
+  storeChanges(): void {
+    if (this.#options.revision() !== this.#sentRevision) this.requestWrite()
   }
 
   stop(error: VltavaError): void {

@@ -56,7 +56,7 @@ class VirtualSocket implements FrameStream {
 
   /** As when the client's process dies. */
   disconnect(): void {
-    void this.#handlers.promise.then((handlers) => handlers.onClose(0))
+    this.#handlers.promise.then((handlers) => handlers.onClose(0), this.#handlers.reject)
   }
 
   close(): void {
