@@ -106,7 +106,7 @@ export class TimerCoordinator implements TimerAppends {
     for (const shard of this.#shards.active()) yield* shard.count()
   }
 
-  /** A partition gets its role a moment before the broker is told, and its shard must not miss an append in between. */
+  /** A partition gets its role a moment before the broker is notified, and its shard must not miss an append in between. */
   #shardOf(role: LeaderRole): TimerShard | undefined {
     const find = (): TimerShard | undefined => [...this.#shards.active()].find((shard) => shard.role === role)
     if (find() === undefined) this.#shards.onMetadataImageApplied()
