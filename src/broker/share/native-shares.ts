@@ -18,7 +18,10 @@ export function addShareHandlers(router: Pick<Router, 'handle'>, shares: ShareMa
     // A member that has reconnected has given up its locks, though the broker may not have seen its old connection close.
     const earlier = shares.find(body)
     if (earlier?.connection !== connection) earlier?.close('release')
-    const { partitions, hasMore } = await shares.open(body, connection).fetch(request, response)
+    const session = shares.open(body, connection)
+    const { partitions, hasMore } = await session.fetch(request, response)
+    // A close that arrived together with the fetch has taken the records back, and another member may have them by now.
+    if (session.isClosed) return { body: { partitions: [], hasMore: false } }
     const results = partitions.map((result) => ({
       ...result,
       batchesBytes: result.batches.reduce((sum, { length }) => sum + length, 0),

@@ -108,9 +108,13 @@ export class ShareLogReader {
     if (failure?.offset === offset) throw failure.error
     const bound = consumerBound(isolation)
     if (offset >= role.bounds[bound] || !budget.mayRead(onRead)) return null
-    const read = role.read({ offset, isolation: bound, maxBytes: READ_MAX_BYTES, atLeastOneBatch: true })
-    if (read instanceof Promise) this.#awaitFileRead(read, offset, isolation)
-    else this.#keep(read, isolation)
+    try {
+      const read = role.read({ offset, isolation: bound, maxBytes: READ_MAX_BYTES, atLeastOneBatch: true })
+      if (read instanceof Promise) this.#awaitFileRead(read, offset, isolation)
+      else this.#keep(read, isolation)
+    } catch (error) {
+      if (!isBeingDeleted(error)) throw error
+    }
     return this.#find(offset, isolation)
   }
 
@@ -146,9 +150,7 @@ export class ShareLogReader {
       })
       .catch((error: unknown) => {
         if (!(error instanceof VltavaError)) throw error
-        // These two mean that records were deleted during the read. The next attempt starts after them.
-        if (error.code !== 'OFFSET_OUT_OF_RANGE' && error.code !== 'OFFSET_NOT_AVAILABLE')
-          this.#failure = { offset, error }
+        if (!isBeingDeleted(error)) this.#failure = { offset, error }
       })
       .then(() => {
         this.#isReading = false
@@ -173,6 +175,11 @@ export class ShareLogReader {
     // Even views of the tail cache count with their whole buffers, since they may outlive their entries there.
     budget.grow(read, retainedBytes(result.batches, 'file') + HEAP_BYTES_PER_BATCH * read.batches.length)
   }
+}
+
+/** Records become unreadable before the log start has moved past them. Once it has, the next read begins after them. */
+function isBeingDeleted(error: unknown): boolean {
+  return error instanceof VltavaError && ['OFFSET_OUT_OF_RANGE', 'OFFSET_NOT_AVAILABLE'].includes(error.code)
 }
 
 function findBatch(batches: readonly ReadBatch[], offset: Offset): ReadBatch | null {

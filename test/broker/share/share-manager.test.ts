@@ -195,6 +195,47 @@ describe('parked fetches', () => {
     expect(results.flat()).toEqual([0])
   })
 
+  it('a session is closed right after its fetch has acquired -> the response has no records', async () => {
+    const queue = await new WiredQueue().start(1)
+    const member = await queue.member()
+    await member.fetch(0)
+    const session = queue.shares.find({ groupId, memberId: member.memberId })!
+    const fetch = session.fetch.bind(session)
+    session.fetch = (request, response) => {
+      const result = fetch(request, response)
+      session.close('return')
+      return result
+    }
+    expect([await member.fetch(1), queue.shares.counts.delivered]).toEqual([[], 1])
+  })
+
+  it('Q-12: fetches while their records are being deleted -> no error, and then the rest', async () => {
+    const queue = await new WiredQueue().start(4)
+    const member = await queue.member()
+    await member.fetch(0)
+    const { log } = queue.jobs.replicaOn(queue.leader)!
+    const deleted = queue.admin.deleteRecords({ topic: 'jobs', partition: 0, before: 4 })
+    const isUnreadable = (): boolean => {
+      try {
+        return log.read({ offset: 0, endOffset: 0, maxBytes: 1, atLeastOneBatch: false }) === null
+      } catch {
+        return true
+      }
+    }
+    await queue.virtual.until(isUnreadable)
+    expect(log.logStartOffset).toBe(0)
+    const partitions = [{ topicId: queue.jobs.id, partition: 0 }]
+    const session = queue.shares.find({ groupId, memberId: member.memberId })!
+    const fetched = session.fetch(
+      { partitions, maxRecords: 9, maxBytes: 1e6, maxWaitMs: 5_000, mode: 'cut' },
+      null,
+    )
+    await queue.virtual.done(deleted)
+    await queue.jobs.send(['next'])
+    const { partitions: results } = await queue.virtual.done(fetched)
+    expect(results).toMatchObject([{ error: null, acquired: [{ firstOffset: 4, lastOffset: 4 }] }])
+  })
+
   it('Q-18: short-lived members -> their sessions and all memory go', async () => {
     const queue = await new WiredQueue().start(1, { deliveryCountLimit: 1_000 })
     for (let i = 0; i < 200; i++) {
