@@ -95,7 +95,7 @@ describe('deadLetters.replay in transactions', () => {
         sim.cluster.partition(['zombie'], [1])
         break
       }
-      await sim.sleep(20_000)
+      await sim.sleep(25_000)
       expect((await client.admin.transactions.list()).transactions).toMatchObject([{ state: 'ongoing' }])
       expect((await client.deadLetters.replay(BILLING)).count).toBe(2)
       sim.cluster.heal()
