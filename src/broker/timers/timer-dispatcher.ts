@@ -126,7 +126,7 @@ export class TimerDispatcher {
       const wake = (): void => this.wake()
       refreshed?.then(wake, wake)
       this.#stall(
-        'The time is in doubt. Check that most controllers run, and that all clocks are right (NTP).',
+        'The time is in doubt. Check that most controllers run, and that all clocks are right (NTP). After a jump of all clocks, write a record to this broker or restart it.',
       )
       return
     }

@@ -48,14 +48,18 @@ export class ClockErrors {
     return isDelay ? publishingMs + this.#ofMajority(this.#behindMs) + this.#driftMs : publishingMs
   }
 
-  /** Sets all wall clocks to one time, as NTP would. It is not behind any earlier clock, so that every delay ends within the run. */
-  synchronize(): void {
+  /**
+   * Sets all wall clocks to one time, as NTP would. It is not behind any earlier clock, so that every delay ends within the run.
+   * @returns how far that time is ahead of the true one
+   */
+  synchronize(): number {
     const wallAheadMs = Math.max(0, ...this.#aheadMs.values())
     for (const node of this.#cluster.nodes) {
       node.clockSettings = { wallAheadMs }
       const clock = node.currentIncarnation?.clock
       clock?.jumpWall(this.#trueClock.wallMs() + wallAheadMs - clock.wallMs())
     }
+    return wallAheadMs
   }
 
   #ofMajority(errorsMs: ReadonlyMap<NodeId, number>): number {

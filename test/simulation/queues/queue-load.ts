@@ -1,6 +1,8 @@
 // The clients of a run with queues and timers, and the order of its checks once the faults are over.
+import { CLOCK_JUMP_THRESHOLD_MS } from '../../../src/log/wall-clock-validator.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
+import { TIMER_HEADERS } from '../../../src/model/timers/timer-headers.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import type { RecordView } from '../../../src/record/batch-reader.ts'
 import { randomElement, randomExponential } from '../../../src/testing/process/random-choices.ts'
@@ -141,7 +143,9 @@ export class QueueLoad implements ModelledLoad {
       ),
     )
     while (!context.isStopping()) await sleep(driver.process.clock, POLL_MS)
-    this.#clocks.synchronize()
+    const aheadMs = this.#clocks.synchronize()
+    if (aheadMs > CLOCK_JUMP_THRESHOLD_MS)
+      await driver.settle('DRAIN', () => this.#asking(() => this.#confirmTime(aheadMs)))
     await this.#awaitTransactions()
     await driver.settle('DRAIN', () => this.#asking(() => this.#whyTimers()))
     await this.#awaitTransactions()
@@ -154,6 +158,25 @@ export class QueueLoad implements ModelledLoad {
     return this.#driver.settle('HANGING', () =>
       this.#logs.whyUnfinished(this.#context.cluster.runningNodes()),
     )
+  }
+
+  /** Brokers whose clocks have jumped together trust them again once they store a record of the new time. */
+  async #confirmTime(aheadMs: number): Promise<null> {
+    const { client, clock } = this.#driver.process
+    const producer = client.producer()
+    const record = {
+      topic: TIMERS_TOPIC,
+      value: null,
+      headers: [{ key: TIMER_HEADERS.topic, value: JOBS }],
+      timestampMs: Math.floor(clock.wallMs() + aheadMs),
+    }
+    try {
+      // These cancel no timer. Their keys reach every partition.
+      await Promise.all(Array.from({ length: 32 }, (_, i) => producer.send({ ...record, key: `none-${i}` })))
+      return null
+    } finally {
+      await producer.close()
+    }
   }
 
   async #whyTimers(): Promise<string | null> {
