@@ -1,6 +1,6 @@
 // Batches without records. Compaction replaces removed batches by an empty one, so that a log has no offset gaps. The CRC does
-// not cover the base offset, so a corrupt one can be detected only in a log without gaps. Kafka's clients accept empty batches:
-// its log cleaner keeps one for the last batch of a producer.
+// not cover the base offset, so a corrupt one can be detected only in a log without gaps. Kafka's clients can parse empty batches,
+// because its log cleaner keeps one for the last batch of a producer, but not all of them advance over one.
 import { assert } from '../base/assert.ts'
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'

@@ -4,7 +4,7 @@ import { committedBatches } from '../../src/cli/kafka-client/committed-records.t
 import { findCoordinatorApi } from '../../src/kafka-wire/apis/classic-groups.ts'
 import { offsetCommitApi } from '../../src/kafka-wire/apis/group-offsets.ts'
 import { describeTransactionsApi } from '../../src/kafka-wire/apis/transaction-admin.ts'
-import { fetch } from '../kafka/data/calls.ts'
+import { fetch, offsetsIn } from '../kafka/data/calls.ts'
 import { KafkaSocket } from '../kafka/kafka-socket.ts'
 import { WireProducer } from '../kafka/transactions/wire-producer.ts'
 import { cpu } from '../record/batches.ts'
@@ -122,12 +122,14 @@ async function writeLogs(run: TransactionRun): Promise<void> {
   }
   await stage.admin.createTopic({ name: TOPIC, partitions: INTERLEAVED_PARTITIONS.at(-1)! + 1, configs })
   await writeSteps(run, ENDS_IN_ABORT, [COMPACTED_PARTITION])
-  await stage.until('compaction has removed the aborted records', async () => {
+  // The empty batches that this leaves fill a small fetch, before the last marker of each producer.
+  await stage.until('compaction has removed the aborted records and the commit marker', async () => {
+    const offsets = new Set<number>()
     for (const fetchOffset of ENDS_IN_ABORT.keys()) {
       const { records } = await fetch(socket, TOPIC, { partition: COMPACTED_PARTITION, fetchOffset })
-      if (Buffer.from(records!).includes('lost')) return false
+      for (const offset of offsetsIn({ records })) offsets.add(offset)
     }
-    return true
+    return [...offsets].join() === '0,4,5'
   })
   await stage.admin.alterConfigs({ topic: TOPIC, delete: Object.keys(configs) })
   await writeSteps(run, INTERLEAVED, INTERLEAVED_PARTITIONS)

@@ -42,6 +42,7 @@ import {
   ZERO_REPLICA_BOUNDS,
 } from './partition-data.ts'
 import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
+import { readSkippingEmptyBatches } from './skip-empty-batches.ts'
 import { WaitingFetches } from './waiting-fetches.ts'
 
 type Request = RequestOf<typeof fetch> & Pick<FetchRequest, 'reportsAllPartitions' | 'reportsLogStartMoves'>
@@ -50,7 +51,7 @@ export type ConsumerPosition = Request['partitions'][number] &
   AuthorizedPartition & {
     /** Whether an offset beyond the high watermark waits, as in Kafka, instead of failing with OFFSET_NOT_AVAILABLE. */
     readonly awaitsCommit?: boolean
-    /** Whether the client drops markers and aborted batches itself, as Kafka's do. It gets the batches as they are stored. */
+    /** Whether the client drops markers and aborted batches itself and accepts offset gaps, as Kafka's do. No batch is rewritten. */
     readonly isUnfiltered?: boolean
   }
 
@@ -157,7 +158,9 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
         return errorResult({ diverging: { epoch: check.epoch, endOffset: check.endOffset } }, bounds)
       const { maxBytes, atLeastOneBatch } = limit
       const isolation = consumerBound(position.isolation)
-      const read = replica.read({ offset, isolation, maxBytes, atLeastOneBatch })
+      const request = { offset, isolation, maxBytes, atLeastOneBatch }
+      const read =
+        position.isUnfiltered === true ? readSkippingEmptyBatches(replica, request) : replica.read(request)
       if (!(read instanceof Promise)) return this.#toData(replica, position, read)
       return read.then((result) => this.#toData(replica, position, result), failed)
     } catch (thrown) {

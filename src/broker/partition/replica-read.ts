@@ -114,7 +114,10 @@ interface ReadStart {
   readonly abortedRevision: number
 }
 
-function requireSameLog(replica: Omit<Replica, 'read'>, { truncations }: ReadStart): void {
+export function requireSameLog(
+  replica: Omit<Replica, 'read'>,
+  { truncations }: Pick<ReadStart, 'truncations'>,
+): void {
   if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
   if (replica.truncations !== truncations) throw new VltavaError('OFFSET_NOT_AVAILABLE')
 }

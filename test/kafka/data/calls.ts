@@ -1,6 +1,7 @@
 // Requests about partition 0 of one topic, and a cluster to send them to.
 import { fetchApi } from '../../../src/kafka-wire/apis/fetch.ts'
 import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
+import { forEachBatch, visitRecords } from '../../../src/record/batch-reader.ts'
 import { type StartClusterOptions, startCluster } from '../../../src/testing/cluster/start-cluster.ts'
 import type { TestCluster } from '../../../src/testing/cluster/test-cluster.ts'
 import type { KafkaSocket, Received, Sent } from '../kafka-socket.ts'
@@ -52,4 +53,13 @@ export async function fetch(
     ...request,
   })
   return responses[0]!.partitions[0]!
+}
+
+/** Includes markers and aborted records. */
+export function offsetsIn({ records }: Pick<Fetched, 'records'>): number[] {
+  const offsets: number[] = []
+  forEachBatch(records, (at, sizeBytes) =>
+    visitRecords(records.subarray(at, at + sizeBytes), ({ offset }) => offsets.push(offset)),
+  )
+  return offsets
 }

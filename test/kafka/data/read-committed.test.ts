@@ -7,12 +7,11 @@ import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { listOffsetsApi } from '../../../src/kafka-wire/apis/log-offsets.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
-import { forEachBatch, visitRecords } from '../../../src/record/batch-reader.ts'
 import type { NodeServer } from '../../../src/server/node-server.ts'
 import { FIRST_TIMESTAMP_MS, producerIdFor, randomScript, ScriptedLog } from '../../broker/scripted-log.ts'
 import { KafkaSocket } from '../kafka-socket.ts'
 import { Nodes } from '../nodes.ts'
-import { FOR_EVER_MS, fetch } from './calls.ts'
+import { FOR_EVER_MS, fetch, offsetsIn } from './calls.ts'
 import { partitionsOf, SessionClient } from './session-client.ts'
 
 type Fetched = Awaited<ReturnType<typeof fetch>>
@@ -59,14 +58,6 @@ async function topicWith(script: string): Promise<{ topic: string; log: Scripted
   const log = ScriptedLog.of([leader], topic)
   await log.write(script)
   return { topic, log }
-}
-
-function offsetsIn({ records }: Fetched): number[] {
-  const offsets: number[] = []
-  forEachBatch(records, (at, sizeBytes) =>
-    visitRecords(records.subarray(at, at + sizeBytes), ({ offset }) => offsets.push(offset)),
-  )
-  return offsets
 }
 
 const whenParked = (server: NodeServer, topic: string): Promise<unknown> =>
