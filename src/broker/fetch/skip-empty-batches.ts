@@ -17,16 +17,21 @@ export function readSkippingEmptyBatches(
 ): ReadResult | Promise<ReadResult> {
   const skipIfEmpty = (read: ReadResult): ReadResult | Promise<ReadResult> => {
     const { endOffset, isWholeRead } = leadingEmptyBatches(read, request.offset)
-    if (!isWholeRead || endOffset >= read.bounds[request.isolation]) return read
-    return readAfterEmptyBatches(replica, { ...request, offset: endOffset })
+    const lastOffset = read.bounds[request.isolation] - 1
+    if (!isWholeRead || endOffset > lastOffset) return read
+    return readAfterEmptyBatches(replica, { ...request, offset: endOffset }, lastOffset)
   }
   const first = replica.read(request)
   return first instanceof Promise ? first.then(skipIfEmpty) : skipIfEmpty(first)
 }
 
 /** The scan has its own read size, which a fetch reserves for any file read. The client's limit may fit only one batch. */
-async function readAfterEmptyBatches(replica: Replica, request: Request): Promise<ReadResult> {
-  const { truncations, bounds } = replica
+async function readAfterEmptyBatches(
+  replica: Replica,
+  request: Request,
+  lastOffset: Offset,
+): Promise<ReadResult> {
+  const { truncations } = replica
   const { isolation } = request
   let { offset } = request
   for (let scannedBytes = 0; scannedBytes < HIDDEN_SCAN_MAX_BYTES; scannedBytes += READ_MIN_BYTES) {
@@ -37,7 +42,7 @@ async function readAfterEmptyBatches(replica: Replica, request: Request): Promis
     if (!isWholeRead) break
   }
   // If no record follows, the last empty batch takes the position of other clients to the end of the log (TX-21).
-  return replica.read({ ...request, offset: Math.min(offset, bounds[isolation] - 1) })
+  return replica.read({ ...request, offset: Math.min(offset, lastOffset) })
 }
 
 function leadingEmptyBatches(

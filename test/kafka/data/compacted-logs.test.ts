@@ -104,6 +104,18 @@ describe('a Kafka fetch that begins in empty batches', () => {
     ])
   })
 
+  it('the last stable offset moves back during the fetch, as for a corrupt segment -> no error and no earlier record', async () => {
+    const { topic, log } = await topicWith(batchesOf('r..r'))
+    const read = log.read.bind(log)
+    vi.spyOn(log, 'read').mockImplementationOnce((range) => {
+      vi.spyOn(log.transactions, 'lastStableOffset').mockReturnValue(0)
+      return read(range)
+    })
+    const position = { fetchOffset: 1, partitionMaxBytes: 1 }
+    const fetched = await fetch(kafka, topic, position, { isolationLevel: 1, maxWaitMs: 0 })
+    expect([fetched.errorCode, offsetsIn(fetched)]).toEqual([0, []])
+  })
+
   it('the next record is deleted during the fetch -> OFFSET_OUT_OF_RANGE, not a later record', async () => {
     const { topic, log } = await topicWith(batchesOf('..rr'))
     const read = log.read.bind(log)
