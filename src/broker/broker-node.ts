@@ -16,6 +16,7 @@ import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import type { Connection } from '../net/connection.ts'
 import type { Router } from '../net/router.ts'
+import { describeQuorum } from '../protocol/quorum-admin.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerServices } from './broker-flows.ts'
 import { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
@@ -258,7 +259,12 @@ export class BrokerNode {
         cleanShutdown: this.#wasCleanShutdown,
       },
     })
-    const producerIds = new ProducerIdAllocator({ lifecycle: this.#lifecycle, controllerChannel, settings })
+    const producerIds = new ProducerIdAllocator({
+      lifecycle: this.#lifecycle,
+      controllerChannel,
+      settings,
+      blockBase: () => newestImage().producerIdBase,
+    })
     this.transactions = new TransactionCoordinator({
       ...coordinatorOptions,
       settings: settings.transactions,
@@ -498,6 +504,20 @@ export class BrokerNode {
     const deadlineMs = clock.monotonicMs() + timeoutMs
     await this.#metadataOffsetWaiters.waitUntilReached(offset, timeoutMs)
     await this.registry.whenLogChangesApplied(offset, Math.max(0, deadlineMs - clock.monotonicMs()))
+  }
+
+  /** describe-quorum is a linearizable read, so its offset includes every change that was committed before this call. */
+  async #freshImage(): Promise<ClusterImage> {
+    const timeoutMs = this.#options.settings.controllerRequestTimeoutMs
+    const { committedOffset } = await this.#controllerChannel.request(
+      describeQuorum,
+      { timeoutMs },
+      { timeoutMs },
+    )
+    await this.#metadataOffsetWaiters.waitUntilReached(committedOffset, timeoutMs)
+    if (this.image.metadataOffset >= committedOffset) return this.image
+    const detail = `Broker ${this.#options.identity.nodeId} has not applied the latest metadata yet.`
+    throw new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true })
   }
 
   #applySettings(image: ClusterImage): void {

@@ -18,6 +18,9 @@ import type {
 } from '../model/ids.ts'
 import type { AdvertisedListeners } from '../model/listeners/advertised-listeners.ts'
 import type { Quota } from '../model/quotas.ts'
+import type { BackupState } from '../model/tiering/backup-state.ts'
+import type { RemoteLog } from '../model/tiering/remote-log.ts'
+import type { RestoreState } from '../model/tiering/restore-state.ts'
 import type { User } from '../model/users.ts'
 import type { TruncatedLogEnd } from './truncated-log-ends.ts'
 
@@ -85,6 +88,8 @@ export interface PartitionImage {
    */
   readonly observers: readonly NodeId[]
   readonly reassignment: Reassignment | null
+  /** Absent until the first upload or a restore, and never afterwards. Its changes do not bump the partition epoch. */
+  readonly remoteLog?: RemoteLog | undefined
 }
 
 export interface TopicImage {
@@ -105,7 +110,17 @@ export interface AccessImage {
   readonly quotas: ReadonlyMap<string, Quota>
 }
 
-export interface ClusterImage extends AccessImage {
+export interface RemoteStorageImage {
+  /** By id, in the order of their creation. */
+  readonly backups: ReadonlyMap<string, BackupState>
+  readonly restores: ReadonlyMap<string, RestoreState>
+  /** Added to the number of each block of producer ids, so that a restored cluster repeats no id of the original. */
+  readonly producerIdBase: number
+  /** Identifies the store that has this cluster's objects; null until a broker has reached one. */
+  readonly objectStoreId: string | null
+}
+
+export interface ClusterImage extends AccessImage, RemoteStorageImage {
   /** The offset of the last metadata batch applied; 0 before the first. */
   readonly metadataOffset: MetadataOffset
   readonly clusterId: ClusterId | null
@@ -142,6 +157,10 @@ export const EMPTY_IMAGE: ClusterImage = {
   users: new Map(),
   acls: new Map(),
   quotas: new Map(),
+  backups: new Map(),
+  restores: new Map(),
+  producerIdBase: 0,
+  objectStoreId: null,
   metadataVersion: 0,
 }
 

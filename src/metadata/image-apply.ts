@@ -1,12 +1,13 @@
 // Applies metadata records to an image. Must be deterministic, since every node has to reach the same image (RAFT-33). The
 // controller applies each batch before proposing it, so the assertions keep an invalid batch out of the log.
-import { assert, unreachable } from '../base/assert.ts'
+import { assert } from '../base/assert.ts'
 import type { MetadataOffset, NodeId } from '../model/ids.ts'
 import { type ClusterImage, isBrokerActive, type PartitionImage, type TopicImage } from './cluster-image.ts'
 import { minIsrOf } from './eligible-replicas.ts'
 import { ImageDraft } from './image-draft.ts'
 import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
 import { metadataVersionNeeded } from './readable-records.ts'
+import { applyRemoteStorageRecord } from './remote-storage-image.ts'
 import { toConfigMap } from './settings/topic-configs.ts'
 
 /** Applies one batch atomically. `metadataOffset` is its Raft index; a leader's no-op entry has no records. */
@@ -66,6 +67,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'transactions-enabled':
     case 'share-groups-enabled':
     case 'timers-enabled':
+    case 'tiering-enabled':
       return
     case 'topic-created':
       applyTopicCreated(draft, record)
@@ -86,10 +88,10 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
       draft.setStaticTopicDefaults(toConfigMap(record.configs))
       return
     case 'partition-created':
-      applyPartitionCreated(draft, record)
-      return
     case 'partition-changed':
-      applyPartitionChanged(draft, record)
+    case 'partition-restored':
+    case 'remote-log-changed':
+      applyPartitionRecord(draft, record)
       return
     case 'user-changed':
     case 'acl-added':
@@ -98,8 +100,38 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
       draft.access.apply(record)
       return
     default:
-      unreachable(record)
+      draft.remoteStorage = applyRemoteStorageRecord(draft.remoteStorage, record)
   }
+}
+
+function applyPartitionRecord(
+  draft: ImageDraft,
+  record: Extract<MetadataRecord, { readonly partition: unknown }>,
+): void {
+  if (record.type === 'partition-created') applyPartitionCreated(draft, record)
+  else if (record.type === 'partition-changed') applyPartitionChanged(draft, record)
+  else applyRemoteLog(draft, record)
+}
+
+function applyRemoteLog(
+  draft: ImageDraft,
+  record: MetadataRecordOf<'partition-restored' | 'remote-log-changed'>,
+): void {
+  const { topicId, remoteLog } = record
+  const previous = draft.partition(record)
+  const label = `partition ${topicId}/${record.partition}`
+  assert(previous !== undefined, `${label} does not exist`)
+  const previousVersion = previous.remoteLog?.version ?? 0
+  assert(
+    remoteLog.version === previousVersion + 1,
+    `${label}: version ${remoteLog.version} of the remote log does not follow ${previousVersion}`,
+  )
+  if (record.type === 'remote-log-changed') {
+    draft.setPartition(topicId, { ...previous, remoteLog })
+    return
+  }
+  assert(previousVersion === 0 && previous.partitionEpoch === 0, `${label} is restored, but is not new`)
+  draft.setPartition(topicId, { ...previous, leaderEpoch: record.leaderEpoch, remoteLog })
 }
 
 function applyTopicDeleted(

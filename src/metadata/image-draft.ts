@@ -5,7 +5,14 @@ import { copyMapWithChanges } from '../base/sharded-immutable-map.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName, TopicPartition } from '../model/ids.ts'
 import { DELETED_TOPICS_MAX } from '../model/limits.ts'
 import { AccessDraft } from './access-draft.ts'
-import type { BrokerImage, ClusterImage, PartitionImage, TopicImage } from './cluster-image.ts'
+import type {
+  BrokerImage,
+  ClusterImage,
+  PartitionImage,
+  RemoteStorageImage,
+  TopicImage,
+} from './cluster-image.ts'
+import { remoteStorageOf } from './remote-storage-image.ts'
 import type { ConfigMap } from './settings/topic-configs.ts'
 import {
   configResolver,
@@ -19,6 +26,7 @@ export class ImageDraft {
   clusterId: ClusterImage['clusterId']
   voters: ClusterImage['voters']
   metadataVersion: number
+  remoteStorage: RemoteStorageImage
   readonly #base: ClusterImage
   #brokers: Map<NodeId, BrokerImage> | null = null
   #topics: Map<TopicId, TopicImage> | null = null
@@ -34,6 +42,7 @@ export class ImageDraft {
     this.#base = base
     this.clusterId = base.clusterId
     this.voters = base.voters
+    this.remoteStorage = remoteStorageOf(base)
     this.metadataVersion = base.metadataVersion
     this.#staticTopicDefaults = base.staticTopicDefaults
   }
@@ -143,6 +152,7 @@ export class ImageDraft {
       brokerConfigs: this.#brokerConfigs ?? this.#base.brokerConfigs,
       groupConfigs: copyMapWithChanges(this.#base.groupConfigs, this.#groupConfigChanges),
       staticTopicDefaults: this.#staticTopicDefaults,
+      ...this.remoteStorage,
       ...this.access.finish(this.#base),
     }
   }

@@ -13,6 +13,7 @@ import {
   type PartitionImage,
   type TopicImage,
 } from './cluster-image.ts'
+import { applyRemoteStorageRecord, remoteStorageOf, remoteStorageRecordsOf } from './remote-storage-image.ts'
 import { toConfigList, toConfigMap } from './settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from './settings/topic-defaults.ts'
 import type { SnapshotRecord } from './snapshot-records.ts'
@@ -47,6 +48,7 @@ function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> 
   if (image.staticTopicDefaults.size > 0)
     yield { type: 'static-topic-defaults', configs: toConfigList(image.staticTopicDefaults) }
   yield* accessRecordsOf(image)
+  yield* remoteStorageRecordsOf(image)
 }
 
 /** Throws CORRUPT_MESSAGE if the records are not a complete snapshot. */
@@ -65,6 +67,7 @@ class ImageBuilder {
   readonly #brokerConfigs = new Map<NodeId | null, ReadonlyMap<string, string>>()
   readonly #groupConfigs: [string, ReadonlyMap<string, string>][] = []
   #staticTopicDefaults = EMPTY_IMAGE.staticTopicDefaults
+  #remoteStorage = remoteStorageOf(EMPTY_IMAGE)
   readonly #accessDraft = new AccessDraft()
   /** The partitions of the topic being read. */
   #partitions: PartitionImage[] = []
@@ -98,15 +101,9 @@ class ImageBuilder {
         this.#topicIdsByName.set(name, topicId)
         break
       }
-      case 'partition': {
-        const { type: _, ...partition } = record
-        requireValidSnapshot(
-          this.#topics.size > 0 && partition.partition === this.#partitions.length,
-          `has partition ${partition.partition} in the wrong place`,
-        )
-        this.#partitions.push(partition)
+      case 'partition':
+        this.#addPartition(record)
         break
-      }
       case 'deleted-topic':
         this.#deletionOffsetByTopicId.set(record.topicId, record.metadataOffset)
         break
@@ -124,6 +121,12 @@ class ImageBuilder {
       case 'quota-changed':
         this.#accessDraft.apply(record)
         break
+      case 'backup-changed':
+      case 'restore-changed':
+      case 'producer-id-base-raised':
+      case 'object-store-changed':
+        this.#remoteStorage = applyRemoteStorageRecord(this.#remoteStorage, record)
+        break
       case 'end':
         requireValidSnapshot(
           record.recordsCount === this.#recordsCount,
@@ -135,6 +138,15 @@ class ImageBuilder {
         unreachable(record)
     }
     this.#recordsCount++
+  }
+
+  #addPartition(record: Extract<SnapshotRecord, { readonly type: 'partition' }>): void {
+    const { type: _, remoteLog, ...partition } = record
+    requireValidSnapshot(
+      this.#topics.size > 0 && partition.partition === this.#partitions.length,
+      `has partition ${partition.partition} in the wrong place`,
+    )
+    this.#partitions.push(remoteLog === undefined ? partition : { ...partition, remoteLog })
   }
 
   finish(): ClusterImage {
@@ -153,6 +165,7 @@ class ImageBuilder {
       deletedTopics: this.#deletionOffsetByTopicId,
       groupConfigs: copyMapWithChanges(EMPTY_IMAGE.groupConfigs, this.#groupConfigs),
       ...settings,
+      ...this.#remoteStorage,
       ...this.#accessDraft.finish(EMPTY_IMAGE),
       metadataVersion,
     }

@@ -25,6 +25,9 @@ import { advertisedListenersSchema } from '../model/listeners/advertised-listene
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { quotaEntitySchema, quotaValuesSchema } from '../model/quotas.ts'
 import { rackSchema } from '../model/rack.ts'
+import { backupIdSchema, backupStateSchema } from '../model/tiering/backup-state.ts'
+import { remoteLogSchema } from '../model/tiering/remote-log.ts'
+import { restoreIdSchema, restoreStateSchema } from '../model/tiering/restore-state.ts'
 import { credentialsSchema, userNameSchema } from '../model/users.ts'
 import {
   boolean,
@@ -123,6 +126,26 @@ export const quotaRecordSchema = struct({
   entity: quotaEntitySchema,
   /** The limits, each enforced per broker. */
   values: quotaValuesSchema,
+})
+
+export const backupRecordSchema = struct({
+  /** The complete state of the backup. */
+  backup: backupStateSchema,
+})
+
+export const restoreRecordSchema = struct({
+  /** The complete state of the restore. */
+  restore: restoreStateSchema,
+})
+
+export const producerIdBaseRecordSchema = struct({
+  /** Added to the number of each block of producer ids. */
+  base: integer(0, 2 ** 32),
+})
+
+export const objectStoreRecordSchema = struct({
+  /** A random id that is also in the store, where every broker must find it. */
+  storeId: text(100),
 })
 
 export const metadataRecordSchema = union({
@@ -286,6 +309,42 @@ export const metadataRecordSchema = union({
   'share-groups-enabled': struct({}),
   /** Written when `__vltava_timers` is created. Locks out older nodes, which would store timers unchecked and never publish them. */
   'timers-enabled': struct({}),
+  /** Commits the part of a partition that is in the object store. */
+  'remote-log-changed': struct({
+    topicId: topicIdSchema,
+    partition: partitionIndexSchema,
+    /** Its version must be the previous one + 1. */
+    remoteLog: remoteLogSchema,
+  }),
+  /** Gives a partition the history of a backup. It is in the same batch as the partition's creation. */
+  'partition-restored': struct({
+    topicId: topicIdSchema,
+    partition: partitionIndexSchema,
+    /** The first leader epoch, above all epochs of the history. */
+    leaderEpoch: leaderEpochSchema,
+    /** The history, and where it is. */
+    remoteLog: remoteLogSchema,
+  }),
+  /** Adds a backup, or replaces its state. */
+  'backup-changed': backupRecordSchema,
+  /** Removes a backup. The objects that only it named become garbage. */
+  'backup-removed': struct({
+    /** The id of the backup. */
+    backupId: backupIdSchema,
+  }),
+  /** Adds a restore, or replaces its state. */
+  'restore-changed': restoreRecordSchema,
+  /** Removes a restore that has ended. */
+  'restore-removed': struct({
+    /** The id of the restore. */
+    restoreId: restoreIdSchema,
+  }),
+  /** Makes a restored cluster allocate producer ids above those of the original. */
+  'producer-id-base-raised': producerIdBaseRecordSchema,
+  /** Binds the cluster to its object store. */
+  'object-store-changed': objectStoreRecordSchema,
+  /** Written before the first tiered topic. Locks out older nodes, which would take the local log for the whole log. */
+  'tiering-enabled': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

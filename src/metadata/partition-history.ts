@@ -80,6 +80,8 @@ export class PartitionHistory {
           : []
       case 'partition-created':
         return this.#isThisPartition(record) ? this.#describeCreation(record) : []
+      case 'partition-restored':
+        return this.#isThisPartition(record) ? this.#describeRestore(record) : []
       case 'partition-changed':
         return this.#isThisPartition(record) ? this.#describeChange(record) : []
       case 'broker-registered':
@@ -108,6 +110,14 @@ export class PartitionHistory {
     return [
       `${this.#topicName}/${record.partition} was created with replicas ${formatNodeIdList(replicas)}.`,
       leader === null ? 'The partition has no leader.' : `Broker ${leader} leads in leader epoch 0.`,
+    ]
+  }
+
+  #describeRestore({ leaderEpoch, remoteLog }: MetadataRecordOf<'partition-restored'>): readonly string[] {
+    if (this.#state !== null) this.#state = { ...this.#state, leaderEpoch }
+    const { endOffset } = remoteLog.range
+    return [
+      `It was restored from a backup, and continues at offset ${endOffset} in leader epoch ${leaderEpoch}.`,
     ]
   }
 

@@ -24,12 +24,14 @@ import {
 import { advertisedListenersSchema } from '../model/listeners/advertised-listeners.ts'
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { rackSchema } from '../model/rack.ts'
+import { remoteLogSchema } from '../model/tiering/remote-log.ts'
 import {
   boolean,
   type Infer,
   integer,
   list,
   nullable,
+  optional,
   type Schema,
   struct,
   text,
@@ -39,8 +41,12 @@ import {
 import type { BrokerImage, PartitionImage, VoterImage } from './cluster-image.ts'
 import {
   aclRecordSchema,
+  backupRecordSchema,
   configsSchema,
+  objectStoreRecordSchema,
+  producerIdBaseRecordSchema,
   quotaRecordSchema,
+  restoreRecordSchema,
   truncatedLogEndsSchema,
   userRecordSchema,
 } from './metadata-records.ts'
@@ -75,7 +81,7 @@ const brokerFields: FieldsOf<BrokerImage> = {
   listeners: advertisedListenersSchema,
 }
 
-const partitionFields: FieldsOf<PartitionImage> = {
+const partitionFields = {
   partition: partitionIndexSchema,
   replicas,
   isr: replicas,
@@ -88,7 +94,9 @@ const partitionFields: FieldsOf<PartitionImage> = {
   droppedTails: truncatedLogEndsSchema,
   observers: replicas,
   reassignment: nullable(struct({ original: replicas, target: replicas })),
-}
+  /** The part of the partition that is in the object store, if there ever was one. */
+  remoteLog: optional(remoteLogSchema),
+} satisfies FieldsOf<PartitionImage>
 
 export const snapshotRecordSchema = union({
   /** The header record: the last applied offset and the cluster-level state. */
@@ -123,6 +131,10 @@ export const snapshotRecordSchema = union({
   'group-configs': struct({ groupId: text(GROUP_NAME_MAX_CHARACTERS), configs: configsSchema }),
   /** The topic defaults on which the configurations of all brokers agree. Absent if there are none. */
   'static-topic-defaults': struct({ configs: configsSchema }),
+  'backup-changed': backupRecordSchema,
+  'restore-changed': restoreRecordSchema,
+  'producer-id-base-raised': producerIdBaseRecordSchema,
+  'object-store-changed': objectStoreRecordSchema,
 })
 
 export type SnapshotRecord = Infer<typeof snapshotRecordSchema>

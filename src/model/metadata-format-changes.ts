@@ -32,6 +32,15 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'transactions-enabled' },
   { record: 'share-groups-enabled' },
   { record: 'timers-enabled' },
+  { record: 'remote-log-changed' },
+  { record: 'partition-restored' },
+  { record: 'backup-changed' },
+  { record: 'backup-removed' },
+  { record: 'restore-changed' },
+  { record: 'restore-removed' },
+  { record: 'producer-id-base-raised' },
+  { record: 'object-store-changed' },
+  { record: 'tiering-enabled' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
@@ -48,6 +57,9 @@ export const ACL_RANGES_METADATA_VERSION = versionOfRecord('acl-ranges-enabled')
 
 /** From this version on, coordinators may store share groups. */
 export const SHARE_GROUPS_METADATA_VERSION = versionOfRecord('share-groups-enabled')
+
+/** From this version on, topics may be tiered. */
+export const TIERING_METADATA_VERSION = versionOfRecord('tiering-enabled')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

@@ -11,12 +11,13 @@ const CORES = [
   'transactions',
   'share',
   'timers',
+  'tiering',
   'history',
   'access',
 ] as const
 const ADAPTERS = ['storage', 'net', 'platform'] as const
 const SHELLS = ['broker', 'controller', 'client'] as const
-const BELOW_SHELLS = [...FOUNDATION, ...FORMATS, ...CORES, ...ADAPTERS, 'guard'] as const
+const BELOW_SHELLS = [...FOUNDATION, ...FORMATS, ...CORES, ...ADAPTERS, 'guard', 'remote'] as const
 
 /** A directory may always import itself. `index` is src/index.ts. */
 export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<string, readonly string[]>([
@@ -36,6 +37,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['transactions', ['base', 'model', 'kafka-wire']],
   ['share', ['base', 'model', 'record', 'log']],
   ['timers', ['base', 'model', 'record', 'log']],
+  ['tiering', ['base', 'schema', 'model', 'record', 'log']],
   ['history', ['base', 'model']],
   ['access', ['base', 'schema', 'model']],
   // The purity line: from here on, base/async may be imported as well.
@@ -43,6 +45,7 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
   ['net', ['base', 'base/async', 'schema', 'model', 'protocol', 'platform']],
   ['platform', ['base', 'base/async', 'compression']],
   ['guard', ['base/async', ...FOUNDATION, 'protocol', 'metadata', 'access', 'net']],
+  ['remote', ['base/async', ...FOUNDATION, ...FORMATS, 'log', 'tiering', 'metadata', 'storage']],
   ['client', ['base', 'base/async', 'schema', 'model', 'record', 'protocol', 'access', 'net', 'platform']],
   ['broker', ['base/async', ...BELOW_SHELLS]],
   ['controller', ['base/async', ...BELOW_SHELLS]],
@@ -76,13 +79,14 @@ export const IMPORT_TABLE: ReadonlyMap<string, readonly string[]> = new Map<stri
  * own files. A directory that is not listed has no subdirectories.
  */
 export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Map([
-  ['model', ['.', 'listeners', 'transactions', 'queues', 'timers']],
+  ['model', ['.', 'listeners', 'transactions', 'queues', 'timers', 'tiering']],
+  ['remote', ['store', 'node', 'log', 'backups']],
   ['net', ['link', '.', 'relay', 'node', 'web']],
   ['platform', ['node', 'web']],
   ['groups', ['share', '.']],
-  ['controller', ['defaults', '.']],
-  ['protocol', ['.', 'transactions', 'groups', 'queues', 'timers', 'security', 'surveys', 'wire']],
-  ['metadata', ['settings', '.', 'placement', 'decisions', 'security']],
+  ['controller', ['defaults', 'tiering', '.']],
+  ['protocol', ['.', 'transactions', 'groups', 'queues', 'timers', 'security', 'tiering', 'surveys', 'wire']],
+  ['metadata', ['settings', '.', 'placement', 'decisions', 'security', 'tiering']],
   [
     'storage',
     ['files', 'segment', 'journal', 'append', 'upkeep', 'partition-log', 'directory', 'inspect', '.'],
@@ -112,6 +116,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
     [
       'common',
       'cluster',
+      'remote',
       'partition',
       'following',
       'requests',
@@ -122,6 +127,9 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'transactions',
       'share',
       'timers',
+      'tiering',
+      'backup',
+      'restore',
       '.',
     ],
   ],
@@ -143,6 +151,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'records',
       'topics',
       'queues',
+      'backups',
       'log',
       'bench',
       'chaos',
@@ -208,6 +217,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
       'src/platform/node/',
       'src/storage/files/node-file-system.ts',
       'src/net/node/',
+      'src/remote/node/',
       'src/server/',
       'src/cli/',
       'src/client/node.ts',
@@ -232,6 +242,7 @@ export const REAL_ADAPTERS: readonly string[] = [
   'src/platform/web/',
   'src/net/node/',
   'src/net/web/',
+  'src/remote/node/',
   'src/storage/files/node-file-system.ts',
 ]
 
@@ -248,6 +259,7 @@ export const COMPOSITION_ROOTS: readonly string[] = [
 /** Files that construct and connect the parts of a process. They read best in one piece, so their functions have no length limit. */
 export const WIRING: readonly string[] = [
   'src/broker/broker-node.ts',
+  'src/broker/remote-storage.ts',
   'src/controller/controller-node.ts',
   'src/server/node-server.ts',
 ]

@@ -12,6 +12,8 @@ export interface ProducerIdAllocatorOptions {
   readonly lifecycle: Pick<BrokerLifecycle, 'brokerEpoch'>
   readonly controllerChannel: Pick<ControllerChannel, 'request'>
   readonly settings: Pick<BrokerSettings, 'controllerRequestTimeoutMs' | 'producerIdExpirationMs'>
+  /** The metadata's `producerIdBase`. A restore raises it above every block of this cluster and of the original. */
+  readonly blockBase: () => number
 }
 
 export class ProducerIdAllocator {
@@ -26,7 +28,7 @@ export class ProducerIdAllocator {
   }
 
   async handle(): Promise<ResponseOf<typeof initProducerId>> {
-    const { lifecycle, settings } = this.#options
+    const { lifecycle, settings, blockBase } = this.#options
     this.#currentBlockNumber ??= lifecycle.brokerEpoch
     if (this.#currentBlockNumber === null) throw new VltavaError('BROKER_FENCED')
     while (this.#usedIdCountInBlock === PRODUCER_IDS_PER_BLOCK) {
@@ -35,7 +37,8 @@ export class ProducerIdAllocator {
       })
       await this.#blockAllocation
     }
-    const producerId = this.#currentBlockNumber * PRODUCER_IDS_PER_BLOCK + this.#usedIdCountInBlock++
+    const block = blockBase() + this.#currentBlockNumber
+    const producerId = block * PRODUCER_IDS_PER_BLOCK + this.#usedIdCountInBlock++
     return { producerId, expirationMs: settings.producerIdExpirationMs }
   }
 

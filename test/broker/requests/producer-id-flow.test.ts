@@ -11,6 +11,7 @@ describe('producer ids', () => {
       lifecycle: { brokerEpoch: null },
       controllerChannel: { request: vi.fn() },
       settings,
+      blockBase: () => 0,
     })
     await expect(flow.handle()).rejects.toMatchObject({ code: 'BROKER_FENCED', retriable: true })
   })
@@ -24,6 +25,7 @@ describe('producer ids', () => {
       lifecycle: { brokerEpoch: 3 },
       controllerChannel: { request },
       settings,
+      blockBase: () => 0,
     })
     expect(await flow.handle()).toEqual({ producerId: 3 * BLOCK, expirationMs: 5_000 })
     for (let i = 2; i < BLOCK; i++) await flow.handle()

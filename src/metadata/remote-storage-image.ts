@@ -1,0 +1,49 @@
+// The cluster-wide state of the object store in an image: backups, restores and the store's identity.
+import { unreachable } from '../base/assert.ts'
+import type { RemoteStorageImage } from './cluster-image.ts'
+import type { MetadataRecordOf } from './metadata-records.ts'
+
+type StateRecord = MetadataRecordOf<
+  'backup-changed' | 'restore-changed' | 'producer-id-base-raised' | 'object-store-changed'
+>
+
+export function remoteStorageOf(image: RemoteStorageImage): RemoteStorageImage {
+  const { backups, restores, producerIdBase, objectStoreId } = image
+  return { backups, restores, producerIdBase, objectStoreId }
+}
+
+export function applyRemoteStorageRecord(
+  image: RemoteStorageImage,
+  record: StateRecord | MetadataRecordOf<'backup-removed' | 'restore-removed'>,
+): RemoteStorageImage {
+  switch (record.type) {
+    case 'backup-changed':
+      return { ...image, backups: new Map(image.backups).set(record.backup.backupId, record.backup) }
+    case 'backup-removed':
+      return { ...image, backups: without(image.backups, record.backupId) }
+    case 'restore-changed':
+      return { ...image, restores: new Map(image.restores).set(record.restore.restoreId, record.restore) }
+    case 'restore-removed':
+      return { ...image, restores: without(image.restores, record.restoreId) }
+    case 'producer-id-base-raised':
+      return { ...image, producerIdBase: Math.max(image.producerIdBase, record.base) }
+    case 'object-store-changed':
+      return { ...image, objectStoreId: record.storeId }
+    default:
+      return unreachable(record)
+  }
+}
+
+/** Yields nothing for a cluster that never used a store, so that older nodes can read its snapshots. */
+export function* remoteStorageRecordsOf(image: RemoteStorageImage): Generator<StateRecord> {
+  for (const backup of image.backups.values()) yield { type: 'backup-changed', backup }
+  for (const restore of image.restores.values()) yield { type: 'restore-changed', restore }
+  if (image.producerIdBase > 0) yield { type: 'producer-id-base-raised', base: image.producerIdBase }
+  if (image.objectStoreId !== null) yield { type: 'object-store-changed', storeId: image.objectStoreId }
+}
+
+function without<Value>(map: ReadonlyMap<string, Value>, key: string): ReadonlyMap<string, Value> {
+  const copy = new Map(map)
+  copy.delete(key)
+  return copy
+}

@@ -1,0 +1,49 @@
+// What the cluster metadata holds about the part of a partition that is in an object store. It is a pointer to a manifest, so its
+// size does not depend on the number of objects.
+import { boolean, type Infer, integer, nullable, struct, text } from '../../schema/schema.ts'
+import { leaderEpochSchema, offsetSchema } from '../id-schemas.ts'
+
+const count = integer(0, Number.MAX_SAFE_INTEGER)
+
+export const storeUrlSchema = text(1_000)
+
+/** A contiguous range of whole batches in objects. Every transaction that has a record in it has a known outcome. */
+export const remoteRangeSchema = struct({
+  /** The name of the root manifest in the partition's directory; null if the range has no objects. */
+  manifest: nullable(text(200)),
+  /** The first retained offset, which may lie inside the first object. */
+  startOffset: offsetSchema,
+  /** The offset after the last object; equal to startOffset if there is none. */
+  endOffset: offsetSchema,
+  /** The size of the batches of all objects. */
+  sizeBytes: count,
+  /** The number of data objects. */
+  objectCount: count,
+})
+
+export type RemoteRange = Infer<typeof remoteRangeSchema>
+
+/** Where the history of a restored partition is, until it has been copied or downloaded. */
+export const remoteSourceSchema = struct({
+  /** The id of the restore, whose state has the URL of the store. */
+  restoreId: text(100),
+  /** The key prefix of the original partition in that store. */
+  directory: text(200),
+  /** The first leader epoch of the restored partition. Objects with an earlier epoch in their name are in the source. */
+  leaderEpoch: leaderEpochSchema,
+  /** Whether the replicas download the history before they serve the partition, instead of reading it in place. */
+  download: boolean(),
+})
+
+export type RemoteSource = Infer<typeof remoteSourceSchema>
+
+export const remoteLogSchema = struct({
+  /** Incremented by every change, from 1. A commit names the version that it replaces. */
+  version: count,
+  /** The offsets that are in the store. */
+  range: remoteRangeSchema,
+  /** null unless the partition is being restored. */
+  source: nullable(remoteSourceSchema),
+})
+
+export type RemoteLog = Infer<typeof remoteLogSchema>
