@@ -288,6 +288,10 @@ export function clusterImage(change: ImageChange = {}): ClusterImage {
     users: new Map(),
     acls: new Map(),
     quotas: new Map(),
+    backups: new Map(),
+    restores: new Map(),
+    producerIdBase: 0,
+    objectStoreId: null,
     metadataVersion: 0,
   }
 }
