@@ -96,7 +96,7 @@ async function findBatch(
   )
 }
 
-function firstMatchingRecord(
+export function firstMatchingRecord(
   bytes: Uint8Array,
   search: BoundedTimestampSearch,
   cpu: ChecksumsAndCodecs,

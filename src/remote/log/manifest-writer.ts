@@ -1,0 +1,129 @@
+// Derives a new range from an old one. No manifest is changed: the new root shares all unchanged subtrees with the old one, which
+// stays valid for readers and backups.
+import { assert } from '../../base/assert.ts'
+import { EpochHistory } from '../../log/epoch-history.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset } from '../../model/ids.ts'
+import { MANIFEST_FAN_OUT } from '../../model/tiering/object-limits.ts'
+import type { RemoteRange } from '../../model/tiering/remote-log.ts'
+import {
+  emptyRange,
+  encodeManifest,
+  endsWithFullLevel,
+  firstEndingAfter,
+  type Manifest,
+  type ManifestEntry,
+  rootOf,
+  summarize,
+} from '../../tiering/manifest.ts'
+import { newObjectName, parseObjectName } from '../../tiering/object-names.ts'
+import type { WriteContext, WrittenObject } from './object-writer.ts'
+import type { RemoteLogReader } from './remote-log-reader.ts'
+
+export interface ManifestContext extends WriteContext {
+  readonly reader: Pick<RemoteLogReader, 'manifest'>
+  /** Default: MANIFEST_FAN_OUT. */
+  readonly fanOut?: number
+}
+
+export interface RangeChange {
+  readonly append?: readonly WrittenObject[]
+  /** Drops the objects that end at or below it. The start of a range never goes back. */
+  readonly startOffset?: Offset
+}
+
+/** @throws VltavaError INVALID_REQUEST if the objects do not continue the range, and the errors of the store. */
+export async function updateRange(
+  context: ManifestContext,
+  range: RemoteRange,
+  change: RangeChange,
+): Promise<RemoteRange> {
+  const { objects, reader, fanOut = MANIFEST_FAN_OUT } = context
+  const { append = [] } = change
+  requireContinuation(context, range, append)
+  const startOffset = Math.max(range.startOffset, change.startOffset ?? 0)
+  const endOffset = append.at(-1)?.entry.endOffset ?? range.endOffset
+  if (startOffset >= endOffset) return emptyRange(startOffset)
+  if (append.length === 0 && startOffset === range.startOffset) return range
+
+  const root = rootOf(range)
+  const old = root === null ? { entries: [], epochs: [] } : await reader.manifest(objects, root)
+  const epochs = extendEpochs(old, append)
+  const entries =
+    startOffset > range.startOffset ? await trim(context, old.entries, startOffset) : [...old.entries]
+  if (append.length === 0 && entries[0] === old.entries[0]) return { ...range, startOffset }
+  for (const { entry } of append) {
+    if (entry.endOffset > startOffset) entries.push(entry)
+    while (endsWithFullLevel(entries, fanOut))
+      entries.push(await putManifest(context, { entries: entries.splice(-fanOut), epochs: [] }))
+  }
+  epochs.truncateFromStart(entries[0]!.baseOffset)
+  const { name, baseOffset, sizeBytes, objectCount } = await putManifest(context, {
+    entries,
+    epochs: epochs.entries,
+  })
+  return { manifest: name, startOffset: Math.max(startOffset, baseOffset), endOffset, sizeBytes, objectCount }
+}
+
+function requireContinuation(
+  { tag }: ManifestContext,
+  range: RemoteRange,
+  append: readonly WrittenObject[],
+): void {
+  let endOffset = range.manifest === null ? null : range.endOffset
+  for (const { entry } of append) {
+    const writer = parseObjectName(entry.name)
+    assert(
+      tag.version === 'backup' || (writer?.version === tag.version && writer.leaderEpoch === tag.leaderEpoch),
+      'an object is committed only with the version and leader epoch in its name, or the collector may delete it',
+    )
+    if (endOffset !== null && entry.baseOffset !== endOffset)
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        `An object that starts at offset ${entry.baseOffset} cannot continue a remote log that ends at ${endOffset}.`,
+      )
+    endOffset = entry.endOffset
+  }
+}
+
+function extendEpochs(old: Manifest, append: readonly WrittenObject[]): EpochHistory {
+  const history = new EpochHistory(old.epochs)
+  for (const { epoch, startOffset } of append.flatMap(({ epochs }) => epochs)) {
+    if (epoch < history.latestEpoch)
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        `A batch of leader epoch ${epoch} at offset ${startOffset} cannot continue a remote log that has reached epoch ${history.latestEpoch}.`,
+      )
+    history.assign(epoch, startOffset)
+  }
+  return history
+}
+
+/** Rewrites the manifests on the path to the new first object. An entry that loses no object is returned itself. */
+async function trim(
+  context: ManifestContext,
+  entries: readonly ManifestEntry[],
+  startOffset: Offset,
+): Promise<ManifestEntry[]> {
+  const kept = entries.slice(firstEndingAfter(entries, startOffset))
+  const [first] = kept
+  if (first === undefined || first.level === 0 || first.baseOffset >= startOffset) return kept
+  const child = await context.reader.manifest(context.objects, first)
+  const trimmed = await trim(context, child.entries, startOffset)
+  if (trimmed[0] !== child.entries[0]) kept[0] = await putManifest(context, { entries: trimmed, epochs: [] })
+  return kept
+}
+
+async function putManifest(
+  { objects, tag, environment }: ManifestContext,
+  manifest: Manifest,
+): Promise<ManifestEntry> {
+  const name = newObjectName(
+    'manifest',
+    { ...tag, baseOffset: manifest.entries[0]!.baseOffset },
+    environment.random,
+  )
+  const { store, key } = objects.locateOwn(name)
+  await store.put(key, encodeManifest(name, manifest, environment.cpu))
+  return summarize(name, manifest.entries)
+}
