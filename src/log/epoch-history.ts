@@ -108,6 +108,20 @@ export class EpochHistory implements ReadonlyEpochHistory {
     return true
   }
 
+  /**
+   * Adds the epochs before the first entry, from another copy of the log that ends at `olderEndOffset`. Does nothing if that copy
+   * does not reach the first entry, or contradicts it.
+   */
+  prepend(older: readonly EpochEntry[], olderEndOffset: Offset, logEndOffset: Offset): boolean {
+    const first = this.#entries[0]
+    const knownFrom = first?.startOffset ?? logEndOffset
+    const added = older.filter(({ startOffset }) => startOffset < knownFrom)
+    const last = added.at(-1)
+    if (last === undefined || olderEndOffset < knownFrom || last.epoch > (first ?? last).epoch) return false
+    this.#entries = [...added, ...this.#entries.slice(last.epoch === first?.epoch ? 1 : 0)]
+    return true
+  }
+
   /** Binary search; the predicate must hold for a prefix of the entries. */
   #countWhile(condition: (entry: EpochEntry) => boolean): number {
     let low = 0

@@ -17,6 +17,7 @@ export interface InitialLogState extends LogBounds {
   readonly highWatermark: Offset
 }
 
+/** `logStartOffset` is the start of the local log: a follower truncates and deletes only on its disk. */
 export interface PartitionFollowerOptions extends InitialLogState {
   readonly leaderId: NodeId
   readonly leaderEpoch: LeaderEpoch
@@ -39,11 +40,13 @@ export type FetchResponse<B> =
     }
   /** The leader has removed tombstones or markers that this log needs, so it must be copied again (ADR 58). */
   | { readonly kind: 'outdated'; readonly logStartOffset: Offset }
+  /** The fetch offset is only in the object store. The log must start again at this object border, which the leader has on disk. */
+  | { readonly kind: 'tiered'; readonly borderOffset: Offset }
   | (DivergingEpoch & { readonly logStartOffset: Offset })
   | {
       readonly kind: 'error'
       readonly code: ErrorName
-      /** The leader's log start offset with OFFSET_OUT_OF_RANGE, otherwise null. */
+      /** The leader's log start offset with OFFSET_OUT_OF_RANGE, its local one with OFFSET_MOVED_TO_TIERED_STORAGE, otherwise null. */
       readonly logStartOffset: Offset | null
     }
 
@@ -155,6 +158,8 @@ export class PartitionFollower {
         return this.#onDiverging(response)
       case 'outdated':
         return this.#restartAt(response.logStartOffset)
+      case 'tiered':
+        return this.#restartAt(response.borderOffset)
       case 'error':
         return this.#onError(response)
       default:

@@ -20,6 +20,8 @@ export function checkTokenPosition(mark: EpochPosition, replica: ReplicaLogState
   // This replica has missed an election, so its offsets may refer to different records.
   if (leaderEpoch > replica.leaderEpoch) return 'behind'
   if (offset <= logStartOffset) return 'met'
+  // A tiered log that has lost its oldest epochs must load them from the store before it can tell.
+  if (leaderEpoch >= 0 && offset <= logEndOffset && epochs.epochAt(offset - 1) < 0) return 'behind'
   const isCommitted = offset <= highWatermark
   const isSameRecord = leaderEpoch < 0 || epochs.epochAt(offset - 1) === leaderEpoch
   if (offset <= logEndOffset && isSameRecord) return isCommitted ? 'met' : 'behind'

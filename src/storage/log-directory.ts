@@ -97,7 +97,7 @@ export interface LogDirectoryOptions {
   readonly onFailure: (error: unknown) => void
 }
 
-interface OpenPartitionOptions {
+interface OpenPartitionOptions extends Pick<OpenLogOptions, 'remoteRange'> {
   readonly create: boolean
   readonly settings: LogSettings
   readonly observer?: LogObserver

@@ -1,5 +1,6 @@
+import { lacksRemoteEpochs } from '../../log/remote-part.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
@@ -108,6 +109,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       hosted = registry.require(registry.keyOf(topicId, partition), 'background')
       const leader = hosted.requireLeader()
       const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = request
+      requireComparableEpoch(leader, lastFetchedEpoch)
       isFirstFetchInEpoch = leader.stateMachine.followerLogStartOffset(replicaId) === UNKNOWN
       const result = leader.followerFetched({
         replicaId,
@@ -163,6 +165,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     if (role === null) return rejection!
     if (role.hasEnded)
       return errorResult({ error: toPartitionError(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
+    if (isOnlyInStore(role, request.fetchOffset)) return movedResult(role)
     const maxBytes = this.#maxBytesUnderThrottle(position, role, limit.maxBytes)
     const { atLeastOneBatch } = limit
     const offset = request.fetchOffset
@@ -233,8 +236,30 @@ function whenRead(
   return read.then(
     // Take the log's offsets after the read, because retention or compaction may have removed records during it.
     ({ batches }) => readResult(position, role, { batches, bounds: role.bounds }),
-    (thrown: unknown) => readErrorResult(role, thrown),
+    (thrown: unknown) =>
+      !role.hasEnded && isOnlyInStore(role, position.request.fetchOffset)
+        ? movedResult(role)
+        : readErrorResult(role, thrown),
   )
+}
+
+/** Until the leader has loaded lost epochs from the store, it cannot find where a log that ends in one of them diverges. */
+function requireComparableEpoch({ log }: LeaderRole, lastFetchedEpoch: LeaderEpoch): void {
+  if (lacksRemoteEpochs(log) && lastFetchedEpoch >= 0 && lastFetchedEpoch < log.epochs.entries[0]!.epoch)
+    throw new VltavaError(
+      'OFFSET_NOT_AVAILABLE',
+      'The leader has yet to load its epochs from the object store.',
+    )
+}
+
+function isOnlyInStore({ log }: LeaderRole, offset: Offset): boolean {
+  return log.remoteRange !== null && offset >= log.logStartOffset && offset < log.firstReadableOffset
+}
+
+/** Followers never copy from the store. The response has the local log start offset, at or after which they start again. */
+function movedResult({ bounds, log }: LeaderRole): PartitionData {
+  const error = toPartitionError(new VltavaError('OFFSET_MOVED_TO_TIERED_STORAGE'))
+  return errorResult({ error }, { ...bounds, logStartOffset: log.firstReadableOffset })
 }
 
 /** An error result that includes the leader's log start offset, which the follower needs after OFFSET_OUT_OF_RANGE. */

@@ -446,7 +446,8 @@ function buildFetchState(role: FollowerRole, maxBytes: number): FetchState | nul
   const request = role.nextFetch()
   if (request === null) return null
   const { topicId, partition, log } = role
-  const { logStartOffset } = log
+  // The leader waits for deletions on this disk. Those of objects are committed in the metadata.
+  const logStartOffset = log.localLogStartOffset
   const damaged = log.health.corruptRanges.length > 0
   const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch } = request
   const body = {
@@ -482,7 +483,8 @@ function toFetchResponse(
   const { error, diverging, highWatermark, logStartOffset, compactedBelow, removedBelow } = response
   if (error !== null) {
     const code = errorNameForCode(error.code)
-    return { kind: 'error', code, logStartOffset: code === 'OFFSET_OUT_OF_RANGE' ? logStartOffset : null }
+    const hasStart = code === 'OFFSET_OUT_OF_RANGE' || code === 'OFFSET_MOVED_TO_TIERED_STORAGE'
+    return { kind: 'error', code, logStartOffset: hasStart ? logStartOffset : null }
   }
   if (diverging !== null) return { kind: 'diverging', ...diverging, logStartOffset }
   const received = batches.length === 0 ? [] : [{ bytes: batches, compactedBelow, removedBelow }]

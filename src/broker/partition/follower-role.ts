@@ -1,5 +1,6 @@
 // The follower role of a partition. It passes each fetch response to the replication core (PartitionFollower) and applies the
 // result to the log: append, truncate, or restart at a new offset.
+
 import { AssertionError } from '../../base/assert.ts'
 import type { LogFields } from '../../base/log.ts'
 import { hasMissedRemovals } from '../../log/compaction-mixing.ts'
@@ -15,10 +16,13 @@ import type {
   FollowerAction,
   PartitionFollower,
 } from '../../replication/partition-follower.ts'
+import type { LocalStart } from '../../storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { LeaderCompaction } from '../../storage/upkeep/log-compaction.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { PartitionHistory } from '../remote/partition-history.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
+import { LocalStartLoader } from './local-start-loader.ts'
 import { ReadableFollower, type ReadableFollowerOptions } from './readable-replica.ts'
 import { type WriteListener, WriteWatcher } from './write-watcher.ts'
 
@@ -38,6 +42,8 @@ export interface LeaderBatches extends LeaderCompaction {
 
 export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'clock'> {
   readonly environment: BrokerEnvironment
+  /** Called only for a partition with objects. */
+  readonly history: () => PartitionHistory
 }
 
 export class FollowerRole implements TopicPartition, WriteListener {
@@ -47,6 +53,8 @@ export class FollowerRole implements TopicPartition, WriteListener {
   readonly replica: ReadableFollower
   readonly #environment: BrokerEnvironment
   readonly #highWatermarkWaiters: ParkedFetches
+  readonly #history: () => PartitionHistory
+  #localStartLoader: LocalStartLoader | null = null
   #hasEnded = false
   /** The latest log operation, such as an append. Appends to many logs may share it. */
   #logOperation: Promise<void> | null = null
@@ -62,6 +70,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.stateMachine = options.stateMachine
     this.log = options.log
     this.#environment = options.environment
+    this.#history = options.history
     this.#highWatermarkWaiters = options.highWatermarkWaiters
     this.replica = new ReadableFollower({ ...options, clock: options.environment.clock })
   }
@@ -120,7 +129,13 @@ export class FollowerRole implements TopicPartition, WriteListener {
   ): Promise<void> | null {
     if (this.#hasEnded) return null
     const highWatermarkBefore = this.stateMachine.highWatermark
-    const action = this.stateMachine.onFetchResponse(request, this.#checkRemovals(response))
+    const localStart = this.#localStartFor(response)
+    const action = this.stateMachine.onFetchResponse(
+      request,
+      localStart === null
+        ? this.#checkRemovals(response)
+        : { kind: 'tiered', borderOffset: localStart.offset },
+    )
     if (action.kind === 'idle') {
       this.#failureCount = 0
       this.replica.markReplicationProgress()
@@ -136,7 +151,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
       this.#logOperation = writes.watch(written, this)
       return this.#logOperation
     }
-    const done = this.#advanceLogStartAfter(this.#applyFollowerAction(action))
+    const done = this.#advanceLogStartAfter(this.#applyFollowerAction(action, localStart))
     this.replica.wakeConsumersIfChanged()
     if (done === null) return null
     this.#logOperation = done.finally(this.replica.wakeConsumersIfChanged.bind(this.replica))
@@ -179,13 +194,24 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.replica.wakeConsumersIfChanged()
   }
 
+  /** Where to start again if the fetch offset is only in the store. Until that is loaded, the response counts as a failure. */
+  #localStartFor(response: FetchResponse<LeaderBatches>): LocalStart | null {
+    if (response.kind !== 'error' || response.code !== 'OFFSET_MOVED_TO_TIERED_STORAGE') return null
+    this.#localStartLoader ??= new LocalStartLoader({
+      environment: this.#environment,
+      log: this.log,
+      history: this.#history,
+    })
+    return this.#localStartLoader.poll(response.logStartOffset!)
+  }
+
   /** Withholds the leader's batches from a log that needs tombstones or markers which they may lack. */
   #checkRemovals(response: FetchResponse<LeaderBatches>): FetchResponse<LeaderBatches> {
     if (response.kind !== 'records') return response
     const removedBelow = response.batches[0]?.removedBelow ?? 0
     if (removedBelow === 0) return response
-    const { logStartOffset, logEndOffset, compaction, transactions } = this.log
-    if (logStartOffset >= logEndOffset && transactions.openTransactions().length === 0) return response
+    const { localLogStartOffset, logEndOffset, compaction, transactions } = this.log
+    if (localLogStartOffset >= logEndOffset && transactions.openTransactions().length === 0) return response
     const own = { logEndOffset, removedBelow: compaction.removedBelow }
     if (!hasMissedRemovals(own, { removedBelow, highWatermark: response.highWatermark })) return response
     const { topicId, partition } = this
@@ -205,14 +231,19 @@ export class FollowerRole implements TopicPartition, WriteListener {
     )
   }
 
-  #applyFollowerAction(action: FollowerAction<LeaderBatches>): Promise<void> | null {
+  #applyFollowerAction(
+    action: FollowerAction<LeaderBatches>,
+    localStart: LocalStart | null,
+  ): Promise<void> | null {
     switch (action.kind) {
       case 'append':
         return this.#append(action.batches)
       case 'truncate':
         return this.#truncate(action)
       case 'restart-at':
-        return this.#truncateFullyAndStartAt(action.offset)
+        return localStart === null
+          ? this.#truncateFullyAndStartAt(action.offset)
+          : this.#startAfterObjects(localStart)
       case 'retry-later':
         this.#backOff(action.code, action.reason)
         return null
@@ -226,7 +257,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   get #pendingLogStartOffset(): Offset | null {
     const { stateMachine, log } = this
     const offset = Math.min(stateMachine.logStartOffset, log.logEndOffset)
-    return offset > log.logStartOffset ? offset : null
+    return offset > log.localLogStartOffset ? offset : null
   }
 
   #advanceLogStartAfter(operation: Promise<void> | null): Promise<void> | null {
@@ -262,7 +293,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     const baseOffset = this.#baseOffsetBelowLogStart(batches)
     if (baseOffset === null) return this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches)
     // The batch starts below the log start offset. Freeze the high watermark until it is appended and the log is trimmed.
-    this.#freezeHighWatermark(Math.max(this.stateMachine.highWatermark, this.log.logStartOffset))
+    this.#freezeHighWatermark(Math.max(this.stateMachine.highWatermark, this.log.localLogStartOffset))
     this.replica.invalidateReads()
     return this.#resetLogAndAppend(batches, baseOffset)
   }
@@ -270,7 +301,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   /** Moves the end of the empty log back to the base offset of the first batch, and appends there. */
   async #resetLogAndAppend(batches: readonly LeaderBatches[], baseOffset: Offset): Promise<void> {
     const { log, stateMachine, topicId, partition } = this
-    const startOffset = log.logStartOffset
+    const startOffset = log.localLogStartOffset
     const fields = { topicId, partition, offset: baseOffset, logEndOffset: startOffset }
     // Keep the log start offset: if it moved back and this replica became leader, deleted records and used offsets would return.
     const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
@@ -314,7 +345,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   #baseOffsetBelowLogStart(batches: readonly LeaderBatches[]): Offset | null {
     const { log } = this
     const first = batches[0]?.bytes
-    if (first === undefined || first.length < HEADER_BYTES || log.logStartOffset !== log.logEndOffset)
+    if (first === undefined || first.length < HEADER_BYTES || log.localLogStartOffset !== log.logEndOffset)
       return null
     const baseOffset = baseOffsetOf(first, 0)
     return baseOffset < log.logEndOffset && nextOffsetOf(first, 0) > log.logEndOffset ? baseOffset : null
@@ -377,6 +408,15 @@ export class FollowerRole implements TopicPartition, WriteListener {
     if (!(await this.#retryTruncation(() => log.truncateFullyAndStartAt(offset), fields))) return
     // Records that the leader has deleted do not count as truncated.
     this.#truncatedRecordCount += Math.max(0, fields.logEndOffset - offset)
+    stateMachine.restarted()
+  }
+
+  async #startAfterObjects(start: LocalStart): Promise<void> {
+    const { stateMachine, log, topicId, partition } = this
+    const fields = { topicId, partition, offset: start.offset, logEndOffset: log.logEndOffset }
+    this.replica.invalidateReads()
+    if (!(await this.#retryTruncation(() => log.startAfterObjects(start), fields))) return
+    this.#environment.log.info('log-started-from-store', fields)
     stateMachine.restarted()
   }
 

@@ -1,5 +1,6 @@
 // The leader role of a partition. It passes each event to the replication core (PartitionLeader) and applies the result: it
 // completes produce requests, wakes fetches and proposes ISR changes.
+
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
 import type { TransactionMarker, TransactionVersion } from '../../model/transactions/transaction.ts'
@@ -19,6 +20,7 @@ import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { RemoteReads } from '../remote/remote-reads.ts'
 import { type ParkedFetches, type PendingAck, PendingAcks, PendingDeletions } from './delayed-requests.ts'
 import type { IsrProposer } from './isr-proposer.ts'
 import type { LagCheck, Tickable } from './lag-check.ts'
@@ -44,6 +46,7 @@ export interface LeaderRoleOptions {
   readonly lagCheck: Pick<LagCheck, 'tickUntilIdle'>
   /** This role's partition. After each event it is scheduled for the periodic follower lag check. */
   readonly hostedPartition: Tickable
+  readonly remoteReads?: RemoteReads | undefined
 }
 
 export class LeaderRole implements ReadableReplica, TopicPartition {
@@ -86,6 +89,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   get highWatermark(): Offset {
     return this.stateMachine.highWatermark
+  }
+
+  get remoteReads(): RemoteReads | undefined {
+    return this.#options.remoteReads
   }
 
   get bounds(): ReplicaBounds {
@@ -250,7 +257,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   /** Called once the new log start offset is durable. */
   logStartMoved(logStartOffset: Offset): void {
-    if (!this.#hasEnded) this.stateMachine.logStartMoved(logStartOffset)
+    if (!this.#hasEnded && logStartOffset > this.stateMachine.logStartOffset)
+      this.stateMachine.logStartMoved(logStartOffset)
   }
 
   onIsrResult(proposal: IsrProposal, result: IsrResponse): void {

@@ -1,6 +1,8 @@
 // Opens and deletes the logs in a broker's data directory, and tracks which exist and which are offline. The registry decides
 // when, and never runs two operations on one partition at once.
+
 import { messageWithCauses } from '../../base/error-causes.ts'
+import { rangeInPlace } from '../../log/remote-part.ts'
 import { isInIsrOrElr, type PartitionImage, type TopicImage } from '../../metadata/cluster-image.ts'
 import { type TopicConfig, topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
@@ -83,7 +85,7 @@ export class LocalLogs {
   }
 
   /** Opens or creates a log. Resolves to a partition without a role, or to null if the log is corrupt and now offline. */
-  async open(key: PartitionKey, { topic }: LocalPartitionAssignment): Promise<Partition | null> {
+  async open(key: PartitionKey, { topic, image }: LocalPartitionAssignment): Promise<Partition | null> {
     const { directory, environment, onCorruption } = this.#options
     const target = partitionOfKey(key)
     let partition: Partition | null = null
@@ -93,6 +95,7 @@ export class LocalLogs {
       await directory.closePartition(target)
       const log = await directory.openPartition(target, {
         create: true,
+        remoteRange: rangeInPlace(image.remoteLog),
         settings: toLogSettings(topicConfigOf(topic.configs)),
         observer: {
           onWritten: (endOffset) => partition?.written(endOffset),
@@ -109,7 +112,7 @@ export class LocalLogs {
       })
       const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
       // Only committed records are deleted, so the log start offset is a lower bound if the checkpointed high watermark is stale.
-      const highWatermark = Math.max(stored, log.logStartOffset)
+      const highWatermark = Math.max(stored, log.localLogStartOffset)
       partition = new Partition(log, highWatermark, this.#options)
       if (log.health.mayHaveLostLastRecords || log.health.corruptRanges.length > 0)
         this.#unhealthyPartitions.add(partition)

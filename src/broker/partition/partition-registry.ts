@@ -1,5 +1,6 @@
 // Hosts the partitions that the metadata assigns to this broker. Each partition converges on the newest image independently: it
 // gets a log and a role, or loses both when it is deleted or reassigned. So none waits for the disk I/O of another.
+
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -20,8 +21,10 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
+import type { RemoteLog } from '../../model/tiering/remote-log.ts'
 import { isWrittenOnlyByBrokers, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
+import type { PartitionHistory } from '../remote/partition-history.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import {
   LocalLogs,
@@ -29,7 +32,7 @@ import {
   type LocalPartitionAssignment,
   toLogSettings,
 } from './local-logs.ts'
-import type { Partition } from './partition.ts'
+import type { Partition, RemoteTargetState } from './partition.ts'
 import {
   type LogCreationPriority,
   PartitionScheduler,
@@ -46,6 +49,7 @@ const LATE_ROLE_CHANGE_DEBOUNCE_MS = 50
 
 export interface PartitionRegistryOptions extends LocalLogsOptions {
   readonly brokerEpoch: () => BrokerEpoch | null
+  readonly historyOf: (image: ClusterImage, partition: TopicPartition) => PartitionHistory
   /** Called when an image is published. At that point no hosted partition has a role from a newer image. */
   readonly onImagePublished: (before: ClusterImage, after: ClusterImage) => void
   /** Called when partitions took their roles after their image was published. No role is then from an unpublished image. */
@@ -399,7 +403,8 @@ export class PartitionRegistry {
       if (log.health.mayHaveLostLastRecords && !isInIsrOrElr(image, nodeId))
         await log.health.clearLostRecordsFlag()
       log.updateSettings(toLogSettings(config))
-      await partition.update({ image, brokerEpoch: this.#options.brokerEpoch()!, brokers, limits })
+      const remote = image.remoteLog && this.#remoteTargetState(partition, image.remoteLog)
+      await partition.update({ image, brokerEpoch: this.#options.brokerEpoch()!, brokers, limits, remote })
     } catch (error) {
       this.#outdatedPartitions.add(key)
       throw error
@@ -407,6 +412,18 @@ export class PartitionRegistry {
     this.#clearPendingPartition(key)
     if (this.#imagePublisher.isNewestPublished && this.#stopping === null)
       this.#lateRoleChangeTimer.arm(environment.clock.monotonicMs() + LATE_ROLE_CHANGE_DEBOUNCE_MS)
+  }
+
+  #remoteTargetState(partition: Partition, remoteLog: RemoteLog): RemoteTargetState {
+    return {
+      remoteLog,
+      history: () => this.#options.historyOf(this.#targetImage, partition),
+      onPrepared: () => {
+        if (this.#stopping !== null || this.#assignment(partition.key) === null) return
+        this.#outdatedPartitions.add(partition.key)
+        this.#scheduleReconcile(partition.key).catch(this.#failProcess)
+      },
+    }
   }
 
   #stopHosting(partition: Partition): Promise<void> {

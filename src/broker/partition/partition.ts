@@ -1,5 +1,7 @@
 // A hosted partition. It owns its log and its current role (LeaderRole or FollowerRole), and changes roles with the metadata.
+import { assert } from '../../base/assert.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
+import { rangeInPlace } from '../../log/remote-part.ts'
 import type { PartitionImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
@@ -13,6 +15,7 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
+import type { RemoteLog } from '../../model/tiering/remote-log.ts'
 import { UNKNOWN } from '../../replication/follower-progress.ts'
 import type { BrokerStates } from '../../replication/join-eligibility.ts'
 import { PartitionFollower } from '../../replication/partition-follower.ts'
@@ -20,11 +23,13 @@ import { PartitionLeader } from '../../replication/partition-leader.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
+import type { PartitionHistory } from '../remote/partition-history.ts'
 import { ParkedFetches } from './delayed-requests.ts'
 import { FollowerRole } from './follower-role.ts'
 import type { Tickable } from './lag-check.ts'
 import { LeaderRole, type LeaderRoleOptions } from './leader-role.ts'
 import type { ReadableReplica } from './readable-replica.ts'
+import { RemoteReplica } from './remote-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
 import type { TopicLimits } from './topic-limits.ts'
 
@@ -33,6 +38,15 @@ export interface PartitionTargetState {
   readonly brokerEpoch: BrokerEpoch
   readonly brokers: BrokerStates
   readonly limits: TopicLimits
+  /** Present if the image has a remote log. */
+  readonly remote?: RemoteTargetState | undefined
+}
+
+export interface RemoteTargetState {
+  readonly remoteLog: RemoteLog
+  readonly history: () => PartitionHistory
+  /** Requests another `update`, because the log is now ready to lead. */
+  readonly onPrepared: () => void
 }
 
 export interface LeaderFetchers {
@@ -45,7 +59,10 @@ export interface LeaderFetchers {
 }
 
 export interface PartitionServices
-  extends Pick<LeaderRoleOptions, 'environment' | 'isrProposer' | 'followerLiveness' | 'lagCheck'> {
+  extends Pick<
+    LeaderRoleOptions,
+    'environment' | 'isrProposer' | 'followerLiveness' | 'lagCheck' | 'remoteReads'
+  > {
   readonly nodeId: NodeId
   readonly settings: BrokerSettings
   readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
@@ -66,6 +83,8 @@ export class Partition implements TopicPartition, Tickable {
   #leaderEpoch: LeaderEpoch = -1
   /** Requests that wait for a newer leader epoch. Created lazily, because a broker can host ten thousand partitions. */
   #epochWaiters: ThresholdWaiters | null = null
+  #remote: RemoteTargetState | null = null
+  #remoteReplica: RemoteReplica | null = null
   #isClosed = false
 
   /** `highWatermark` is the last checkpointed value, clamped between the log start and log end offsets. */
@@ -102,7 +121,37 @@ export class Partition implements TopicPartition, Tickable {
    * records are deleted.
    */
   get highWatermark(): Offset {
-    return Math.max(this.#role?.highWatermark ?? this.#highWatermark, this.log.logStartOffset)
+    return Math.max(this.#role?.highWatermark ?? this.#highWatermark, this.log.localLogStartOffset)
+  }
+
+  /** From the applied metadata. */
+  get remoteLog(): RemoteLog | null {
+    return this.#remote?.remoteLog ?? null
+  }
+
+  /** Why this replica cannot load its log from the store in order to lead; null unless the last attempt failed. */
+  get remoteProblem(): string | null {
+    return this.#remoteReplica?.preparationProblem ?? null
+  }
+
+  /** The local records below this offset are also in committed objects. 0 while this log might diverge from them. */
+  get localDeletableBelow(): Offset {
+    const role = this.#role
+    const range = this.log.remoteRange
+    if (role === null || range === null) return 0
+    if (role.kind === 'follower' && (!role.stateMachine.matchesLeader || role.stateMachine.isTruncating))
+      return 0
+    return Math.min(range.endOffset, role.highWatermark)
+  }
+
+  /** Deletes the whole segments below the offset and `localDeletableBelow`. Their records stay in the log. */
+  async deleteLocalBefore(offset: Offset): Promise<void> {
+    const { log } = this
+    const limit = Math.min(offset, this.localDeletableBelow)
+    if (limit <= log.localLogStartOffset) return
+    await this.#useRemoteReplica().changeLog(() =>
+      limit === log.logEndOffset ? log.deleteRecordsBefore(limit) : log.deleteSegmentsBefore(limit),
+    )
   }
 
   /** The replica that serves a consumer, or null. `fromReplica` says whether the consumer accepts a follower. */
@@ -129,7 +178,9 @@ export class Partition implements TopicPartition, Tickable {
     if (this.#role?.kind === 'leader') return this.#role
     throw new VltavaError(
       'NOT_LEADER_OR_FOLLOWER',
-      `Broker ${this.#services.nodeId} does not lead this partition.`,
+      this.#remoteReplica?.isPreparing === true
+        ? `Broker ${this.#services.nodeId} is loading this partition from the object store; try again.`
+        : `Broker ${this.#services.nodeId} does not lead this partition.`,
       { definite: true },
     )
   }
@@ -180,16 +231,20 @@ export class Partition implements TopicPartition, Tickable {
     if (this.#isClosed) return
     const { image } = target
     if (this.#isRoleUnchanged(image)) {
+      this.#applyRemoteLog(target)
       this.#updateCurrentRole(target)
+      this.#alignWithObjects()
       return
     }
     await this.#endRole()
+    this.#applyRemoteLog(target)
     if (image.leader === this.#services.nodeId) await this.#becomeLeader(target)
     else if (image.leader !== null) this.#becomeFollower(image.leader, target)
     this.#leaderEpoch = image.leaderEpoch
     this.#epochWaiters?.advanceTo(image.leaderEpoch)
     this.#services.lagCheck.tickUntilIdle(this)
     this.#logRole(image)
+    this.#alignWithObjects()
   }
 
   get isIdle(): boolean {
@@ -222,6 +277,8 @@ export class Partition implements TopicPartition, Tickable {
 
   #isRoleUnchanged(image: PartitionImage): boolean {
     const role = this.#role
+    if (this.#remoteReplica?.isPreparing === true)
+      return image.leader === this.#services.nodeId && image.leaderEpoch === this.#leaderEpoch
     if (role === null || role.leaderEpoch !== image.leaderEpoch) return false
     return role.kind === 'leader' ? image.leader === this.#services.nodeId : image.leader === role.leaderId
   }
@@ -236,7 +293,58 @@ export class Partition implements TopicPartition, Tickable {
     role.apply(role.stateMachine.isrCommitted({ leaderEpoch, partitionEpoch, isr, synced, observers }))
   }
 
-  async #endRole(): Promise<void> {
+  #applyRemoteLog({ remote }: PartitionTargetState): void {
+    if (remote === undefined) return
+    const { log } = this
+    const startBefore = log.logStartOffset
+    this.#remote = remote
+    log.setRemoteRange(rangeInPlace(remote.remoteLog))
+    if (log.logStartOffset > startBefore) this.logStartMoved(log.logStartOffset)
+  }
+
+  #alignWithObjects(): void {
+    const role = this.#role
+    if (this.#remote === null || role === null || this.#isClosed) return
+    const replica = this.#useRemoteReplica()
+    replica.loadMissingEpochs()
+    // Followers take the log start offset from the leader, as without objects.
+    if (role.kind === 'leader')
+      replica.trimTo(() => Math.min(this.#requireRemote().remoteLog.range.startOffset, role.highWatermark))
+  }
+
+  #requireRemote(): RemoteTargetState {
+    assert(this.#remote !== null, 'only a partition with a remote log has objects')
+    return this.#remote
+  }
+
+  #useRemoteReplica(): RemoteReplica {
+    this.#remoteReplica ??= new RemoteReplica({
+      environment: this.#services.environment,
+      log: this.log,
+      remoteLog: () => this.#requireRemote().remoteLog,
+      history: () => this.#requireRemote().history(),
+      onPrepared: () => this.#requireRemote().onPrepared(),
+    })
+    return this.#remoteReplica
+  }
+
+  /** Resolves to whether the log continues the objects, whose records then count as committed. */
+  async #prepareToLead(): Promise<boolean> {
+    const { log } = this
+    // Records that are loaded from the store must not inherit the high watermark of those that they replace.
+    this.#highWatermark = Math.min(this.#highWatermark, log.logEndOffset)
+    if (!(await this.#useRemoteReplica().prepareToLead())) return false
+    this.#highWatermark = Math.max(this.#highWatermark, log.remoteRange?.endOffset ?? 0)
+    return true
+  }
+
+  #endRole(): Promise<unknown> {
+    const stopped = this.#remoteReplica?.stop()
+    this.#remoteReplica = null
+    return stopped === undefined ? this.#endReplication() : Promise.all([stopped, this.#endReplication()])
+  }
+
+  async #endReplication(): Promise<void> {
     const role = this.#role
     if (role === null) return
     this.#highWatermark = role.highWatermark
@@ -266,6 +374,7 @@ export class Partition implements TopicPartition, Tickable {
     const { image, brokers, brokerEpoch, limits } = target
     const { environment, settings, nodeId, followerLiveness, isrProposer, lagCheck } = this.#services
     const { log, highWatermarkWaiters } = this
+    if (this.#remote !== null && !(await this.#prepareToLead())) return
     // Start the leader epoch before serving, so that followers can find where their logs diverge (REP-08).
     await log.beginEpoch(image.leaderEpoch)
     if (this.#isClosed) return
@@ -300,6 +409,7 @@ export class Partition implements TopicPartition, Tickable {
       followerLiveness,
       lagCheck,
       hostedPartition: this,
+      remoteReads: this.#services.remoteReads,
     })
   }
 
@@ -309,7 +419,7 @@ export class Partition implements TopicPartition, Tickable {
     const stateMachine = new PartitionFollower({
       leaderId,
       leaderEpoch: image.leaderEpoch,
-      logStartOffset: log.logStartOffset,
+      logStartOffset: log.localLogStartOffset,
       logEndOffset: log.logEndOffset,
       flushedOffset: log.flushedOffset,
       highWatermark: this.#highWatermark,
@@ -322,6 +432,8 @@ export class Partition implements TopicPartition, Tickable {
       log,
       highWatermarkWaiters,
       servesConsumers: servesConsumers(image, nodeId),
+      remoteReads: this.#services.remoteReads,
+      history: () => this.#requireRemote().history(),
     })
     this.#role = role
     this.#services.fetchers.follow(this, role)
@@ -331,7 +443,7 @@ export class Partition implements TopicPartition, Tickable {
     this.#services.environment.log.info('partition-role', {
       topicId: this.topicId,
       partition: this.partition,
-      role: this.#role?.kind ?? 'offline',
+      role: this.#role?.kind ?? (this.#remoteReplica?.isPreparing === true ? 'loading' : 'offline'),
       leader: image.leader,
       leaderEpoch: image.leaderEpoch,
       isr: image.isr,

@@ -1,4 +1,5 @@
 // The replicas that consumers can read from: a leader, or a follower (KIP-392).
+
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -13,6 +14,7 @@ import {
 import type { PartitionFollower } from '../../replication/partition-follower.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
+import type { RemoteReads } from '../remote/remote-reads.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
 import {
   consumerBound,
@@ -65,6 +67,7 @@ export interface ReadableFollowerOptions {
   readonly settings: Pick<BrokerSettings, 'replicaLagTimeMaxMs'>
   /** Whether this replica is in the ISR or an observer. Other followers serve no consumers. */
   readonly servesConsumers: boolean
+  readonly remoteReads?: RemoteReads | undefined
 }
 
 /**
@@ -102,6 +105,10 @@ export class ReadableFollower implements ReadableReplica {
   get highWatermark(): Offset {
     const { stateMachine, log } = this.#options
     return Math.min(stateMachine.highWatermark, stateMachine.logEndOffset, log.logEndOffset)
+  }
+
+  get remoteReads(): RemoteReads | undefined {
+    return this.#options.remoteReads
   }
 
   get bounds(): ReplicaBounds {

@@ -1,7 +1,7 @@
 // What the cluster metadata holds about the part of a partition that is in an object store. It is a pointer to a manifest, so its
 // size does not depend on the number of objects.
 import { boolean, type Infer, integer, nullable, struct, text } from '../../schema/schema.ts'
-import { leaderEpochSchema, offsetSchema } from '../id-schemas.ts'
+import { leaderEpochOrNoneSchema, leaderEpochSchema, offsetSchema } from '../id-schemas.ts'
 
 const count = integer(0, Number.MAX_SAFE_INTEGER)
 
@@ -19,6 +19,8 @@ export const remoteRangeSchema = struct({
   sizeBytes: count,
   /** The number of data objects. */
   objectCount: count,
+  /** The leader epoch of the last batch; -1 if there is none. A new leader checks its log against it. */
+  lastEpoch: leaderEpochOrNoneSchema,
 })
 
 export type RemoteRange = Infer<typeof remoteRangeSchema>

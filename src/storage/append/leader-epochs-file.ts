@@ -49,6 +49,11 @@ export class LeaderEpochsFile {
     })
   }
 
+  /** As `EpochHistory.prepend`, durably. */
+  prepend(older: readonly EpochEntry[], olderEndOffset: Offset, logEndOffset: Offset): Promise<void> {
+    return this.#changeHistoryDurably((history) => history.prepend(older, olderEndOffset, logEndOffset))
+  }
+
   /** Call after a failed write. The change is in memory only: the next `save`, or recovery, drops the epochs from the file. */
   discardBeyond(endOffset: Offset): void {
     this.#history.truncateFromEnd(endOffset + 1)

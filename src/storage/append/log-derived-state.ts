@@ -5,6 +5,7 @@
 //
 // Leader epochs are not derived state. They are written ahead of their batches, because both batches and snapshots are validated
 // against them (leader-epochs-file.ts).
+import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -153,6 +154,15 @@ export class LogDerivedStateManager {
     this.#state.clear()
     this.#appliedEndOffset = endOffset
     await this.#removeSnapshotFile()
+  }
+
+  /** Gives an emptied log the state of the batches below `endOffset`; null for none. Returns true only if that is durable. */
+  async install(snapshot: unknown, endOffset: Offset): Promise<boolean> {
+    this.#appliedEndOffset = endOffset
+    if (snapshot === null) return true
+    const isRestored = this.#state.restore(snapshot)
+    assert(isRestored, 'a snapshot is validated before it is installed')
+    return await this.saveNow()
   }
 
   /**

@@ -1,7 +1,9 @@
 // Loads a log from its directory (Kafka: LogLoader): finishes operations that a crash interrupted, recovers the active segment,
 // and reconciles the state files with the segments.
+
 import type { Log } from '../../base/log.ts'
 import { type EpochEntry, EpochHistory } from '../../log/epoch-history.ts'
+import { wholeLogStart } from '../../log/remote-part.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decodeEpochs, encodeEpochs, LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import { LogProducers } from '../append/log-producers.ts'
@@ -268,7 +270,7 @@ class LogLoader {
   ): Promise<LeaderEpochsFile> {
     const entries = stored ?? (await this.#rebuildEpochs(localLog))
     const history = new EpochHistory(entries)
-    history.truncateFromStart(startOffset)
+    history.truncateFromStart(wholeLogStart(this.#options.remoteRange ?? null, startOffset))
     history.truncateFromEnd(localLog.active.endOffset)
     const isLost = stored === null && history.entries.length > 0
     if (isLost || !sameEntries(history.entries, entries)) {

@@ -7,8 +7,12 @@
 //   4. Truncate the segment that holds the new log end offset.
 //   5. Truncate the leader epochs; recovery drops epochs beyond the log end offset.
 //   6. If the log was emptied, remove its compaction state.
+
 import { assert } from '../../base/assert.ts'
+import type { EpochEntry } from '../../log/epoch-history.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { LogProducers } from '../append/log-producers.ts'
 import type { LogComponents, LogWriter } from '../append/log-writer.ts'
 import { storageError } from '../files/storage-failure.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
@@ -18,7 +22,17 @@ import type { CompactionState } from '../upkeep/compaction-state.ts'
 import type { LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
 import type { LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
 
+/** What a log that starts at the end of an object would have derived from the batches before. */
+export interface LocalStart {
+  readonly offset: Offset
+  /** Those that start at or beyond `offset` are ignored. */
+  readonly epochs: readonly EpochEntry[]
+  /** Valid data of a `producer-state` file, or null. */
+  readonly producerSnapshot: unknown
+}
+
 interface LogTruncationOptions extends LogComponents {
+  readonly producers: LogProducers
   readonly compactionState: CompactionState
   readonly writer: LogWriter
   readonly trimmer: LogStartTrimmer
@@ -67,6 +81,40 @@ export class LogTruncation {
       if (keepsStart) await trimmer.checkpointLogStartOffset()
       await this.#emptyLog(offset, keepsStart)
     })
+  }
+
+  /**
+   * Empties the log at offset 0, writes the state, and only then creates the segment at the new start. A crash before that leaves a
+   * log that ends at 0, whose recovery drops the state. So no log ever starts there without its epochs and producers.
+   */
+  startAfterObjects(start: LocalStart): Promise<void> {
+    return this.#runWithWritesPaused(async () => {
+      const { localLog, trimmer, writer, flusher } = this.#options
+      await this.#emptyLog(0)
+      await this.#installState(start)
+      writer.resetEndOffset(start.offset)
+      await localLog.truncateFully(start.offset, () => trimmer.resetStartOffsetTo(start.offset))
+      flusher.reset(start.offset)
+      writer.onEpochsChanged()
+    })
+  }
+
+  /** If this fails, such as on a full disk, the log is still a valid empty one. */
+  async #installState({ offset, epochs: entries, producerSnapshot }: LocalStart): Promise<void> {
+    const { epochs, derived, producers } = this.#options
+    try {
+      await epochs.prepend(entries, offset, offset)
+      if (!(await derived.install(producerSnapshot, offset)))
+        throw new VltavaError(
+          'STORAGE_ERROR',
+          'The producer state could not be saved; check the free disk space.',
+        )
+      if (producers.state.transactions !== null) await producers.transactionsFlag.set()
+    } catch (error) {
+      epochs.discardBeyond(-1)
+      await derived.truncateFully(0)
+      throw error
+    }
   }
 
   /** Runs a truncation with writes and fsyncs paused. */

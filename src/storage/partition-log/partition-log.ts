@@ -7,11 +7,13 @@
 //   - reads: LogReader
 //   - deletions: LogStartTrimmer at the start of the log, LogTruncation at its end
 //   - maintenance: LogCompaction, SegmentRetentionStats, LogCorruptionTracker, LogRepair
+
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
+import type { EpochEntry, ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
 import type { BatchMetadata } from '../../log/producer-table.ts'
+import { adjoiningRange } from '../../log/remote-part.ts'
 import {
   type LeaderEpoch,
   type Offset,
@@ -20,6 +22,7 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
+import type { RemoteRange } from '../../model/tiering/remote-log.ts'
 import type { TransactionVersion } from '../../model/transactions/transaction.ts'
 import { logAppendTimeOf } from '../../record/batch-format.ts'
 import type { Append, AppendMode, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
@@ -46,7 +49,7 @@ import { type LogStartCheckpoint, LogStartTrimmer } from '../upkeep/log-start-tr
 import { LogTransactions } from '../upkeep/log-transactions.ts'
 import { SegmentRetentionStats } from '../upkeep/segment-retention-stats.ts'
 import { LogReader, logClosedError } from './log-reader.ts'
-import { LogTruncation } from './log-truncation.ts'
+import { type LocalStart, LogTruncation } from './log-truncation.ts'
 
 /** Shared by all logs of a data directory. A failed fsync on its `fileSystem` marks the whole directory as failed. */
 export interface LogEnvironment
@@ -66,6 +69,8 @@ export interface PartitionLogOptions extends TopicPartition {
   readonly diskSpace?: DiskSpaceLimit
   /** Without one, all appends go straight to the segments. */
   readonly journal?: Journal
+  /** The committed objects of a tiered partition. Recovery keeps their leader epochs. */
+  readonly remoteRange?: RemoteRange | null
 }
 
 interface LeaderAppendOptions {
@@ -125,8 +130,16 @@ export class PartitionLog {
     const flusher = new Flusher({ localLog, journal, failure, clock, observer })
     const writerComponents = { localLog, epochs, derived, tailCache, flusher, failure, producers }
     const writer = createWriter(environment, options, writerComponents)
-    const checkpoint = options.logStart
-    const trimmer = new LogStartTrimmer({ localLog, epochs, derived, writer, checkpoint, startOffset })
+    const { logStart: checkpoint, remoteRange = null } = options
+    const trimmer = new LogStartTrimmer({
+      localLog,
+      epochs,
+      derived,
+      writer,
+      checkpoint,
+      startOffset,
+      remoteRange,
+    })
     const corruptionTracker = new LogCorruptionTracker({
       segments,
       epochs,
@@ -178,19 +191,29 @@ export class PartitionLog {
     })
   }
 
-  /** The first retained offset; always durable. */
+  /** The first retained offset, on disk or in `remoteRange`; always durable. */
   get logStartOffset(): Offset {
-    return this.#logStartTrimmer.startOffset
+    return this.#logStartTrimmer.wholeLogStartOffset
   }
 
-  /** The first readable offset. It is above `logStartOffset` while a deletion is not yet durable. */
+  /** The first offset that `read` accepts. It is above `localLogStartOffset` while a deletion is not yet durable. */
   get firstReadableOffset(): Offset {
     return this.#logStartTrimmer.firstReadableOffset
   }
 
-  /** The first offset in the local segments, never below `logStartOffset`. */
+  /** The first offset in the local segments, never below `logStartOffset`; always durable. */
   get localLogStartOffset(): Offset {
-    return Math.max(this.logStartOffset, this.#localLog.first.baseOffset)
+    return this.#logStartTrimmer.startOffset
+  }
+
+  /** The objects that hold the offsets below the local log, and often some of it. This class never reads them. */
+  get remoteRange(): RemoteRange | null {
+    return adjoiningRange(this.#logStartTrimmer.remoteRange, this.localLogStartOffset)
+  }
+
+  /** Call with each committed change of the objects. */
+  setRemoteRange(range: RemoteRange | null): void {
+    this.#logStartTrimmer.remoteRange = range
   }
 
   get segmentCount(): number {
@@ -344,10 +367,10 @@ export class PartitionLog {
   /**
    * Durably removes the batches and leader epochs at or beyond `offset`, including a batch that spans it. Empties the log if it
    * was compacted beyond `offset`. No append is allowed meanwhile.
-   * @param offset at least the log start offset; beyond the log end offset only epochs are removed.
+   * @param offset at least the local log start offset; beyond the log end offset only epochs are removed.
    */
   truncateTo(offset: Offset): Promise<void> {
-    assert(offset >= this.logStartOffset, `a truncation to ${offset}, below the log start`)
+    assert(offset >= this.localLogStartOffset, `a truncation to ${offset}, below the log start`)
     const truncated = this.#truncation.truncateTo(offset)
     return this.transactions.isUsed ? truncated.then(() => this.transactions.maintain()) : truncated
   }
@@ -361,7 +384,24 @@ export class PartitionLog {
   }
 
   /**
-   * Durably advances the log start offset, at most to the log end offset. Whole segments are deleted even on a full disk.
+   * Durably empties the local log, which then continues the objects below `start.offset`. No append is allowed meanwhile. After a
+   * failure or a crash, the log may be empty at offset 0.
+   */
+  startAfterObjects(start: LocalStart): Promise<void> {
+    return this.#truncation.startAfterObjects(start)
+  }
+
+  /** Durably adds the missing leader epochs of the objects that end at `endOffset`. */
+  prependEpochs(entries: readonly EpochEntry[], endOffset: Offset): Promise<void> {
+    return this.#runBetweenWrites(async () => {
+      await this.#epochs.prepend(entries, endOffset, this.logEndOffset)
+      this.#writer.onEpochsChanged()
+    })
+  }
+
+  /**
+   * Durably advances the local log start offset, at most to the log end offset. Whole segments are deleted even on a full disk.
+   * Records in `remoteRange` stay in the log, unless the offset is beyond its end.
    * @param offset the caller must keep it at or below the high watermark.
    */
   deleteRecordsBefore(offset: Offset): Promise<void> {
@@ -474,7 +514,7 @@ export class PartitionLog {
         this.transactions.onLogStartAdvanced(startOffset)
         this.health.onLogStartAdvanced(startOffset)
         this.transactions.maintainInBackground()
-        this.#observer.onLogStartAdvanced?.(startOffset)
+        this.#observer.onLogStartAdvanced?.(this.logStartOffset)
       }
     }
   }

@@ -22,7 +22,7 @@ export async function replayState(
   log: PartitionLog,
   segments: LogSegments,
 ): Promise<void> {
-  const { logStartOffset, logEndOffset: endOffset } = log
+  const { localLogStartOffset: logStartOffset, logEndOffset: endOffset } = log
   const { state, transactionsFlag } = log.producers
   const replayStart = (await derived.load(logStartOffset)) ?? (transactionsFlag.isSet ? logStartOffset : null)
   let offset = replayStart ?? Math.max(logStartOffset, await findReplayStart(segments))
@@ -54,7 +54,7 @@ export async function replayState(
 
 /** Requires a rebuild if the log has changed since the snapshot in a way that a replay would not notice. */
 function reconcileTransactions(log: PartitionLog, replayStart: Offset): void {
-  const { logStartOffset, logEndOffset, compaction } = log
+  const { localLogStartOffset: logStartOffset, logEndOffset, compaction } = log
   const transactions = log.producers.state.useTransactions()
   // Deleted records reappear if the `log-start-offsets` file is lost.
   if (transactions.aborted.startOffset > logStartOffset) transactions.invalidateFrom(logStartOffset)

@@ -7,7 +7,12 @@
 //   3. Only then notify the observer. The files are removed after `file.delete.delay.ms`, or at the next startup.
 //
 // From step 1 on, a read below the new start fails with OFFSET_OUT_OF_RANGE, unless it gets all of its data.
+//
+// With tiered storage, all of this is about the local part. The cluster metadata says which objects precede it, so no file stores
+// the start of the whole log (OBJ-08). Only the leader epochs reach back to it.
+import { wholeLogStart } from '../../log/remote-part.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { RemoteRange } from '../../model/tiering/remote-log.ts'
 import type { LogComponents, LogWriter } from '../append/log-writer.ts'
 
 /** One log's entry in the `log-start-offsets` checkpoint of its data directory. */
@@ -22,18 +27,25 @@ interface LogStartTrimmerOptions extends Pick<LogComponents, 'localLog' | 'epoch
   readonly writer: LogWriter
   readonly checkpoint: LogStartCheckpoint
   readonly startOffset: Offset
+  readonly remoteRange: RemoteRange | null
 }
 
 export class LogStartTrimmer {
   readonly #options: LogStartTrimmerOptions
   #startOffset: Offset
+  remoteRange: RemoteRange | null
 
   constructor(options: LogStartTrimmerOptions) {
     this.#options = options
     this.#startOffset = options.startOffset
+    this.remoteRange = options.remoteRange
   }
 
-  /** The log start offset; always durable. */
+  get wholeLogStartOffset(): Offset {
+    return this.remoteRange === null ? this.#startOffset : wholeLogStart(this.remoteRange, this.#startOffset)
+  }
+
+  /** The start of the local log; always durable. */
   get startOffset(): Offset {
     return this.#startOffset
   }
@@ -94,7 +106,7 @@ export class LogStartTrimmer {
   async #trimEpochs(): Promise<void> {
     const { epochs, localLog } = this.#options
     try {
-      await epochs.truncateFromStart(this.#startOffset)
+      await epochs.truncateFromStart(this.wholeLogStartOffset)
     } catch (error) {
       localLog.context.log.warn('leader-epochs-not-written', { startOffset: this.#startOffset, error })
     }

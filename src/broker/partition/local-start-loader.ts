@@ -1,0 +1,63 @@
+// Loads the state with which a follower starts at an object border, once its leader no longer has the fetch offset on disk. The
+// follower keeps fetching meanwhile, so each response tells whether the loaded border is still of use.
+import { AssertionError } from '../../base/assert.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { RemoteRange } from '../../model/tiering/remote-log.ts'
+import type { LocalStart } from '../../storage/partition-log/log-truncation.ts'
+import { isWorthLogging, type RemoteReplicaOptions } from './remote-replica.ts'
+
+const RETRY_MS = 2_000
+
+type LocalStartLoaderOptions = Pick<RemoteReplicaOptions, 'environment' | 'log' | 'history'>
+
+export class LocalStartLoader {
+  readonly #options: LocalStartLoaderOptions
+  #loaded: LocalStart | null = null
+  #isLoading = false
+  #loadCount = 0
+  #failureCount = 0
+  #retryAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: LocalStartLoaderOptions) {
+    this.#options = options
+  }
+
+  /** Returns a start from which the leader can serve, or null while there is none yet. */
+  poll(leaderLocalStartOffset: Offset): LocalStart | null {
+    const { environment, log } = this.#options
+    const loaded = this.#loaded
+    this.#loaded = null
+    if (loaded !== null && loaded.offset >= leaderLocalStartOffset) return loaded
+    if (this.#isLoading || environment.clock.monotonicMs() < this.#retryAtMs) return null
+    const range = log.remoteRange
+    // The metadata of one of the two brokers is behind.
+    if (
+      range === null ||
+      leaderLocalStartOffset <= range.startOffset ||
+      leaderLocalStartOffset > range.endOffset
+    )
+      return null
+    // Every second attempt takes the newest border: local retention may outrun the oldest, or its object may be damaged.
+    const offset = this.#loadCount++ % 2 === 0 ? leaderLocalStartOffset : range.endOffset
+    this.#load(range, offset).catch((error: unknown) =>
+      environment.process.fail('a follower could not start from the object store', error),
+    )
+    return null
+  }
+
+  async #load(range: RemoteRange, offset: Offset): Promise<void> {
+    const { environment, log, history } = this.#options
+    this.#isLoading = true
+    try {
+      this.#loaded = await history().localStartFrom(range, offset)
+    } catch (error) {
+      if (error instanceof AssertionError) throw error
+      const { topicId, partition } = log
+      if (this.#failureCount > 0) this.#retryAtMs = environment.clock.monotonicMs() + RETRY_MS
+      if (isWorthLogging(++this.#failureCount))
+        environment.log.warn('tiered-replica-waits', { topicId, partition, task: 'prepare-to-follow', error })
+    } finally {
+      this.#isLoading = false
+    }
+  }
+}
