@@ -59,6 +59,7 @@ export class BatchSelector {
         runs.push(bytes.subarray(runStart, at), this.#clip(bytes.subarray(at, end)))
         runStart = end
       } else if (crossesEnd) {
+        this.#requireIntact(bytes.subarray(at, end))
         this.#endOffset = this.#nextOffset
         break
       }
@@ -86,9 +87,13 @@ export class BatchSelector {
 
   /** Each replica compacts on its own, so an empty batch can span the border of an object (OBJ-18). */
   #clip(batch: Uint8Array): Uint8Array {
-    // The clipped batch gets a new checksum, which would hide damage.
+    this.#requireIntact(batch)
+    return clipEmptyBatch(batch, { fromOffset: this.#nextOffset, endOffset: this.#endOffset }, this.#cpu)
+  }
+
+  /** For the batches that are clipped or left out because of their offsets, which the index builder never sees. */
+  #requireIntact(batch: Uint8Array): void {
     if (this.#cpu.crc32c(batch.subarray(ATTRIBUTES_POSITION)) !== crcOf(batch, 0))
       throw corruptSourceError(this.#nextOffset, 'its checksum is wrong')
-    return clipEmptyBatch(batch, { fromOffset: this.#nextOffset, endOffset: this.#endOffset }, this.#cpu)
   }
 }

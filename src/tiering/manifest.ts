@@ -60,7 +60,14 @@ const ENTRY_COLUMNS = [
 const REFERENCE_FIELDS = ['level', 'baseOffset', 'endOffset', 'sizeBytes', 'objectCount'] as const
 
 export function emptyRange(offset: Offset): RemoteRange {
-  return { manifest: null, startOffset: offset, endOffset: offset, sizeBytes: 0, objectCount: 0 }
+  return {
+    manifest: null,
+    startOffset: offset,
+    endOffset: offset,
+    sizeBytes: 0,
+    objectCount: 0,
+    lastEpoch: -1,
+  }
 }
 
 export function rootOf({

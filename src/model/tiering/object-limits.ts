@@ -23,3 +23,8 @@ export const REMOTE_READER_IDLE_MS = 10_000
 export const REMOTE_LOADS_MAX = 32
 /** GETs that wait for a connection or for memory. Further reads fail with a retriable error. */
 export const REMOTE_QUEUED_LOADS_MAX = 4096
+
+/** The keys that the collector examines at once, and the garbage that it lets wait for one grace period. About 8 MB each. */
+export const COLLECTOR_BATCH_KEYS = 20_000
+/** The collector's requests in flight. */
+export const COLLECTOR_CONCURRENCY = 8

@@ -62,7 +62,14 @@ export async function updateRange(
     entries,
     epochs: epochs.entries,
   })
-  return { manifest: name, startOffset: Math.max(startOffset, baseOffset), endOffset, sizeBytes, objectCount }
+  return {
+    manifest: name,
+    startOffset: Math.max(startOffset, baseOffset),
+    endOffset,
+    sizeBytes,
+    objectCount,
+    lastEpoch: epochs.latestEpoch,
+  }
 }
 
 function requireContinuation(

@@ -51,6 +51,15 @@ export async function verifyRange(
   if (root !== null) await visit(root)
 }
 
+/**
+ * Reads a data object and both sections of its index.
+ * @throws VltavaError REMOTE_OBJECT_DAMAGED, and the errors of the store.
+ */
+export async function verifyObject(context: ReadContext, entry: ManifestEntry): Promise<void> {
+  const { object } = await loadIndexObject(context, entry)
+  for await (const _chunk of verifiedChunks(context, object));
+}
+
 /** Copies the objects that are in the source to the partition's own directory. It skips those of an earlier attempt. */
 export async function copyRange(
   context: ReadContext,
