@@ -204,6 +204,7 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
     )
   }
   checkJournalSize(integers['log.journal.bytes'])
+  checkStoreCredentials(texts)
   return config
 }
 
@@ -211,6 +212,15 @@ function resolveRoles(text: string, isVoter: boolean): NodeConfig['roles'] {
   if (text === 'auto') return { broker: true, controller: isVoter }
   const roles = text.split(',')
   return { broker: roles.includes('broker'), controller: roles.includes('controller') }
+}
+
+function checkStoreCredentials(texts: NodeConfig['texts']): void {
+  if (texts['remote.storage.s3.credentials.provider'] !== 'aws-chain') return
+  if (texts['remote.storage.s3.credentials.file'] === null) return
+  throw invalidSettingError(
+    'remote.storage.s3.credentials.file',
+    'has no effect with remote.storage.s3.credentials.provider=aws-chain; remove one of the two',
+  )
 }
 
 function checkJournalSize(bytes: number): void {
@@ -238,6 +248,8 @@ const PATH_SETTINGS = [
   'log.dir',
   'cluster.secret.file',
   'bootstrap.admin.password.file',
+  'remote.storage.s3.credentials.file',
+  'remote.storage.s3.ca.location',
   ...Object.values(TLS_FILE_SETTINGS),
 ] as const
 

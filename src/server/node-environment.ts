@@ -1,3 +1,4 @@
+import { env } from 'node:process'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { BackgroundCompressors } from '../base/codec.ts'
 import type { ChecksumsAndCodecs, Mac } from '../base/cpu.ts'
@@ -21,6 +22,8 @@ import { createNodeMac, createNodeRandom } from '../platform/node/node-crypto.ts
 import { createNodeHashing } from '../platform/node/node-hashing.ts'
 import { keepHeapHeadroom } from '../platform/node/node-heap.ts'
 import { createNodeProcess, readProcessIdentity } from '../platform/node/node-process.ts'
+import { openNodeStore } from '../remote/node/open-store.ts'
+import type { OpenObjectStore } from '../remote/store/object-store.ts'
 import type { FileSystem } from '../storage/files/file-system.ts'
 import { NodeFileSystem } from '../storage/files/node-file-system.ts'
 
@@ -32,6 +35,8 @@ export interface Environment {
   readonly random: Random
   /** Holds the data directory. */
   readonly fileSystem: FileSystem
+  /** Opens the object stores for tiered topics, backups and restores. */
+  readonly openObjectStore?: OpenObjectStore
   /** Opens connections to other nodes. */
   readonly transport: Transport
   /** Accepts connections from clients and other nodes. */
@@ -63,6 +68,7 @@ export interface Environment {
 export function createNodeEnvironment(logger: Logger): Environment {
   const log = toLog(logger)
   const clock = createNodeClock()
+  const random = createNodeRandom()
   const process = createNodeProcess()
   const { descriptorsMax, memoryMaxBytes } = process
   const { connections, peerConnections } = splitFileDescriptorLimit(
@@ -79,7 +85,8 @@ export function createNodeEnvironment(logger: Logger): Environment {
   })
   return {
     clock,
-    random: createNodeRandom(),
+    random,
+    openObjectStore: (url, access) => openNodeStore(url, access, { clock, random, variables: env }),
     fileSystem: new NodeFileSystem(),
     transport: new WsTransport(clock),
     listeners: new WsListenerFactory({ clock, log, capacity }),

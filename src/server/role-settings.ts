@@ -1,5 +1,6 @@
 import type { BrokerSettings } from '../broker/common/broker-environment.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
+import { storeSettings } from '../metadata/settings/remote-storage-settings.ts'
 import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
 import { budgetBytes } from '../model/memory-budgets.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../storage/log-directory.ts'
@@ -24,6 +25,11 @@ export function brokerSettings(current: CurrentSettings): BrokerSettings {
     groups: current.forComponent('groups'),
     transactions: current.forComponent('transactions'),
     timers: current.forComponent('timers'),
+    backup: current.forComponent('backup'),
+    remote: Object.assign(
+      current.forComponent('remote'),
+      storeSettings((name) => current.get(name).value),
+    ),
   })
 }
 

@@ -4,6 +4,7 @@ import { INT32_MAX } from '../model/id-schemas.ts'
 import type { NodeId } from '../model/ids.ts'
 import { parseServerAddress, withoutBrackets } from '../net/server-address.ts'
 import { parseOrigin } from '../net/web-origin.ts'
+import { readStoreUrl } from '../remote/store/store-url.ts'
 import {
   ADVERTISED_HOSTS,
   ADVERTISED_URLS,
@@ -75,11 +76,26 @@ const readOrigins: SettingReader = (text) => {
   return { text: [...origins].join(',') }
 }
 
+/** The problem does not quote the text, which may contain credentials. */
+const readEndpoint: SettingReader = (text) => {
+  const url = /^https?:\/\/[^@?#]+$/i.test(text.trim()) && URL.canParse(text) ? new URL(text) : null
+  if (url !== null) return { text: url.href.replace(/\/+$/, '') }
+  return {
+    problem:
+      'must be an http or https URL without credentials or a query, such as https://minio.example.com:9000',
+  }
+}
+
 const READERS: Readonly<Record<NonNullable<TextSetting['form']>, SettingReader>> = {
   name: (text) => ({ text: text.trim().toLowerCase() }),
   names: (text) => ({ text: splitList(text.toLowerCase()).join(',') }),
   host: (text) => ({ text: withoutBrackets(text.trim()) }),
   url: readUrl,
+  'store-url': (text) => {
+    const read = readStoreUrl(text)
+    return 'problem' in read ? read : { text: read.url }
+  },
+  endpoint: readEndpoint,
   voters: readVoters,
   origins: readOrigins,
   mechanisms: (text) => ({ text: splitList(text.toUpperCase()).join(',') }),

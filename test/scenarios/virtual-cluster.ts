@@ -1,5 +1,7 @@
 // A cluster of whole nodes on virtual time and a healthy network, for scenarios in which times matter.
+
 import { createMacrotaskRunner } from '../../src/platform/node/node-fence.ts'
+import type { MemoryBuckets } from '../../src/remote/store/memory-bucket.ts'
 import { SimulatedNetwork } from '../../src/testing/network/simulated-network.ts'
 import { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
 import { SimulatedCluster } from '../../src/testing/simulation/simulated-cluster.ts'
@@ -25,6 +27,8 @@ export class VirtualCluster {
     readonly settings?: Readonly<Record<string, string | number>>
     /** As of SimulatedNetworkOptions. */
     readonly backsOff?: boolean
+    /** The object stores of another cluster, which must have another seed to get another cluster id. */
+    readonly buckets?: MemoryBuckets
     readonly onTrace?: (line: string) => void
   }) {
     const streams = new RandomStreams(options.seed)
@@ -42,6 +46,7 @@ export class VirtualCluster {
       voters: options.voters ?? options.nodes,
       racks: options.racks ?? null,
       settings: options.settings ?? {},
+      buckets: options.buckets,
       diskSpeed: { syncMs: 1, otherMs: 0.1 },
       onTrace: options.onTrace ?? (() => {}),
       onDiskFault: () => {},

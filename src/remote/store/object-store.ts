@@ -1,9 +1,11 @@
 // The port to an object store. Callers may rely on two things only: a key changes as a whole, and a call that has resolved is
 // visible to later calls. A call that rejects may still take effect, at any later time.
+
 import type { Bytes } from '../../base/bytes.ts'
+import type { StoreAccess } from '../../metadata/settings/remote-storage-settings.ts'
 
 export interface ObjectInfo {
-  /** Relative to the store's URL. Keys consist of letters, digits and `-_./`. */
+  /** Relative to the store's URL. Keys consist of letters, digits and `-_./`. No part starts with a dot, and no key is also a directory. */
   readonly key: string
   readonly sizeBytes: number
 }
@@ -59,4 +61,4 @@ export interface ObjectStore {
  * Does no I/O. The endpoint and the credentials come from the node's settings, never from the URL.
  * @throws VltavaError INVALID_CONFIG if the URL is not supported.
  */
-export type OpenObjectStore = (url: string) => ObjectStore
+export type OpenObjectStore = (url: string, access: StoreAccess) => ObjectStore

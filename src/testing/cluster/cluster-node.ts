@@ -6,6 +6,9 @@ import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { openNodeStore } from '../../remote/node/open-store.ts'
+import type { MemoryBuckets } from '../../remote/store/memory-bucket.ts'
+import { MemoryObjectStore } from '../../remote/store/memory-store.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
 import type { PowerLoss } from '../../storage/files/memory-file-system.ts'
@@ -22,6 +25,7 @@ export interface ClusterNodeOptions {
   readonly log: Log
   readonly network: PartitionableNetwork
   readonly storage: NodeStorage
+  readonly buckets: MemoryBuckets
   /** null if the cluster uses the in-memory network. */
   readonly kafkaPort: KafkaPort | null
   readonly secret: Uint8Array
@@ -135,11 +139,22 @@ export class ClusterNode {
   }
 
   #startServer(run: NodeIncarnation & IncarnationState): Promise<NodeServer> {
-    const { id, random, secret, config, log, kafkaPort } = this.#options
+    const { id, random, secret, config, log, kafkaPort, buckets, clock } = this.#options
     return startServer(run, {
       environment: {
         random,
         fileSystem: this.storage.fileSystem,
+        openObjectStore: (url, access) =>
+          url.startsWith('memory:')
+            ? new MemoryObjectStore({
+                url,
+                buckets,
+                clock: run.haltableClock,
+                bucketClock: clock,
+                random,
+                nodeId: id,
+              })
+            : openNodeStore(url, access, { clock: run.haltableClock, random, variables: {} }),
         transport: run.endpoint,
         listeners: run.endpoint,
         ...(kafkaPort !== null && {

@@ -13,6 +13,7 @@ import type { ListenerFactory, Transport } from '../../net/transport.ts'
 import { createNodeClock } from '../../platform/node/node-clock.ts'
 import { createNodeRandom } from '../../platform/node/node-crypto.ts'
 import { makeTemporaryDirectory, removeTemporaryDirectory } from '../../platform/node/temporary-directory.ts'
+import { MemoryBuckets } from '../../remote/store/memory-bucket.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
 import { parseOrigins } from '../../server/setting-readers.ts'
@@ -51,6 +52,8 @@ export interface TestClusterConfig {
   /** The seed for random numbers; null for unseeded ones. */
   readonly seed?: number | null
   readonly log?: Log
+  /** The object stores behind `memory://` URLs. Default: new, empty ones. */
+  readonly buckets?: MemoryBuckets
   /** Default: the system clock. */
   readonly clock?: Clock
   /** Disk faults that apply until a node's first restart. In-memory storage only. */
@@ -112,6 +115,7 @@ export class TestCluster {
     createNodeRandom().fill(secret)
     this.operator = operatorAuth(secret, clock)
     const kafkaPort = Number(config.settings?.['kafka.listener.port'] ?? (config.sockets ? 0 : -1))
+    const buckets = config.buckets ?? new MemoryBuckets()
     this.#nodes = ids.map(
       (id) =>
         new ClusterNode({
@@ -119,6 +123,7 @@ export class TestCluster {
           clock,
           random,
           secret,
+          buckets,
           log: config.log ?? silentLog,
           network: this.#network,
           storage: createStorage(resources, id),

@@ -1,6 +1,7 @@
 import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { MemoryBuckets } from '../../remote/store/memory-bucket.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
 import type { MemoryFileSystem } from '../../storage/files/memory-file-system.ts'
@@ -22,6 +23,8 @@ export interface SimulatedClusterOptions extends SimulatedNodeOptions {
   readonly settings: Readonly<Record<string, string | number>>
   /** The credentials for clients without `auth`, if the nodes require authentication. Default: the cluster secret. */
   readonly auth?: Auth | null
+  /** The object stores behind `memory://` URLs. Default: new, empty ones. */
+  readonly buckets?: MemoryBuckets | undefined
 }
 
 /** A running node's state, as exposed to the simulation's invariant checks. */
@@ -52,6 +55,7 @@ export interface SimulatedClientOptions {
 
 export class SimulatedCluster {
   readonly nodes: readonly SimulatedNode[]
+  readonly buckets: MemoryBuckets
   readonly clients: SimulatedClient[] = []
   readonly #options: SimulatedClusterOptions
   readonly #changedNodes = new Set<NodeId>()
@@ -60,11 +64,13 @@ export class SimulatedCluster {
 
   constructor(options: SimulatedClusterOptions) {
     this.#options = options
+    this.buckets = options.buckets ?? new MemoryBuckets()
     this.nodes = Array.from({ length: options.nodes }, (_, i) => i + 1).map(
       (id) =>
         new SimulatedNode({
           ...options,
           id,
+          buckets: this.buckets,
           config: this.#nodeConfig(id),
           beforeTimerCallback: () => this.#onNodeOrClientCallback(id),
         }),

@@ -2,6 +2,8 @@
 
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import type { MemoryBuckets } from '../../remote/store/memory-bucket.ts'
+import { MemoryObjectStore } from '../../remote/store/memory-store.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
 import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from '../cluster/node-lifecycle.ts'
@@ -33,6 +35,7 @@ export interface SimulatedNodeOptions {
 interface PerNodeOptions extends SimulatedNodeOptions {
   readonly id: NodeId
   readonly config: ConfigSource
+  readonly buckets: MemoryBuckets
   readonly beforeTimerCallback: () => void
 }
 
@@ -47,6 +50,8 @@ export class SimulatedNode {
   readonly disk: SimulatedDisk
   /** Takes effect at the next start. */
   clockSettings: Pick<SimulatedClockOptions, 'rate' | 'wallAheadMs'> = {}
+  /** Overrides the cluster's settings for this node, from its next start. */
+  settings: ConfigSource = {}
   readonly #options: PerNodeOptions
   readonly #lifecycle = new NodeLifecycle<IncarnationState>()
 
@@ -97,6 +102,15 @@ export class SimulatedNode {
       environment: {
         random: streams.stream(`${this.name}/run-${run.number}`),
         fileSystem: this.disk.fileSystem,
+        openObjectStore: (url) =>
+          new MemoryObjectStore({
+            url,
+            buckets: this.#options.buckets,
+            clock: run.haltableClock,
+            bucketClock: new SimulatedClock({ kernel }),
+            random: streams.stream(`${this.name}/run-${run.number}/${url}`),
+            nodeId: id,
+          }),
         transport: endpoint,
         listeners: endpoint,
         log: new TraceLog({
@@ -106,7 +120,7 @@ export class SimulatedNode {
           onError: (text) => onLoggedError?.(id, text),
         }),
       },
-      flags: this.#options.config,
+      flags: { ...this.#options.config, ...this.settings },
       secret: simulatedSecret(),
       software: 'vltava-simulation',
     }).then(

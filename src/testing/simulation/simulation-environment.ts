@@ -29,7 +29,7 @@ export interface SimulationEnvironmentOptions
   extends Pick<SimulationKernelOptions, 'onTurn' | 'onStray'>,
     Pick<
       SimulatedClusterOptions,
-      'settings' | 'auth' | 'onFailure' | 'onDiskFault' | 'onLoggedError' | 'onLogEvent'
+      'settings' | 'auth' | 'buckets' | 'onFailure' | 'onDiskFault' | 'onLoggedError' | 'onLogEvent'
     > {
   readonly streams: RandomStreams
   readonly config: EnvironmentConfig

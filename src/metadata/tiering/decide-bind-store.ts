@@ -1,0 +1,31 @@
+import type { ClusterImage } from '../cluster-image.ts'
+import {
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from '../decisions/decision.ts'
+
+/** Whether the cluster must keep its store. A tiered topic counts even without objects, because an upload may be in flight. */
+export function isStorePinned({ objectStoreId, backups, topics }: ClusterImage): boolean {
+  if (objectStoreId === null) return false
+  if (backups.size > 0) return true
+  return [...topics.values()].some(
+    ({ configs, partitions }) =>
+      configs.get('remote.storage.enable') === 'true' ||
+      partitions.some(({ remoteLog }) => remoteLog !== undefined && remoteLog.range.manifest !== null),
+  )
+}
+
+export function decideBindStore(
+  context: DecisionContext,
+  { storeId, previousStoreId }: { readonly storeId: string; readonly previousStoreId: string | null },
+): Decision<MetadataChangeResponse & { readonly storeId: string | null }> {
+  const { image } = context
+  const isAccepted = image.objectStoreId === previousStoreId && !isStorePinned(image)
+  const { records, response } = decisionOf(
+    context,
+    isAccepted ? [{ type: 'object-store-changed', storeId }] : [],
+  )
+  return { records, response: { ...response, storeId: isAccepted ? storeId : image.objectStoreId } }
+}
