@@ -34,6 +34,7 @@ export type {
   MetadataLogPart,
   PartitionDescription,
   PartitionOffsets,
+  PartitionTiers,
   ReplicaState,
   TopicDescription,
   TopicListing,
@@ -48,6 +49,24 @@ export type {
   ReplicaRoleOptions,
   TimeoutOptions,
 } from './admin/admin-options.ts'
+export type { BackupAdmin } from './admin/backups/backup-admin.ts'
+export type {
+  BackupDescription,
+  BackupProblem,
+  BackupVerification,
+  CreateBackupOptions,
+  DeleteBackupOptions,
+  ListBackupsOptions,
+  StartBackupOptions,
+  VerifyBackupOptions,
+  WaitForBackupOptions,
+} from './admin/backups/backup-types.ts'
+export type { RestoreAdmin } from './admin/backups/restore-admin.ts'
+export type {
+  RestoreDescription,
+  StartRestoreOptions,
+  WaitForRestoreOptions,
+} from './admin/backups/restore-types.ts'
 export type { BalanceOptions } from './admin/balance/balance-cluster.ts'
 export type {
   BalanceMove,

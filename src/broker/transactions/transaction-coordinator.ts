@@ -2,7 +2,7 @@
 // __transaction_state that this broker leads. It is protocol-neutral: native-transactions.ts and kafka/transactions translate.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { PartitionIndex, TopicPartition } from '../../model/ids.ts'
+import type { LeaderEpoch, PartitionIndex, TopicPartition } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { ProducerIdAndEpoch } from '../../model/transactions/transaction.ts'
 import {
@@ -33,6 +33,7 @@ import type { VerifyRequest } from '../coordinator-runtime/transaction-verifier.
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ProducerIdAllocator } from '../requests/producer-id-flow.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
+import { MarkerGate } from './marker-gate.ts'
 import { MarkerSender, type MarkerSenderOptions } from './marker-sender.ts'
 import { TransactionMemory } from './transaction-memory.ts'
 import { type TransactionCounts, type TransactionOperation, TransactionShard } from './transaction-shard.ts'
@@ -57,6 +58,7 @@ export class TransactionCoordinator {
   readonly #finder: CoordinatorFinder
   readonly #shards: CoordinatorShards<TransactionShard>
   readonly #markers: MarkerSender
+  readonly #gate: MarkerGate
   readonly #expiryTimer: WakeTimer
 
   constructor(options: TransactionCoordinatorOptions) {
@@ -65,6 +67,7 @@ export class TransactionCoordinator {
     this.memory = new TransactionMemory(environment)
     this.#finder = new CoordinatorFinder(TRANSACTION_COORDINATOR_TOPIC, options)
     this.#markers = new MarkerSender(options)
+    this.#gate = new MarkerGate(environment.clock)
     this.#shards = new CoordinatorShards({
       environment,
       registry,
@@ -75,6 +78,7 @@ export class TransactionCoordinator {
           settings,
           loader,
           markers: this.#markers,
+          gate: this.#gate,
           memory: this.memory,
           counts: this.counts,
           allocateProducerId: () => this.#allocateProducerId(),
@@ -101,6 +105,7 @@ export class TransactionCoordinator {
   stop(): void {
     this.#shards.stop()
     this.#markers.retryNow()
+    this.#gate.stop()
     this.#expiryTimer.cancel()
   }
 
@@ -137,12 +142,34 @@ export class TransactionCoordinator {
   /** Resolves to the id and epoch of the next transaction, once the decision is stored. The markers follow. */
   async end(request: EndRequest): Promise<ProducerIdAndEpoch> {
     const { transactionalId } = request
-    return currentProducer(
-      await this.#apply({
-        transactionalId,
-        transition: (stored, ctx) => endTransaction(stored, request, ctx),
-      }),
-    )
+    const ended = await this.#apply({
+      transactionalId,
+      transition: (stored, ctx) => endTransaction(stored, request, ctx),
+    })
+    // A backup that lacks this commit must also lack what the producer does once it learns of it.
+    if (this.#gate.whenReleased !== null) await this.#gate.whenReleased
+    return currentProducer(ended)
+  }
+
+  /** As `MarkerGate.hold`. The shards must be loaded, because a predecessor may have sent only some markers of a decision. */
+  async holdMarkers(
+    holdId: string,
+    leaseMs: number,
+    partitions: readonly { readonly partition: PartitionIndex; readonly leaderEpoch: LeaderEpoch }[],
+  ): Promise<void> {
+    const requireShards = (): void => {
+      for (const { partition, leaderEpoch } of partitions)
+        if (this.#shards.forPartition(partition).coordinatorEpoch !== leaderEpoch)
+          throw new VltavaError('NOT_COORDINATOR')
+    }
+    requireShards()
+    await this.#gate.hold(holdId, leaseMs)
+    // A shard that ended meanwhile has given up its markers.
+    requireShards()
+  }
+
+  releaseMarkers(holdId: string): boolean {
+    return this.#gate.release(holdId)
   }
 
   /** Waits briefly until consumers can see the outcome of the id's last transaction. Never rejects. */

@@ -22,6 +22,7 @@ import { TRANSACTION_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinato
 import { LatestValueReplay } from '../coordinator-runtime/latest-value-replay.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import { ShardWriter } from '../coordinator-runtime/shard-writer.ts'
+import type { MarkerGate } from './marker-gate.ts'
 import type { MarkerSender } from './marker-sender.ts'
 import type { TransactionMemory } from './transaction-memory.ts'
 
@@ -42,6 +43,7 @@ export interface TransactionShardOptions {
   readonly settings: TransactionSettings
   readonly loader: ShardLoader
   readonly markers: Pick<MarkerSender, 'send'>
+  readonly gate: Pick<MarkerGate, 'enter' | 'leave'>
   readonly memory: TransactionMemory
   readonly counts: TransactionCounts
   readonly allocateProducerId: () => Promise<number>
@@ -209,11 +211,17 @@ export class TransactionShard {
   }
 
   async #carryOut(prepared: TransactionMetadata): Promise<void> {
-    const { loader, markers, counts } = this.#options
+    const { loader, markers, gate, counts } = this.#options
     const { transactionalId } = prepared
-    // Until the decision is committed, a failover can lose it, and the next coordinator can decide otherwise.
-    if (!(await this.#writer.whenCommitted(transactionalId))) return
-    await markers.send(prepared, loader)
+    const whenReleased = gate.enter()
+    if (whenReleased !== null) await whenReleased
+    try {
+      // Until the decision is committed, a failover can lose it, and the next coordinator can decide otherwise.
+      if (!(await this.#writer.whenCommitted(transactionalId))) return
+      await markers.send(prepared, loader)
+    } finally {
+      gate.leave()
+    }
     if (loader.hasEnded) return
     counts[prepared.state === 'prepare-commit' ? 'commits' : 'aborts']++
     const value = this.#remember(complete(this.#transactions.get(transactionalId)!, this.#wallMs()))

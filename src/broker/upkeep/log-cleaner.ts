@@ -3,6 +3,7 @@
 import { AssertionError } from '../../base/assert.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
@@ -19,7 +20,10 @@ type CompactablePartition = Pick<Partition, 'key' | 'log' | 'highWatermark'>
 export interface LogCleanerOptions {
   readonly environment: Omit<BrokerEnvironment, 'hashing'>
   readonly settings: CleanerSettings
-  readonly registry: { readonly hostedPartitions: Iterable<CompactablePartition> }
+  readonly registry: {
+    readonly hostedPartitions: Iterable<CompactablePartition>
+    readonly appliedImage?: Pick<ClusterImage, 'backups'>
+  }
   readonly clockCheck: Pick<ClockCheck, 'now'>
   /** Without it, no tombstone or marker is removed. */
   readonly peers?: Pick<CompactionPeers, 'poll' | 'clear' | 'cleanedByAllBelow'>
@@ -74,6 +78,12 @@ export class LogCleaner {
     return [...this.#options.registry.hostedPartitions].filter(({ log }) => log.compaction.isEnabled)
   }
 
+  /** A new compaction could remove a record below the backup's cut in favour of one above it. One in progress ends below the cut. */
+  get #isPausedForBackup(): boolean {
+    const backups = this.#options.registry.appliedImage?.backups.values() ?? []
+    return [...backups].some(({ progress }) => progress.pausesCompaction)
+  }
+
   async #run(): Promise<void> {
     const { settings, environment, peers } = this.#options
     let polledAtMs = Number.NEGATIVE_INFINITY
@@ -84,7 +94,7 @@ export class LogCleaner {
         polledAtMs = environment.clock.monotonicMs()
       }
       const next = await this.#findDirtiestPartition(time)
-      if (next === null) await this.#sleeper.sleep(settings.backoffMs)
+      if (next === null || this.#isPausedForBackup) await this.#sleeper.sleep(settings.backoffMs)
       else await this.#compact(next, time)
     }
     peers?.clear()

@@ -48,6 +48,8 @@ import {
   resolveReplicaRole,
   type TimeoutOptions,
 } from './admin-options.ts'
+import { BackupAdmin } from './backups/backup-admin.ts'
+import { RestoreAdmin } from './backups/restore-admin.ts'
 import { BrokerAdmin } from './broker-admin.ts'
 import { ClusterAdmin } from './cluster-admin.ts'
 import { ClusterSummaryAdmin } from './cluster-summary-admin.ts'
@@ -74,7 +76,7 @@ import {
   startMoves,
   type WantedReplicas,
 } from './reassign-calls.ts'
-import { fetchReplicaStates, type ReplicaState } from './replica-calls.ts'
+import { fetchReplicaStates, type PartitionTiers, type ReplicaState } from './replica-calls.ts'
 import { TimerAdmin } from './timers/timer-admin.ts'
 import { TokenAdmin } from './token-admin.ts'
 import { TransactionAdmin } from './transaction-admin.ts'
@@ -119,6 +121,8 @@ export interface PartitionDescription extends PartitionView {
   readonly logEndOffset: Offset | null
   /** The progress of each replica, the leader first. Empty if there is no leader, or it did not respond. */
   readonly replicaStates: readonly ReplicaState[]
+  /** The sizes on disk and in the object store. Absent unless the partition is tiered and its leader responded. */
+  readonly tiers?: PartitionTiers
 }
 
 /** The result of `admin.describeTopic`. */
@@ -167,7 +171,7 @@ export interface LeaderElected {
 
 export type { LeaderElection } from './admin-options.ts'
 
-export type { PartitionOffsets, ReplicaState }
+export type { PartitionOffsets, PartitionTiers, ReplicaState }
 
 /**
  * Manages topics, offsets and the cluster: `client.admin`. Each call is retried until it gets a response or times out, and throws
@@ -213,6 +217,10 @@ export class Admin {
   readonly timers: TimerAdmin
   /** Inspects and aborts transactions. */
   readonly transactions: TransactionAdmin
+  /** Creates, lists, verifies and deletes backups. */
+  readonly backups: BackupAdmin
+  /** Restores a cluster or a topic from a backup. */
+  readonly restores: RestoreAdmin
 
   constructor(context: ClientContext, countPendingLetters: CountPendingLetters) {
     this.#context = context
@@ -228,6 +236,8 @@ export class Admin {
     this.queues = new QueueAdmin(context, countPendingLetters)
     this.timers = new TimerAdmin(context)
     this.transactions = new TransactionAdmin(context)
+    this.backups = new BackupAdmin(context)
+    this.restores = new RestoreAdmin(context)
   }
 
   /**
@@ -432,7 +442,7 @@ export class Admin {
       const response = offsetsFor(view.partition)
       return {
         ...view,
-        replicaStates: states.get(view.partition) ?? [],
+        ...(states.get(view.partition) ?? { replicaStates: [] }),
         logStartOffset: response?.logStartOffset ?? null,
         lastStableOffset: response?.lastStableOffset ?? null,
         highWatermark: response?.highWatermark ?? null,

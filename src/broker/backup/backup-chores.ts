@@ -1,0 +1,210 @@
+// On the active broker with the lowest id: starts scheduled backups, runs them, writes their manifests, and deletes backups. Each
+// chore follows from the metadata and can be repeated, so another broker takes over at any point.
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { VltavaError } from '../../model/errors.ts'
+import {
+  type BackupManifest,
+  type BackupState,
+  isUploading,
+  newBackupToken,
+} from '../../model/tiering/backup-state.ts'
+import { DELETION_MARK_NAME, isPublished, MANIFEST_NAME } from '../../remote/backups/backup-catalog.ts'
+import { MANIFEST_FILE } from '../../remote/backups/backup-format.ts'
+import { expiredBackups, msUntilScheduledBackup } from '../../tiering/backup-schedule.ts'
+import { isChoreBroker } from '../tiering/remote-context.ts'
+import { type BackupContext, beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
+import { BackupRun } from './backup-run.ts'
+
+const RETRY_MS = 2_000
+/** A write that failed can land later, and a pin goes without a notification. So the store is checked again, ever less often. */
+const RECHECK_MIN_MS = 5_000
+const RECHECK_MAX_MS = 10 * 60_000
+
+export class BackupChores {
+  readonly #context: BackupContext
+  readonly #sleeper: InterruptibleSleep
+  readonly #warnings: RateLimitedLog
+  #run: BackupRun | null = null
+  #isLooping = false
+  /** The part of the metadata and the settings that the chores depend on. Progress reports do not change it. */
+  #inputs = ''
+
+  constructor(context: BackupContext) {
+    this.#context = context
+    this.#sleeper = new InterruptibleSleep(context.environment.clock)
+    this.#warnings = new RateLimitedLog(context.environment)
+  }
+
+  onImage(): void {
+    const { environment, settings, image } = this.#context
+    const isOnDuty = this.#isOnDuty
+    if (this.#run !== null && !(isOnDuty && isUploading(image().backups.get(this.#run.backupId)))) {
+      this.#run.stop()
+      this.#run = null
+    }
+    const inputs = isOnDuty
+      ? JSON.stringify([
+          settings.backup,
+          image().topics.size > 0,
+          this.#backups.map((each) => [each.backupId, each.status, isUploading(each)]),
+        ])
+      : ''
+    if (inputs === this.#inputs) return
+    this.#inputs = inputs
+    if (this.#isLooping) this.#sleeper.wake()
+    else
+      this.#loop().catch((error: unknown) => environment.process.fail('the chores of backups stopped', error))
+  }
+
+  stop(): void {
+    this.#sleeper.stop()
+    this.#run?.stop()
+  }
+
+  /** A backup that is running when the store's URL is removed must still fail, or it would pause compaction for ever. */
+  get #isOnDuty(): boolean {
+    const { stores, settings, registry, image, nodeId } = this.#context
+    const hasWork = stores.own !== null || settings.backup.intervalMs > 0 || this.#backups.some(isUploading)
+    return (
+      hasWork && !this.#sleeper.isStopped && registry.areStartupLogsOpen && isChoreBroker(image(), nodeId)
+    )
+  }
+
+  get #backups(): BackupState[] {
+    return [...this.#context.image().backups.values()]
+  }
+
+  async #loop(): Promise<void> {
+    this.#isLooping = true
+    let recheckMs = RECHECK_MIN_MS
+    while (this.#isOnDuty) {
+      const inputs = this.#inputs
+      const hasSucceeded = await this.#doChores()
+      if (inputs === this.#inputs)
+        await this.#sleeper.sleep(
+          hasSucceeded ? Math.ceil(Math.min(recheckMs, this.#msUntilScheduled())) : RETRY_MS,
+        )
+      recheckMs = inputs === this.#inputs ? Math.min(2 * recheckMs, RECHECK_MAX_MS) : RECHECK_MIN_MS
+    }
+    this.#isLooping = false
+  }
+
+  async #doChores(): Promise<boolean> {
+    const context = this.#context
+    const backups = this.#backups
+    const running = backups.find(({ status }) => status === 'running')
+    const chores: (() => Promise<unknown>)[] = []
+    if (running?.manifest) chores.push(() => this.#publish(running.manifest!))
+    else if (running !== undefined && this.#run === null) this.#startRun(running)
+    for (const { backupId } of expiredBackups(backups, context.settings.backup))
+      chores.push(() => this.#expire(backupId))
+    for (const { backupId, status } of backups)
+      if (status === 'deleting') chores.push(() => this.#remove(backupId))
+    if (this.#msUntilScheduled() === 0)
+      chores.push(() =>
+        beginBackup(context, {
+          token: newBackupToken(context.environment.random),
+          isScheduled: true,
+          isFull: false,
+        }),
+      )
+    chores.push(() => this.#deleteUnusedFiles())
+    let hasSucceeded = true
+    for (const chore of chores) {
+      if (!this.#isOnDuty) break
+      await chore().catch((error: unknown) => {
+        hasSucceeded = false
+        this.#onFailure(error)
+      })
+    }
+    return hasSucceeded
+  }
+
+  #msUntilScheduled(): number {
+    const { settings, environment, image } = this.#context
+    // A new cluster may be waiting for a restore, and its empty backup would be the latest in the store.
+    if (image().topics.size === 0) return Number.POSITIVE_INFINITY
+    return msUntilScheduledBackup(this.#backups, settings.backup, environment.clock.wallMs())
+  }
+
+  #startRun(backup: BackupState): void {
+    const { log, process } = this.#context.environment
+    const run = new BackupRun(this.#context, backup)
+    this.#run = run
+    log.info('backup-running', { backupId: backup.backupId })
+    run
+      .run()
+      .catch((error: unknown) => {
+        this.#onFailure(error)
+        if (this.#run === run) this.#run = null
+        this.#sleeper.wake()
+      })
+      .catch((error: unknown) => process.fail('a backup stopped', error))
+  }
+
+  /** The metadata has fixed the manifest, so every broker writes the same bytes. */
+  async #publish(manifest: BackupManifest): Promise<void> {
+    const { backupId, sizeBytes } = manifest
+    await (await readyCatalog(this.#context)).write(manifest, MANIFEST_NAME, MANIFEST_FILE, manifest)
+    await commitBackupChange(this.#context, backupId, { type: 'complete' })
+    this.#context.environment.log.info('backup-complete', { backupId, sizeBytes })
+  }
+
+  /** A pinned backup stays complete, so that its restore can be started again. */
+  async #expire(backupId: string): Promise<void> {
+    const context = this.#context
+    const { clusterId } = context.image()
+    if ((await (await readyCatalog(context)).pins({ clusterId: clusterId!, backupId })).length > 0) return
+    const { backups } = await context.freshImage()
+    if (
+      expiredBackups([...backups.values()], context.settings.backup).some(
+        (each) => each.backupId === backupId,
+      )
+    )
+      await commitBackupChange(context, backupId, { type: 'delete' })
+  }
+
+  async #remove(backupId: string): Promise<void> {
+    const context = this.#context
+    const pins = await (await readyCatalog(context)).markForDeletion({
+      clusterId: context.image().clusterId!,
+      backupId,
+    })
+    if (pins.length > 0) return
+    await commitBackupChange(context, backupId, { type: 'remove' })
+    context.environment.log.info('backup-deleted', { backupId })
+  }
+
+  /** Lists first and reads the metadata afterwards, so a file of an unknown backup belongs to one that was removed. */
+  async #deleteUnusedFiles(): Promise<void> {
+    const context = this.#context
+    // No backup can have begun before the probe has succeeded once.
+    if (context.image().objectStoreId === null) return
+    const catalog = await readyCatalog(context)
+    const clusterId = context.image().clusterId!
+    const files = await catalog.files(clusterId)
+    if (files.size === 0) return
+    const { backups } = await context.freshImage()
+    for (const [backupId, names] of files)
+      for (const name of unusedFiles(backups.get(backupId), names))
+        await catalog.delete({ clusterId, backupId }, name)
+  }
+
+  #onFailure(error: unknown): void {
+    if (!(error instanceof VltavaError)) throw error
+    if (this.#isOnDuty) this.#warnings.warn('backup-chore-failed', { reason: error.message })
+  }
+}
+
+/** In the order of their deletion. The mark goes last, because it is what keeps restores away. */
+function unusedFiles(backup: BackupState | undefined, names: readonly string[]): readonly string[] {
+  const unmarked = names.filter((name) => name !== DELETION_MARK_NAME)
+  if (backup !== undefined)
+    return isUploading(backup)
+      ? []
+      : unmarked.filter((name) => name !== MANIFEST_NAME && name !== backup.manifest?.contents)
+  // Nobody has deleted this one: the metadata must be an older copy. A lone manifest is a write that landed after the deletion.
+  if (isPublished(names) && names.length > 1) return []
+  return unmarked.length < names.length ? [...unmarked, DELETION_MARK_NAME] : unmarked
+}

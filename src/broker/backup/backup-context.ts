@@ -1,0 +1,98 @@
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import {
+  BACKUP_PROBLEM_MAX_CHARACTERS,
+  type BackupChange,
+  backupIdOf,
+} from '../../model/tiering/backup-state.ts'
+import type { Api } from '../../protocol/api.ts'
+import { changeBackup, MARKER_LEASE_MAX_MS } from '../../protocol/tiering/backup-peer-apis.ts'
+import { BackupCatalog } from '../../remote/backups/backup-catalog.ts'
+import type { ObjectStore } from '../../remote/store/object-store.ts'
+import type { ObjectStores } from '../remote/object-stores.ts'
+import type { RemoteContext } from '../tiering/remote-context.ts'
+import type { StoreProbe } from '../tiering/store-probe.ts'
+
+/** No request waits longer at its broker than a hold lasts. */
+const PEER_TIMEOUT_MS = MARKER_LEASE_MAX_MS + 1_000
+
+export interface BackupContext
+  extends Pick<
+    RemoteContext,
+    | 'nodeId'
+    | 'environment'
+    | 'settings'
+    | 'registry'
+    | 'controllerChannel'
+    | 'connect'
+    | 'image'
+    | 'freshImage'
+    | 'whenApplied'
+  > {
+  readonly stores: ObjectStores
+  readonly probe: Pick<StoreProbe, 'requireReady'>
+}
+
+/** @throws VltavaError as `StoreProbe.requireReady` */
+export async function readyStore({ probe, stores }: BackupContext): Promise<ObjectStore> {
+  await probe.requireReady()
+  return stores.own!
+}
+
+export async function readyCatalog(context: BackupContext): Promise<BackupCatalog> {
+  return new BackupCatalog(await readyStore(context), context.environment.cpu)
+}
+
+export async function requestPeer<Request, Response>(
+  { connect }: BackupContext,
+  brokerId: NodeId,
+  api: Api<Request, Response>,
+  request: NoInfer<Request>,
+): Promise<Response> {
+  return (await (await connect(brokerId)).request(api, request, { timeoutMs: PEER_TIMEOUT_MS })).body
+}
+
+/** Resolves, to the id in the controller's response, once this broker's image has the outcome. */
+export async function commitBackupChange(
+  context: BackupContext,
+  backupId: string,
+  change: BackupChange,
+): Promise<string> {
+  const timeoutMs = context.settings.controllerRequestTimeoutMs
+  const response = await context.controllerChannel.request(changeBackup, { backupId, change }, { timeoutMs })
+  await requireApplied(context, response.metadataOffset)
+  return response.backupId
+}
+
+export async function requireApplied(context: BackupContext, metadataOffset: number): Promise<void> {
+  const isApplied = (): boolean => context.image().metadataOffset >= metadataOffset
+  if (!isApplied()) await context.whenApplied(metadataOffset, context.settings.controllerRequestTimeoutMs)
+  if (!isApplied())
+    throw new VltavaError(
+      'REQUEST_TIMED_OUT',
+      `Broker ${context.nodeId} has not applied the latest metadata yet.`,
+    )
+}
+
+/** Resolves to the id of the token's backup, or of another one that is running. */
+export async function beginBackup(
+  context: BackupContext,
+  {
+    token,
+    isScheduled,
+    isFull,
+  }: { readonly token: string; readonly isScheduled: boolean; readonly isFull: boolean },
+): Promise<string> {
+  await context.probe.requireReady()
+  const startedAtMs = Math.max(0, Math.floor(context.environment.clock.wallMs()))
+  return await commitBackupChange(context, backupIdOf(startedAtMs, token), {
+    type: 'begin',
+    isScheduled,
+    isFull,
+    startedAtMs,
+  })
+}
+
+export function problemText(text: string): string {
+  return text.slice(0, BACKUP_PROBLEM_MAX_CHARACTERS)
+}

@@ -1,0 +1,56 @@
+// Work that can take longer than a request may. The caller repeats its request until the result is there, so it notices a dead
+// broker as quickly as with any other request, and a timeout wastes no work.
+import { AssertionError } from '../../base/assert.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+
+const POLL_WAIT_MS = 1_000
+
+interface Call<Result> {
+  readonly result: Promise<Result>
+  isSettled: boolean
+}
+
+export class PolledCalls<Result> {
+  readonly #environment: Pick<BrokerEnvironment, 'clock' | 'process'>
+  readonly #callsMax: number
+  readonly #calls = new Map<string, Call<Result>>()
+
+  constructor(environment: Pick<BrokerEnvironment, 'clock' | 'process'>, callsMax: number) {
+    this.#environment = environment
+    this.#callsMax = callsMax
+  }
+
+  /** Starts the work unless an equal request has. Resolves to null if it is still in progress after a short wait. */
+  async poll(request: object, work: () => Promise<Result>): Promise<Result | null> {
+    const key = JSON.stringify(request)
+    const call = this.#calls.get(key) ?? this.#start(key, work)
+    await settledWithin(this.#environment.clock, [call.result], POLL_WAIT_MS)
+    if (!call.isSettled) return null
+    if (this.#calls.get(key) === call) this.#calls.delete(key)
+    return await call.result
+  }
+
+  #start(key: string, work: () => Promise<Result>): Call<Result> {
+    if (this.#calls.size >= this.#callsMax) {
+      const unclaimed = [...this.#calls].find(([, { isSettled }]) => isSettled)
+      if (unclaimed === undefined)
+        throw new VltavaError(
+          'SERVER_BUSY',
+          `The broker is already working on ${this.#callsMax} such requests; try again.`,
+        )
+      this.#calls.delete(unclaimed[0])
+    }
+    const result = work().finally(() => {
+      call.isSettled = true
+    })
+    // The caller may never return for it.
+    result.catch((error: unknown) => {
+      if (error instanceof AssertionError) this.#environment.process.fail('work on a backup stopped', error)
+    })
+    const call: Call<Result> = { result, isSettled: false }
+    this.#calls.set(key, call)
+    return call
+  }
+}

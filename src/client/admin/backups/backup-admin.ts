@@ -1,0 +1,270 @@
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import type { ClusterId } from '../../../model/ids.ts'
+import { type BackupManifest, type BackupState, newBackupToken } from '../../../model/tiering/backup-state.ts'
+import type { Api, ResponseOf } from '../../../protocol/api.ts'
+import {
+  createBackup,
+  deleteBackup,
+  listBackups,
+  listStoredBackups,
+  verifyBackup,
+} from '../../../protocol/tiering/backup-apis.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import { resolveOptions, showValue } from '../../common/options.ts'
+import { type AdminCall, coordinatorRequest, startCall } from '../admin-call.ts'
+import {
+  type BackupDescription,
+  type BackupProblem,
+  type BackupVerification,
+  CREATE_BACKUP_OPTIONS,
+  type CreateBackupOptions,
+  DELETE_BACKUP_OPTIONS,
+  type DeleteBackupOptions,
+  isBackupId,
+  LIST_BACKUPS_OPTIONS,
+  type ListBackupsOptions,
+  START_BACKUP_OPTIONS,
+  type StartBackupOptions,
+  VERIFY_BACKUP_OPTIONS,
+  type VerifyBackupOptions,
+  WAIT_FOR_BACKUP_OPTIONS,
+  type WaitForBackupOptions,
+} from './backup-types.ts'
+
+const POLL_MIN_MS = 50
+const POLL_MAX_MS = 1_000
+const REMOVAL_WAIT_MS = 5_000
+const STORE_ERRORS_MAX = 5
+const PROBLEMS_MAX = 1_000
+
+/** Each request of a long call has a timeout of its own. */
+type NextCall = () => AdminCall
+type ProgressListener = ((backup: BackupDescription) => void) | null
+
+/**
+ * Creates, lists, verifies and deletes backups: `client.admin.backups`. The brokers need `remote.storage.url`. Listing the
+ * cluster's backups needs `describe` on the cluster, and everything else `alter`. `timeoutMs` applies to each request of a call.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const { backupId } = await client.admin.backups.create()
+ * const { problems } = await client.admin.backups.verify({ backupId })
+ * console.log(backupId, problems)
+ * ```
+ */
+export class BackupAdmin {
+  readonly #context: ClientContext
+
+  constructor(context: ClientContext) {
+    this.#context = context
+  }
+
+  /**
+   * Creates a backup of everything that was committed before the call, and waits until it is complete. If another backup is
+   * running, it waits for that one first. Aborting the call does not cancel the backup; `delete` does.
+   * @throws VltavaError BACKUP_FAILED; INVALID_CONFIG without a store; REMOTE_STORAGE_UNAVAILABLE
+   */
+  async create(options: CreateBackupOptions = {}): Promise<BackupDescription> {
+    const { full, onProgress, ...rest } = resolveOptions(CREATE_BACKUP_OPTIONS, options, 'backups.create')
+    const nextCall: NextCall = () => startCall(this.#context, rest, 'backups.create')
+    for (;;) {
+      const { backupId, isStarted } = await requestBackup(nextCall(), full)
+      const ended = await waitWhileRunning(nextCall, backupId, onProgress)
+      if (isStarted) return requireComplete(backupId, ended)
+    }
+  }
+
+  /**
+   * Starts a backup, and resolves to its id without waiting for it.
+   * @throws VltavaError as `create`; BACKUP_FAILED also if another backup is running
+   */
+  async start(options: StartBackupOptions = {}): Promise<string> {
+    const { full, ...rest } = resolveOptions(START_BACKUP_OPTIONS, options, 'backups.start')
+    const { backupId, isStarted } = await requestBackup(startCall(this.#context, rest, 'backups.start'), full)
+    if (isStarted) return backupId
+    throw new VltavaError('BACKUP_FAILED', `Backup ${backupId} is still running. Wait for it, or delete it.`)
+  }
+
+  /**
+   * Waits until a backup is complete.
+   * @throws VltavaError BACKUP_FAILED if it fails, is deleted or does not exist
+   */
+  async wait(backupId: string, options: WaitForBackupOptions = {}): Promise<BackupDescription> {
+    requireBackupId(backupId, 'backups.wait')
+    const { onProgress, ...rest } = resolveOptions(WAIT_FOR_BACKUP_OPTIONS, options, 'backups.wait')
+    const nextCall: NextCall = () => startCall(this.#context, rest, 'backups.wait')
+    return requireComplete(backupId, await waitWhileRunning(nextCall, backupId, onProgress))
+  }
+
+  /** Lists the cluster's backups, oldest first. With `from`, it lists the complete backups of all clusters in that store. */
+  async list(options: ListBackupsOptions = {}): Promise<readonly BackupDescription[]> {
+    const { from: url, ...rest } = resolveOptions(LIST_BACKUPS_OPTIONS, options, 'backups.list')
+    const nextCall: NextCall = () => startCall(this.#context, rest, 'backups.list')
+    if (url === null) return await fetchBackups(nextCall(), null)
+    const token = newBackupToken(this.#context.environment.random)
+    const { backups, unreadable } = await pollResult(nextCall, listStoredBackups, { token, url })
+    return [
+      ...backups.map(describeManifest),
+      ...unreadable.map((each) => ({ ...NO_DETAILS, ...each, status: 'unreadable' as const })),
+    ]
+  }
+
+  /**
+   * Has a broker download every object of a backup and check it. Missing and damaged ones are returned as `problems`.
+   * @throws VltavaError BACKUP_NOT_FOUND; REMOTE_OBJECT_DAMAGED if the backup's manifest or its list of partitions is lost
+   */
+  async verify(options: VerifyBackupOptions = {}): Promise<BackupVerification> {
+    const {
+      from: url,
+      backupId,
+      onProgress,
+      ...rest
+    } = resolveOptions(VERIFY_BACKUP_OPTIONS, options, 'backups.verify')
+    const nextCall: NextCall = () => startCall(this.#context, rest, 'backups.verify')
+    const token = newBackupToken(this.#context.environment.random)
+    let request = { token, url, backupId, cursor: { partitionCount: 0, offset: 0 } }
+    let totals = { objectCount: 0, verifiedBytes: 0, problems: [] as readonly BackupProblem[] }
+    for (;;) {
+      const step = await pollResult(nextCall, verifyBackup, request)
+      totals = {
+        objectCount: totals.objectCount + step.objectCount,
+        verifiedBytes: totals.verifiedBytes + step.sizeBytes,
+        problems: [...totals.problems, ...step.problems],
+      }
+      const verification = { backup: describeManifest(step.manifest), ...totals }
+      onProgress?.(verification)
+      if (step.next === null || totals.problems.length >= PROBLEMS_MAX) return verification
+      request = { ...request, backupId: step.manifest.backupId, cursor: step.next }
+    }
+  }
+
+  /**
+   * Deletes a backup, or cancels a running one, and waits up to 5 s until it is no longer listed. The objects that no other
+   * backup or topic needs are deleted later.
+   * @throws VltavaError BACKUP_NOT_FOUND; BACKUP_FAILED while a restore reads from it
+   */
+  async delete(backupId: string, options: DeleteBackupOptions = {}): Promise<void> {
+    requireBackupId(backupId, 'backups.delete')
+    const { force, ...rest } = resolveOptions(DELETE_BACKUP_OPTIONS, options, 'backups.delete')
+    const call = startCall(this.#context, rest, 'backups.delete')
+    const { calls } = call
+    let mayBeDone = false
+    await calls.sendToAny(async (connection, timeoutMs) => {
+      try {
+        await calls.abort.change(() => connection.request(deleteBackup, { backupId, force }, { timeoutMs }))
+      } catch (thrown) {
+        const error = toVltavaError(thrown)
+        if (mayBeDone && error.code === 'BACKUP_NOT_FOUND') return
+        mayBeDone ||= !error.definite
+        throw error
+      }
+    }, call.deadlineMs)
+    const deadlineMs = Math.min(call.deadlineMs, calls.deadlineMs(REMOVAL_WAIT_MS))
+    await calls.pollUntilTrue(
+      deadlineMs,
+      async () => (await fetchBackups({ ...call, deadlineMs }, backupId)).length === 0,
+    )
+  }
+}
+
+function requestBackup(
+  { context, calls, deadlineMs }: AdminCall,
+  isFull: boolean,
+): Promise<ResponseOf<typeof createBackup>> {
+  const send = coordinatorRequest(createBackup, { token: newBackupToken(context.environment.random), isFull })
+  return calls.sendToAny(
+    (connection, timeoutMs) => calls.abort.change(() => send(connection, timeoutMs)),
+    deadlineMs,
+  )
+}
+
+async function fetchBackups(
+  { calls, deadlineMs }: AdminCall,
+  backupId: string | null,
+): Promise<BackupDescription[]> {
+  const { clusterId, backups } = await calls.sendToAny(
+    coordinatorRequest(listBackups, { backupId }),
+    deadlineMs,
+  )
+  return backups.map((backup) => describeState(clusterId, backup))
+}
+
+async function waitWhileRunning(
+  nextCall: NextCall,
+  backupId: string,
+  onProgress: ProgressListener,
+): Promise<BackupDescription | undefined> {
+  for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)) {
+    const call = nextCall()
+    const [backup] = await fetchBackups(call, backupId)
+    if (backup?.status !== 'running') return backup
+    onProgress?.(backup)
+    await call.calls.pause(pauseMs)
+  }
+}
+
+/** Needs no pause, because the broker waits before it responds without a result. */
+async function pollResult<Request, Result>(
+  nextCall: NextCall,
+  api: Api<Request, { readonly result: Result | null }>,
+  request: NoInfer<Request>,
+): Promise<Result> {
+  const storeErrors: VltavaError[] = []
+  for (;;) {
+    const { calls, deadlineMs } = nextCall()
+    const { result } = await calls.sendToAny(
+      (connection, timeoutMs) =>
+        coordinatorRequest(api, request)(connection, timeoutMs).catch((thrown: unknown) => {
+          const error = toVltavaError(thrown)
+          if (error.code === 'REMOTE_STORAGE_UNAVAILABLE') storeErrors.push(error)
+          throw error
+        }),
+      deadlineMs,
+    )
+    if (result !== null) return result
+    // A store that fails slowly would never reach the timeout, since each retry first gets a response without a result.
+    if (storeErrors.length >= STORE_ERRORS_MAX) throw storeErrors.at(-1)
+  }
+}
+
+function requireComplete(backupId: string, backup: BackupDescription | undefined): BackupDescription {
+  if (backup?.status === 'complete') return backup
+  const outcome = backup?.status === 'failed' ? `failed. ${backup.problem}` : 'was deleted, or never existed.'
+  throw new VltavaError('BACKUP_FAILED', `Backup ${backupId} ${outcome}`)
+}
+
+function requireBackupId(backupId: string, call: string): void {
+  if (!isBackupId(backupId))
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      `${call}: needs the id of a backup, got ${showValue(backupId)}.`,
+    )
+}
+
+const NO_DETAILS = {
+  isScheduled: null,
+  cutAtMs: null,
+  topicCount: null,
+  partitionCount: 0,
+  finishedPartitionCount: 0,
+  sizeBytes: null,
+  uploadedBytes: null,
+  problem: null,
+} as const
+
+function describeManifest(manifest: BackupManifest): BackupDescription {
+  const { backupId, clusterId, cutAtMs, topicCount, partitionCount, sizeBytes } = manifest
+  const details = { cutAtMs, topicCount, partitionCount, finishedPartitionCount: partitionCount, sizeBytes }
+  return { backupId, clusterId, status: 'complete', ...NO_DETAILS, ...details }
+}
+
+function describeState(
+  clusterId: ClusterId,
+  { backupId, status, isScheduled, progress, manifest }: BackupState,
+): BackupDescription {
+  const { partitionCount, finishedPartitionCount, uploadedBytes, problem } = progress
+  const stored = manifest === null ? { backupId, clusterId, ...NO_DETAILS } : describeManifest(manifest)
+  return { ...stored, status, isScheduled, partitionCount, finishedPartitionCount, uploadedBytes, problem }
+}

@@ -1,0 +1,37 @@
+// When the next scheduled backup starts, and which backups expire. Retention counts backups instead of measuring their age, so
+// neither a clock that jumps nor a long run of failures deletes the last good one.
+import type { BackupState } from '../model/tiering/backup-state.ts'
+
+const RETRY_AFTER_FAILURE_MS = 5 * 60_000
+
+export interface BackupSchedule {
+  /** 0 means no schedule. */
+  readonly intervalMs: number
+  readonly retentionCount: number
+}
+
+/**
+ * @param backups oldest first
+ * @returns 0 if one is due; Infinity without a schedule, or while a backup is running
+ */
+export function msUntilScheduledBackup(
+  backups: readonly BackupState[],
+  { intervalMs }: BackupSchedule,
+  wallMs: number,
+): number {
+  if (intervalMs === 0 || backups.some(({ status }) => status === 'running')) return Number.POSITIVE_INFINITY
+  const last = backups.findLast(({ isScheduled }) => isScheduled)
+  if (last === undefined) return 0
+  const pauseMs = last.status === 'failed' ? Math.min(intervalMs, RETRY_AFTER_FAILURE_MS) : intervalMs
+  // A start far in the future comes from a wrong clock, and must not suspend the schedule.
+  return Math.abs(wallMs - last.startedAtMs) >= pauseMs ? 0 : last.startedAtMs + pauseMs - wallMs
+}
+
+/** The scheduled backups beyond the retention, and the failed ones after which another has ended. */
+export function expiredBackups(backups: readonly BackupState[], schedule: BackupSchedule): BackupState[] {
+  const ended = backups.filter(({ status }) => status === 'complete' || status === 'failed')
+  const failed = ended.slice(0, -1).filter(({ status }) => status === 'failed')
+  if (schedule.intervalMs === 0) return failed
+  const scheduled = ended.filter(({ status, isScheduled }) => status === 'complete' && isScheduled)
+  return [...failed, ...scheduled.slice(0, -schedule.retentionCount)]
+}
