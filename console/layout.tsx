@@ -12,6 +12,7 @@ const SECTIONS = [
   ['Queues', ['queues']],
   ['Transactions', ['transactions']],
   ['Brokers', ['brokers']],
+  ['Backups', ['backups']],
   ['Access', ['access']],
 ] as const
 const THEMES = ['System', 'Light', 'Dark']

@@ -8,6 +8,7 @@ const loadGroup = async () => (await import('./groups/group-view.tsx')).GroupVie
 const loadQueues = async () => (await import('./queues/queues-view.tsx')).QueuesView
 const loadTransactions = async () => (await import('./transactions/transactions-view.tsx')).TransactionsView
 const loadBrokers = async () => (await import('./brokers/brokers-view.tsx')).BrokersView
+const loadBackups = async () => (await import('./backups/backups-view.tsx')).BackupsView
 const loadAccess = async () => (await import('./access/access-view.tsx')).AccessView
 
 export const TopicPage = lazy(loadTopic)
@@ -16,6 +17,7 @@ export const GroupView = lazy(loadGroup)
 export const QueuesView = lazy(loadQueues)
 export const TransactionsView = lazy(loadTransactions)
 export const BrokersView = lazy(loadBrokers)
+export const BackupsView = lazy(loadBackups)
 export const AccessView = lazy(loadAccess)
 
 /** Long enough for the first view to render. */
@@ -31,6 +33,7 @@ const LOADERS = [
   loadQueues,
   loadTransactions,
   loadBrokers,
+  loadBackups,
   loadAccess,
 ]
 

@@ -2,6 +2,7 @@ import type { VNode } from 'preact'
 import { href, useRoute } from './app/route.ts'
 import {
   AccessView,
+  BackupsView,
   BrokersView,
   GroupsView,
   GroupView,
@@ -24,6 +25,7 @@ export function Views(): VNode {
   if (section === 'queues') return <QueuesView />
   if (section === 'transactions') return <TransactionsView />
   if (section === 'brokers') return <BrokersView />
+  if (section === 'backups') return <BackupsView />
   if (section === 'access') return <AccessView />
   return (
     <Page title="No such page">

@@ -31,7 +31,7 @@ const LEFT_OUT = [
   /^\.\/(common\/)?tls-option\.ts$/,
   /^\.\.\/protocol\/wire\/api-table\.ts$/,
   /^\.\/(consumer\/consumer|dead-letters\/dead-letters)\.ts$/,
-  /^\.\/(queues\/queue|timers\/timer)-admin\.ts$/,
+  /^\.\/(queues\/queue|timers\/timer|backups\/(backup|restore))-admin\.ts$/,
   /^\.\/typed\/(topic|tracing)\.ts$/,
   /^fflate\/browser$/,
 ]

@@ -75,7 +75,7 @@ export class UserAdmin {
   }
 }
 
-/** The views of dead letters, queues and timers load their classes on demand, and build them from these parts. */
+/** The views of dead letters, queues, timers and backups load their classes on demand, and build them from these parts. */
 export class DeadLetters {
   readonly host: DeadLetterHost
 
@@ -100,7 +100,9 @@ export {
   leftOut as Topic,
   WithoutCalls as Tracing,
   WithoutCalls as AclAdmin,
+  WithoutCalls as BackupAdmin,
   WithoutCalls as ClusterAdmin,
+  WithoutCalls as RestoreAdmin,
   WithoutCalls as QueueAdmin,
   WithoutCalls as QuotaAdmin,
   WithoutCalls as TimerAdmin,

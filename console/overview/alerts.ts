@@ -149,6 +149,13 @@ function* brokerAlerts(broker: BrokerResult<BrokerStats>, cluster: ClusterState)
       brokerId,
     }
   }
+  if (answer.storeProblem !== undefined)
+    yield {
+      tone: 'warn',
+      title: `${name} cannot use the object store`,
+      advice: answer.storeProblem,
+      command: null,
+    }
   if (offlineLogs > 0) {
     const title = `${name} has ${plural(offlineLogs, 'log')} damaged or missing`
     yield { tone: 'bad', title, advice: OFFLINE_LOGS_ADVICE, command: drain, brokerId }

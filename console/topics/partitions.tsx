@@ -48,6 +48,11 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'Size', isNumber: true, sortBy: (row) => row.bytes ?? -1, cell: (row) => byteSize(row.bytes) },
 ]
 
+const TIER_COLUMNS: readonly Column<Row>[] = [
+  { title: 'Remote size', isNumber: true, cell: ({ tiers }) => byteSize(tiers?.remoteBytes ?? null) },
+  { title: 'Not uploaded', isNumber: true, cell: ({ tiers }) => byteSize(tiers?.notUploadedBytes ?? null) },
+]
+
 export function Partitions({ topic }: { readonly topic: string }): VNode {
   const { admin } = useClient()
   // Each partition appears in four responses per poll.
@@ -70,7 +75,12 @@ export function Partitions({ topic }: { readonly topic: string }): VNode {
       </button>
     ),
   }
-  const columns = allowed.includes('alter') ? [...COLUMNS, move] : COLUMNS
+  const isTiered = polled.value?.some(({ tiers }) => tiers !== undefined)
+  const columns = [
+    ...COLUMNS,
+    ...(isTiered ? TIER_COLUMNS : []),
+    ...(allowed.includes('alter') ? [move] : []),
+  ]
   return (
     <>
       {allowed.includes('describe') && <Reassignments topic={topic} />}

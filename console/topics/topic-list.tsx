@@ -72,6 +72,8 @@ const COLUMNS: readonly Column<TopicRow>[] = [
   numberColumn('Size', (row) => row.bytes, byteSize),
 ]
 
+const TIERED_COLUMNS = [...COLUMNS, numberColumn('Remote size', (row) => row.remoteBytes, byteSize)]
+
 export function TopicList(): VNode {
   const { surveys } = useClient().admin
   const { mayCreateTopics } = usePermissions()
@@ -91,6 +93,7 @@ export function TopicList(): VNode {
   }, [polled.value, logs, lags])
   const matches = useSearch()
   const rows = all.filter(({ name }) => matches(name))
+  const columns = all.some(({ remoteBytes }) => remoteBytes) ? TIERED_COLUMNS : COLUMNS
   const actions = (
     <>
       <SearchBox label="Search topics" />
@@ -113,10 +116,10 @@ export function TopicList(): VNode {
     if (rows.length === 0) return <Empty title="No topic matches">Shorten or clear the search.</Empty>
     return (
       <>
-        <Table label="Topics" columns={COLUMNS} rows={rows} keyOf={({ name }) => name} />
+        <Table label="Topics" columns={columns} rows={rows} keyOf={({ name }) => name} />
         <small>
           {plural(rows.length, 'topic')}. Records and lag count offsets, so a compacted topic holds fewer. The
-          size is that of one replica.
+          size is that of one replica on disk.
           {lags?.isPartial && ' Some groups could not be measured, so a lag may be larger.'}
         </small>
       </>

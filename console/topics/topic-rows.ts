@@ -5,6 +5,7 @@ export interface TopicRow extends TopicHealth {
   /** null unless every partition was measured, because a partial sum would look like lost records. */
   readonly offsets: number | null
   readonly bytes: number | null
+  readonly remoteBytes: number | null
   /** The group with the largest lag. An unknown lag counts as the largest. */
   readonly slowest: { readonly group: string; readonly lag: number | null } | null
 }
@@ -13,6 +14,7 @@ interface Size {
   readonly partitions: number
   readonly offsets: number
   readonly bytes: number
+  readonly remoteBytes?: number | undefined
 }
 
 interface GroupTopicLags {
@@ -27,11 +29,12 @@ export function topicRows(
 ): readonly TopicRow[] {
   const sizes = new Map<string, Size>()
   for (const log of logs) {
-    const { partitions = 0, offsets = 0, bytes = 0 } = sizes.get(log.topic) ?? {}
+    const { partitions = 0, offsets = 0, bytes = 0, remoteBytes = 0 } = sizes.get(log.topic) ?? {}
     sizes.set(log.topic, {
       partitions: partitions + log.partitions,
       offsets: offsets + log.offsets,
       bytes: bytes + log.bytes,
+      remoteBytes: remoteBytes + (log.remoteBytes ?? 0),
     })
   }
   const slowest = new Map<string, TopicRow['slowest']>()
@@ -43,7 +46,11 @@ export function topicRows(
   }
   return topics.map((topic) => {
     const size = sizes.get(topic.name)
-    const { offsets = null, bytes = null } = size?.partitions === topic.partitions ? size : {}
-    return { ...topic, offsets, bytes, slowest: slowest.get(topic.name) ?? null }
+    const {
+      offsets = null,
+      bytes = null,
+      remoteBytes = null,
+    } = size?.partitions === topic.partitions ? size : {}
+    return { ...topic, offsets, bytes, remoteBytes, slowest: slowest.get(topic.name) ?? null }
   })
 }

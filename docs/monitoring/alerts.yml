@@ -135,6 +135,48 @@ groups:
         annotations:
           summary: "A transaction has been open for {{ $value | humanizeDuration }}, and consumers cannot read past it."
           description: "`vltava transaction list` names it. If not, try `vltava transaction list --hanging`."
+      - alert: VltavaObjectStoreUnusable
+        expr: vltava_object_store_ready{job=~"vltava.*"} == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the object store."
+          description: "`vltava cluster health` has the reason. Until it is fixed, tiered topics fill the disks and backups wait."
+      - alert: VltavaObjectStoreErrors
+        expr: sum by (job, operation) (rate(vltava_object_store_errors_total{job=~"vltava.*"}[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.operation }} requests to the object store keep failing."
+          description: "The brokers' logs have the store's responses."
+      - alert: VltavaUploadsOverdue
+        expr: vltava_remote_upload_overdue_seconds{job=~"vltava.*"} > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Uploads of {{ $labels.instance }} are {{ $value | humanizeDuration }} late."
+          description: "Look for `remote-upload-failed` in its log, for an open transaction, and for a low upload limit."
+      - alert: VltavaBackupTooOld
+        expr: max by (job) (vltava_backup_age_seconds{job=~"vltava.*"}) > 2 * max by (job) (vltava_backup_interval_seconds)
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "The latest backup is {{ $value | humanizeDuration }} old."
+          description: "`vltava backup list` shows why later ones have not completed."
+      - alert: VltavaBackupMissing
+        expr: max by (job) (vltava_backup_interval_seconds{job=~"vltava.*"}) unless max by (job) (vltava_backup_age_seconds)
+        for: 1h
+        labels: { severity: critical }
+        annotations:
+          summary: "Backups are scheduled, but none is complete."
+          description: "`vltava backup list` shows the progress. If it shows nothing, check remote.storage.url."
+      - alert: VltavaRestoreStalled
+        expr: max by (job) (vltava_restores_stalled{job=~"vltava.*"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A restore cannot go on."
+          description: "`vltava restore --status` has the reason."
       - alert: VltavaMemoryBudgetNearlyUsed
         expr: vltava_memory_used_bytes{job=~"vltava.*",budget=~"connections|replicas|groups|group_members|timers|transactions|waiting_fetches"} / vltava_memory_limit_bytes > 0.9
         for: 5m

@@ -1,7 +1,7 @@
 // The broker role of a node: constructs, connects, starts and stops its components. `requests/` and `fetch/` serve
 // clients and followers, `partition/` hosts the replicas, `following/` fetches from leaders, `cluster/` talks to the controller
 // and other brokers, `upkeep/` maintains the logs, `coordinator/` serves groups, `transactions/` transactions, and
-// `share/` hands out the records of share groups.
+// `share/` hands out the records of share groups. remote-storage.ts wires `remote/`, `tiering/`, `backup/` and `restore/`.
 
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
@@ -48,6 +48,7 @@ import { IsrProposer } from './partition/isr-proposer.ts'
 import { LagCheck } from './partition/lag-check.ts'
 import type { Partition } from './partition/partition.ts'
 import { PartitionRegistry } from './partition/partition-registry.ts'
+import { createRemoteReaders, RemoteStorage } from './remote-storage.ts'
 import { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
 import { describeResourceConfigs } from './requests/describe-configs.ts'
 import { DescribeReplicasHandler } from './requests/describe-replicas-flow.ts'
@@ -92,6 +93,7 @@ export class BrokerNode {
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator
   readonly timers: TimerCoordinator
+  readonly remote: RemoteStorage
   readonly services: BrokerServices
   readonly #options: BrokerNodeOptions
   readonly #heartbeatSleeper: InterruptibleSleep
@@ -177,6 +179,11 @@ export class BrokerNode {
     this.#followerLiveness = followerLiveness
     const hostedPartitions = (): Iterable<Partition> => registry.hostedPartitions
     this.#lagCheck = new LagCheck(clock, hostedPartitions, () => this.#checkPeersAndDisk())
+    const newestImage = (): ClusterImage => metadataFollower.image
+    const remoteReaders = createRemoteReaders({ environment, settings, newestImage }, (key): void =>
+      registry.find(key)?.highWatermarkWaiters.wakeAll(),
+    )
+    const { remoteReads, history } = remoteReaders
     const registry = new PartitionRegistry({
       nodeId,
       environment,
@@ -194,6 +201,8 @@ export class BrokerNode {
       followerNotifier: new FollowerNotifier({ clock, connect }),
       fetchers: this.fetchers,
       lagCheck: this.#lagCheck,
+      remoteReads,
+      historyOf: (image, partition) => history.of(image, partition),
       onImagePublished: (before, after) => this.#onImagePublished(before, after),
       onRoleChangeAfterPublish: () => this.#onPartitionRolesChanged(),
       onCorruption: () => {
@@ -213,7 +222,12 @@ export class BrokerNode {
       followerLiveness,
     })
 
-    this.#maintenance = new LogMaintenance({ ...options, registry })
+    this.#maintenance = new LogMaintenance({
+      ...options,
+      registry,
+      remoteReads,
+      requestTieredRetention: (partition) => this.remote.tiering.requestRetention(partition),
+    })
     const metadataFollower = new MetadataFollower({
       environment,
       controllerChannel,
@@ -228,7 +242,6 @@ export class BrokerNode {
       },
     })
     this.#metadataFollower = metadataFollower
-    const newestImage = (): ClusterImage => metadataFollower.image
     const verifier = new TransactionVerifier({ newestImage, connect })
     const { clockCheck } = this.#maintenance
     const coordinatorOptions = { environment, registry, controllerChannel, clockCheck, whenApplied, verifier }
@@ -284,6 +297,18 @@ export class BrokerNode {
       voterClockReader: this.#maintenance.voterClockReader,
     })
     this.timers = timers
+    this.remote = new RemoteStorage({
+      ...coordinatorOptions,
+      ...remoteReaders,
+      nodeId,
+      settings,
+      brokerEpoch,
+      connect,
+      newestImage,
+      image: () => registry.appliedImage,
+      transactions: this.transactions,
+      freshImage: () => this.#freshImage(),
+    })
 
     this.services = {
       nodeId,
@@ -328,12 +353,23 @@ export class BrokerNode {
       fetch: new ConsumerFetch({ ...fetchOptions, readBuffers: directory.readBuffers }),
       listOffsets,
       describeReplicas: new DescribeReplicasHandler({ registry }),
-      deleteRecords: new DeleteRecordsHandler({ environment, registry }),
+      deleteRecords: new DeleteRecordsHandler({
+        environment,
+        registry,
+        commitLogStart: (partition, offset) => this.remote.tiering.commitLogStart(partition, offset),
+      }),
       describeConfigs: (request) => {
         this.requireMetadata()
         return describeResourceConfigs({ nodeId, image: this.image, currentSettings }, request)
       },
-      forward: (api, request) => forwardToController(api, request, { clock, controllerChannel, whenApplied }),
+      forward: (api, request) =>
+        forwardToController(api, request, {
+          clock,
+          controllerChannel,
+          whenApplied,
+          image: () => this.image,
+          requireStore: () => this.remote.probe.requireReady(),
+        }),
     }
   }
 
@@ -412,6 +448,7 @@ export class BrokerNode {
     this.#backgroundLoops.push(this.#metadataFollower.run().catch(onFatal('following the metadata')))
     this.#lagCheck.start()
     this.lagTrends.start()
+    this.remote.start()
     const checkpoint = (): void => {
       this.#checkpointInFlight = this.#checkpointHighWatermarks()
       this.#checkpointTimer = environment.clock.setTimer(settings.checkpointIntervalMs, checkpoint)
@@ -420,6 +457,7 @@ export class BrokerNode {
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
+    this.remote.addHandlers(router)
     addNativeHandlers(router, {
       services: this.services,
       identity: this.#options.identity,
@@ -444,6 +482,7 @@ export class BrokerNode {
     this.groups.stop()
     this.transactions.stop()
     this.timers.stop()
+    const remoteStopped = this.remote.stop()
     this.#lagCheck.stop()
     this.lagTrends.stop()
     this.#peerProber.stop()
@@ -459,6 +498,7 @@ export class BrokerNode {
     await this.registry.stop()
     await Promise.all(this.#backgroundLoops)
     await maintenanceStopped
+    await remoteStopped
     await this.#checkpointInFlight
     // Checkpoint before the logs close, so that the clean-shutdown marker never comes with stale high watermarks.
     await this.#checkpointHighWatermarks()
@@ -493,6 +533,7 @@ export class BrokerNode {
     this.groups.onMetadataImageApplied()
     this.transactions.onMetadataImageApplied()
     this.timers.onMetadataImageApplied()
+    this.remote.onImage()
     if (this.registry.damagedLogs.length > 0) this.#maintenance.startRepair()
     this.#maintenance.partitionsChanged()
     if (!this.isReady) this.#lifecycle.heartbeatNow()

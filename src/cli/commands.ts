@@ -110,6 +110,16 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./explain.ts')).addExplainCommand,
   },
   {
+    usage: 'backup',
+    summary: 'create, list, verify and delete backups',
+    load: async () => (await import('./backups/backup.ts')).addBackupCommands,
+  },
+  {
+    usage: 'restore',
+    summary: 'restore a cluster or one topic from a backup',
+    load: async () => (await import('./backups/restore.ts')).addRestoreCommand,
+  },
+  {
     usage: 'quorum',
     summary: 'show the controller quorum and change its voters',
     load: async () => (await import('./quorum.ts')).addQuorumCommands,

@@ -277,6 +277,7 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
       highWatermark: partition.highWatermark,
       logEndOffset: partition.logEndOffset,
       replicaStates: partition.replicaStates,
+      tiers: partition.tiers,
     }))
     printJson(terminal, { isStale: topic.isStale, name: topic.name, id: topic.id, partitions })
     return EXIT.done
@@ -298,8 +299,8 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
   const partitionsTable = table(hasObservers ? `${header} OBSERVERS` : header, rows)
   const stale = topic.isStale ? ' (stale metadata: leaders and ISR as last known)' : ''
   terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${stale}\n${partitionsTable}`)
-  const lagging = lagTable(topic)
-  if (lagging !== '') terminal.stdout.write(`\n${lagging}`)
+  for (const details of [tiersTable(topic), lagTable(topic)])
+    if (details !== '') terminal.stdout.write(`\n${details}`)
   for (const partition of topic.partitions) {
     if (partition.leader === null)
       terminal.stdout.write(`partition ${partition.partition}: ${offlineReason(partition)}\n`)
@@ -309,6 +310,15 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
       )
   }
   return EXIT.done
+}
+
+function tiersTable({ partitions }: TopicDescription): string {
+  const rows = partitions.flatMap(({ partition, tiers }) => {
+    if (tiers === undefined) return []
+    const sizes = [tiers.localBytes, tiers.remoteBytes, tiers.notUploadedBytes].map(formatByteSize)
+    return [[partition, tiers.localLogStartOffset, tiers.remoteEndOffset, ...sizes]]
+  })
+  return table('PARTITION LOCAL-START REMOTE-END LOCAL-SIZE REMOTE-SIZE NOT-UPLOADED', rows)
 }
 
 /** One row per follower that lags or is not in the ISR. */

@@ -46,6 +46,10 @@ import type { QuorumMembership } from './formation-file.ts'
 import { HardStateFile } from './hard-state-file.ts'
 import { RaftLogStore, segmentBytesFor } from './raft-log-store.ts'
 import { SnapshotFiles } from './snapshot-files.ts'
+import { addBackupHandlers } from './tiering/backup-handlers.ts'
+import { addObjectStoreHandlers } from './tiering/object-store-handlers.ts'
+import { addRemoteLogHandlers } from './tiering/remote-log-handlers.ts'
+import { addRestoreHandlers } from './tiering/restore-handlers.ts'
 import { Voter, type VoterOptions } from './voter.ts'
 
 export interface ControllerNodeOptions extends ControllerEnvironment {
@@ -159,7 +163,12 @@ export class ControllerNode {
     const brokers = (): Voter['brokerHandlers'] => this.#requireVoter().brokerHandlers
     const admin = (): Voter['adminHandlers'] => this.#requireVoter().adminHandlers
     this.#addQuorumHandlers(router)
-    addAccessHandlers(router, { ...this.#options, controller: () => this.#requireVoter().controller })
+    const handlerOptions = { ...this.#options, controller: () => this.#requireVoter().controller }
+    addAccessHandlers(router, handlerOptions)
+    addObjectStoreHandlers(router, handlerOptions)
+    addRemoteLogHandlers(router, handlerOptions)
+    addBackupHandlers(router, handlerOptions)
+    addRestoreHandlers(router, handlerOptions, (image) => this.#requireVoter().expectedBrokers(image))
     router.handle(registerBroker, (call) => brokers().registerBroker(call))
     router.handle(brokerHeartbeat, (call) => brokers().brokerHeartbeat(call))
     router.handle(alterPartition, (call) => brokers().alterPartition(call))

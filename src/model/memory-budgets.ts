@@ -65,6 +65,7 @@ export const MEMORY_BUDGETS = {
   segment_indexes: { relativeTo: 'limit', divisor: 32, maxBytes: NO_MAXIMUM },
   compaction: { relativeTo: 'limit', divisor: 32, maxBytes: 128 * MIB },
   share_reads: { relativeTo: 'limit', divisor: 32, maxBytes: 64 * MIB },
+  remote_reads: { relativeTo: 'limit', divisor: 16, maxBytes: 128 * MIB },
   metadata_log: { relativeTo: 'limit', divisor: 32, maxBytes: 80 * MIB },
   replicas: {
     relativeTo: 'spare',

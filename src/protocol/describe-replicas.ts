@@ -7,9 +7,22 @@ import {
   topicIdSchema,
 } from '../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX, REPLICAS_MAX } from '../model/limits.ts'
-import { boolean, integer, list, nullable, struct } from '../schema/schema.ts'
+import { boolean, integer, list, nullable, optional, struct } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
+
+const tiersSchema = struct({
+  /** The first offset on the leader's disk. */
+  localLogStartOffset: offsetSchema,
+  /** The size of the records on the leader's disk. */
+  localBytes: integer(0, Number.MAX_SAFE_INTEGER),
+  /** The offset after the last record in the object store; null if it has none. */
+  remoteEndOffset: nullable(offsetSchema),
+  /** The size of the records in the object store. */
+  remoteBytes: integer(0, Number.MAX_SAFE_INTEGER),
+  /** The size of the records that are on disk only. */
+  notUploadedBytes: integer(0, Number.MAX_SAFE_INTEGER),
+})
 
 export const describeReplicas = defineApi({
   key: 38,
@@ -54,6 +67,8 @@ export const describeReplicas = defineApi({
           }),
           REPLICAS_MAX,
         ),
+        /** Absent unless the topic is tiered, or the partition has restored history in the object store. */
+        tiers: optional(tiersSchema),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

@@ -12,6 +12,7 @@ export function withMemoryDefaults(config: NodeConfig, memoryMaxBytes: number): 
     ['log.journal.buffer.bytes', budgetBytes('journal', memoryMaxBytes)],
     ['log.producer.state.bytes', budgetBytes('producer_state', memoryMaxBytes)],
     ['queued.max.response.bytes', budgetBytes('fetch_responses', memoryMaxBytes)],
+    ['remote.log.cache.bytes', budgetBytes('remote_reads', memoryMaxBytes)],
     ['log.cleaner.dedupe.buffer.size', budgetBytes('compaction', memoryMaxBytes)],
     [
       'metadata.log.max.record.bytes.between.snapshots',

@@ -225,6 +225,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
   ],
   ['msgpackr', ['src/protocol/wire/msgpack.ts', 'src/client/typed/msgpack-codec.ts']],
   ['ws', ['src/net/node/']],
+  ['aws4fetch', ['src/remote/node/']],
   ['pino', ['src/server/']],
   ['prom-client', ['src/server/metrics/']],
   ['jose', ['src/server/security/jwt-check.ts', 'src/server/security/provider-keys.ts']],

@@ -6,11 +6,13 @@ import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'
 import type { ComponentSettings } from '../../metadata/settings/node-settings.ts'
+import type { StoreSettings } from '../../metadata/settings/remote-storage-settings.ts'
 import type { ConfigEntry } from '../../metadata/settings/topic-configs.ts'
 import type { IncarnationId, NodeId } from '../../model/ids.ts'
 import type { AdvertisedListeners, ClientListener } from '../../model/listeners/advertised-listeners.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { RequestMemoryTracker } from '../../net/transport.ts'
+import type { OpenObjectStore } from '../../remote/store/object-store.ts'
 import type { LogScrubSettings } from '../../storage/upkeep/log-scrub.ts'
 
 export interface BrokerEnvironment {
@@ -22,6 +24,7 @@ export interface BrokerEnvironment {
   readonly hashing: Hashing
   readonly log: Log
   readonly process: Process
+  readonly openObjectStore?: OpenObjectStore
   /** The memory budget for requests; absent without real sockets. */
   readonly listenerCapacity?: { readonly memoryPool: RequestMemoryTracker }
 }
@@ -40,7 +43,9 @@ export interface BrokerSettings extends ComponentSettings<'broker'> {
   readonly cleaner: CleanerSettings
   readonly groups: GroupSettings
   readonly transactions: TransactionSettings
+  readonly backup: ComponentSettings<'backup'>
   readonly timers: ComponentSettings<'timers'>
+  readonly remote: ComponentSettings<'remote'> & StoreSettings
 }
 
 export type CleanerSettings = ComponentSettings<'cleaner'>

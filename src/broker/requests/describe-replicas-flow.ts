@@ -2,6 +2,8 @@ import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { describeReplicas } from '../../protocol/describe-replicas.ts'
+import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
+import { SegmentRemovedError } from '../../storage/segment/pooled-file.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { replicaLags } from '../partition/replica-lag.ts'
@@ -25,10 +27,33 @@ export class DescribeReplicasHandler {
       const role = this.#registry.require(partitionKey(request.topicId, request.partition)).requireLeader()
       role.checkEpoch(request.currentLeaderEpoch)
       const replicas = await replicaLags(role)
+      const tiers = this.#hasTiers(role.log) ? { tiers: await measureTiers(role.log) } : {}
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
-      return { error: null, leaderEpoch: role.leaderEpoch, replicas: [...replicas] }
+      return { error: null, leaderEpoch: role.leaderEpoch, replicas: [...replicas], ...tiers }
     } catch (thrown) {
       return { error: toPartitionError(thrown), leaderEpoch: 0, replicas: [] }
     }
+  }
+
+  #hasTiers({ topicId, remoteRange }: PartitionLog): boolean {
+    const topic = this.#registry.appliedImage.topics.get(topicId)
+    return remoteRange !== null || topic?.configs.get('remote.storage.enable') === 'true'
+  }
+}
+
+/** Undefined if retention deleted a segment meanwhile, which must not hide the replicas' progress. */
+async function measureTiers(log: PartitionLog): Promise<Response['partitions'][number]['tiers']> {
+  const { localLogStartOffset, remoteRange, retentionStats } = log
+  try {
+    return {
+      localLogStartOffset,
+      localBytes: await retentionStats.bytesFrom(localLogStartOffset),
+      remoteEndOffset: remoteRange?.endOffset ?? null,
+      remoteBytes: remoteRange?.sizeBytes ?? 0,
+      notUploadedBytes: await retentionStats.bytesFrom(remoteRange?.endOffset ?? localLogStartOffset),
+    }
+  } catch (error) {
+    if (error instanceof SegmentRemovedError) return undefined
+    throw error
   }
 }

@@ -23,6 +23,25 @@ export interface ReplicaState {
   readonly lagMs: number | null
 }
 
+/** Where the records of a tiered partition are. Uploaded records stay on disk until local retention ends, and count in both tiers. */
+export interface PartitionTiers {
+  /** The first offset on the leader's disk. Earlier records are read from the object store. */
+  readonly localLogStartOffset: Offset
+  /** The size of the records on the leader's disk. */
+  readonly localBytes: number
+  /** The offset after the last record in the object store; null if it has none. */
+  readonly remoteEndOffset: Offset | null
+  /** The size of the records in the object store. */
+  readonly remoteBytes: number
+  /** The size of the records that are on disk only. */
+  readonly notUploadedBytes: number
+}
+
+interface LeaderReport {
+  readonly replicaStates: readonly ReplicaState[]
+  readonly tiers?: PartitionTiers
+}
+
 /**
  * Queries each leader once; the leader comes first in each list. Never rejects: partitions whose leader fails or does not support
  * the request are omitted.
@@ -32,14 +51,14 @@ export async function fetchReplicaStates(
   calls: ClusterRequests,
   { view, topic }: TopicSnapshot,
   isResponsive: (partition: PartitionIndex) => boolean,
-): Promise<ReadonlyMap<PartitionIndex, readonly ReplicaState[]>> {
+): Promise<ReadonlyMap<PartitionIndex, LeaderReport>> {
   const byLeader = new Map<BrokerView, PartitionIndex[]>()
   for (const { partition } of topic.partitions) {
     const leader = leaderOf(view, topic, partition)
     if (leader !== null && isResponsive(partition))
       byLeader.set(leader, [...(byLeader.get(leader) ?? []), partition])
   }
-  const states = new Map<PartitionIndex, readonly ReplicaState[]>()
+  const states = new Map<PartitionIndex, LeaderReport>()
   await Promise.all(
     [...byLeader].map(async ([leader, partitions]) => {
       const queries = partitions.map((partition) => ({
@@ -55,8 +74,9 @@ export async function fetchReplicaStates(
           { partitions: queries },
           { timeoutMs: REQUEST_TIMEOUT_MS },
         )
-        for (const [i, { error, replicas }] of body.partitions.entries())
-          if (error === null && partitions[i] !== undefined) states.set(partitions[i], replicas)
+        for (const [i, { error, replicas, tiers }] of body.partitions.entries())
+          if (error === null && partitions[i] !== undefined)
+            states.set(partitions[i], { replicaStates: replicas, ...(tiers && { tiers }) })
       } catch {
         // The request to this leader failed, so its partitions are omitted.
       }

@@ -42,6 +42,7 @@ import {
   initTransactions,
 } from '../../protocol/transactions/transactions.ts'
 import { ACTIONS, type QuotaClass } from './actions.ts'
+import { BACKUP_POLICIES } from './backup-policies.ts'
 import {
   authorizeEntriesByTopic,
   authorizePartitions,
@@ -52,6 +53,7 @@ import {
   throwIfDenied,
 } from './native-policy.ts'
 import { type AuthorizedQueueRequest, QUEUE_POLICIES } from './queue-policies.ts'
+import { RESTORE_POLICIES } from './restore-policies.ts'
 import { SHARE_POLICIES } from './share-policies.ts'
 import { type AuthorizedProduce, TIMER_POLICIES } from './timer-policies.ts'
 import { TRANSACTION_ADMIN_POLICIES } from './transaction-admin-policies.ts'
@@ -270,6 +272,8 @@ export const NATIVE_POLICIES: ReadonlyMap<AnyApi, Policy> = new Map(
     ...TRANSACTION_POLICIES,
     ...TRANSACTION_ADMIN_POLICIES,
     ...TIMER_POLICIES,
+    ...BACKUP_POLICIES,
+    ...RESTORE_POLICIES,
     ...STATS_POLICIES,
     ...CLUSTER_POLICIES,
   ].map((each) => [each.api, each]),

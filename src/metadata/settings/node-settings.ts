@@ -7,11 +7,15 @@ import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { RACK_PATTERN } from '../../model/rack.ts'
 import { describeAllowedRange } from './allowed-range.ts'
 import { AUTHORIZER_SETTINGS } from './authorizer-settings.ts'
+import { BACKUP_SETTINGS } from './backup-settings.ts'
+import { COLLECTOR_SETTINGS } from './collector-settings.ts'
 import { CONNECTION_SETTINGS } from './connection-settings.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { LISTENER_SETTINGS } from './listener-settings.ts'
 import { LOGIN_SETTINGS } from './login-settings.ts'
+import { REMOTE_STORAGE_SETTINGS } from './remote-storage-settings.ts'
 import { SHARE_GROUP_SETTINGS } from './share-group-settings.ts'
+import { TIERING_SETTINGS } from './tiering-settings.ts'
 import { TIMER_SETTINGS } from './timer-settings.ts'
 import { TLS_SETTINGS } from './tls-settings.ts'
 import {
@@ -55,6 +59,8 @@ export interface TextSetting extends SettingBase {
     | 'names'
     | 'host'
     | 'url'
+    | 'store-url'
+    | 'endpoint'
     | 'voters'
     | 'origins'
     | 'mechanisms'
@@ -401,6 +407,10 @@ export const NODE_SETTINGS = {
   ...SHARE_GROUP_SETTINGS,
   ...TRANSACTION_SETTINGS,
   ...TIMER_SETTINGS,
+  ...BACKUP_SETTINGS,
+  ...REMOTE_STORAGE_SETTINGS,
+  ...COLLECTOR_SETTINGS,
+  ...TIERING_SETTINGS,
   'log.tail.cache.bytes': readOnlySetting(
     'storage.tailCacheBytes',
     { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 64 * 1024 * MIB },
@@ -435,6 +445,11 @@ export const NODE_SETTINGS = {
     'fetch.responsesMaxBytes',
     { unit: 'bytes', fallback: 256 * MIB, min: MIB, max: 64 * 1024 * MIB },
     'Memory for the fetch responses of all consumers and followers, until they are sent. The default is capped at 1/16 of the memory limit.',
+  ),
+  'remote.log.cache.bytes': readOnlySetting(
+    'remote.cacheBytes',
+    { unit: 'bytes', fallback: 128 * MIB, min: MIB, max: 64 * 1024 * MIB },
+    'Memory for records and indexes that were read from the object store, including read-ahead. The default is capped at 1/16 of the memory limit.',
   ),
   'log.disk.usage.warn.percent': dynamicSetting(
     'disk.warnPercent',

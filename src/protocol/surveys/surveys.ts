@@ -12,6 +12,7 @@ import {
   list,
   nullable,
   oneOf,
+  optional,
   struct,
   text,
   withOmittedFallback,
@@ -21,6 +22,8 @@ import { groupIdSchema } from '../groups/group-schemas.ts'
 
 const nonNegativeInteger = integer(0, Number.MAX_SAFE_INTEGER)
 const topicName = text(TOPIC_NAME_MAX_CHARACTERS)
+
+export const STORE_PROBLEM_MAX_CHARACTERS = 1_000
 
 /** Partition health, best first. `at minimum`: a replica is out of sync and the ISR cannot lose another. */
 export const PARTITION_CONDITIONS = [
@@ -76,6 +79,8 @@ export const surveyBroker = defineApi({
     isStopping: withOmittedFallback(boolean(), false),
     /** The most replicas that fit into the broker's memory; null if not reported. */
     replicasMax: withOmittedFallback(nullable(nonNegativeInteger), null),
+    /** Why the broker cannot use its object store; absent if it can, or has none. */
+    storeProblem: optional(text(STORE_PROBLEM_MAX_CHARACTERS)),
   }),
   errors: [],
 })
@@ -150,8 +155,10 @@ export const surveyLogs = defineApi({
         partitions: nonNegativeInteger,
         /** Offsets from the log start to the high watermark. A compacted log has fewer records than that. */
         offsets: nonNegativeInteger,
-        /** The size of the log in bytes, counted from the log start offset. */
+        /** The size of the log on this broker's disk, counted from its first retained offset. */
         bytes: nonNegativeInteger,
+        /** The size of the log in the object store; absent if it has nothing there. */
+        remoteBytes: optional(nonNegativeInteger),
       }),
       STATS_RESPONSE_ROWS_MAX,
     ),

@@ -54,6 +54,11 @@ import { logIn } from '../security/login.ts'
 import { describePermissions } from '../security/permissions.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
 import { surveyTraffic } from '../surveys/traffic.ts'
+import { BACKUP_APIS } from '../tiering/backup-apis.ts'
+import { BACKUP_PEER_APIS } from '../tiering/backup-peer-apis.ts'
+import { commitRemoteLog } from '../tiering/commit-remote-log.ts'
+import { OBJECT_STORE_APIS } from '../tiering/object-store.ts'
+import { RESTORE_APIS } from '../tiering/restore-apis.ts'
 import { TIMER_APIS } from '../timers/timers.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'
 import { createTransactionsTopic } from '../transactions/create-transactions-topic.ts'
@@ -141,6 +146,11 @@ export const APIS: readonly AnyApi[] = [
   createTransactionsTopic,
   ...TRANSACTION_ADMIN_APIS,
   ...TIMER_APIS,
+  commitRemoteLog,
+  ...OBJECT_STORE_APIS,
+  ...BACKUP_APIS,
+  ...BACKUP_PEER_APIS,
+  ...RESTORE_APIS,
   queueHeartbeat,
   leaveQueue,
   shareFetch,

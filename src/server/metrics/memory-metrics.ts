@@ -42,6 +42,7 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
   group_members: ({ broker }) => broker?.groups.memory.membersMemoryUse,
   share_partitions: ({ broker }) => broker?.services.shares.memory,
   share_reads: ({ broker }) => broker?.services.shares.readMemory,
+  remote_reads: ({ broker }) => broker?.remote.cacheMemory,
   fetch_sessions: ({ broker }) => broker?.services.fetch.sessions.memory,
   waiting_fetches: ({ broker }) => broker?.services.fetch.waitingFetches.memory,
   traffic_history: ({ traffic }) => traffic?.memory,

@@ -18,6 +18,7 @@ import { PARTITION_METRICS } from './partition-metrics.ts'
 import { QUEUE_METRICS } from './queue-metrics.ts'
 import { measureQueues, type QueueReport } from './queue-survey.ts'
 import { QUOTA_METRICS } from './quota-metrics.ts'
+import { REMOTE_STORAGE_METRICS } from './remote-storage-metrics.ts'
 import { TIMER_METRICS } from './timer-metrics.ts'
 import { TRANSACTION_METRICS } from './transaction-metrics.ts'
 
@@ -29,6 +30,7 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...QUEUE_METRICS,
   ...TRANSACTION_METRICS,
   ...TIMER_METRICS,
+  ...REMOTE_STORAGE_METRICS,
   ...AUDIT_METRICS,
   ...QUOTA_METRICS,
   ...DISK_METRICS,

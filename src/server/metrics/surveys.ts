@@ -14,6 +14,7 @@ import type { Router } from '../../net/router.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import {
   PARTITION_CONDITIONS,
+  STORE_PROBLEM_MAX_CHARACTERS,
   surveyBroker,
   surveyLags,
   surveyLogs,
@@ -72,6 +73,7 @@ function brokerStats({
   // Elastic file systems report 8 EiB, which exceeds the protocol's integer range.
   const safeOrNull = (bytes: number | undefined): number | null =>
     Number.isSafeInteger(bytes) ? bytes! : null
+  const { probe } = broker.remote
   return {
     software,
     diskBytes: safeOrNull(directory.space?.totalBytes),
@@ -86,6 +88,7 @@ function brokerStats({
     ...totalTraffic(broker),
     isStopping: broker.isStopped,
     replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
+    storeProblem: probe.hasFailed ? probe.problem?.slice(0, STORE_PROBLEM_MAX_CHARACTERS) : undefined,
   }
 }
 
@@ -129,19 +132,21 @@ async function logStats(
   for (const { topic, image, localReplica } of hostedPartitions(broker)) {
     if (wanted !== null && topic.name !== wanted) continue
     if (localReplica.leader === null && !everyReplica) continue
-    const { logStartOffset, retentionStats } = localReplica.log
+    const { logStartOffset, localLogStartOffset, remoteRange, retentionStats } = localReplica.log
     // Retention may delete a segment concurrently; skip the log until the next request.
-    const bytes = await retentionStats.bytesFrom(logStartOffset).catch(() => null)
+    const bytes = await retentionStats.bytesFrom(localLogStartOffset).catch(() => null)
     if (bytes === null) continue
     const partition = wanted === null && !everyReplica ? null : image.partition
     const key = `${topic.name}/${partition}`
     const sum = rows.get(key) ?? { partitions: 0, offsets: 0, bytes: 0 }
+    const remoteBytes = (rows.get(key)?.remoteBytes ?? 0) + (remoteRange?.sizeBytes ?? 0)
     rows.set(key, {
       topic: topic.name,
       partition,
       partitions: sum.partitions + 1,
       offsets: sum.offsets + Math.max(0, localReplica.highWatermark - logStartOffset),
       bytes: sum.bytes + bytes,
+      ...(remoteBytes > 0 && { remoteBytes }),
     })
   }
   return [...rows.values()]

@@ -21,6 +21,7 @@ export const RECEIVERS: Readonly<Record<string, string>> = {
   AclAdmin: 'admin.acls',
   BrokerAdmin: 'admin.brokers',
   DeadLetters: 'deadLetters',
+  BackupAdmin: 'admin.backups',
   GroupAdmin: 'admin.groups',
   QueueAdmin: 'admin.queues',
   QuorumAdmin: 'admin.quorum',
@@ -157,6 +158,14 @@ export const PAGES: readonly Page[] = [
     intro: `\`client.admin.timers\` does from code what \`vltava timer list\` does from a shell. For a walkthrough, see ${guide('Delayed delivery', 'delayed-delivery')}.`,
     sources: /^src\/client\/admin\/timers\//,
     main: ['TimerAdmin'],
+  },
+  {
+    file: 'admin-backups.md',
+    title: 'Admin for backups',
+    purpose: 'Create, list, verify and delete backups.',
+    intro: '`client.admin.backups` does from code what `vltava backup` does from a shell.',
+    sources: /^src\/client\/admin\/backups\/backup/,
+    main: ['BackupAdmin'],
   },
   {
     file: 'admin-transactions.md',

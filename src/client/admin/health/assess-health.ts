@@ -1,4 +1,5 @@
 // Turns what a health check saw into problems and a verdict. No I/O.
+import { printableLine } from '../../../base/printable.ts'
 import type { VltavaError } from '../../../model/errors.ts'
 import { describeBlockingTransaction } from '../../common/blocking-transaction.ts'
 import { plural } from '../../common/plural.ts'
@@ -206,6 +207,13 @@ function* diskProblems(broker: ObservedBroker): Iterable<ClusterProblem> {
   if (stats.offlineLogs > 0) {
     const message = `${name} has ${plural(stats.offlineLogs, 'log')} damaged or missing`
     yield problem('logs-offline', 'degraded', { message, advice: OFFLINE_LOGS_ADVICE })
+  }
+  if (stats.storeProblem !== undefined) {
+    const message = `${name} cannot use the object store`
+    yield problem('object-store-unavailable', 'warning', {
+      message,
+      advice: printableLine(stats.storeProblem),
+    })
   }
 }
 

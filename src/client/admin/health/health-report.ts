@@ -28,6 +28,7 @@ export type ClusterProblemCode =
   | 'disk-low'
   | 'disks-unchecked'
   | 'logs-offline'
+  | 'object-store-unavailable'
   | 'mixed-versions'
   | 'groups-stalled'
   | 'groups-blocked'

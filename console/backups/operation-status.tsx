@@ -1,0 +1,34 @@
+import type { VNode } from 'preact'
+import { printableLine } from '../../src/base/printable.ts'
+import type { BackupDescription } from '../../src/client/admin/backups/backup-types.ts'
+import type { RestoreDescription } from '../../src/client/admin/backups/restore-types.ts'
+import { count, plural } from '../ui/format.ts'
+import { Badge, type Tone } from '../ui/page.tsx'
+
+type Operation = BackupDescription | RestoreDescription
+
+/** An operation in any other status is in progress. */
+const FINAL_TONES: Partial<Record<Operation['status'], Tone>> = {
+  complete: 'good',
+  failed: 'bad',
+  incomplete: 'bad',
+  deleting: 'plain',
+}
+
+export function OperationStatus({
+  status,
+  problem,
+  partitionCount,
+  finishedPartitionCount,
+}: Operation): VNode {
+  const finalTone = FINAL_TONES[status]
+  return (
+    <>
+      <Badge tone={finalTone ?? (problem === null ? 'plain' : 'warn')}>{status}</Badge>
+      {finalTone === undefined && partitionCount > 0 && (
+        <small>{` ${count(finishedPartitionCount)} of ${plural(partitionCount, 'partition')}`}</small>
+      )}
+      {problem !== null && <div class="prose">{printableLine(problem)}</div>}
+    </>
+  )
+}

@@ -1,0 +1,158 @@
+// The metrics of the object store, tiered topics, backups and restores. Leaders report their partitions, so sum those over the
+// brokers. Every broker reports the same backups.
+import type { BrokerNode } from '../../broker/broker-node.ts'
+import type { BackupManifest } from '../../model/tiering/backup-state.ts'
+import { STORE_OPERATIONS } from '../../remote/store/store-checks.ts'
+import { brokerCounter, brokerGauge } from './broker-metrics.ts'
+import { countWhere, hostedPartitions } from './hosted-partitions.ts'
+import type { MetricDefinition } from './metric-row.ts'
+
+/** Has no sample while the value is undefined, because a 0 would mean something else. */
+function optionalGauge(
+  name: string,
+  help: string,
+  read: (broker: BrokerNode) => number | undefined,
+): MetricDefinition {
+  return {
+    name,
+    help,
+    type: 'gauge',
+    labels: [],
+    *samples({ broker }) {
+      const value = broker === null ? undefined : read(broker)
+      if (value !== undefined) yield { value }
+    },
+  }
+}
+
+function operationCounter(name: string, help: string, field: 'requests' | 'errors'): MetricDefinition {
+  return {
+    name,
+    help,
+    type: 'counter',
+    labels: ['operation'],
+    *samples({ broker }) {
+      if (broker === null) return
+      const counts = broker.remote.readers.stores.counters[field]
+      for (const operation of STORE_OPERATIONS) yield { labels: { operation }, value: counts[operation] }
+    },
+  }
+}
+
+function remoteLogGauge(name: string, help: string, field: 'sizeBytes' | 'objectCount'): MetricDefinition {
+  return {
+    name,
+    help,
+    type: 'gauge',
+    labels: ['topic'],
+    samples({ broker }) {
+      const sums = new Map<string, number>()
+      for (const { topic, localReplica } of broker === null ? [] : hostedPartitions(broker)) {
+        const range = localReplica.leader?.log.remoteRange
+        if (range) sums.set(topic.name, (sums.get(topic.name) ?? 0) + range[field])
+      }
+      return [...sums].map(([topic, value]) => ({ labels: { topic }, value }))
+    },
+  }
+}
+
+function latestBackupGauge(
+  name: string,
+  help: string,
+  read: (manifest: BackupManifest, wallMs: number) => number,
+): MetricDefinition {
+  const gauge = optionalGauge(name, help, ({ image, services }) => {
+    const manifest = [...image.backups.values()].findLast(({ status }) => status === 'complete')?.manifest
+    return manifest ? read(manifest, services.environment.clock.wallMs()) : undefined
+  })
+  return { ...gauge, needsCurrentMetadata: true }
+}
+
+export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
+  optionalGauge(
+    'vltava_object_store_ready',
+    "1 if this broker's last check of the object store passed, else 0. Absent without a store.",
+    ({ remote }) => (remote.readers.stores.own === null ? undefined : Number(remote.probe.problem === null)),
+  ),
+  operationCounter(
+    'vltava_object_store_requests_total',
+    'Requests to object stores. The retries of a request do not count.',
+    'requests',
+  ),
+  operationCounter(
+    'vltava_object_store_errors_total',
+    'Requests to object stores that failed after their retries.',
+    'errors',
+  ),
+  brokerCounter(
+    'vltava_object_store_uploaded_bytes_total',
+    'Bytes written to object stores, for tiering, backups and restores.',
+    ({ remote }) => remote.readers.stores.counters.uploadedBytes,
+  ),
+  brokerCounter(
+    'vltava_object_store_downloaded_bytes_total',
+    'Bytes read from object stores.',
+    ({ remote }) => remote.readers.stores.counters.downloadedBytes,
+  ),
+  brokerCounter(
+    'vltava_object_store_cleanup_failures_total',
+    'Searches for unreferenced objects that failed. Such objects stay until one succeeds.',
+    ({ remote }) => remote.collector.failedPasses,
+  ),
+  remoteLogGauge(
+    'vltava_remote_log_size_bytes',
+    'The records in the object store, of the partitions that this broker leads.',
+    'sizeBytes',
+  ),
+  remoteLogGauge(
+    'vltava_remote_log_objects',
+    'The data objects of the partitions that this broker leads.',
+    'objectCount',
+  ),
+  brokerGauge(
+    'vltava_remote_upload_lag_bytes',
+    'Records of tiered partitions that this broker has yet to upload.',
+    ({ remote }) => remote.tiering.stats.lagBytes,
+  ),
+  brokerGauge(
+    'vltava_remote_upload_lag_seconds',
+    'How long the oldest of those records has waited for its upload.',
+    ({ remote }) => remote.tiering.stats.lagMs / 1_000,
+  ),
+  brokerGauge(
+    'vltava_remote_upload_overdue_seconds',
+    'By how much a wait exceeds the upload interval. Topics with paused uploads do not count.',
+    ({ remote }) => remote.tiering.stats.overdueMs / 1_000,
+  ),
+  brokerCounter(
+    'vltava_remote_upload_failures_total',
+    'Uploads of tiered partitions that failed. They are retried.',
+    ({ remote }) => remote.tiering.stats.failures,
+  ),
+  latestBackupGauge(
+    'vltava_backup_age_seconds',
+    'The time since the cut of the latest complete backup, which a restore would lose. Absent without one.',
+    ({ cutAtMs }, wallMs) => Math.max(0, wallMs - cutAtMs) / 1_000,
+  ),
+  latestBackupGauge(
+    'vltava_backup_size_bytes',
+    'The records of the latest complete backup, including those that it shares.',
+    ({ sizeBytes }) => sizeBytes,
+  ),
+  optionalGauge(
+    'vltava_backup_interval_seconds',
+    'The setting backup.interval.ms. Absent without a schedule.',
+    ({ services }) => {
+      const { intervalMs } = services.settings.backup
+      return intervalMs === 0 ? undefined : intervalMs / 1_000
+    },
+  ),
+  brokerGauge(
+    'vltava_restores_running',
+    'Restores that still need their backup.',
+    ({ remote }) => remote.restores.localProgress.length,
+  ),
+  brokerGauge('vltava_restores_stalled', 'Restores that cannot go on at this broker.', ({ remote }) =>
+    countWhere(remote.restores.localProgress, ({ problem }) => problem !== null),
+  ),
+]
