@@ -31,9 +31,11 @@ export function wallTimeAt(time: RetentionClockReading, monotonicMs: number): nu
   return time.isTrusted ? Math.floor(time.wallMs + monotonicMs - time.monotonicMs) : null
 }
 
+export type RetentionCause = 'retention.ms' | 'retention.bytes'
+
 interface RetentionPlan {
   readonly logStartOffset: Offset
-  readonly cause: 'retention.ms' | 'retention.bytes'
+  readonly cause: RetentionCause
   /** The number of segments to delete, which may include the active one. */
   readonly segments: number
   readonly sizeBytes: number
@@ -59,6 +61,16 @@ export function isExpired(
   return ageMs > retentionMs
 }
 
+/** Why retention deletes the oldest segment or object of a log, which has `leftBytes` after it; null if it stays. */
+export function retentionCause(
+  oldest: SegmentRetentionInfo,
+  leftBytes: number,
+  limits: RetentionLimits & { readonly time: RetentionClockReading },
+): RetentionCause | null {
+  if (isExpired(oldest, limits)) return 'retention.ms'
+  return limits.retentionBytes !== null && leftBytes >= limits.retentionBytes ? 'retention.bytes' : null
+}
+
 /**
  * @param log `segments` in offset order. The last one is active; if it expires too, the log rolls.
  * @returns null if nothing is to be deleted.
@@ -73,7 +85,6 @@ export function planRetention(
   limits: RetentionLimits & { readonly time: RetentionClockReading },
 ): RetentionPlan | null {
   const { segments, deletableBelow, logStartOffset } = log
-  const { retentionBytes } = limits
   let leftBytes = segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   let plan: RetentionPlan | null = null
   let deletedBytes = 0
@@ -81,12 +92,10 @@ export function planRetention(
     const { baseOffset, endOffset, sizeBytes } = segment
     if (endOffset > deletableBelow || baseOffset === endOffset) break
     leftBytes -= sizeBytes
-    const isOld = isExpired(segment, { retentionMs: limits.retentionMs, time: limits.time })
-    const exceedsSize = retentionBytes !== null && leftBytes >= retentionBytes
-    if (!isOld && !exceedsSize) break
+    const cause = retentionCause(segment, leftBytes, limits)
+    if (cause === null) break
     deletedBytes += sizeBytes
     if (endOffset <= logStartOffset) continue
-    const cause = isOld ? 'retention.ms' : 'retention.bytes'
     plan = { logStartOffset: endOffset, cause, segments: i + 1, sizeBytes: deletedBytes }
   }
   return plan

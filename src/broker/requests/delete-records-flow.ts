@@ -7,6 +7,7 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { ParkedFetches, PendingDeletion } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { describeBounds } from '../partition/replica-read.ts'
 
@@ -18,12 +19,21 @@ type PartitionResponse = Response['partitions'][number]
 /** Kafka's EndTxn responds before the markers are written, so a deletion right after a commit still finds the transaction open. */
 const MARKER_WAIT_MAX_MS = 2_000
 
+export interface DeleteRecordsOptions {
+  readonly environment: BrokerEnvironment
+  readonly registry: PartitionRegistry
+  /** Commits the log start offset of a tiered partition to the metadata. Returns null for a log that is only local. */
+  readonly commitLogStart?: (partition: Partition, offset: Offset) => Promise<void> | null
+}
+
 /** Deletes the records below an offset, and responds once all ISR members have durably deleted them. */
 export class DeleteRecordsHandler {
   readonly #environment: BrokerEnvironment
   readonly #registry: PartitionRegistry
+  readonly #commitLogStart: DeleteRecordsOptions['commitLogStart']
 
-  constructor(options: { readonly environment: BrokerEnvironment; readonly registry: PartitionRegistry }) {
+  constructor(options: DeleteRecordsOptions) {
+    this.#commitLogStart = options.commitLogStart
     this.#environment = options.environment
     this.#registry = options.registry
   }
@@ -49,8 +59,10 @@ export class DeleteRecordsHandler {
       await this.#waitForMarkers(role, partition.highWatermarkWaiters, request.beforeOffset, deadlineMs)
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })
       const offset = deletionOffset(role, request.beforeOffset)
+      const commit = this.#commitLogStart?.(partition, offset) ?? null
+      if (commit !== null) await this.#whenCommitted(commit, deadlineMs)
       // There must be no await between the leader check and this call.
-      await log.deleteRecordsBefore(offset)
+      if (!role.hasEnded) await log.deleteRecordsBefore(offset)
       if (role.hasEnded)
         throw new VltavaError(
           'NOT_LEADER_OR_FOLLOWER',
@@ -80,6 +92,18 @@ export class DeleteRecordsHandler {
     }
   }
 
+  #whenCommitted(commit: Promise<void>, deadlineMs: number): Promise<void> {
+    const { clock } = this.#environment
+    return new Promise((resolve, reject) => {
+      const timer = clock.setTimer(Math.max(0, deadlineMs - clock.monotonicMs()), () => {
+        const detail =
+          'The deletion is waiting for the object store or the controller, and may still take effect.'
+        reject(new VltavaError('REQUEST_TIMED_OUT', detail))
+      })
+      commit.finally(() => timer.cancel()).then(resolve, (error: unknown) => reject(toDeletionError(error)))
+    })
+  }
+
   #whenDeleted(role: LeaderRole, offset: Offset, deadlineMs: number): Promise<void> {
     const { clock } = this.#environment
     return new Promise((resolve, reject) => {
@@ -102,6 +126,27 @@ export class DeleteRecordsHandler {
       role.pendingDeletions.add(deletion)
       role.pendingDeletions.release(() => role.inSyncFollowers)
     })
+  }
+}
+
+/** Clients expect neither the errors of the object store nor those of the controller from a partition. */
+function toDeletionError(error: unknown): unknown {
+  if (!(error instanceof VltavaError)) return error
+  switch (error.code) {
+    case 'REMOTE_STORAGE_UNAVAILABLE':
+    case 'REMOTE_OBJECT_DAMAGED':
+      return new VltavaError('STORAGE_ERROR', error.message)
+    case 'FENCED_LEADER_EPOCH':
+      return new VltavaError('NOT_LEADER_OR_FOLLOWER', error.message)
+    case 'NOT_CONTROLLER':
+    case 'CONNECTION_FAILED':
+    case 'CONNECTION_LOST':
+      return new VltavaError(
+        'REQUEST_TIMED_OUT',
+        `The controller did not confirm the deletion: ${error.message}`,
+      )
+    default:
+      return error
   }
 }
 

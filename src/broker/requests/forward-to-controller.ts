@@ -2,8 +2,9 @@ import type { Clock } from '../../base/clock.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { ControllerChannel } from '../cluster/controller-channel.ts'
+import { requireStoreForTiering, type TieringGateOptions, turnsTieringOn } from './tiering-gate.ts'
 
-export interface ForwardingOptions {
+export interface ForwardingOptions extends TieringGateOptions {
   readonly clock: Clock
   readonly controllerChannel: ControllerChannel
   /** Resolves when this broker has applied the metadata up to the offset, or after the timeout. */
@@ -13,10 +14,12 @@ export interface ForwardingOptions {
 export async function forwardToController<A extends AnyApi>(
   api: A,
   request: RequestOf<A>,
-  { clock, controllerChannel, whenApplied }: ForwardingOptions,
+  options: ForwardingOptions,
 ): Promise<ResponseOf<A>> {
+  const { clock, controllerChannel, whenApplied, image } = options
   const { timeoutMs } = request
   const deadlineMs = clock.monotonicMs() + timeoutMs
+  if (turnsTieringOn(api, request, image)) await requireStoreForTiering(options)
   const body = await controllerChannel.request(api, request, { timeoutMs })
   if (api.respondsAfterApply) {
     await whenApplied(body.metadataOffset, Math.max(0, deadlineMs - clock.monotonicMs()))

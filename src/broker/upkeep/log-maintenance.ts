@@ -8,9 +8,11 @@ import { ClockCheck } from './clock-check.ts'
 import { CompactionPeers } from './compaction-peers.ts'
 import { LogCleaner } from './log-cleaner.ts'
 import { ReplicaRepairer, type ReplicaRepairerOptions } from './replica-repairer.ts'
-import { RetentionCheck } from './retention-check.ts'
+import { RetentionCheck, type RetentionCheckOptions } from './retention-check.ts'
 
-export interface LogMaintenanceOptions extends ReplicaRepairerOptions {
+export interface LogMaintenanceOptions
+  extends ReplicaRepairerOptions,
+    Pick<RetentionCheckOptions, 'requestTieredRetention'> {
   readonly settings: BrokerSettings
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
 }
@@ -39,7 +41,7 @@ export class LogMaintenance {
     })
     const clockCheck = new ClockCheck({ environment, registry, voterClockReader: this.voterClockReader })
     this.clockCheck = clockCheck
-    this.#retention = new RetentionCheck({ environment, settings, registry, clockCheck })
+    this.#retention = new RetentionCheck({ ...options, clockCheck })
     const peers = new CompactionPeers(options)
     this.compactionPeers = peers
     this.#cleaner = new LogCleaner({ environment, settings: settings.cleaner, registry, clockCheck, peers })

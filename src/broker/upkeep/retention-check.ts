@@ -15,6 +15,8 @@ export interface RetentionCheckOptions {
   readonly settings: Pick<BrokerSettings, 'retentionCheckIntervalMs'>
   readonly registry: Pick<PartitionRegistry, 'hostedPartitions'>
   readonly clockCheck: Pick<ClockCheck, 'now'>
+  /** Returns true if tiering applies retention to this partition instead. */
+  readonly requestTieredRetention?: ((partition: Partition) => boolean) | undefined
 }
 
 export class RetentionCheck {
@@ -71,11 +73,13 @@ export class RetentionCheck {
     const { log, leader } = partition
     const { cleanupDeletes, retentionMs, retentionBytes } = log.settings
     if (leader === null || !cleanupDeletes || (retentionMs === null && retentionBytes === null)) return
+    const { requestTieredRetention } = this.#options
+    if (requestTieredRetention?.(partition)) return
     const segments = await log.retentionStats.list({
       sizes: retentionBytes !== null,
       needsNext: (segment) => isExpired(segment, { retentionMs, time }),
     })
-    if (partition.leader !== leader) return
+    if (partition.leader !== leader || requestTieredRetention?.(partition)) return
     const { deletableBelow } = leader
     const { logStartOffset } = log
     const limits = { retentionMs, retentionBytes, time }

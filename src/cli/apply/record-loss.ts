@@ -1,4 +1,4 @@
-import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+import { isTiered, topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import type { Configs } from './actual-state.ts'
 import { configText } from './value-text.ts'
 
@@ -22,6 +22,9 @@ export function recordLossWarnings(beforeConfigs: Configs, afterConfigs: Configs
       before.cleanupCompacts &&
       after.minCompactionLagMs < before.minCompactionLagMs &&
       'Compaction will delete overwritten records sooner.',
+    isTiered(beforeConfigs) &&
+      !isTiered(afterConfigs) &&
+      'Records that are only in the object store will be deleted.',
     after.uncleanLeaderElection &&
       !before.uncleanLeaderElection &&
       'An unclean leader election can lose acknowledged records.',

@@ -112,7 +112,7 @@ function planTopic(topic: DescribedTopic, inventory: Inventory, report: Report):
   warnIf(
     topic.configs.get('remote.storage.enable')?.value === 'true',
     'tiered-storage',
-    "These topics use tiered storage. All their records will be on the target's disks.",
+    "These topics use tiered storage. All their records will be on the target's disks, unless you set remote.storage.enable and local.retention.ms there.",
   )
   warnIf(
     (retentionOf(topic.configs, 0)?.bytes ?? Infinity) < Infinity,

@@ -26,7 +26,7 @@ const INHERITED_CONFIG =
 const DROPPED_CONFIGS: readonly (readonly [RegExp, reason: string])[] = [
   [/\.replication\.throttled\.replicas$/, "they name the source's brokers"],
   [/^flush\./, 'Vltava syncs every record to disk by default, and these values would weaken that'],
-  [/^(remote|local\.retention)\./, 'Vltava has no tiered storage'],
+  [/^(remote|local\.retention)\./, "tiering depends on the target's own object store"],
 ]
 
 /** Before Kafka 3.6, this one config set both timestamp bounds. */

@@ -25,6 +25,7 @@ import {
 } from '../settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
 import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
+import { tieringRecords } from './decide-tiering.ts'
 import {
   causeOf,
   type Decision,
@@ -53,12 +54,14 @@ export function decideAlterTopicConfigs(
   const overrides = changedConfigs(topic.overrides, request.changes, checkTopicConfigValue)
   if (isCoordinatorTopic(topic.name)) checkCoordinatorTopicConfigs(topic.name, topic.overrides, overrides)
   const detail = describeChanges(topic.overrides, overrides, 'the default')
+  const configs = configResolver(topicDefaultsOf(context.image))({ name: topic.name, overrides })
+  const tiering = tieringRecords(context, topic, configs)
   const enabling = enableKafkaTopicsRecords(context, { configs: overrides })
   if (detail === '' || request.validateOnly) return decisionOf(context, [])
   const cause = causeOf(context, 'configs-changed', `an operator changed ${detail}`)
-  const configs = configResolver(topicDefaultsOf(context.image))({ name: topic.name, overrides })
   return decisionOf(context, [
     ...enabling,
+    ...tiering,
     { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(overrides), cause },
     ...reconfigurePartitions(context, { before: topic, after: { ...topic, overrides, configs }, cause }),
   ])

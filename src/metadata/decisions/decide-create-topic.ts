@@ -5,6 +5,7 @@ import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
+import { checkNameNotBeingRestored } from '../../model/tiering/restore-state.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { type BrokerImage, type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
 import type { MetadataRecord, MetadataRecordOf } from '../metadata-records.ts'
@@ -26,6 +27,7 @@ import {
   topicDefaultsOf,
 } from '../settings/topic-defaults.ts'
 import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
+import { tieringRecords } from './decide-tiering.ts'
 import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 const TOPIC_ID_BYTES = 16
@@ -61,7 +63,12 @@ export function decideCreateTopic(context: PlacementContext, request: CreateTopi
   checkTopicName(request.name)
   const { records, response } = createWithoutNameCheck(context, request)
   const topic = { name: request.name, configs: checkTopicConfigs(request.configs) }
-  return { records: [...enableKafkaTopicsRecords(context, topic), ...records], response }
+  const tiering = tieringRecords(
+    context,
+    { topicId: response.topicId, name: topic.name, configs: new Map(), partitions: [] },
+    configResolver(topicDefaultsOf(context.image))({ name: topic.name, overrides: topic.configs }),
+  )
+  return { records: [...enableKafkaTopicsRecords(context, topic), ...tiering, ...records], response }
 }
 
 /** For internal topics, whose names `decideCreateTopic` rejects. */
@@ -71,6 +78,7 @@ export function createWithoutNameCheck(
 ): Decision<TopicCreated> {
   const { image, random } = context
   const { name, partitions: totalPartitionsCount, assignments } = request
+  checkNameNotBeingRestored(image.restores, name)
   if (image.topicIds.has(name)) {
     throw new VltavaError('TOPIC_ALREADY_EXISTS', `A topic ${JSON.stringify(name)} exists already.`)
   }
@@ -229,7 +237,7 @@ export function checkReplicasPerBrokerLimit(
   }
 }
 
-function newTopicId(image: ClusterImage, random: Random): TopicId {
+export function newTopicId(image: ClusterImage, random: Random): TopicId {
   const id = new Uint8Array(TOPIC_ID_BYTES)
   for (;;) {
     random.fill(id)

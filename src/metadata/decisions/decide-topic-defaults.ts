@@ -22,6 +22,7 @@ import {
   topicDefaultsOf,
 } from '../settings/topic-defaults.ts'
 import { describeChanges, reconfigurePartitions } from './decide-alter-configs.ts'
+import { checkNotCompacted } from './decide-tiering.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** The record that keeps older nodes out, which would ignore the defaults and delete records by their own retention. */
@@ -29,7 +30,8 @@ const GATE: MetadataRecord = { type: 'topic-defaults-enabled' }
 
 /**
  * The records that must accompany a change of the defaults to `after`.
- * @throws VltavaError UNSUPPORTED_VERSION while an older node is in the cluster; INVALID_CONFIG if one batch cannot hold them
+ * @throws VltavaError UNSUPPORTED_VERSION while an older node is in the cluster; INVALID_CONFIG if one batch cannot hold them,
+ *   or if they would compact a tiered topic
  */
 export function recordsForNewDefaults(
   context: DecisionContext,
@@ -49,6 +51,7 @@ export function recordsForNewDefaults(
   for (const before of context.image.topics.values()) {
     const configs = resolve(before)
     if (isSameConfigs(configs, before.configs)) continue
+    checkNotCompacted(before, configs)
     changes.push(...reconfigurePartitions(context, { before, after: { ...before, configs }, cause }))
     if (changes.length > PARTITIONS_PER_DEFAULT_CHANGE_MAX)
       throw new VltavaError(

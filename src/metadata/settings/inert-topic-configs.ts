@@ -10,8 +10,13 @@ const THROTTLED_REPLICAS = {
   inert: 'hint',
   doc: 'The throttle always applies to the replicas that a reassignment adds.',
 } as const
-const TIERED_STORAGE = { inert: 'missing-feature', doc: 'Vltava has no tiered storage.' } as const
-const TIERED_STORAGE_LIMIT = { ...TIERED_STORAGE, type: 'integer', max: NO_LIMIT } as const
+const COPY_LAG = {
+  type: 'integer',
+  min: -1,
+  max: NO_LIMIT,
+  inert: 'hint',
+  doc: 'The broker settings `remote.log.object.bytes` and `remote.log.upload.interval.ms` decide when records are uploaded.',
+} as const
 
 export const INERT_TOPIC_SETTINGS = {
   'segment.index.bytes': {
@@ -69,12 +74,6 @@ export const INERT_TOPIC_SETTINGS = {
     inert: 'missing-feature',
     doc: 'The limit on decompressed records is the same for all topics.',
   },
-  // `true` is refused: such a topic expects to keep more records than the brokers' disks hold.
-  'remote.storage.enable': { ...TIERED_STORAGE, type: 'choice', values: ['false'], default: 'false' },
-  'remote.log.copy.disable': { ...TIERED_STORAGE, ...BOOLEAN, default: 'false' },
-  'remote.log.delete.on.disable': { ...TIERED_STORAGE, ...BOOLEAN, default: 'false' },
-  'remote.copy.lag.ms': { ...TIERED_STORAGE_LIMIT, unit: 'ms', min: -1, default: 0 },
-  'remote.copy.lag.bytes': { ...TIERED_STORAGE_LIMIT, unit: 'bytes', min: -1, default: -1 },
-  'local.retention.ms': { ...TIERED_STORAGE_LIMIT, unit: 'ms', min: -2, default: -2 },
-  'local.retention.bytes': { ...TIERED_STORAGE_LIMIT, unit: 'bytes', min: -2, default: -2 },
+  'remote.copy.lag.ms': { ...COPY_LAG, unit: 'ms', default: 0 },
+  'remote.copy.lag.bytes': { ...COPY_LAG, unit: 'bytes', default: -1 },
 } as const satisfies Readonly<Record<string, TopicSetting>>

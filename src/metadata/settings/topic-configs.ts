@@ -13,6 +13,10 @@ export const SEGMENT_MIN_BYTES = 16 * 1024
 const COMPRESSION_TYPES = ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 const TIMESTAMP_TYPES = ['CreateTime', 'LogAppendTime'] as const
 const TIMESTAMP_BOUND = { type: 'integer', unit: 'ms', min: 0, max: NO_LIMIT, default: NO_LIMIT } as const
+const OFF_BY_DEFAULT = { type: 'choice', values: ['true', 'false'], default: 'false' } as const
+/** The value of `local.retention.*` that stands for the limit of the whole log. */
+const AS_WHOLE_LOG = -2
+const LOCAL_RETENTION = { type: 'integer', min: AS_WHOLE_LOG, max: NO_LIMIT, default: AS_WHOLE_LOG } as const
 
 export const TOPIC_SETTINGS = {
   'min.insync.replicas': {
@@ -199,6 +203,28 @@ export const TOPIC_SETTINGS = {
     default: 'false',
     doc: "Whether the group config `errors.deadletterqueue.topic.name` may name this topic. A native worker's dead-letter topic does not need it.",
   },
+  'remote.storage.enable': {
+    ...OFF_BY_DEFAULT,
+    doc: 'Whether the topic is tiered: leaders upload its records to the object store at `remote.storage.url`. A compacted topic cannot be tiered.',
+  },
+  'local.retention.ms': {
+    ...LOCAL_RETENTION,
+    unit: 'ms',
+    doc: 'With tiering: an uploaded segment leaves the disk when its latest record is older than this. -1 means no limit, and -2 the value of `retention.ms`.',
+  },
+  'local.retention.bytes': {
+    ...LOCAL_RETENTION,
+    unit: 'bytes',
+    doc: 'With tiering: uploaded segments leave the disk as long as the remaining ones hold at least this many bytes. -1 means no limit, and -2 the value of `retention.bytes`.',
+  },
+  'remote.log.copy.disable': {
+    ...OFF_BY_DEFAULT,
+    doc: 'With tiering: pauses the uploads. Uploaded records stay readable, and newer ones stay on disk.',
+  },
+  'remote.log.delete.on.disable': {
+    ...OFF_BY_DEFAULT,
+    doc: 'Must be `true` to turn tiering off, which deletes the records that are only in the object store.',
+  },
   ...INERT_TOPIC_SETTINGS,
 } as const satisfies Readonly<Record<string, TopicSetting>>
 
@@ -258,10 +284,7 @@ export function toConfigMap(configs: readonly ConfigEntry[]): ConfigMap {
 export function topicConfigOf(configs: ConfigMap): TopicConfig {
   const text = (name: TopicSettingName): string => configs.get(name) ?? String(TOPIC_SETTINGS[name].default)
   const value = (name: TopicSettingName): number => Number(text(name))
-  const limit = (name: TopicSettingName): number | null => {
-    const number = value(name)
-    return number < 0 || number === NO_LIMIT ? null : number
-  }
+  const limit = (name: TopicSettingName): number | null => limitOf(value(name))
   const timestampDifferenceMaxMs = limit('message.timestamp.difference.max.ms')
   const policies = text('cleanup.policy').split(',')
   return {
@@ -289,6 +312,27 @@ export function topicConfigOf(configs: ConfigMap): TopicConfig {
     timestampBeforeMaxMs: limit('message.timestamp.before.max.ms') ?? timestampDifferenceMaxMs,
     timestampAfterMaxMs: limit('message.timestamp.after.max.ms') ?? timestampDifferenceMaxMs,
   }
+}
+
+export function isTiered(configs: ConfigMap): boolean {
+  return configs.get('remote.storage.enable') === 'true'
+}
+
+export function isUploadEnabled(configs: ConfigMap): boolean {
+  return isTiered(configs) && configs.get('remote.log.copy.disable') !== 'true'
+}
+
+/** The limits for the part of a tiered log that is on disk. */
+export function localRetentionOf(configs: ConfigMap): Pick<TopicConfig, 'retentionMs' | 'retentionBytes'> {
+  const limit = (name: 'retention.ms' | 'retention.bytes'): number | null => {
+    const local = Number(configs.get(`local.${name}`) ?? AS_WHOLE_LOG)
+    return limitOf(local === AS_WHOLE_LOG ? Number(configs.get(name) ?? TOPIC_SETTINGS[name].default) : local)
+  }
+  return { retentionMs: limit('retention.ms'), retentionBytes: limit('retention.bytes') }
+}
+
+function limitOf(value: number): number | null {
+  return value < 0 || value === NO_LIMIT ? null : value
 }
 
 export function flushMessagesOf(configs: ConfigMap): number {

@@ -3,7 +3,10 @@
 import type { Clock } from '../../base/clock.ts'
 import type { SegmentRetentionInfo } from '../../log/retention-plan.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
+import { HEADER_BYTES } from '../../record/batch-format.ts'
+import { readFully } from '../files/file-io.ts'
+import { parseBatchHeader } from '../segment/batch-scan.ts'
+import type { LogSegment, LogSegments, SegmentView } from '../segment/log-segment.ts'
 
 /** The cached size and timestamps of a segment. They are valid only while the segment's end offset equals `endOffset`. */
 interface SegmentStats {
@@ -50,15 +53,20 @@ export class SegmentRetentionStats {
     return listed
   }
 
-  /** Estimates the bytes from `offset` to the log end: too high by at most `index.interval.bytes` plus one batch. */
-  async bytesFrom(offset: Offset): Promise<number> {
+  /**
+   * Estimates the bytes from `offset` to the log end: too high by at most `index.interval.bytes` plus one batch.
+   * @param options `isExact`: reads batch headers instead, and is never too high.
+   */
+  async bytesFrom(offset: Offset, { isExact = false } = {}): Promise<number> {
     let bytes = 0
     for (const segment of [...this.#segments.all]) {
       if (segment.endOffset <= offset) continue
       const { sizeBytes } = await this.#loadRetentionInfo(segment, { size: true, time: false })
       const isPart = segment.baseOffset < offset
       const before = isPart
-        ? await segment.use(async ({ offsetIndex }) => offsetIndex.floor(offset).position)
+        ? await segment.use(async (view) =>
+            isExact ? positionOf(view, offset) : view.offsetIndex.floor(offset).position,
+          )
         : 0
       bytes += Math.max(0, sizeBytes - before)
     }
@@ -102,4 +110,18 @@ export class SegmentRetentionStats {
     }
     return stats
   }
+}
+
+/** The position of the first batch at or after the offset; the end of the segment if a header on the way is corrupt. */
+async function positionOf(segment: SegmentView, target: Offset): Promise<number> {
+  const bytes = new Uint8Array(HEADER_BYTES)
+  let { offset, position } = segment.offsetIndex.floor(target)
+  while (offset < target) {
+    if ((await readFully(segment.handle, bytes, position)) < HEADER_BYTES) return segment.sizeBytes
+    const batch = parseBatchHeader({ bytes, at: 0, position })
+    if (typeof batch === 'string' || batch.baseOffset !== offset) return segment.sizeBytes
+    offset = batch.nextOffset
+    position += batch.sizeBytes
+  }
+  return position
 }

@@ -194,7 +194,7 @@ describe('topics', () => {
       expect(topics[0]!.configs).toContainEqual(
         expect.objectContaining({ value: 'compact,delete', configSource: 1 }),
       )
-      expect(topics[2]!.errorMessage).toContain('no tiered storage')
+      expect(topics[2]!.errorMessage).toContain('needs an object store')
       expect(await replicasOf('case-0')).toHaveLength(validateOnly ? 0 : 1)
     },
   )

@@ -139,7 +139,7 @@ describe('topic configs of Kafka', () => {
 
 describe('refusals', () => {
   it.each([
-    ['tiered', { 'remote.storage.enable': 'true' }, 1, 'no tiered storage'],
+    ['tiered', { 'remote.storage.enable': 'true' }, 1, 'needs an object store'],
     ['unknown', { 'vendor.option\n': '1' }, 1, '"vendor.option\\n"'],
     ['no-value', { 'retention.ms': null }, 1, 'got "null"'],
     ['long', { ['x'.repeat(5_000)]: 'y'.repeat(5_000) }, 1, 'Unknown topic setting'],
@@ -160,11 +160,11 @@ describe('refusals', () => {
 
   it('a native creation -> the same; one that only validates -> does not hold back auto-creation', async () => {
     const configs = { 'remote.storage.enable': 'true' }
-    await expect(client.admin.createTopic({ name: 'native', configs })).rejects.toThrow(/no tiered storage/)
+    await expect(client.admin.createTopic({ name: 'native', configs })).rejects.toThrow(/needs an object store/)
     expect(await autoCreate('native')).toBe(3)
     expect(await create('trial', configs, { validateOnly: true })).toBe(40)
     expect(await autoCreate('trial')).not.toBe(3)
-    expect(log.named('topic-not-made')[0]!.fields['reason']).toMatch(/is not auto-created.*no tiered storage/)
+    expect(log.named('topic-not-made')[0]!.fields['reason']).toMatch(/is not auto-created.*needs an object store/)
   })
 
   it('changes through either protocol -> each is logged once', async () => {

@@ -108,8 +108,8 @@ describe('topic settings', () => {
     ],
     [
       'remote.storage.enable',
-      'true',
-      'remote.storage.enable must be "false", got "true". Vltava has no tiered storage.',
+      'yes',
+      'remote.storage.enable must be one of "true", "false", got "yes".',
     ],
     [
       'retention.hours',

@@ -1,0 +1,56 @@
+// Refuses to turn tiering on while this broker's check of the object store fails. The controller cannot see the store: it only
+// knows whether the cluster ever had one.
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ConfigChange } from '../../metadata/decisions/decide-alter-configs.ts'
+import { canonicalValue } from '../../metadata/settings/topic-config-values.ts'
+import { isTiered, TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { AnyApi, RequestOf } from '../../protocol/api.ts'
+import { alterConfigs } from '../../protocol/configs.ts'
+import { changeTopic, createTopic } from '../../protocol/topics.ts'
+
+export interface TieringGateOptions {
+  readonly image: () => ClusterImage
+  /** Rejects with INVALID_CONFIG if this broker has no store, and with another error if the store is unusable. */
+  readonly requireStore: () => Promise<void>
+}
+
+/** False for a request that repeats what is already so, which applications send at each start, also during an outage. */
+export function turnsTieringOn(api: AnyApi, request: unknown, image: () => ClusterImage): boolean {
+  if (api === alterConfigs) {
+    const { resource, name, changes } = request as RequestOf<typeof alterConfigs>
+    if (resource !== 'topic' || !changes.some(enablesTiering)) return false
+    const topic = image().topics.get(image().topicIds.get(name) ?? '')
+    return topic === undefined || !isTiered(topic.configs)
+  }
+  const created = createdTopic(api, request)
+  return created?.configs.some(enablesTiering) === true && !image().topicIds.has(created.name)
+}
+
+/** @throws VltavaError INVALID_CONFIG, which every client knows and none retries */
+export async function requireStoreForTiering({ image, requireStore }: TieringGateOptions): Promise<void> {
+  try {
+    await requireStore()
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    // The controller refuses this case itself, and then also keeps the topic from being auto-created without its configs.
+    if (error.code === 'INVALID_CONFIG' && image().objectStoreId === null) return
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      `remote.storage.enable=true needs a working object store. ${error.message}`,
+    )
+  }
+}
+
+function createdTopic(
+  api: AnyApi,
+  request: unknown,
+): Pick<RequestOf<typeof createTopic>, 'name' | 'configs'> | null {
+  if (api === createTopic) return request as RequestOf<typeof createTopic>
+  const change = api === changeTopic ? (request as RequestOf<typeof changeTopic>).change : null
+  return change?.type === 'create' ? change : null
+}
+
+function enablesTiering({ name, value }: ConfigChange): boolean {
+  return name === 'remote.storage.enable' && canonicalValue(TOPIC_SETTINGS[name], value ?? '') === 'true'
+}

@@ -1,0 +1,20 @@
+import { decideRemoteLogCommits } from '../../metadata/tiering/decide-remote-log.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Router } from '../../net/router.ts'
+import { wireErrorOrNone } from '../../protocol/error-schema.ts'
+import { commitRemoteLog } from '../../protocol/tiering/commit-remote-log.ts'
+import type { TieringHandlerOptions } from './command-runner.ts'
+
+export function addRemoteLogHandlers(
+  router: Pick<Router, 'handle'>,
+  { controller }: TieringHandlerOptions,
+): void {
+  router.handle(commitRemoteLog, async ({ body, connection: { identity } }) => {
+    if (identity === null) throw new VltavaError('CLUSTER_AUTHORIZATION_FAILED')
+    const { metadataOffset, partitions } = await controller().run((context) =>
+      decideRemoteLogCommits(context, { ...body, brokerId: identity.nodeId }),
+    )
+    const results = partitions.map(({ error, version }) => ({ error: wireErrorOrNone(error), version }))
+    return { body: { metadataOffset, partitions: results } }
+  })
+}
