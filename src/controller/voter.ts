@@ -4,7 +4,7 @@ import type { IncarnationId, NodeId } from '../model/ids.ts'
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts'
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../raft/messages.ts'
 import { RaftNode } from '../raft/raft-node.ts'
-import { AdminHandlers } from './admin-flows.ts'
+import { AdminHandlers, type AdminHandlersOptions } from './admin-flows.ts'
 import { BrokerHandlers } from './broker-flows.ts'
 import { Controller } from './controller.ts'
 import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
@@ -39,6 +39,7 @@ export class Voter {
   readonly brokerHandlers: BrokerHandlers
   readonly quorumHandlers: QuorumHandlers
   readonly driver: RaftDriver
+  readonly expectedBrokers: AdminHandlersOptions['brokersExpectedToRegister']
   readonly #peers: RaftPeers
 
   constructor(options: VoterOptions) {
@@ -74,13 +75,14 @@ export class Voter {
     const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log }
     const startedAtMs = clock.monotonicMs()
     const isNewCluster = storedLog.loadedSnapshot === null && storedLog.entries.length === 0
+    this.expectedBrokers = (image) =>
+      brokersExpectedToRegister(image, { uptimeMs: clock.monotonicMs() - startedAtMs, isNewCluster })
     this.adminHandlers = new AdminHandlers({
       ...parts,
       clock,
       random,
       groupConfigBounds: settings,
-      brokersExpectedToRegister: (image) =>
-        brokersExpectedToRegister(image, { uptimeMs: clock.monotonicMs() - startedAtMs, isNewCluster }),
+      brokersExpectedToRegister: this.expectedBrokers,
     })
     this.brokerHandlers = new BrokerHandlers(parts)
     this.quorumHandlers = new QuorumHandlers({ ...parts, directoryId, url, clock })

@@ -1,4 +1,4 @@
-import type { AclIndex } from '../../access/acl-index.ts'
+import { AclIndex } from '../../access/acl-index.ts'
 import {
   OPERATION_BITS,
   OPERATIONS_BY_RESOURCE,
@@ -6,7 +6,7 @@ import {
   operationBitsOfScopes,
 } from '../../access/operations.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/acls.ts'
+import { type Acl, type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/acls.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
@@ -67,6 +67,16 @@ export class Permissions {
     const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
     if (this.#source.aclsFor(client.principal)?.allows(client, operation, resource, name) ?? true) return true
     return resource === 'topic' && operation === 'create' && this.#isAllowedByClusterAcl('create', name)
+  }
+
+  /** Whether a caller that may alter the cluster still could if these ACLs were added. */
+  mayAlterClusterWith(added: readonly Acl[]): boolean {
+    const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
+    const onCluster = added.filter(({ resource }) => resource === 'cluster')
+    if (onCluster.length === 0 || this.#source.aclsFor(client.principal) === null) return true
+    // With an ACL on the cluster, allow.everyone.if.no.acl.found no longer applies to it.
+    const acls = new AclIndex([...this.#source.image.acls.values(), ...onCluster])
+    return acls.allows(client, 'alter', 'cluster', CLUSTER_RESOURCE_NAME)
   }
 
   /** `delete` on the cluster allows deleting a topic, but not deleting its records. */

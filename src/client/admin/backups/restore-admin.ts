@@ -1,0 +1,189 @@
+import { VltavaError } from '../../../model/errors.ts'
+import type { MetadataOffset } from '../../../model/ids.ts'
+import { newBackupToken } from '../../../model/tiering/backup-state.ts'
+import {
+  cancelRestore,
+  listRestores,
+  type RestoreReport,
+  startRestore,
+} from '../../../protocol/tiering/restore-apis.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import { resolveOptions, showValue } from '../../common/options.ts'
+import { type AdminCall, coordinatorRequest, startCall } from '../admin-call.ts'
+import type { TimeoutOptions } from '../admin-options.ts'
+import { awaitPropagation } from '../controller-requests.ts'
+import {
+  type RestoreDescription,
+  START_RESTORE_OPTIONS,
+  type StartRestoreOptions,
+  WAIT_FOR_RESTORE_OPTIONS,
+  type WaitForRestoreOptions,
+} from './restore-types.ts'
+
+const POLL_MIN_MS = 50
+const POLL_MAX_MS = 1_000
+
+/**
+ * Restores a whole cluster or one topic from a backup: `client.admin.restores`. Every call needs `alter` on the cluster.
+ * @example
+ * ```ts
+ * import { createClient } from 'vltava/client'
+ *
+ * await using client = createClient({ bootstrap: '127.0.0.1:7101' })
+ * const restoreId = await client.admin.restores.start({ topic: 'orders', as: 'orders-restored' })
+ * await client.admin.restores.wait(restoreId, { until: 'usable' })
+ * ```
+ */
+export class RestoreAdmin {
+  readonly #context: ClientContext
+
+  constructor(context: ClientContext) {
+    this.#context = context
+  }
+
+  /**
+   * Starts a restore, which goes on without the client, and resolves to its id. If the same restore is running, it resolves to the
+   * id of that one.
+   * @throws VltavaError RESTORE_REFUSED, TOPIC_ALREADY_EXISTS, BACKUP_NOT_FOUND, REMOTE_STORAGE_UNAVAILABLE, INVALID_CONFIG
+   */
+  async start(options: StartRestoreOptions = {}): Promise<string> {
+    const { from, backupId, topic, as, configs, download, pin, ...rest } = resolveOptions(
+      START_RESTORE_OPTIONS,
+      options,
+      'restores.start',
+    )
+    if (as !== null && topic === null)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'restores.start: `as` renames one topic, so it needs `topic`.',
+      )
+    const send = coordinatorRequest(startRestore, {
+      restoreId: newBackupToken(this.#context.environment.random),
+      url: from,
+      backupId,
+      topic: topic === null ? null : { originalName: topic, name: as ?? topic },
+      configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
+      download,
+      pin,
+    })
+    const { calls, deadlineMs } = startCall(this.#context, rest, 'restores.start')
+    const { clock } = this.#context.environment
+    // The polls stay with one broker, which has the checks in progress, and waits before it responds without a result.
+    return await calls.sendToAny(async (connection, timeoutMs) => {
+      while (clock.monotonicMs() < deadlineMs) {
+        calls.abort.throwIfAborted()
+        const { result } = await calls.abort.change(() => send(connection, timeoutMs))
+        if (result !== null) return result
+      }
+      throw new VltavaError(
+        'REQUEST_TIMED_OUT',
+        'The broker is still waiting for the store or the controller. The restore may yet start; repeat the call to find it.',
+      )
+    }, deadlineMs)
+  }
+
+  /**
+   * Waits until a restore is complete, or until its topics are usable. `timeoutMs` applies to each request.
+   * @throws VltavaError RESTORE_REFUSED if it ends incomplete; REQUEST_TIMED_OUT after `stallTimeoutMs`; RESOURCE_NOT_FOUND
+   */
+  async wait(restoreId: string, options: WaitForRestoreOptions = {}): Promise<RestoreDescription> {
+    requireRestoreId(restoreId, 'restores.wait')
+    const { until, stallTimeoutMs, onProgress, ...rest } = resolveOptions(
+      WAIT_FOR_RESTORE_OPTIONS,
+      options,
+      'restores.wait',
+    )
+    const { clock } = this.#context.environment
+    let mostDone = -1
+    let healthyAtMs = 0
+    for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)) {
+      const call = startCall(this.#context, rest, 'restores.wait')
+      const { restores, metadataOffset } = await fetchRestores(call)
+      const restore = restores.find((each) => each.restoreId === restoreId)
+      if (restore === undefined)
+        throw new VltavaError('RESOURCE_NOT_FOUND', `There is no restore ${restoreId}.`)
+      onProgress?.(restore)
+      const { status, problem, finishedBytes, finishedPartitionCount, partitionCount } = restore
+      if (status === 'complete' || (status === 'copying' && until === 'usable')) {
+        await awaitPropagation(call.context, { metadataOffset, deadlineMs: call.deadlineMs })
+        return restore
+      }
+      if (status === 'incomplete')
+        throw new VltavaError(
+          'RESTORE_REFUSED',
+          `Restore ${restoreId} ended after ${finishedPartitionCount} of ${partitionCount} partitions: it was cancelled, or a topic was deleted.`,
+        )
+      if (problem === null || finishedBytes > mostDone) healthyAtMs = clock.monotonicMs()
+      else if (clock.monotonicMs() - healthyAtMs >= stallTimeoutMs)
+        throw new VltavaError(
+          'REQUEST_TIMED_OUT',
+          `Restore ${restoreId} is stalled, and the brokers keep trying. ${problem}`,
+        )
+      mostDone = Math.max(mostDone, finishedBytes)
+      await call.calls.pause(pauseMs)
+    }
+  }
+
+  /** Lists the running and the latest restores, at most 50, oldest first. */
+  async list(options: TimeoutOptions = {}): Promise<readonly RestoreDescription[]> {
+    return (await fetchRestores(startCall(this.#context, options, 'restores.list'))).restores
+  }
+
+  /**
+   * Ends a restore that cannot finish. Delete the topics that still need the backup first. Unfinished partitions of internal topics
+   * start empty, without their committed offsets, queue state and timers. If `isPinned` is true, the backup's store did not
+   * confirm the removal of the pin: repeat the call.
+   * @throws VltavaError RESTORE_REFUSED while a topic needs the backup; RESOURCE_NOT_FOUND
+   */
+  async cancel(restoreId: string, options: TimeoutOptions = {}): Promise<{ readonly isPinned: boolean }> {
+    requireRestoreId(restoreId, 'restores.cancel')
+    const { calls, deadlineMs } = startCall(this.#context, options, 'restores.cancel')
+    const send = coordinatorRequest(cancelRestore, { restoreId })
+    return await calls.sendToAny(
+      (connection, timeoutMs) => calls.abort.change(() => send(connection, timeoutMs)),
+      deadlineMs,
+    )
+  }
+}
+
+async function fetchRestores({
+  calls,
+  deadlineMs,
+}: AdminCall): Promise<{ restores: RestoreDescription[]; metadataOffset: MetadataOffset }> {
+  const { restores, metadataOffset } = await calls.sendToAny(coordinatorRequest(listRestores, {}), deadlineMs)
+  calls.view.observeMetadataOffset(metadataOffset)
+  return { restores: restores.map(describeRestore), metadataOffset }
+}
+
+function describeRestore({
+  restore,
+  downloadingPartitionCount,
+  finishedBytes,
+  problem,
+}: RestoreReport): RestoreDescription {
+  return {
+    restoreId: restore.restoreId,
+    status: restore.status === 'copying' && downloadingPartitionCount > 0 ? 'downloading' : restore.status,
+    from: restore.url,
+    backupId: restore.backupId,
+    clusterId: restore.clusterId,
+    cutAtMs: restore.cutAtMs,
+    startedAtMs: restore.startedAtMs,
+    topic: restore.topic?.originalName ?? null,
+    as: restore.topic?.name ?? null,
+    partitionCount: restore.partitionCount,
+    finishedPartitionCount: restore.finishedPartitionCount,
+    sizeBytes: restore.sizeBytes,
+    finishedBytes,
+    warnings: restore.warnings,
+    problem,
+  }
+}
+
+function requireRestoreId(restoreId: string, call: string): void {
+  if (typeof restoreId !== 'string' || !/^[\w-]{1,32}$/.test(restoreId))
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      `${call}: needs the id of a restore, got ${showValue(restoreId)}.`,
+    )
+}
