@@ -26,7 +26,9 @@ import {
   describeBounds,
   type ReadLimit,
   type ReadResult,
+  type ReplicaBounds,
 } from '../partition/replica-read.ts'
+import { isStoreUnavailable, toConsumerWireError } from '../remote/read-errors.ts'
 import { toConsumerView } from './consumer-view.ts'
 import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'
@@ -140,13 +142,13 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   read(position: ConsumerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
     const { fetchOffset: offset } = position
     let bounds = ZERO_REPLICA_BOUNDS
-    const failed = (thrown: unknown): PartitionData =>
-      errorResult({ error: toPartitionError(thrown) }, bounds)
+    let replica: ReadableReplica | undefined
+    const failed = (thrown: unknown): PartitionData => failedRead(thrown, replica, bounds)
     try {
       const error = position.authorize?.() ?? null
       if (error !== null) return errorResult({ error })
       const partition = this.#registry.require(partitionKey(position.topicId, position.partition))
-      const replica = partition.readableReplica(position.fromReplica) ?? partition.requireLeader()
+      replica = partition.readableReplica(position.fromReplica) ?? partition.requireLeader()
       replica.checkEpoch(position.currentLeaderEpoch)
       bounds = replica.bounds
       const check = replica.checkPosition(position)
@@ -162,7 +164,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
       const read =
         position.isUnfiltered === true ? readSkippingEmptyBatches(replica, request) : replica.read(request)
       if (!(read instanceof Promise)) return this.#toData(replica, position, read)
-      return read.then((result) => this.#toData(replica, position, result), failed)
+      return read.then((result) => this.#toData(replica!, position, result), failed)
     } catch (thrown) {
       return failed(thrown)
     }
@@ -173,8 +175,9 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     position: ConsumerPosition,
     read: ReadResult,
   ): PartitionData | Promise<PartitionData> {
-    const { batches, bounds, aborted } = read
-    if (position.isUnfiltered === true || batches.length === 0 || !replica.log.transactions.isUsed)
+    const { batches, bounds, aborted, isRemote } = read
+    const mayHaveTransactions = isRemote === true || replica.log.transactions.isUsed
+    if (position.isUnfiltered === true || batches.length === 0 || !mayHaveTransactions)
       return aborted === undefined ? dataResult(read) : { ...dataResult(read), aborted }
     if (!mayHideOffsetsFrom(replica, position.fetchOffset) && !hasTransactionalBatch(batches))
       return dataResult(read)
@@ -186,13 +189,16 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     if (!looksAhead) return this.#toView(read)
     return this.#scans
       .run(() => endOfHiddenOffsetsAfter(replica, read))
-      .then((hiddenUntil) => this.#toView(read, hiddenUntil))
+      .then(
+        (hiddenUntil) => this.#toView(read, hiddenUntil),
+        (thrown: unknown) => failedRead(thrown, replica, bounds),
+      )
   }
 
   #toView(read: ReadResult, hiddenUntil?: Offset): PartitionData {
     const { cpu } = this.#environment
     const batches = toConsumerView(read, { cpu, readBuffers: this.#readBuffers, hiddenUntil })
-    return { ...dataResult({ batches, bounds: read.bounds }), storedBytes: totalBytes(read.batches) }
+    return { ...dataResult({ ...read, batches }), storedBytes: totalBytes(read.batches) }
   }
 
   hasRecordsToRead(position: ConsumerPosition): boolean {
@@ -210,8 +216,10 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     data: PartitionData,
     position: ConsumerPosition,
   ): PartitionResponse & ResponseOf<typeof fetch>['partitions'][number] {
-    const { bounds } = data
-    const response = toPartitionResponse(data)
+    const { bounds, error } = data
+    const response = toPartitionResponse(
+      error === null ? data : { ...data, error: toConsumerWireError(error) },
+    )
     const endOffset = bounds[consumerBound(position.isolation)]
     if (endOffset >= bounds.highWatermark || position.isUnfiltered === true) return response
     const log = this.servingRole(position)?.log
@@ -231,6 +239,17 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     counters.bytesOut += batchesBytes
     if (error !== null) counters.failedFetchRequests++
   }
+}
+
+/** An outage of the store is reported only when the fetch completes anyway, because Kafka's clients retry without a pause (OBJ-15). */
+function failedRead(
+  thrown: unknown,
+  replica: ReadableReplica | undefined,
+  bounds: ReplicaBounds,
+): PartitionData {
+  if (thrown === replica?.remoteReads?.wouldWait) return dataResult({ batches: [], bounds })
+  const result = errorResult({ error: toPartitionError(thrown) }, bounds)
+  return isStoreUnavailable(thrown) ? { ...result, mustCompleteNow: false } : result
 }
 
 /**
@@ -254,7 +273,7 @@ async function endOfHiddenOffsetsAfter(
     return epochs.epochAt(runEndOffset - 1) === epochs.epochAt(fromOffset - 1) ? runEndOffset : undefined
   } catch (thrown) {
     // The batches already read are valid. The next fetch reports the error.
-    if (thrown instanceof VltavaError) return undefined
+    if (thrown instanceof VltavaError && thrown !== replica.remoteReads?.wouldWait) return undefined
     throw thrown
   }
 }

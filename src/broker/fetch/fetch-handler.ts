@@ -186,7 +186,7 @@ class FetchOperation<
       // The size of a file read is not known until it completes, so assume that it returns `maxBytes`.
       bytesLeft -= read instanceof Promise ? maxBytes : (read.storedBytes ?? read.batchesBytes)
       if (read instanceof Promise) fileBytes += Math.max(maxBytes, READ_MIN_BYTES)
-      else cacheBytes += retainedBytes(read.batches, 'cache')
+      else cacheBytes += retainedBytes(read.batches, read.isRemote === true ? 'file' : 'cache')
       // Once the byte limit is reached, a fetch session leaves the remaining partitions for its next response.
       const isReservationUsed = reservation.maxBytes > 0 && cacheBytes + fileBytes >= reservation.maxBytes
       isPartial = (bytesLeft <= 0 || isReservationUsed) && mayOmitPartitions

@@ -28,10 +28,11 @@ export const ZERO_REPLICA_BOUNDS: ReplicaBounds = {
   logEndOffset: 0,
 }
 
+/** A remote read ends with its object or chunk, so waiting for `minBytes` would gain nothing. */
 export function dataResult(
-  { batches, bounds }: ReadResult,
+  { batches, bounds, isRemote = false }: ReadResult,
   compactedBelow = 0,
-  mustCompleteNow = false,
+  mustCompleteNow = isRemote && batches.length > 0,
 ): PartitionData {
   const batchesBytes = totalBytes(batches)
   return {
@@ -42,6 +43,7 @@ export function dataResult(
     batchesBytes,
     compactedBelow,
     mustCompleteNow,
+    isRemote,
   }
 }
 

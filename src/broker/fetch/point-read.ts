@@ -15,7 +15,15 @@ import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
 import { HIDDEN_SCAN_MAX_BYTES, offsetOfLastRecords } from '../partition/hidden-offsets.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
-import { consumerBound, describeBounds } from '../partition/replica-read.ts'
+import {
+  consumerBound,
+  describeBounds,
+  hasOnlyRemoteFrom,
+  type ReadRequest,
+  requireRemoteReads,
+} from '../partition/replica-read.ts'
+import { findTimestamp } from '../partition/timestamp-search.ts'
+import { toConsumerError } from '../remote/read-errors.ts'
 import { readWithinBudget } from './budgeted-read.ts'
 import type { ConsumerFetchOptions } from './consumer-fetch.ts'
 import { toConsumerView } from './consumer-view.ts'
@@ -23,7 +31,7 @@ import { DelayedFetch } from './delayed-fetch.ts'
 import { countRecords, totalBytes } from './partition-data.ts'
 import type { ReadPriority } from './response-memory-budget.ts'
 
-type Request = RequestOf<typeof read>
+type Request = RequestOf<typeof read> & Pick<ReadRequest, 'waitsForStore'>
 
 type PointReadResponse = Required<OutgoingMessage<ResponseOf<typeof read>>>
 
@@ -59,19 +67,28 @@ export class PointRead {
     topicCounters.fetchRequests++
     try {
       await this.#whenReady(partition, request, connection)
-      const read = (): Promise<PointReadResponse> => readNow(partition, request, environment.cpu)
       const priority = pointReadPriority(request)
       const options = { budget, connection, response, priority, maxBytes: request.maxBytes }
-      const result = await this.#enqueue(
-        connection,
-        request.limit === 0 ? read : () => readWithinBudget(options, read),
-      )
+      const inTurn = (read: () => Promise<PointReadResponse>): Promise<PointReadResponse> =>
+        this.#enqueue(connection, request.limit === 0 ? read : () => readWithinBudget(options, read))
+      let result: PointReadResponse
+      try {
+        result = await inTurn(() => readNow(partition, request, environment.cpu))
+      } catch (error) {
+        const remoteReads = (partition.leader ?? partition.follower?.replica)?.remoteReads
+        if (remoteReads === undefined || error !== remoteReads.wouldWait) throw error
+        // The read gives up its turn and its response memory while it waits for the store, so that local reads pass it.
+        result = await remoteReads.withMemory(Math.max(request.maxBytes, FIRST_READ_BYTES), async () => {
+          const page = await readNow(partition, { ...request, waitsForStore: true }, environment.cpu)
+          return inTurn(() => Promise.resolve(page))
+        })
+      }
       topicCounters.messagesOut += countRecords(result.payload)
       topicCounters.bytesOut += totalBytes(result.payload)
       return result
     } catch (error) {
       topicCounters.failedFetchRequests++
-      throw error
+      throw toConsumerError(error)
     }
   }
 
@@ -192,7 +209,7 @@ function replicaBehindError({ highWatermark }: Partition, { after }: Request, re
 
 function resolveStartOffset(
   replica: ReadableReplica,
-  { from: start, isolation, limit }: Request,
+  { from: start, isolation, limit, waitsForStore }: Request,
   endOffset: Offset,
 ): Offset | Promise<Offset> {
   const { log } = replica
@@ -206,17 +223,19 @@ function resolveStartOffset(
       endOffset,
       count: start.count,
       maxBytes,
+      waitsForStore,
     })
   }
-  return log
-    .offsetForTimestamp({ timestampMs: start.timestampMs, endOffset })
-    .then((found) => found?.offset ?? endOffset)
+  if (waitsForStore !== true && hasOnlyRemoteFrom(log, 0)) throw requireRemoteReads(replica).wouldWait
+  return findTimestamp(replica, { timestampMs: start.timestampMs, endOffset }).then(
+    (found) => found?.offset ?? endOffset,
+  )
 }
 
 /** Reads across segments until it reaches `limit` records, `maxBytes` or `endOffset`. Hidden batches have their own limit. */
 async function readBatches(
   replica: ReadableReplica,
-  range: Pick<Request, 'from' | 'limit' | 'maxBytes' | 'isolation'> & {
+  range: Pick<Request, 'from' | 'limit' | 'maxBytes' | 'isolation' | 'waitsForStore'> & {
     readonly firstOffset: Offset
     readonly endOffset: Offset
     readonly cpu: ChecksumsAndCodecs
@@ -224,7 +243,7 @@ async function readBatches(
   },
 ): Promise<{ readonly firstOffset: Offset; readonly payload: readonly Uint8Array[] }> {
   const parts: Uint8Array[] = []
-  const { endOffset, cpu } = range
+  const { endOffset, cpu, waitsForStore } = range
   const isolation = consumerBound(range.isolation)
   let hiddenBytes = 0
   let { firstOffset, firstOffset: offset, limit: recordsLeft, maxBytes: bytesLeft } = range
@@ -239,7 +258,14 @@ async function readBatches(
     // look like a batch that exceeds `maxBytes`, and no later page would expose it.
     const verifies = range.from.type === 'last' && maxBytes === bytesLeft
     const atLeastOneBatch = parts.length === 0 || verifies
-    const read = await replica.read({ offset, endOffset, isolation, maxBytes, atLeastOneBatch })
+    const read = await replica.read({
+      offset,
+      endOffset,
+      isolation,
+      maxBytes,
+      atLeastOneBatch,
+      waitsForStore,
+    })
     const chunks = hasTransactionalBatch(read.batches) ? toConsumerView(read, { cpu }) : read.batches
     hiddenBytes += totalBytes(read.batches) - totalBytes(chunks)
     if (parts.length > 0 && totalBytes(chunks) > bytesLeft) break

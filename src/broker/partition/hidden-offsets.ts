@@ -5,16 +5,16 @@ import { AbortedBatches } from '../../log/aborted-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
-import type { ConsumerBound, Replica } from './replica-read.ts'
+import { type ConsumerBound, hasOnlyRemoteFrom, type ReadRequest, type Replica } from './replica-read.ts'
 
 /** The most that one request reads of a partition to get past hidden offsets. */
 export const HIDDEN_SCAN_MAX_BYTES = 16 * 1024 * 1024
 /** Most scans need only a marker or one batch. Each read costs at least this much of the budget. */
 const FIRST_READ_BYTES = 4 * 1024
 /** Smaller than the reads that take pooled buffers and start read-aheads. */
-const READ_MAX_BYTES = 32 * 1024
+export const HIDDEN_READ_MAX_BYTES = 32 * 1024
 
-export interface HiddenScan {
+export interface HiddenScan extends Pick<ReadRequest, 'waitsForStore'> {
   readonly isolation: ConsumerBound
   readonly fromOffset: Offset
   readonly endOffset: Offset
@@ -42,22 +42,22 @@ export class ScanQueue {
   }
 }
 
-/** Every aborted record precedes a marker, so a log without transactions is never scanned. */
+/** Every aborted record precedes a marker, so a log without transactions is never scanned. Only local markers are known. */
 export function mayHideOffsetsFrom({ log }: Pick<Replica, 'log'>, offset: Offset): boolean {
-  return offset <= log.transactions.lastMarkerOffset
+  return offset <= log.transactions.lastMarkerOffset || hasOnlyRemoteFrom(log, offset)
 }
 
 /** @throws VltavaError as `Replica.read` does */
 export async function scanHiddenOffsets(replica: Replica, scan: HiddenScan): Promise<HiddenOffsets> {
-  const { isolation, fromOffset, endOffset, maxBytesWithRecord = scan.maxBytes } = scan
+  const { isolation, fromOffset, endOffset, waitsForStore, maxBytesWithRecord = scan.maxBytes } = scan
   const found = { count: 0, runStartOffset: fromOffset, runEndOffset: fromOffset, readBytes: 0 }
   let offset = fromOffset
   while (offset < endOffset && mayHideOffsetsFrom(replica, offset)) {
     if (found.readBytes >= (offset > found.runEndOffset ? maxBytesWithRecord : scan.maxBytes)) break
     // The next role may have truncated the log below this one's bounds.
     if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
-    const maxBytes = offset === fromOffset ? FIRST_READ_BYTES : READ_MAX_BYTES
-    const read = await replica.read({ offset, isolation, maxBytes, atLeastOneBatch: true })
+    const maxBytes = offset === fromOffset ? FIRST_READ_BYTES : HIDDEN_READ_MAX_BYTES
+    const read = await replica.read({ offset, isolation, maxBytes, atLeastOneBatch: true, waitsForStore })
     if (read.batches.length === 0) break
     found.readBytes += Math.max(
       FIRST_READ_BYTES,
@@ -81,7 +81,9 @@ export async function scanHiddenOffsets(replica: Replica, scan: HiddenScan): Pro
 /** Where the last `count` records before `endOffset` begin. Each round goes back by as many offsets as the last found hidden. */
 export async function offsetOfLastRecords(
   replica: Replica,
-  search: Pick<HiddenScan, 'isolation' | 'endOffset' | 'maxBytes'> & { readonly count: number },
+  search: Pick<HiddenScan, 'isolation' | 'endOffset' | 'maxBytes' | 'waitsForStore'> & {
+    readonly count: number
+  },
 ): Promise<Offset> {
   const { log } = replica
   let { endOffset, maxBytes, count } = search

@@ -1,6 +1,7 @@
 // The single path by which a broker reads record batches from a log: for consumers, followers, point reads and repairs.
 // A read never waits for new records, so it has no deadline. Waiting is up to the request, which may span many partitions.
 
+import { assert } from '../../base/assert.ts'
 import { abortedInBatches, hasTransactionalBatch } from '../../log/aborted-batches.ts'
 import type { AbortedTransaction } from '../../log/aborted-index.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -9,6 +10,7 @@ import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { OpenTransactionReport } from '../../protocol/fetch.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
+import type { RemoteBatches, RemoteReads } from '../remote/remote-reads.ts'
 
 /** The offsets that delimit a replica's log at one moment. The upper bounds are exclusive. */
 export interface ReplicaBounds {
@@ -61,6 +63,8 @@ export interface ReadRequest extends ReadLimit {
   readonly isolation: ConsumerBound | 'logEndOffset'
   /** Exclusive. Stops the read before the bound of `isolation`. */
   readonly endOffset?: Offset
+  /** Whether to wait for the object store. The caller must then hold nothing that local reads need. Default false. */
+  readonly waitsForStore?: boolean | undefined
 }
 
 export interface ReadResult {
@@ -69,10 +73,13 @@ export interface ReadResult {
   readonly bounds: ReplicaBounds
   /** For a read up to the last stable offset with transactional batches: as `abortedInBatches` returns them. */
   readonly aborted?: readonly AbortedTransaction[]
+  /** Whether the batches come from the object store. The log's transaction state then says nothing about them. */
+  readonly isRemote?: boolean
 }
 
 export interface Replica {
   readonly log: PartitionLog
+  readonly remoteReads?: RemoteReads | undefined
   readonly bounds: ReplicaBounds
   /** Whether the leader or follower role has ended, after which a new leader may overwrite the log. */
   readonly hasEnded: boolean
@@ -81,12 +88,68 @@ export interface Replica {
   /**
    * Reads whole batches, starting with the one that contains the offset. Synchronous unless it has to read a file.
    * @throws VltavaError NOT_LEADER_OR_FOLLOWER if the role ended during the read, OFFSET_NOT_AVAILABLE if the log was truncated
-   *   or lost aborted transactions during the read, and the errors of `PartitionLog.read`
+   *   or lost aborted transactions during the read, and the errors of `PartitionLog.read` and `RemoteReads.readCached`
    */
   read(request: ReadRequest): ReadResult | Promise<ReadResult>
 }
 
+/** Whether the offset is in the log, but not on this replica's disk. */
+export function isOnlyRemote(log: PartitionLog, offset: Offset): boolean {
+  const range = log.remoteRange
+  return (
+    range !== null &&
+    offset >= range.startOffset &&
+    offset < Math.min(log.firstReadableOffset, range.endOffset)
+  )
+}
+
+/** Whether any offset from this one on is only in the store. */
+export function hasOnlyRemoteFrom(log: PartitionLog, offset: Offset): boolean {
+  return isOnlyRemote(log, Math.max(offset, log.remoteRange?.startOffset ?? 0))
+}
+
+export function requireRemoteReads({ remoteReads }: Pick<Replica, 'remoteReads'>): RemoteReads {
+  assert(remoteReads !== undefined, 'a replica with a remote part can read it')
+  return remoteReads
+}
+
+/** Other replicas, which read up to the log end, get only what is on the disk. They go to the store themselves. */
 export function readReplica(
+  replica: Omit<Replica, 'read'>,
+  request: ReadRequest,
+): ReadResult | Promise<ReadResult> {
+  if (request.isolation === 'logEndOffset') return readLocal(replica, request)
+  if (isOnlyRemote(replica.log, request.offset)) return readRemote(replica, request)
+  const read = readLocal(replica, request)
+  if (!(read instanceof Promise)) return read
+  // Local retention can overtake a read. OFFSET_OUT_OF_RANGE would make the consumer skip records that the store has.
+  return read.catch((thrown: unknown) => {
+    if (!(thrown instanceof VltavaError) || !isOnlyRemote(replica.log, request.offset)) throw thrown
+    if (replica.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+    return readRemote(replica, request)
+  })
+}
+
+function readRemote(replica: Omit<Replica, 'read'>, request: ReadRequest): ReadResult | Promise<ReadResult> {
+  const { log, bounds } = replica
+  const { offset, isolation, maxBytes, atLeastOneBatch } = request
+  const endOffset = Math.min(request.endOffset ?? Number.POSITIVE_INFINITY, bounds[isolation])
+  if (maxBytes <= 0 || offset >= endOffset) return { batches: [], bounds }
+  const toResult = ({ batches, aborted }: RemoteBatches): ReadResult =>
+    isolation === 'lastStableOffset' && hasTransactionalBatch(batches)
+      ? { batches, bounds, isRemote: true, aborted: abortedInBatches(batches, aborted) }
+      : { batches, bounds, isRemote: true }
+  const remoteReads = requireRemoteReads(replica)
+  const limits = { offset, endOffset, maxBytes, atLeastOneBatch }
+  if (request.waitsForStore !== true) return toResult(remoteReads.readCached(log, limits))
+  const { truncations } = replica
+  return remoteReads.read(log, limits).then((read) => {
+    requireSameLog(replica, { truncations })
+    return toResult(read)
+  })
+}
+
+function readLocal(
   replica: Omit<Replica, 'read'>,
   { offset, isolation, endOffset: limit = Number.POSITIVE_INFINITY, maxBytes, atLeastOneBatch }: ReadRequest,
 ): ReadResult | Promise<ReadResult> {
@@ -134,7 +197,11 @@ function withAborted(
   const { log } = replica
   const complete = (candidates: readonly AbortedTransaction[]): ReadResult => {
     requireSameLog(replica, start)
-    if (log.logStartOffset > start.offset || log.transactions.abortedRevision !== start.abortedRevision)
+    if (
+      log.localLogStartOffset > start.offset ||
+      isOnlyRemote(log, start.offset) ||
+      log.transactions.abortedRevision !== start.abortedRevision
+    )
       throw new VltavaError('OFFSET_NOT_AVAILABLE', 'Records were deleted during the read; try again.')
     return { batches, bounds: start.bounds, aborted: abortedInBatches(batches, candidates) }
   }

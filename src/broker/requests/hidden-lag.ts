@@ -38,7 +38,7 @@ export class HiddenLagCache {
 
   /** Returns null if the log cannot be read. */
   async read(target: HiddenLagLookup): Promise<HiddenLag | null> {
-    const { role, offset, bounds } = target
+    const { role, offset, bounds, waitsForStore } = target
     const stableEndOffset = Math.max(offset, bounds.lastStableOffset)
     try {
       const stable = await scanHiddenOffsets(role, {
@@ -47,6 +47,7 @@ export class HiddenLagCache {
         endOffset: stableEndOffset,
         maxBytes: HIDDEN_SCAN_MAX_BYTES,
         maxBytesWithRecord: EXACT_LAG_MAX_BYTES,
+        waitsForStore,
       })
       const unstable = await scanHiddenOffsets(role, {
         isolation: 'highWatermark',

@@ -7,7 +7,7 @@ import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
 import { mayHideOffsetsFrom } from '../partition/hidden-offsets.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { blockingTransaction } from '../partition/replica-read.ts'
+import { blockingTransaction, isOnlyRemote } from '../partition/replica-read.ts'
 import { HiddenLagCache, type HiddenLagLookup } from './hidden-lag.ts'
 import { RecordTimestampCache } from './record-times.ts'
 
@@ -22,6 +22,7 @@ const CLOCK_SKEW_MAX_MS = 10_000
 
 type Request = RequestOf<typeof measureLag>
 type ConsumerPosition = Request['positions'][number]
+type Tier = 'local' | 'remote'
 export type Lag = NonNullable<ResponseOf<typeof measureLag>['lags'][number]>
 
 /** What a component needs to query a partition's leader, whether that is this broker or another. */
@@ -41,8 +42,11 @@ export class LagMeter {
   readonly #options: LeaderQueryOptions
   readonly #timestampCache: RecordTimestampCache
   readonly #hiddenLagCache = new HiddenLagCache()
-  /** Serializes the reads of all requests, so that only one batch is in memory at a time. */
-  #timestampReadQueue: Promise<unknown> = Promise.resolve()
+  /** Serializes the reads of all requests, so that only one batch of each tier is in memory at a time. */
+  readonly #readQueues: Record<Tier, Promise<unknown>> = {
+    local: Promise.resolve(),
+    remote: Promise.resolve(),
+  }
 
   constructor(options: LeaderQueryOptions) {
     this.#options = options
@@ -68,21 +72,34 @@ export class LagMeter {
     })
     await settledWithin(
       environment.clock,
-      skipsAges ? relays : [...relays, this.#queueTimeLagMeasurement(local)],
+      skipsAges ? relays : [...relays, ...this.#queueTimeLagMeasurements(local)],
       MEASUREMENT_TIMEOUT_MS,
     )
     return lags
   }
 
-  #queueTimeLagMeasurement(local: readonly (LagMeasurement | null)[]): Promise<unknown> {
+  /** A slow object store must not use up the time of the consumers that read from the disk. */
+  #queueTimeLagMeasurements(entries: readonly (LagMeasurement | null)[]): Promise<unknown>[] {
+    const waiting = entries.filter((entry): entry is LagMeasurement => entry !== null && entry.result.lag > 0)
+    const remote = waiting.filter(({ waitsForStore }) => waitsForStore)
+    const local = this.#queueReads(
+      'local',
+      waiting.filter(({ waitsForStore }) => !waitsForStore),
+    )
+    if (remote.length === 0) return [local]
+    // A relaying broker gives up after MEASUREMENT_TIMEOUT_MS, and would lose the lags in offsets too.
+    const { clock } = this.#options.environment
+    return [local, settledWithin(clock, [this.#queueReads('remote', remote)], READ_BUDGET_MS)]
+  }
+
+  #queueReads(tier: Tier, waiting: readonly LagMeasurement[]): Promise<unknown> {
     const { clock, log } = this.#options.environment
     const deadlineMs = clock.monotonicMs() + READ_BUDGET_MS
-    const waiting = local.filter((entry): entry is LagMeasurement => entry !== null && entry.result.lag > 0)
-    this.#timestampReadQueue = this.#timestampReadQueue
+    this.#readQueues[tier] = this.#readQueues[tier]
       .then(() => this.#subtractHiddenOffsets(waiting, deadlineMs))
       .then(() => this.#measureTimeLags(waiting, deadlineMs))
       .catch((error: unknown) => log.error('lag-not-measured', { error }))
-    return this.#timestampReadQueue
+    return this.#readQueues[tier]
   }
 
   #measureLocally(position: ConsumerPosition): LagMeasurement | null {
@@ -99,6 +116,7 @@ export class LagMeter {
       role,
       offset,
       bounds,
+      waitsForStore: isOnlyRemote(role.log, offset),
       result: { logStartOffset, highWatermark, lag, lagMs: lag === 0 ? 0 : null },
     }
   }

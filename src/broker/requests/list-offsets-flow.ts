@@ -7,6 +7,7 @@ import type { listOffsets } from '../../protocol/list-offsets.ts'
 import type { TimestampAndOffset } from '../../storage/append/timestamp-lookup.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import {
+  HIDDEN_READ_MAX_BYTES,
   HIDDEN_SCAN_MAX_BYTES,
   mayHideOffsetsFrom,
   offsetOfLastRecords,
@@ -15,6 +16,8 @@ import {
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
+import { findMaxTimestamp, findTimestamp } from '../partition/timestamp-search.ts'
+import { toConsumerError } from '../remote/read-errors.ts'
 
 type Request = RequestOf<typeof listOffsets>
 type PartitionRequest = Request['partitions'][number]
@@ -22,7 +25,9 @@ type Response = ResponseOf<typeof listOffsets>
 type PartitionResponse = Response['partitions'][number]
 type TargetPartition = Omit<PartitionRequest, 'spec'>
 
-export type OffsetSpec = PartitionRequest['spec'] | { readonly type: 'max-timestamp' }
+export type OffsetSpec =
+  | PartitionRequest['spec']
+  | { readonly type: 'max-timestamp' | 'earliest-local' | 'latest-tiered' | 'earliest-pending-upload' }
 
 /** The longest that a lookup, and the requests behind it on a Kafka connection, wait for the log of a new partition. */
 const LOG_CREATION_WAIT_MS = 2_000
@@ -50,16 +55,18 @@ export class ListOffsetsHandler {
    * Returns an offset with its leader epoch. The timestamp is -1 unless the lookup is by time.
    * Metadata names the leader of a new partition before its log exists, and librdkafka hands NOT_LEADER_OR_FOLLOWER to the
    * application instead of retrying, so this waits for the log.
+   * @param timeoutMs the longest wait for the object store
    */
   async findOffset(
     target: TargetPartition,
     spec: OffsetSpec,
     isolation?: IsolationLevel,
+    timeoutMs?: number,
   ): Promise<(TimestampAndOffset & { readonly leaderEpoch: LeaderEpoch }) | null> {
     const key = partitionKey(target.topicId, target.partition)
     await this.#registry.whenLogCreated(key, LOG_CREATION_WAIT_MS, 'read')
     const role = this.#requireLeader(target)
-    const found = await lookUpOffset(role, spec, consumerBound(isolation))
+    const found = await lookUpOffset(role, spec, consumerBound(isolation), timeoutMs)
     if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     return found === null ? null : { ...found, leaderEpoch: role.log.epochs.epochAt(found.offset) }
   }
@@ -79,7 +86,13 @@ export class ListOffsetsHandler {
   #findLastRecords(role: LeaderRole, search: Parameters<typeof offsetOfLastRecords>[1]): Promise<Offset> {
     const find = (): Promise<Offset> => offsetOfLastRecords(role, search)
     if (!mayHideOffsetsFrom(role, Math.max(0, search.endOffset - search.count))) return find()
-    return this.#scans.run(find)
+    return this.#scans.run(find).catch((thrown: unknown) => {
+      const { remoteReads } = role
+      if (remoteReads === undefined || thrown !== remoteReads.wouldWait) throw thrown
+      return remoteReads.withMemory(HIDDEN_READ_MAX_BYTES, () =>
+        offsetOfLastRecords(role, { ...search, waitsForStore: true }),
+      )
+    })
   }
 
   async #handlePartition(
@@ -107,7 +120,7 @@ export class ListOffsetsHandler {
       const response = { error: null, offset, leaderEpoch, logStartOffset, highWatermark, logEndOffset }
       return lastStableOffset < highWatermark ? { ...response, lastStableOffset } : response
     } catch (thrown) {
-      const error = toPartitionError(thrown)
+      const error = toPartitionError(toConsumerError(thrown))
       return { error, offset: null, leaderEpoch: 0, logStartOffset: 0, highWatermark: 0, logEndOffset: 0 }
     }
   }
@@ -121,31 +134,26 @@ async function lookUpOffset(
   role: LeaderRole,
   spec: OffsetSpec,
   bound: ConsumerBound,
+  timeoutMs?: number,
 ): Promise<TimestampAndOffset | null> {
   const { log, stateMachine } = role
   if (spec.type === 'earliest') return { offset: log.logStartOffset, timestampMs: -1 }
+  if (spec.type === 'earliest-local') return { offset: log.localLogStartOffset, timestampMs: -1 }
+  if (spec.type === 'latest-tiered')
+    return log.remoteRange && { offset: log.remoteRange.endOffset - 1, timestampMs: -1 }
+  if (spec.type === 'earliest-pending-upload')
+    return { offset: log.remoteRange?.endOffset ?? log.logStartOffset, timestampMs: -1 }
   const endOffset = role.bounds[bound]
   const isCertain = role.highWatermark >= stateMachine.leaderEpochStartOffset
   if (spec.type !== 'timestamp') {
     if (!isCertain) throw offsetNotAvailableError(role)
-    return spec.type === 'latest' ? { offset: endOffset, timestampMs: -1 } : findMaxTimestamp(role, endOffset)
+    return spec.type === 'latest'
+      ? { offset: endOffset, timestampMs: -1 }
+      : findMaxTimestamp(role, { endOffset, timeoutMs })
   }
-  const found = await log.offsetForTimestamp({ timestampMs: spec.timestampMs, endOffset })
+  const found = await findTimestamp(role, { timestampMs: spec.timestampMs, endOffset, timeoutMs })
   if (found === null && !isCertain) throw offsetNotAvailableError(role)
   return found
-}
-
-/** Binary search over time, because the largest timestamp of a segment may belong to a deleted or uncommitted record. */
-async function findMaxTimestamp({ log }: LeaderRole, endOffset: Offset): Promise<TimestampAndOffset | null> {
-  let newest: TimestampAndOffset | null = null
-  for (let lowMs = 0, highMs = Number.MAX_SAFE_INTEGER; lowMs <= highMs; ) {
-    const timestampMs = lowMs + Math.floor((highMs - lowMs) / 2)
-    const found = await log.offsetForTimestamp({ timestampMs, endOffset })
-    if (found === null) highMs = timestampMs - 1
-    else lowMs = Math.max(timestampMs, found.timestampMs) + 1
-    newest = found ?? newest
-  }
-  return newest
 }
 
 function offsetNotAvailableError(role: LeaderRole): VltavaError {

@@ -17,6 +17,7 @@ export interface TimestampLookup {
   readonly key: PartitionKey
   readonly role: LeaderRole
   readonly offset: Offset
+  readonly waitsForStore?: boolean
 }
 
 /** Includes the leader epoch, because an unclean election may put a different record at an offset. */
@@ -37,7 +38,7 @@ export class RecordTimestampCache {
 
   /** The timestamp of the first committed record at or after the offset; null if it cannot be read. */
   async read(target: TimestampLookup): Promise<number | null> {
-    const { role } = target
+    const { role, waitsForStore } = target
     let { offset } = target
     try {
       for (let i = 0; i < EMPTY_BATCHES_MAX && !role.hasEnded; i++) {
@@ -46,6 +47,7 @@ export class RecordTimestampCache {
           isolation: 'highWatermark',
           maxBytes: 1,
           atLeastOneBatch: true,
+          waitsForStore,
         })
         const [bytes] = read.batches
         if (bytes === undefined) break

@@ -8,6 +8,7 @@ import { lengthOf } from '../../share/record-ranges.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { type ResponseMemoryReservation, retainedBytes } from '../fetch/response-memory-reservation.ts'
+import { isStoreUnavailable, toConsumerError } from '../remote/read-errors.ts'
 import type { ParkedShareFetch } from './fetch-turns.ts'
 import type { SharePartitionHost } from './share-partition-host.ts'
 import type {
@@ -165,7 +166,9 @@ export class ShareFetch implements ParkedShareFetch {
         this.#results.push({ topicId, partition, error: null, lockId, ...policy, acquired, batches })
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
-        this.#fail(target, toPartitionError(error))
+        // Kafka's clients retry without a pause, so an outage of the store is reported only after the wait (OBJ-15).
+        if (this.isExpired || !isStoreUnavailable(error))
+          this.#fail(target, toPartitionError(toConsumerError(error)))
       }
     }
     reservation.resize(heldBytes)

@@ -113,7 +113,7 @@ export class ShareLogReader {
       if (read instanceof Promise) this.#awaitFileRead(read, offset, isolation)
       else this.#keep(read, isolation)
     } catch (error) {
-      if (!isBeingDeleted(error)) throw error
+      if (!isReadableLater(error)) throw error
     }
     return this.#find(offset, isolation)
   }
@@ -150,7 +150,7 @@ export class ShareLogReader {
       })
       .catch((error: unknown) => {
         if (!(error instanceof VltavaError)) throw error
-        if (!isBeingDeleted(error)) this.#failure = { offset, error }
+        if (!isReadableLater(error)) this.#failure = { offset, error }
       })
       .then(() => {
         this.#isReading = false
@@ -177,8 +177,11 @@ export class ShareLogReader {
   }
 }
 
-/** Records become unreadable before the log start has moved past them. Once it has, the next read begins after them. */
-function isBeingDeleted(error: unknown): boolean {
+/**
+ * Records become unreadable before the log start has moved past them. Once it has, the next read begins after them.
+ * Records in the object store are unavailable until they are loaded. Both events wake the share partition.
+ */
+function isReadableLater(error: unknown): boolean {
   return error instanceof VltavaError && ['OFFSET_OUT_OF_RANGE', 'OFFSET_NOT_AVAILABLE'].includes(error.code)
 }
 

@@ -16,6 +16,7 @@ import { decodeShareState, encodeShareState, type SnapshotContext } from '../../
 import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { consumerBound } from '../partition/replica-read.ts'
+import { toConsumerError } from '../remote/read-errors.ts'
 import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
 import { DeadLetterWriter, type DeadLetterWriterOptions } from './dead-letter-writer.ts'
 import { FetchTurns } from './fetch-turns.ts'
@@ -147,12 +148,14 @@ export class SharePartitionHost implements PartitionWatcher {
     this.onChange()
   }
 
-  /** Whether the log has an offset that the member could acquire. */
+  /** Whether the log has an offset that the member could acquire. One that is being loaded from the store counts afterwards. */
   hasRecordsFor(memberId: string): boolean {
     const core = this.#loaded?.core
     if (core === undefined || this.endError !== null) return false
-    core.onLogStart(this.#options.role.log.logStartOffset)
-    return (core.nextOffsetFor(memberId) ?? Number.POSITIVE_INFINITY) < this.#readableEndOffset
+    const { log, remoteReads } = this.#options.role
+    core.onLogStart(log.logStartOffset)
+    const offset = core.nextOffsetFor(memberId) ?? Number.POSITIVE_INFINITY
+    return offset < this.#readableEndOffset && remoteReads?.isLoading(log, offset) !== true
   }
 
   checkLease(fetchWrite: number): boolean {
@@ -256,7 +259,7 @@ export class SharePartitionHost implements PartitionWatcher {
         if (!(error instanceof VltavaError)) throw error
         this.#loadError = error
         if (error.code === 'FENCED_LEADER_EPOCH') this.#endLeadership()
-        else if (!error.retriable) this.end(error)
+        else if (!error.retriable) this.end(toConsumerError(error))
         await this.#sleeper.sleep(LOAD_RETRY_MS)
       }
     }

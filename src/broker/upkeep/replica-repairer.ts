@@ -1,18 +1,20 @@
 // Repairs corrupt ranges of this broker's logs from other replicas. A batch with the same offset and leader epoch and a valid
-// checksum is identical to the lost one, so any replica can supply it, even one outside the ISR.
+// checksum is identical to the lost one, so any replica can supply it, even one outside the ISR. So can the object store.
 import { AssertionError } from '../../base/assert.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { isBrokerActive, partitionOf } from '../../metadata/cluster-image.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { NodeId } from '../../model/ids.ts'
+import type { NodeId, Offset } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { replicaRead } from '../../protocol/replica-read.ts'
+import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
 import type { CorruptRange } from '../../storage/upkeep/corrupt-ranges.ts'
-import type { RepairBatches } from '../../storage/upkeep/log-repair.ts'
+import type { FetchRepairBatches, RepairBatches } from '../../storage/upkeep/log-repair.ts'
 import type { BrokerEnvironment, BrokerIdentity, ConnectPeer } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { RemoteReads } from '../remote/remote-reads.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 const READ_MAX_BYTES = 1024 * 1024
@@ -24,6 +26,7 @@ export interface ReplicaRepairerOptions {
   readonly identity: BrokerIdentity
   readonly connectPeer: ConnectPeer
   readonly registry: PartitionRegistry
+  readonly remoteReads?: RemoteReads | undefined
 }
 
 export class ReplicaRepairer {
@@ -72,16 +75,19 @@ export class ReplicaRepairer {
   }
 
   async #repair(partition: Partition, range: CorruptRange): Promise<boolean> {
-    const { environment } = this.#options
+    const { environment, remoteReads } = this.#options
     const { topicId, partition: index } = partition
     const { offset, endOffset } = range
     const request = { topicId, partition: index, endOffset, maxBytes: READ_MAX_BYTES }
-    for (const [brokerId, url] of this.#repairSources(partition)) {
-      const fields = { topicId, partition: index, offset, endOffset, from: brokerId }
+    const sources = new Map<NodeId | 'object-store', FetchRepairBatches>()
+    for (const [brokerId, url] of this.#repairSources(partition))
+      sources.set(brokerId, (offset) => this.#readFromReplica(brokerId, url, { ...request, offset }))
+    if (remoteReads !== undefined && endOffset <= (partition.log.remoteRange?.endOffset ?? -1))
+      sources.set('object-store', (offset) => readFromStore(remoteReads, partition, { offset, endOffset }))
+    for (const [from, source] of sources) {
+      const fields = { topicId, partition: index, offset, endOffset, from }
       try {
-        const isRepaired = await partition.log.repair.repair(range, (offset) =>
-          this.#readFromReplica(brokerId, url, { ...request, offset }),
-        )
+        const isRepaired = await partition.log.repair.repair(range, source)
         if (!isRepaired) continue
         environment.log.warn('damage-repaired', fields)
         return true
@@ -121,4 +127,24 @@ export class ReplicaRepairer {
     const { compactedBelow, cleanedBelow, removedBelow } = body
     return { bytes: payload, compactedBelow, cleanedBelow, removedBelow }
   }
+}
+
+/** Objects do not record how far their log was compacted, so only batches that still have all their records are safe to mix in. */
+async function readFromStore(
+  remoteReads: RemoteReads,
+  { log }: Partition,
+  { offset, endOffset }: { readonly offset: Offset; readonly endOffset: Offset },
+): Promise<RepairBatches> {
+  const range = log.remoteRange
+  if (range === null || offset < range.startOffset || offset >= range.endOffset)
+    throw new VltavaError('OFFSET_OUT_OF_RANGE', `The object store does not have offset ${offset}.`)
+  const request = { offset, endOffset, maxBytes: READ_MAX_BYTES, atLeastOneBatch: true }
+  const [bytes = new Uint8Array(0)] = (await remoteReads.read(log, request)).batches
+  for (let at = 0; at < bytes.length; at += batchSizeOf(bytes, at))
+    if (recordsCountOf(bytes, at) !== nextOffsetOf(bytes, at) - baseOffsetOf(bytes, at))
+      throw new VltavaError(
+        'CORRUPT_MESSAGE',
+        `The object store has offset ${baseOffsetOf(bytes, at)} only in compacted form.`,
+      )
+  return { bytes, compactedBelow: 0 }
 }

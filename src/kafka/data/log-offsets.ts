@@ -2,6 +2,7 @@ import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { OffsetSpec } from '../../broker/requests/list-offsets-flow.ts'
 import type { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
+import { isTiered } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import type { KafkaCall } from '../serving/call.ts'
@@ -12,21 +13,15 @@ import { checkPartitionsCount } from './request-bounds.ts'
 
 const OFFSET_NOT_AVAILABLE_FROM_VERSION = 5
 
-/**
- * Without tiered storage, timestamp -4 (earliest local) equals earliest, and -5 (latest tiered) and -6 (earliest pending upload)
- * have no result.
- */
-const SPECIAL_TIMESTAMPS: ReadonlyMap<
-  number,
-  { readonly fromVersion: number; readonly spec: OffsetSpec | null }
-> = new Map([
-  [-1, { fromVersion: 0, spec: { type: 'latest' } }],
-  [-2, { fromVersion: 0, spec: { type: 'earliest' } }],
-  [-3, { fromVersion: 7, spec: { type: 'max-timestamp' } }],
-  [-4, { fromVersion: 8, spec: { type: 'earliest' } }],
-  [-5, { fromVersion: 9, spec: null }],
-  [-6, { fromVersion: 11, spec: null }],
-])
+const SPECIAL_TIMESTAMPS: ReadonlyMap<number, { readonly fromVersion: number; readonly spec: OffsetSpec }> =
+  new Map([
+    [-1, { fromVersion: 0, spec: { type: 'latest' } }],
+    [-2, { fromVersion: 0, spec: { type: 'earliest' } }],
+    [-3, { fromVersion: 7, spec: { type: 'max-timestamp' } }],
+    [-4, { fromVersion: 8, spec: { type: 'earliest-local' } }],
+    [-5, { fromVersion: 9, spec: { type: 'latest-tiered' } }],
+    [-6, { fromVersion: 11, spec: { type: 'earliest-pending-upload' } }],
+  ])
 
 export async function handleListOffsets(
   broker: BrokerServices,
@@ -39,6 +34,7 @@ export async function handleListOffsets(
     for (const key of partitions.map(({ partitionIndex }) => partitionKey(topicId, partitionIndex)))
       counts.set(key, (counts.get(key) ?? 0) + 1)
   }
+  const timeoutMs = request.timeoutMs > 0 ? request.timeoutMs : undefined
   const topics = request.topics.map(async ({ name, partitions }) => {
     const results = partitions.map(async ({ partitionIndex, currentLeaderEpoch, timestamp }) => {
       try {
@@ -46,8 +42,9 @@ export async function handleListOffsets(
         if (counts.get(partitionKey(target.topicId, partitionIndex)) !== 1)
           throw new VltavaError('INVALID_REQUEST')
         const spec = toOffsetSpec(timestamp, version)
-        const found =
-          spec === null ? null : await broker.listOffsets.findOffset(target, spec, isolationOf(request))
+        const { configs } = broker.newestImage.topics.get(target.topicId)!
+        if (spec.type === 'earliest-pending-upload' && !isTiered(configs)) return { partitionIndex }
+        const found = await broker.listOffsets.findOffset(target, spec, isolationOf(request), timeoutMs)
         if (found === null) return { partitionIndex }
         return {
           partitionIndex,
@@ -87,7 +84,7 @@ export function handleOffsetForLeaderEpoch(
   return { topics }
 }
 
-function toOffsetSpec(timestampMs: number, version: number): OffsetSpec | null {
+function toOffsetSpec(timestampMs: number, version: number): OffsetSpec {
   if (timestampMs >= 0) return { type: 'timestamp', timestampMs }
   const special = SPECIAL_TIMESTAMPS.get(timestampMs)
   if (special === undefined || version < special.fromVersion) throw new VltavaError('UNSUPPORTED_VERSION')

@@ -28,12 +28,14 @@ export const KAFKA_ERRORS = {
   REBOOTSTRAP_REQUIRED: 129,
 } as const
 
+type KafkaErrorName = keyof typeof KAFKA_ERRORS
+
 interface ErrorMapping {
   /** The retriable errors that clients expect for this kind of request. */
   readonly expectedRetriable: readonly ErrorName[]
   /** The error to send in place of any other retriable error. */
   readonly fallbackRetriable: ErrorName
-  readonly overrides?: Readonly<Partial<Record<ErrorName, ErrorName>>>
+  readonly overrides?: Readonly<Partial<Record<ErrorName, KafkaErrorName>>>
 }
 
 const ERROR_MAPPINGS = {
@@ -51,6 +53,10 @@ const ERROR_MAPPINGS = {
   read: {
     expectedRetriable: ['FENCED_LEADER_EPOCH', 'UNKNOWN_LEADER_EPOCH', 'OFFSET_NOT_AVAILABLE'],
     fallbackRetriable: 'NOT_LEADER_OR_FOLLOWER',
+    overrides: {
+      REMOTE_STORAGE_UNAVAILABLE: 'REPLICA_NOT_AVAILABLE',
+      REMOTE_OBJECT_DAMAGED: 'CORRUPT_MESSAGE',
+    },
   },
   group: {
     expectedRetriable: ['COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'],
@@ -101,7 +107,7 @@ export function toKafkaError(failure: unknown, kind: RequestKind): KafkaError {
 function toKafkaErrorName(
   name: ErrorName,
   { expectedRetriable, fallbackRetriable, overrides }: ErrorMapping,
-): ErrorName {
+): KafkaErrorName {
   if (name === 'INVALID_ARGUMENT' || name === 'PROTOCOL_VIOLATION') return 'INVALID_REQUEST'
   // CLOSED means that the partition moved away or the broker is stopping.
   const isTransient = ERRORS[name].retriable || name === 'CLOSED'

@@ -65,17 +65,21 @@ class VirtualSocket implements FrameStream {
 }
 
 export class VirtualKafka {
-  readonly virtual = new VirtualCluster({
-    seed: 1,
-    nodes: 3,
-    settings: { 'offsets.topic.num.partitions': 1, 'transaction.state.log.num.partitions': 1 },
-  })
+  readonly virtual: VirtualCluster
   /** Each broker leads one of its partitions. */
   topic!: VirtualTopic
   #stateTopic!: VirtualTopic
   readonly #services = new WeakMap<BrokerNode, KafkaService>()
   #topicCount = 0
   #isTimeRunning = false
+
+  constructor(settings: Readonly<Record<string, string | number>> = {}) {
+    this.virtual = new VirtualCluster({
+      seed: 1,
+      nodes: 3,
+      settings: { 'offsets.topic.num.partitions': 1, 'transaction.state.log.num.partitions': 1, ...settings },
+    })
+  }
 
   async start(): Promise<this> {
     const { virtual } = this

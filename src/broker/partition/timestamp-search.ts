@@ -1,0 +1,61 @@
+// Finds records by time in both tiers of a log. The remote part is older, so it is searched first.
+import { VltavaError } from '../../model/errors.ts'
+import type { TimestampAndOffset } from '../../storage/append/timestamp-lookup.ts'
+import type { RemoteSearch } from '../remote/remote-reads.ts'
+import { hasOnlyRemoteFrom, type Replica, requireRemoteReads } from './replica-read.ts'
+
+/** A search begins again if retention has overtaken it. */
+const ATTEMPTS_MAX = 3
+
+/** The first record at or after the time. */
+export async function findTimestamp(
+  replica: Replica,
+  search: RemoteSearch & { readonly timestampMs: number },
+): Promise<TimestampAndOffset | null> {
+  const { log } = replica
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const { firstReadableOffset } = log
+    const endOffset = Math.min(search.endOffset, firstReadableOffset)
+    const remote = hasOnlyRemoteFrom(log, 0)
+      ? await requireRemoteReads(replica).findTimestamp(log, { ...search, endOffset })
+      : null
+    if (remote !== null) {
+      if (remote.offset >= log.logStartOffset) return remote
+      continue
+    }
+    // Records that left the disk meanwhile were searched in neither tier.
+    const hasMoved = (): boolean =>
+      log.remoteRange !== null && log.firstReadableOffset !== firstReadableOffset
+    try {
+      const local = await log.offsetForTimestamp(search)
+      if (!hasMoved()) return local
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError) || !hasMoved()) throw thrown
+    }
+  }
+  throw new VltavaError('OFFSET_NOT_AVAILABLE', 'Records were deleted during the search; try again.')
+}
+
+/** Binary search over time, because the largest timestamp of a segment may belong to a deleted or uncommitted record. */
+export async function findMaxTimestamp(
+  replica: Replica,
+  search: RemoteSearch,
+): Promise<TimestampAndOffset | null> {
+  const { log } = replica
+  const endOffset = Math.min(search.endOffset, log.firstReadableOffset)
+  // Starting there, the search opens no other object.
+  const remoteMaxMs = hasOnlyRemoteFrom(log, 0)
+    ? await requireRemoteReads(replica).maxTimestamp(log, { ...search, endOffset })
+    : -1
+  let newest: TimestampAndOffset | null = null
+  for (let lowMs = Math.max(0, remoteMaxMs), highMs = Number.MAX_SAFE_INTEGER; lowMs <= highMs; ) {
+    const timestampMs = lowMs + Math.floor((highMs - lowMs) / 2)
+    const found = await findTimestamp(replica, { ...search, timestampMs })
+    if (found === null) highMs = timestampMs - 1
+    else lowMs = Math.max(timestampMs, found.timestampMs) + 1
+    newest = found ?? newest
+  }
+  // Retention has deleted the remote record with the largest timestamp.
+  if (newest === null && remoteMaxMs >= 0) throw new VltavaError('OFFSET_NOT_AVAILABLE')
+  return newest
+}
