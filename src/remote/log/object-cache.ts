@@ -38,7 +38,7 @@ export class ObjectCache {
   /** A loaded entry is in one of these two sets, which are in the order of the last use. */
   readonly #wanted = new Set<Entry>()
   readonly #consumed = new Set<Entry>()
-  readonly #queue: { readonly sizeBytes: number; readonly start: () => Promise<void> }[] = []
+  readonly #queue: { readonly sizeBytes: number; readonly start: () => void }[] = []
   #loadedBytes = 0
   #loadingBytes = 0
   #loads = 0
@@ -83,7 +83,7 @@ export class ObjectCache {
     const overheadBytes = keys.length * KEY_OVERHEAD_BYTES
     const entry: Entry = { keys, sizeBytes: sizeBytes + overheadBytes, value: promise, usedAtMs: 0 }
     for (const key of keys) this.#entries.set(key, entry)
-    const start = async (): Promise<void> => {
+    const run = async (): Promise<void> => {
       const reservedBytes = entry.sizeBytes
       this.#loads++
       this.#loadingBytes += reservedBytes
@@ -104,7 +104,7 @@ export class ObjectCache {
       if (entry.sizeBytes > reservedBytes) this.#evict()
       this.#startLoads()
     }
-    this.#queue.push({ sizeBytes: entry.sizeBytes, start })
+    this.#queue.push({ sizeBytes: entry.sizeBytes, start: () => void run().catch(reject) })
     this.#startLoads()
     return promise
   }
@@ -133,7 +133,7 @@ export class ObjectCache {
 
   #startLoads(): void {
     while (this.#queue.length > 0 && (this.#loads === 0 || this.#fits(this.#queue[0]!.sizeBytes, 1)))
-      void this.#queue.shift()!.start()
+      this.#queue.shift()!.start()
   }
 
   #evict(): void {

@@ -1,54 +1,22 @@
-// Verifies or copies all objects of a range. Both bypass the cache: it would hide a loss, and they would flush it.
+// Verifies and copies whole objects. Both bypass the cache: it would hide a loss, and they would flush it.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import type { Offset } from '../../model/ids.ts'
 import { REMOTE_CHUNK_BYTES } from '../../model/tiering/object-limits.ts'
 import type { RemoteRange } from '../../model/tiering/remote-log.ts'
 import { decodeManifest, type ManifestEntry, type ManifestReference, rootOf } from '../../tiering/manifest.ts'
-import { damagedObjectError, unseal } from '../../tiering/object-encoding.ts'
+import { unseal } from '../../tiering/object-encoding.ts'
 import { decodeIndex, endBlockFor } from '../../tiering/object-index.ts'
 import { indexNameOf } from '../../tiering/object-names.ts'
 import type { StreamedBody } from '../store/object-store.ts'
-import { type IndexedObject, loadChunk, loadManifest, type ReadContext, verifyChunk } from './object-loads.ts'
+import { type IndexedObject, loadChunk, type ReadContext, verifyChunk } from './object-loads.ts'
 
 /** Each has one chunk in memory. */
 const CONCURRENT_OBJECTS = 4
 
-interface ProgressOptions {
+export interface CopyOptions {
   /** Called for each finished data object, not necessarily in order. It may throw to cancel. */
   onObject?(entry: ManifestEntry): void
-}
-
-export interface VerifyOptions extends ProgressOptions {
-  /** Whether the data objects are read too. If not, only their sizes are checked. */
-  readonly deep: boolean
-  readonly fromOffset?: Offset
-}
-
-export interface CopyOptions extends ProgressOptions {
   /** Called for the bytes that are sent. It may throw to cancel. */
   throttle?(bytes: number): void | Promise<void>
-}
-
-/** @throws VltavaError REMOTE_OBJECT_DAMAGED for the first object that is missing or damaged, and the errors of the store. */
-export async function verifyRange(
-  context: ReadContext,
-  range: RemoteRange,
-  options: VerifyOptions,
-): Promise<void> {
-  const { deep, fromOffset = 0 } = options
-  const visit = async (reference: ManifestReference): Promise<void> => {
-    const entries = (await loadManifest(context, reference)).entries.filter(
-      ({ endOffset }) => endOffset > fromOffset,
-    )
-    await visitEntries(entries, visit, async (entry) => {
-      const { object } = await loadIndexObject(context, entry)
-      await requireSize(context, entry)
-      if (deep) for await (const _chunk of verifiedChunks(context, object));
-      options.onObject?.(entry)
-    })
-  }
-  const root = rootOf(range)
-  if (root !== null) await visit(root)
 }
 
 /**
@@ -71,7 +39,9 @@ export async function copyRange(
     const { name } = expected
     const bytes = await objects.get(name)
     const { entries } = decodeManifest(objects.identify(name), bytes, { expected, cpu })
-    await visitEntries(entries, visit, async (entry) => {
+    for (const entry of entries) if (entry.level > 0) await visit(entry)
+    const dataObjects = entries.filter(({ level }) => level === 0)
+    await forEachConcurrently(dataObjects, CONCURRENT_OBJECTS, async (entry) => {
       await copyDataObject(context, entry, options)
       options.onObject?.(entry)
     })
@@ -79,19 +49,6 @@ export async function copyRange(
   }
   const root = rootOf(range)
   if (root !== null) await visit(root)
-}
-
-async function visitEntries(
-  entries: readonly ManifestEntry[],
-  visitManifest: (entry: ManifestEntry) => Promise<void>,
-  visitDataObject: (entry: ManifestEntry) => Promise<void>,
-): Promise<void> {
-  for (const entry of entries) if (entry.level > 0) await visitManifest(entry)
-  await forEachConcurrently(
-    entries.filter(({ level }) => level === 0),
-    CONCURRENT_OBJECTS,
-    visitDataObject,
-  )
 }
 
 async function copyDataObject(
@@ -136,16 +93,6 @@ async function needsCopy({ objects }: ReadContext, name: string, sizeBytes: numb
 function putOwn({ objects }: ReadContext, name: string, body: Uint8Array | StreamedBody): Promise<void> {
   const { store, key } = objects.locateOwn(name)
   return store.put(key, body)
-}
-
-async function requireSize({ objects }: ReadContext, { name, sizeBytes }: ManifestEntry): Promise<void> {
-  const { store, key } = objects.locate(name)
-  const found = await store.head(key)
-  if (found?.sizeBytes === sizeBytes) return
-  throw damagedObjectError(
-    objects.identify(name),
-    found === null ? 'is missing' : `has ${found.sizeBytes} bytes instead of ${sizeBytes}`,
-  )
 }
 
 /** Fetches and verifies both sections of an `.index` object. */

@@ -116,25 +116,6 @@ export class RemoteLogReader {
     }
   }
 
-  /** In the order of their markers. Costs one index for each object between the offsets. */
-  async abortedIn(
-    objects: PartitionObjects,
-    range: RemoteRange,
-    fromOffset: Offset,
-    endOffset: Offset,
-  ): Promise<AbortedTransaction[]> {
-    const cached = this.#cached(objects)
-    const byMarker = new Map<Offset, AbortedTransaction>()
-    const overlaps = (entry: ManifestEntry): boolean =>
-      entry.endOffset > fromOffset && entry.baseOffset < endOffset
-    for await (const entry of cached.dataObjects(range, overlaps)) {
-      const { index } = await cached.open(entry)
-      for (const aborted of abortedOverlapping(index.aborted, fromOffset, endOffset))
-        if (!byMarker.has(aborted.lastOffset)) byMarker.set(aborted.lastOffset, aborted)
-    }
-    return [...byMarker.values()].sort((a, b) => a.lastOffset - b.lastOffset)
-  }
-
   /** The first record with at least this timestamp. */
   findTimestamp(
     objects: PartitionObjects,

@@ -1,5 +1,6 @@
 // Starts the GETs that a sequential reader will need next, in parallel and across the borders of objects. Nothing waits for them,
 // and their errors are dropped: the read that needs the data fetches it again, and reports its own error.
+import type { Offset } from '../../model/ids.ts'
 import { REMOTE_CHUNK_BYTES, REMOTE_READ_AHEAD_MAX_OBJECTS } from '../../model/tiering/object-limits.ts'
 import type { RemoteRange } from '../../model/tiering/remote-log.ts'
 import { firstEndingAfter } from '../../tiering/manifest.ts'
@@ -23,7 +24,7 @@ export class RemoteReadAhead {
   }
 
   /** @param current the object that is being read at `offset` */
-  start(range: RemoteRange, current: IndexedObject, offset: number): void {
+  start(range: RemoteRange, current: IndexedObject, offset: Offset): void {
     const objects = this.#objects
     const block = firstEndingAfter(current.index.blocks, offset)
     let windowEnd = blockPosition(current.index, block) + this.#windowBytes
@@ -53,7 +54,8 @@ export class RemoteReadAhead {
     const chunkBytes = Math.min(REMOTE_CHUNK_BYTES, this.#windowBytes / CHUNKS_PER_WINDOW_MIN)
     for (let block = firstBlock; block < blocks.length && blocks[block]!.endPosition <= endPosition; ) {
       const key = objects.blockKey(object, block)
-      if (!objects.cache.has(key)) {
+      // Unlike `has`, this counts as a use. The window of a slow reader would otherwise look abandoned.
+      if (objects.cache.get(key) === undefined) {
         if (!objects.cache.mayReadAhead(chunkBytes)) return
         this.#watch(objects.chunk(object, block, chunkBytes))
       }

@@ -246,6 +246,16 @@ test.each<[string, (world: World) => unknown]>([
         },
       }),
   ],
+  [
+    'a deleted topic is restored during the delay',
+    (world) => {
+      const { image } = world
+      world.deleteTopic()
+      world.log.clock.setTimer(INTERVAL_MS + DELAY_MS / 2, () =>
+        Object.assign(world, { image, hasQuorum: false }),
+      )
+    },
+  ],
   ['there is no quorum', (world) => Object.assign(world, { hasQuorum: false })],
   [
     'the probe finds a problem during the delay',

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { PartitionObjects } from '../../../src/remote/log/partition-objects.ts'
-import { copyRange, verifyRange } from '../../../src/remote/log/range-files.ts'
+import { copyRange, verifyObject } from '../../../src/remote/log/range-files.ts'
 import { MemoryObjectStore } from '../../../src/remote/store/memory-store.ts'
 import { cpu, utf8 } from '../../record/batches.ts'
-import { DAMAGED, DIRECTORY, MIB, StoredLog, UNAVAILABLE } from './stored-log.ts'
+import { DAMAGED, DIRECTORY, MIB, StoredLog, toArray, UNAVAILABLE } from './stored-log.ts'
 
 /** Seven objects under three manifests, and nothing else. */
 async function storedLog(): Promise<StoredLog> {
@@ -26,25 +26,29 @@ function restoreIntoNewStore(log: StoredLog): MemoryObjectStore {
   return store
 }
 
-const verify = (log: StoredLog, deep: boolean): Promise<void> =>
-  log.run(verifyRange({ objects: log.objects, cpu }, log.range, { deep }))
+async function verify(log: StoredLog): Promise<void> {
+  log.resetReader()
+  for (const entry of await log.run(toArray(log.reader.dataObjects(log.objects, log.range))))
+    await log.run(verifyObject({ objects: log.objects, cpu }, entry))
+}
+
 const copy = (log: StoredLog): Promise<void> => log.run(copyRange({ objects: log.objects, cpu }, log.range))
 
-test('OBJ-26: verifyRange: any object is missing, short or damaged -> names it; only damaged records need a deep check', async () => {
+test('OBJ-26: verifyObject: any object is missing, short or damaged -> names it', async () => {
   const log = await storedLog()
   expect(log.bucket.keys()).toHaveLength(17)
   for (const key of log.bucket.keys()) {
     const intact = log.bucket.peek(key)!
     const error = { ...DAMAGED, message: expect.stringContaining(key) }
     log.bucket.remove(key)
-    await expect(verify(log, false)).rejects.toMatchObject(error)
+    await expect(verify(log)).rejects.toMatchObject(error)
     log.bucket.set(key, intact.subarray(1))
-    await expect(verify(log, false)).rejects.toMatchObject(error)
+    await expect(verify(log)).rejects.toMatchObject(error)
     log.bucket.set(key, intact.with(-6, intact.at(-6)! ^ 1))
-    await expect(verify(log, key.endsWith('.log'))).rejects.toMatchObject(error)
+    await expect(verify(log)).rejects.toMatchObject(error)
     log.bucket.set(key, intact)
   }
-  await verify(log, true)
+  await verify(log)
 })
 
 test('copyRange: interrupted, while the partition grows and is trimmed -> resumes, and the source is no longer needed', async () => {
@@ -67,7 +71,7 @@ test('copyRange: interrupted, while the partition grows and is trimmed -> resume
   log.objects = new PartitionObjects({ store, directory: 'new/' })
   log.resetReader()
   expect(await log.isReadable()).toBe(true)
-  await verify(log, true)
+  await verify(log)
 })
 
 test('OBJ-20: copyRange: a damaged object in the source -> is not copied', async () => {

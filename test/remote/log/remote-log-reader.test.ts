@@ -29,8 +29,8 @@ test('OBJ-14: read: two point reads that nobody awaits -> one block is fetched, 
   const log = await new StoredLog().produce(100, { valueBytes: 16 * KIB }).upload()
   log.resetReader()
   log.bucket.faults.delayMs = 5_000
-  void log.startRead(50, { maxBytes: 1 })
-  void log.startRead(50, { maxBytes: 1 })
+  expect(log.startRead(50, { maxBytes: 1 })).toBeInstanceOf(Promise)
+  expect(log.startRead(50, { maxBytes: 1 })).toBeInstanceOf(Promise)
   await log.pass(20_000)
   expect(log.startRead(50, { maxBytes: 1 })).toMatchObject({ nextOffset: 51 })
   expect(log.bucket.requests.get).toBe(3)
@@ -100,9 +100,10 @@ test.each([1, 300 * KIB, 4 * MIB])(
     Object.assign(log.bucket.faults, { failPercent: 20, jitterMs: 20 })
     const received: Uint8Array[] = []
     for (let offset = 0, attempt = 0; offset < 100 && attempt < 1_000; attempt++) {
-      const read = await log
-        .read(offset)
-        .catch((error: unknown) => void expect(error).toMatchObject(UNAVAILABLE))
+      const read = await log.read(offset).catch((error: unknown) => {
+        expect(error).toMatchObject(UNAVAILABLE)
+        return null
+      })
       received.push(...(read?.batches ?? []))
       offset = read?.nextOffset ?? offset
     }
@@ -155,7 +156,6 @@ test('OBJ-16: read: abort markers are objects later or not uploaded -> the index
     expect((await log.read(offset, { maxBytes: 1 })).aborted).toEqual(aborted)
     expect(log.bucket.requests.get).toBe(3)
   }
-  expect(await log.run(log.reader.abortedIn(log.objects, log.range, 1, 8))).toEqual([early, late])
 })
 
 test('lookup by time: unordered timestamps and random bounds -> as a search of all records', async () => {
@@ -189,4 +189,14 @@ test('lookup by time: unordered timestamps and random bounds -> as a search of a
   log.resetReader()
   await log.run(log.reader.findTimestamp(log.objects, log.range, { timestampMs: 250 }))
   expect(log.bucket.requests.get).toBe(5)
+})
+
+test('read: a slow consumer and a full cache -> what was read ahead stays until it is consumed', async () => {
+  const log = await new StoredLog().produce(80, { valueBytes: 128 * KIB }).upload()
+  log.resetReader(4 * MIB)
+  for (let offset = 0; offset < log.endOffset; offset++) {
+    await log.read(offset, { maxBytes: 1 })
+    await log.pass(3_000)
+  }
+  expect(log.reader.stats.fetchedBytes).toBe(log.range.sizeBytes)
 })

@@ -124,9 +124,10 @@ export class StoredLog {
   /** Advances the clock until the work has settled. */
   async run<T>(work: T | Promise<T>): Promise<T> {
     let isSettled = false
-    void Promise.allSettled([work]).then(() => {
+    const onSettled = (): void => {
       isSettled = true
-    })
+    }
+    Promise.resolve(work).then(onSettled, onSettled)
     for (let step = 0; step < 100_000; step++) {
       await new Promise(setImmediate)
       if (isSettled) return work
