@@ -186,9 +186,18 @@ export class BackupChores {
     const files = await catalog.files(clusterId)
     if (files.size === 0) return
     const { backups } = await context.freshImage()
-    for (const [backupId, names] of files)
-      for (const name of unusedFiles(backups.get(backupId), names))
-        await catalog.delete({ clusterId, backupId }, name)
+    for (const [backupId, names] of files) {
+      const ref = { clusterId, backupId }
+      const backup = backups.get(backupId)
+      // A whole backup without a mark was never deleted, so the metadata must be an older copy.
+      if (
+        backup === undefined &&
+        isPublished(names) &&
+        names.includes((await catalog.readManifest(ref)).contents)
+      )
+        continue
+      for (const name of unusedFiles(backup, names)) await catalog.delete(ref, name)
+    }
   }
 
   #onFailure(error: unknown): void {
@@ -204,7 +213,5 @@ function unusedFiles(backup: BackupState | undefined, names: readonly string[]):
     return isUploading(backup)
       ? []
       : unmarked.filter((name) => name !== MANIFEST_NAME && name !== backup.manifest?.contents)
-  // Nobody has deleted this one: the metadata must be an older copy. A lone manifest is a write that landed after the deletion.
-  if (isPublished(names) && names.length > 1) return []
   return unmarked.length < names.length ? [...unmarked, DELETION_MARK_NAME] : unmarked
 }

@@ -199,11 +199,12 @@ export class BackupRun {
   async #seal(cut: ClusterCut, partitions: readonly UploadedPartition[]): Promise<void> {
     const context = this.#context
     const contents = contentsOf(cut, partitions)
-    const name = `contents-${newBackupToken(context.environment.random)}`
-    const manifest = manifestOf({ ...this.#ref, cutAtMs: cut.atMs, contents: name }, contents)
-    await this.#retry(async () =>
-      (await readyCatalog(context)).write(this.#ref, name, CONTENTS_FILE, contents),
-    )
+    const manifest = await this.#retry(async () => {
+      // A new name for each attempt, so that a failed write that lands late cannot bring back a deleted backup.
+      const name = `contents-${newBackupToken(context.environment.random)}`
+      await (await readyCatalog(context)).write(this.#ref, name, CONTENTS_FILE, contents)
+      return manifestOf({ ...this.#ref, cutAtMs: cut.atMs, contents: name }, contents)
+    })
     await this.#retry(() =>
       commitBackupChange(context, this.backupId, { type: 'seal', manifest, progress: this.#progress }),
     )

@@ -9,14 +9,16 @@ interface Hold {
   /** Resolves to false if the hold ends first. */
   readonly drained: Deferred<boolean>
   readonly released: Deferred<void>
-  waitingCount: number
+  readonly waiting: object[]
 }
 
 export class MarkerGate {
   readonly #clock: Clock
   #hold: Hold | null = null
   /** The decisions that may have some of their markers. */
-  #inFlightCount = 0
+  readonly #inFlight = new Set<object>()
+  /** Those that have outlasted a lease. Until they end, another hold would stop all other transactions in vain. */
+  readonly #stuck = new Set<object>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -28,27 +30,29 @@ export class MarkerGate {
   }
 
   /** Call as soon as a decision is made or loaded. Await the result before its first marker, and before `leave`. */
-  enter(): Promise<void> | null {
-    if (this.#hold === null) this.#inFlightCount++
-    else this.#hold.waitingCount++
+  enter(decision: object): Promise<void> | null {
+    if (this.#hold === null) this.#inFlight.add(decision)
+    else this.#hold.waiting.push(decision)
     return this.whenReleased
   }
 
-  leave(): void {
-    if (--this.#inFlightCount === 0) this.#hold?.drained.resolve(true)
+  leave(decision: object): void {
+    this.#inFlight.delete(decision)
+    this.#stuck.delete(decision)
+    if (this.#inFlight.size === 0) this.#hold?.drained.resolve(true)
   }
 
   /** Resolves once the earlier decisions have all their markers. Holds never overlap, so one lease bounds a transaction's delay. */
   async hold(holdId: string, leaseMs: number): Promise<void> {
     if (this.#hold !== null) throw new VltavaError('SERVER_BUSY', 'Markers are already held for another cut.')
-    const lease = this.#clock.setTimer(leaseMs, () => this.release(holdId))
+    if (this.#stuck.size > 0) throw markersPendingError()
+    const lease = this.#clock.setTimer(leaseMs, () => {
+      for (const decision of this.#inFlight) this.#stuck.add(decision)
+      this.release(holdId)
+    })
     const drained = deferred<boolean>()
-    this.#hold = { holdId, lease, drained, released: deferred(), waitingCount: 0 }
-    if (this.#inFlightCount === 0 || (await drained.promise)) return
-    throw new VltavaError(
-      'CONCURRENT_TRANSACTIONS',
-      `A transaction did not get its markers within ${leaseMs} ms. \`vltava transaction list\` shows it.`,
-    )
+    this.#hold = { holdId, lease, drained, released: deferred(), waiting: [] }
+    if (this.#inFlight.size > 0 && !(await drained.promise)) throw markersPendingError()
   }
 
   /** Returns whether the hold lasted until now. */
@@ -56,7 +60,7 @@ export class MarkerGate {
     const hold = this.#hold
     if (hold?.holdId !== holdId) return false
     this.#hold = null
-    this.#inFlightCount += hold.waitingCount
+    for (const decision of hold.waiting) this.#inFlight.add(decision)
     hold.lease.cancel()
     hold.drained.resolve(false)
     hold.released.resolve()
@@ -66,4 +70,11 @@ export class MarkerGate {
   stop(): void {
     if (this.#hold !== null) this.release(this.#hold.holdId)
   }
+}
+
+function markersPendingError(): VltavaError {
+  return new VltavaError(
+    'CONCURRENT_TRANSACTIONS',
+    'A transaction is still waiting for its markers. `vltava transaction list` shows it.',
+  )
 }

@@ -213,14 +213,14 @@ export class TransactionShard {
   async #carryOut(prepared: TransactionMetadata): Promise<void> {
     const { loader, markers, gate, counts } = this.#options
     const { transactionalId } = prepared
-    const whenReleased = gate.enter()
+    const whenReleased = gate.enter(prepared)
     if (whenReleased !== null) await whenReleased
     try {
       // Until the decision is committed, a failover can lose it, and the next coordinator can decide otherwise.
       if (!(await this.#writer.whenCommitted(transactionalId))) return
       await markers.send(prepared, loader)
     } finally {
-      gate.leave()
+      gate.leave(prepared)
     }
     if (loader.hasEnded) return
     counts[prepared.state === 'prepare-commit' ? 'commits' : 'aborts']++
