@@ -18,12 +18,14 @@ const GROUPS: readonly Group[] = [
     files: [
       'browser/*',
       'end-to-end/*',
-      'console/{access-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
+      'remote/node/real-broker',
+      'console/{access-views,backup-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
     ],
     slow: [
       'browser/*',
       'end-to-end/!(one-failover)',
-      'console/{access-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
+      'remote/node/real-broker',
+      'console/{access-views,backup-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
     ],
     isolate: true,
   },
@@ -92,6 +94,7 @@ const GROUPS: readonly Group[] = [
     name: 'unit',
     files: ['**/*'],
     slow: [
+      'remote/node/minio',
       'share/share-partition',
       'storage/journal/journal-sweep',
       'storage/transactions/transaction-properties',

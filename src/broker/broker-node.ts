@@ -5,7 +5,6 @@
 
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
-import type { Timer } from '../base/clock.ts'
 import type { SecurityServices } from '../guard/guard.ts'
 import { type ClusterImage, isBrokerUnfenced } from '../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
@@ -61,6 +60,7 @@ import { ShareManager } from './share/share-manager.ts'
 import { TimerCoordinator } from './timers/timer-coordinator.ts'
 import { MarkerWriter } from './transactions/marker-writer.ts'
 import { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
+import { Checkpointer } from './upkeep/checkpointer.ts'
 import type { RemovalBlocker } from './upkeep/compaction-peers.ts'
 import { LogMaintenance } from './upkeep/log-maintenance.ts'
 
@@ -113,9 +113,8 @@ export class BrokerNode {
   readonly #lagCheck: LagCheck
   readonly #followerLiveness: FollowerLivenessTracker
   readonly #peerProber: PeerProber
+  readonly #checkpointer: Checkpointer
   #wasDiskFull = false
-  #checkpointTimer: Timer | null = null
-  #checkpointInFlight: Promise<void> = Promise.resolve()
   #stopped = false
 
   constructor(options: BrokerNodeOptions) {
@@ -211,6 +210,7 @@ export class BrokerNode {
       },
     })
     this.registry = registry
+    this.#checkpointer = new Checkpointer({ ...options, registry })
 
     const budget = new ResponseMemoryBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
     this.responseBudget = budget
@@ -441,7 +441,7 @@ export class BrokerNode {
 
   /** Starts the background tasks. The broker serves once `isReady` is true. */
   start(): void {
-    const { environment, settings } = this.#options
+    const { environment } = this.#options
     const onFatal = (task: string) => (error: unknown) => environment.process.fail(`${task} stopped`, error)
     this.#backgroundLoops.push(this.#lifecycle.run().catch(onFatal('the broker session')))
     this.#backgroundLoops.push(this.#maintenance.run().catch(onFatal('the care for damaged logs')))
@@ -449,11 +449,7 @@ export class BrokerNode {
     this.#lagCheck.start()
     this.lagTrends.start()
     this.remote.start()
-    const checkpoint = (): void => {
-      this.#checkpointInFlight = this.#checkpointHighWatermarks()
-      this.#checkpointTimer = environment.clock.setTimer(settings.checkpointIntervalMs, checkpoint)
-    }
-    this.#checkpointTimer = environment.clock.setTimer(settings.checkpointIntervalMs, checkpoint)
+    this.#checkpointer.start()
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
@@ -486,7 +482,7 @@ export class BrokerNode {
     this.#lagCheck.stop()
     this.lagTrends.stop()
     this.#peerProber.stop()
-    this.#checkpointTimer?.cancel()
+    const checkpointsStopped = this.#checkpointer.stop()
     this.#metadataFollower.stop()
     this.#heartbeatSleeper.stop()
     this.#isrProposerSleeper.stop()
@@ -499,9 +495,9 @@ export class BrokerNode {
     await Promise.all(this.#backgroundLoops)
     await maintenanceStopped
     await remoteStopped
-    await this.#checkpointInFlight
+    await checkpointsStopped
     // Checkpoint before the logs close, so that the clean-shutdown marker never comes with stale high watermarks.
-    await this.#checkpointHighWatermarks()
+    await this.#checkpointer.checkpoint()
     await this.registry.close()
   }
 
@@ -586,19 +582,5 @@ export class BrokerNode {
   #isUnfencedInImage(): boolean {
     const broker = this.image.brokers.get(this.#options.identity.nodeId)
     return broker !== undefined && broker.brokerEpoch === this.#lifecycle.brokerEpoch && !broker.fenced
-  }
-
-  async #checkpointHighWatermarks(): Promise<void> {
-    const { directory, environment, settings } = this.#options
-    const highWatermarks = new Map(
-      [...this.registry.hostedPartitions].map(({ key, highWatermark }) => [key, highWatermark]),
-    )
-    try {
-      await directory.checkpoint(highWatermarks)
-      for (const { log } of [...this.registry.hostedPartitions])
-        await log.producers.checkpoint(settings.producerIdExpirationMs)
-    } catch (error) {
-      environment.log.error('checkpoint-failed', { error })
-    }
   }
 }

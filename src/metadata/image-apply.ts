@@ -36,9 +36,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
   draft.metadataVersion = Math.max(draft.metadataVersion, metadataVersionNeeded(record))
   switch (record.type) {
     case 'cluster-formed':
-      assert(draft.clusterId === null, 'a cluster is formed once')
-      draft.clusterId = record.clusterId
-      draft.voters = record.voters
+      applyClusterFormed(draft, record)
       return
     case 'voters-changed':
       assert(draft.clusterId !== null, 'the voters change before the cluster is formed')
@@ -102,6 +100,12 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     default:
       draft.remoteStorage = applyRemoteStorageRecord(draft.remoteStorage, record)
   }
+}
+
+function applyClusterFormed(draft: ImageDraft, record: MetadataRecordOf<'cluster-formed'>): void {
+  assert(draft.clusterId === null, 'a cluster is formed once')
+  draft.clusterId = record.clusterId
+  draft.voters = record.voters
 }
 
 function applyPartitionRecord(

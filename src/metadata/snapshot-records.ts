@@ -96,7 +96,7 @@ const partitionFields = {
   reassignment: nullable(struct({ original: replicas, target: replicas })),
   /** The part of the partition that is in the object store, if there ever was one. */
   remoteLog: optional(remoteLogSchema),
-} satisfies FieldsOf<PartitionImage>
+} as const satisfies FieldsOf<PartitionImage>
 
 export const snapshotRecordSchema = union({
   /** The header record: the last applied offset and the cluster-level state. */

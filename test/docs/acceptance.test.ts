@@ -9,7 +9,7 @@ import { filesByHazard, hazardsIn } from './test-names.ts'
 const PAGE = 'docs/internals/hazards.md'
 
 /** Hazards of a product have two digits, the checks and the items of the simulation as many as they need. */
-const PADDED = ['REP', 'TXN', 'TX', 'RAFT', 'STO', 'SEC', 'Q']
+const PADDED = ['REP', 'TXN', 'TX', 'RAFT', 'STO', 'SEC', 'Q', 'OBJ']
 
 const numbers = (
   prefix: string,
@@ -66,7 +66,7 @@ const REQUIRED: readonly string[] = [
 
 const tree = readRealTree()
 const files = filesByHazard(tree)
-const isHazard = (name: string): boolean => /^(?:REP|TXN?|RAFT|STO|SEC|Q)-/.test(name)
+const isHazard = (name: string): boolean => /^(?:REP|TXN?|RAFT|STO|SEC|Q|OBJ)-/.test(name)
 
 /** The hazards to which the page gives a reason why they have no test. */
 function explainedHazards(): ReadonlySet<string> {
@@ -97,6 +97,7 @@ describe('hazards', () => {
     ['SEC', 60],
     ['TX', 28],
     ['Q', 29],
+    ['OBJ', 27],
   ] as const)('hazards of %s: each has a test or a reason why not', (area, last) => {
     const explained = explainedHazards()
     const unexplained = numbers(area, [[1, last]]).filter(
@@ -111,7 +112,8 @@ describe('hazards', () => {
   })
 
   it('numbers that src cites: each has a row on the page', () => {
-    const numbersIn = (text: string) => text.match(/\b(?:CHK|INV|JEP|Q|RAFT|REP|SEC|SIM|STO|TXN?)-\d+/g) ?? []
+    const numbersIn = (text: string) =>
+      text.match(/\b(?:CHK|INV|JEP|OBJ|Q|RAFT|REP|SEC|SIM|STO|TXN?)-\d+/g) ?? []
     const firstCells = readDocument(PAGE).match(/^\|[^|]+/gm)!
     const explained = new Set(firstCells.flatMap(numbersIn))
     const cited = tree.files.flatMap(({ path, text }) => (path.startsWith('src/') ? numbersIn(text) : []))

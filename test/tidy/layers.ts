@@ -233,6 +233,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
   ['re2js', ['src/kafka/serving/regex.ts']],
   ['commander', ['src/cli/']],
   ['fflate', ['src/platform/web/']],
+  ['@aws-sdk/credential-provider-node', ['src/platform/node/aws-environment.ts']],
   ['zstd-napi', ['src/platform/node/']],
   ['@node-rs/crc32', ['src/platform/node/']],
 ])

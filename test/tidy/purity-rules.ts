@@ -63,6 +63,7 @@ const PLATFORM_ADAPTERS: readonly string[] = [
   'src/platform/',
   'src/net/node/',
   'src/net/web/',
+  'src/remote/node/',
   'src/storage/files/node-file-system.ts',
 ]
 
