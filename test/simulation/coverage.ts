@@ -138,6 +138,8 @@ const QUEUE_MARKS: readonly string[] = [
   'fault clock',
 ]
 
+const TIERING_MARKS: readonly string[] = []
+
 /** For each kind of load: the marks, and the number of its runs from which on all of them have to be hit. */
 export const COVERAGE: Readonly<
   Record<LoadKind, { readonly runs: number; readonly marks: readonly string[] }>
@@ -145,6 +147,7 @@ export const COVERAGE: Readonly<
   plain: { runs: 150, marks: REQUIRED_MARKS },
   transactions: { runs: 50, marks: TRANSACTION_MARKS },
   queues: { runs: 200, marks: QUEUE_MARKS },
+  tiering: { runs: 200, marks: TIERING_MARKS },
 }
 
 export function missingMarks(

@@ -16,8 +16,10 @@ import { PLAIN, UNDER_PRESSURE, Worker } from './worker-pool.ts'
 const FIXED_SEEDS = 270
 const FIXED_TRANSACTION_SEEDS = 60
 const FIXED_QUEUE_SEEDS = 20
+const FIXED_TIERING_SEEDS = 16
 const FRESH_SEEDS = 5
 const FRESH_QUEUE_SEEDS = 2
+const FRESH_TIERING_SEEDS = 2
 /** A second run only checks determinism and finds no other bug, so CI repeats only the first of its fixed seeds. */
 const FIXED_SEEDS_RUN_TWICE = 50
 /** Of the measurement of speed: enough that compiling does not count. */
@@ -29,9 +31,10 @@ const USAGE = `npm run sim -- [options]
   --seeds N         N fresh seeds instead
   --transactions    take fresh seeds that run transactions: those from ${FIRST_SEEDS.transactions} on
   --queues          take fresh seeds that run queues and timers: those from ${FIRST_SEEDS.queues} on
+  --tiering         take fresh seeds that run tiered topics, backups and restores: those from ${FIRST_SEEDS.tiering} on
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
-  --ci              what CI runs: ${FIXED_SEEDS + FIXED_TRANSACTION_SEEDS + FIXED_QUEUE_SEEDS} fixed seeds, all regressions and ${2 * FRESH_SEEDS + FRESH_QUEUE_SEEDS} fresh ones; most fixed seeds once, the others twice
+  --ci              what CI runs: ${FIXED_SEEDS + FIXED_TRANSACTION_SEEDS + FIXED_QUEUE_SEEDS + FIXED_TIERING_SEEDS} fixed seeds, all regressions and ${2 * FRESH_SEEDS + FRESH_QUEUE_SEEDS + FRESH_TIERING_SEEDS} fresh ones; most fixed seeds once, the others twice
   --seed S          one seed, in this process
     --verbose       print its trace
     --until E       stop it after E events
@@ -81,6 +84,7 @@ interface Flags {
   readonly shrink: boolean
 }
 
+const KIND_FLAGS = ['transactions', 'queues', 'tiering'] as const
 const TEXT = { type: 'string' } as const
 const FLAG = { type: 'boolean', default: false } as const
 const OPTIONS = {
@@ -93,6 +97,7 @@ const OPTIONS = {
   twice: FLAG,
   transactions: FLAG,
   queues: FLAG,
+  tiering: FLAG,
   ci: FLAG,
   verbose: FLAG,
   'no-invariants': FLAG,
@@ -109,23 +114,18 @@ function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: 
 /** Options that mean something only with a seed, or only without one. */
 function checkTogether(values: ReturnType<typeof parse>): void {
   const withSeed = (['until', 'verbose', 'shrink', 'no-invariants'] as const).filter((name) => values[name])
-  const withoutSeed = (
-    ['minutes', 'seeds', 'from', 'twice', 'ci', 'marks', 'transactions', 'queues'] as const
-  ).filter((name) => values[name])
+  const withoutSeed = (['minutes', 'seeds', 'from', 'twice', 'ci', 'marks', ...KIND_FLAGS] as const).filter(
+    (name) => values[name],
+  )
   if (values.seed === undefined && withSeed.some((name) => name !== 'no-invariants'))
     throw new UsageError(`--${withSeed[0]}: needs --seed`)
   if (values.seed !== undefined && withoutSeed.length > 0)
     throw new UsageError(`--${withoutSeed[0]}: does not go with --seed, which runs one seed once`)
-  if (values.transactions && values.queues)
-    throw new UsageError('--queues: does not go with --transactions, because a seed runs one kind of load')
-  const kind = kindFlag(values)
-  if (kind !== 'plain' && (values.from !== undefined || values.ci))
+  const [kind, other] = KIND_FLAGS.filter((name) => values[name])
+  if (other !== undefined)
+    throw new UsageError(`--${other}: does not go with --${kind}, because a seed runs one kind of load`)
+  if (kind !== undefined && (values.from !== undefined || values.ci))
     throw new UsageError(`--${kind}: does not go with --from or --ci, which choose the seeds themselves`)
-}
-
-function kindFlag({ transactions, queues }: ReturnType<typeof parse>): LoadKind {
-  if (queues) return 'queues'
-  return transactions ? 'transactions' : 'plain'
 }
 
 function readFlags(args: readonly string[]): Flags | null {
@@ -145,7 +145,7 @@ function readFlags(args: readonly string[]): Flags | null {
   return {
     ...given,
     twice: twice || ci,
-    kind: kindFlag(values),
+    kind: KIND_FLAGS.find((name) => values[name]) ?? 'plain',
     ci,
     verbose,
     measure,
@@ -176,17 +176,19 @@ function chooseSeeds(flags: Flags): ChosenSeeds {
     freshSeeds(FRESH_SEEDS),
     freshSeeds(FRESH_SEEDS, 'transactions'),
     freshSeeds(FRESH_QUEUE_SEEDS, 'queues'),
+    freshSeeds(FRESH_TIERING_SEEDS, 'tiering'),
   ]
   const fixed = [
     ...seedsFrom(1, FIXED_SEEDS),
     ...seedsFrom(FIRST_SEEDS.transactions, FIXED_TRANSACTION_SEEDS),
     ...seedsFrom(FIRST_SEEDS.queues, FIXED_QUEUE_SEEDS),
+    ...seedsFrom(FIRST_SEEDS.tiering, FIXED_TIERING_SEEDS),
   ]
   const once = new Set(fixed.slice(FIXED_SEEDS_RUN_TWICE))
   return {
     seeds: [...new Set([...regressions, ...fixed, ...fresh.flat()])],
     isCompared: (seed) => !once.has(seed),
-    described: `seeds 1 to ${FIXED_SEEDS}, ${FIXED_TRANSACTION_SEEDS} from ${FIRST_SEEDS.transactions} on, ${FIXED_QUEUE_SEEDS} from ${FIRST_SEEDS.queues} on, ${regressions.length} regressions, and fresh ones: ${fresh.map((seeds) => `${seeds.length} from ${seeds[0]} on`).join(', ')}; each twice except the fixed ones after ${FIXED_SEEDS_RUN_TWICE}`,
+    described: `seeds 1 to ${FIXED_SEEDS}, ${FIXED_TRANSACTION_SEEDS} from ${FIRST_SEEDS.transactions} on, ${FIXED_QUEUE_SEEDS} from ${FIRST_SEEDS.queues} on, ${FIXED_TIERING_SEEDS} from ${FIRST_SEEDS.tiering} on, ${regressions.length} regressions, and fresh ones: ${fresh.map((seeds) => `${seeds.length} from ${seeds[0]} on`).join(', ')}; each twice except the fixed ones after ${FIXED_SEEDS_RUN_TWICE}`,
   }
 }
 
@@ -198,7 +200,7 @@ class Runner {
   readonly #workers = new Set<Worker>()
   readonly #startMs = performance.now()
   #lastSaidMs = performance.now()
-  readonly #runs: Record<LoadKind, number> = { plain: 0, transactions: 0, queues: 0 }
+  readonly #runs: Record<LoadKind, number> = { plain: 0, transactions: 0, queues: 0, tiering: 0 }
 
   constructor(flags: Flags) {
     this.#flags = flags

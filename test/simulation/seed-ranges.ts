@@ -1,16 +1,18 @@
 // Each kind of load has a range of seeds, so that a seed alone decides a run.
 
-export type LoadKind = 'plain' | 'transactions' | 'queues'
+export type LoadKind = 'plain' | 'transactions' | 'queues' | 'tiering'
 
 export const FIRST_SEEDS: Readonly<Record<LoadKind, number>> = {
   plain: 0,
   transactions: 4_000_000_000,
   queues: 5_000_000_000,
+  tiering: 6_000_000_000,
 }
 
-export const SEED_MAX = 5_999_999_999
+export const SEED_MAX = 6_999_999_999
 
 export function loadKindOf(seed: number): LoadKind {
+  if (seed >= FIRST_SEEDS.tiering) return 'tiering'
   if (seed >= FIRST_SEEDS.queues) return 'queues'
   return seed >= FIRST_SEEDS.transactions ? 'transactions' : 'plain'
 }

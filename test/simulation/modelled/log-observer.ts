@@ -41,6 +41,8 @@ interface StoredState {
 export interface LogObserverOptions {
   readonly onMark: (name: string) => void
   readonly onMarkerAppended?: (leaderId: number) => void
+  /** Called for each committed batch, in order. Its bytes are valid only during the call. */
+  readonly onBatch?: ((replica: Replica, batch: Uint8Array) => void) | undefined
   /** Called once the model has the record. Its bytes are valid only during the call. */
   readonly onRecord?: (model: PartitionModel, record: RecordView) => void
 }
@@ -87,9 +89,11 @@ export class LogObserver {
       const { log, highWatermark } = partition
       if (highWatermark > model.endOffset)
         for (const batch of batchesOf(seen, model.endOffset)) this.#addBatch(seen, batch)
-      model.logStartOffset = Math.max(model.logStartOffset, log.firstReadableOffset)
+      const startOffset = log.remoteRange === null ? log.firstReadableOffset : log.logStartOffset
+      model.logStartOffset = Math.max(model.logStartOffset, startOffset)
       const lastStableOffset = log.transactions.lastStableOffset(highWatermark)
-      if (lastStableOffset !== seen.lastStableOffset)
+      // The outcomes below the local start of a tiered log are in the store.
+      if (lastStableOffset !== seen.lastStableOffset && lastStableOffset > log.localLogStartOffset)
         model.checkLastStableOffset(`node ${node.id}`, lastStableOffset, highWatermark)
       seen.lastStableOffset = lastStableOffset
       this.#markRareCases(seen)
@@ -115,7 +119,9 @@ export class LogObserver {
   /** Checks what compaction has left in the files of a cluster at rest. @throws InvariantViolation */
   checkFiles(nodes: readonly RunningNodeView[]): void {
     for (const replica of this.replicas(nodes)) {
-      const { model, node } = replica
+      const { model, node, partition } = replica
+      // A tiered log is never compacted, and its older records are not in the files.
+      if (partition.log.remoteRange !== null) continue
       const records = [...batchesOf(replica, 0)].flatMap((batch) => readRecords(batch, { cpu: this.#cpu }))
       const stored = new Set(records.map(({ offset }) => offset))
       model.checkStored(`node ${node.id}`, stored)
@@ -148,13 +154,15 @@ export class LogObserver {
     return seen
   }
 
-  #addBatch({ model, node }: Replica, batch: Uint8Array): void {
+  #addBatch(replica: Replica, batch: Uint8Array): void {
+    const { model, node } = replica
     const header = readBatchHeader(batch, 0)
     demand(
       header.baseOffset === model.endOffset,
       'INV-25',
       () => `${model.name}: the log of node ${node.id} goes from ${model.endOffset} to ${header.baseOffset}`,
     )
+    this.#options.onBatch?.(replica, batch)
     const marker = readMarker(batch, 0)
     if (marker !== null) {
       const ended = model.addMarker(marker.producerId, marker.commit)

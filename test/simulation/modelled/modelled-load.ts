@@ -1,4 +1,4 @@
-// A load that replaces the recorded clients and is checked against models of the logs: transactions or queues.
+// A load that replaces the recorded clients and is checked against models of the logs: transactions, queues or tiering.
 import type { Random } from '../../../src/base/random.ts'
 import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from '../invariants/violation.ts'
@@ -23,6 +23,8 @@ export interface ModelledLoad {
   checkFiles(nodes: readonly RunningNodeView[]): void
   /** @throws InvariantViolation */
   checkAtRest(): Promise<void>
+  /** Runs after all nodes have stopped. @throws InvariantViolation */
+  checkRestore?(): Promise<void>
 }
 
 export interface ProcessRole {

@@ -34,7 +34,7 @@ export class PartitionModel {
   readonly transactions: ModelTransaction[] = []
   /** The largest log start offset of any replica, counting deletions in progress. */
   logStartOffset = 0
-  readonly #isCompacted: boolean
+  readonly isCompacted: boolean
   /** By offset; null for a marker. */
   readonly #log: (ModelRecord | null)[] = []
   readonly #openByProducer = new Map<number, ModelTransaction>()
@@ -48,7 +48,7 @@ export class PartitionModel {
     this.topic = options.topic
     this.partition = options.partition
     this.name = `${options.topic}/${options.partition}`
-    this.#isCompacted = options.isCompacted
+    this.isCompacted = options.isCompacted
   }
 
   get endOffset(): Offset {
@@ -66,7 +66,7 @@ export class PartitionModel {
 
   /** Whether retention, a deletion or compaction may have removed the record. */
   mayBeRemoved(record: ModelRecord): boolean {
-    return record.offset < this.logStartOffset || (this.#isCompacted && this.#isSuperseded(record))
+    return record.offset < this.logStartOffset || (this.isCompacted && this.#isSuperseded(record))
   }
 
   /** @param producer null outside of a transaction */
@@ -100,7 +100,7 @@ export class PartitionModel {
   checkLastStableOffset(who: string, lastStableOffset: Offset, highWatermark: Offset): void {
     for (const { offsets, outcome, markerOffset } of this.transactions) {
       // A follower may have copied the log after compaction removed the records of a finished transaction.
-      if (markerOffset < highWatermark || (this.#isCompacted && outcome !== 'open')) continue
+      if (markerOffset < highWatermark || (this.isCompacted && outcome !== 'open')) continue
       const first = offsets.find((offset) => offset >= this.logStartOffset)
       demand(
         first === undefined || lastStableOffset <= first,
@@ -130,7 +130,7 @@ export class PartitionModel {
       const outcome = outcomeOf(record)
       if (outcome === 'aborted' || returned.has(record.offset)) continue
       demand(
-        outcome === 'committed' && this.#isCompacted && (record.isTombstone || this.#isSuperseded(record)),
+        outcome === 'committed' && this.isCompacted && (record.isTombstone || this.#isSuperseded(record)),
         'ATOMICITY',
         () => `${this.name}: ${who} skipped offset ${record.offset}, which is ${outcome}`,
       )

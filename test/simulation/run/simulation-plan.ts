@@ -63,6 +63,35 @@ export interface QueuesPlan {
   readonly timedFaults: readonly TimedFault[]
 }
 
+export const STORE_FAULTS = [
+  'down',
+  'denied',
+  'slow',
+  'errors',
+  'lost-responses',
+  'late',
+  'one-node',
+  'writer-stalls',
+  'writer-dies',
+] as const
+
+export type StoreFault = (typeof STORE_FAULTS)[number]
+
+export interface TieringPlan {
+  readonly storeFaults: readonly StoreFault[]
+  readonly storeDelayMs: number
+  readonly listingPageSize: number
+  /** `retention.bytes` of the events; null for no limit. */
+  readonly retentionBytes: number | null
+  /** Whether an operator pauses the uploads of the events, and turns its tiering off and on. */
+  readonly switchesTiering: boolean
+  readonly hasBackups: boolean
+  /** Whether a group commits offsets of the events outside of transactions. */
+  readonly hasGroup: boolean
+  /** The cluster into which a backup is restored at the end; null for none. */
+  readonly restore: { readonly nodes: number; readonly hasStore: boolean } | null
+}
+
 export interface SimulationPlan extends EnvironmentConfig {
   readonly settings: Readonly<Record<string, number>>
   readonly topics: readonly TopicPlan[]
@@ -108,6 +137,8 @@ export interface SimulationPlan extends EnvironmentConfig {
   readonly transactions?: TransactionsPlan
   /** Absent: the run has no queues and no timers. */
   readonly queues?: QueuesPlan
+  /** Absent: the cluster has no object store. */
+  readonly tiering?: TieringPlan
 }
 
 /**

@@ -24,6 +24,7 @@ import type {
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { withQueues } from '../queues/queue-plan.ts'
 import { loadKindOf } from '../seed-ranges.ts'
+import { storeSettings, withTiering } from '../tiering/tiering-plan.ts'
 import { withTransactions } from '../transactions/transaction-plan.ts'
 import { accessSettings, loginOf } from './access.ts'
 import { BitFlips } from './bit-flips.ts'
@@ -99,7 +100,8 @@ function planOfSeed(streams: RandomStreams, { seed, faults }: SimulationOptions)
   const plan = planOf(streams, faults)
   const kind = loadKindOf(seed)
   if (kind === 'plain') return plan
-  return (kind === 'queues' ? withQueues : withTransactions)(plan, streams.stream(kind))
+  const withLoad = { transactions: withTransactions, queues: withQueues, tiering: withTiering }[kind]
+  return withLoad(plan, streams.stream(kind))
 }
 
 class SimulationRun {
@@ -181,6 +183,8 @@ class SimulationRun {
       await this.#livenessPhase()
       await this.#finalPhase()
       await this.#shutDown()
+      const load = this.#workload.modelledLoad
+      if (load?.checkRestore !== undefined) await this.#whenDone('the restore', () => load.checkRestore!())
     } catch (thrown) {
       const what = thrown instanceof StoppedEarly ? null : describeError(thrown)
       if (what !== null)
@@ -495,7 +499,12 @@ class SimulationRun {
       onTraceLine: this.#options.onLine,
       onTurn: this.#options.onTurn,
       onStray: () => this.#fail(new Error('SIM-5: something real has woken simulated code')),
-      settings: { ...this.#plan.settings, ...QUICK_SCRUB, ...accessSettings(this.#plan) },
+      settings: {
+        ...this.#plan.settings,
+        ...QUICK_SCRUB,
+        ...accessSettings(this.#plan),
+        ...storeSettings(this.#plan),
+      },
       ...loginOf(this.#plan, 'admin'),
       onLogEvent: (event) => this.#noteLogged(event),
       onDiskFault: (_, name) => this.#mark(`disk ${name}`),

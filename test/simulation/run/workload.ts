@@ -28,6 +28,7 @@ import type { SimulatedClient, SimulatedCluster } from '../../../src/testing/sim
 import type { SimulationKernel } from '../../../src/testing/simulation/simulation-kernel.ts'
 import type { ModelledLoad } from '../modelled/modelled-load.ts'
 import { QueueLoad } from '../queues/queue-load.ts'
+import { TieringLoad } from '../tiering/tiering-load.ts'
 import { TransactionLoad } from '../transactions/transaction-load.ts'
 import { intrude, loginOf, prepareAccess } from './access.ts'
 import { removeBrokers } from './broker-operator.ts'
@@ -232,9 +233,11 @@ export class Workload {
   }
 
   #newModelledLoad(): ModelledLoad | null {
-    const { plan, onAcknowledged } = this.#options
-    const { topics, transactions, queues } = plan
+    const { plan, kernel, onAcknowledged, onDeleted } = this.#options
+    const { topics, transactions, queues, tiering } = plan
     const options = { ...this.#sideLoad(topics[0]!), ...this.#recording(), onAcknowledged }
+    if (transactions !== undefined && tiering !== undefined)
+      return new TieringLoad({ ...options, transactions, tiering, kernel, onDeleted })
     if (transactions !== undefined) return new TransactionLoad({ ...options, transactions })
     return queues === undefined ? null : new QueueLoad({ ...options, queues })
   }

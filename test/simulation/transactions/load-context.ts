@@ -52,9 +52,14 @@ const BUGS: readonly VltavaError['code'][] = [
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
 ]
 
+/** Tiering cannot be turned on while the store is faulty. */
+function isStoreRefusal({ code, message }: VltavaError): boolean {
+  return code === 'INVALID_CONFIG' && message.includes('needs a working object store')
+}
+
 /** Writes an error that faults can cause into the trace, and throws any other. */
 export function tolerate({ onTrace }: SideLoadOptions, who: string, error: unknown): VltavaError {
-  if (!(error instanceof VltavaError) || BUGS.includes(error.code)) throw error
+  if (!(error instanceof VltavaError) || (BUGS.includes(error.code) && !isStoreRefusal(error))) throw error
   onTrace(`${who}: ${error.code} ${error.message}`)
   return error
 }

@@ -60,9 +60,10 @@ export async function moveLeadersAndAbort(context: LoadContext): Promise<void> {
 export async function recreateTopic(context: LoadContext): Promise<void> {
   const { client, clock } = context.cluster.client()
   const random = context.random('scratch')
+  const configs = context.plan.tiering === undefined ? {} : { 'remote.storage.enable': 'true' }
   const onError = (error: unknown): unknown => tolerate(context, 'operator', error)
   while (!context.isCalm()) {
-    await client.admin.createTopic({ name: SCRATCH, ...LIMIT }).catch(onError)
+    await client.admin.createTopic({ name: SCRATCH, configs, ...LIMIT }).catch(onError)
     await sleep(clock, 1_000 * randomExponential(random))
     await client.admin.deleteTopic(SCRATCH, LIMIT).catch(onError)
   }

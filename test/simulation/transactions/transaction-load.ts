@@ -4,7 +4,7 @@ import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import type { RunningNodeView, SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from '../invariants/violation.ts'
-import { LogObserver } from '../modelled/log-observer.ts'
+import { LogObserver, type LogObserverOptions } from '../modelled/log-observer.ts'
 import { LoadDriver, type ModelledLoad, POLL_MS } from '../modelled/modelled-load.ts'
 import { outcomeOf } from '../modelled/partition-model.ts'
 import { idHeaders } from '../modelled/record-ids.ts'
@@ -27,9 +27,10 @@ export class TransactionLoad implements ModelledLoad {
   readonly #attempts: Attempt[] = []
   #markerCount = 0
 
-  constructor(options: Omit<LoadContext, 'logs'>) {
+  constructor(options: Omit<LoadContext, 'logs'>, onBatch?: LogObserverOptions['onBatch']) {
     this.#logs = new LogObserver({
       onMark: options.onMark,
+      onBatch,
       onMarkerAppended: (leaderId) => this.#onMarkerAppended(leaderId),
     })
     this.#context = { ...options, logs: this.#logs }

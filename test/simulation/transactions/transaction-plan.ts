@@ -60,8 +60,11 @@ export function withCoordinators(plan: SimulationPlan, random: Random): Simulati
   }
 }
 
-export function withTransactions(plan: SimulationPlan, random: Random): SimulationPlan {
-  const workers = randomElement(random, [0, 2, 2])
+export function withTransactions(
+  plan: SimulationPlan,
+  random: Random,
+  workers: number = randomElement(random, [0, 2, 2]),
+): SimulationPlan {
   const topics = randomTopics(plan, random, workers > 0)
   return {
     ...withCoordinators(plan, random),

@@ -1,0 +1,75 @@
+// Operators who create and delete backups, and who disturb the uploads of EVENTS.
+import { topicPartitionKey } from '../../../src/history/history-key.ts'
+import {
+  randomChance,
+  randomElement,
+  randomExponential,
+  randomIntBetween,
+} from '../../../src/testing/process/random-choices.ts'
+import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { sleep } from '../run/operator.ts'
+import { tolerate } from '../transactions/load-context.ts'
+import { moveLeadersTwice } from '../transactions/operators.ts'
+import { LIMIT, type TieringContext } from './tiering-context.ts'
+import { EVENTS } from './tiering-plan.ts'
+
+export const TIERING_ON = {
+  'remote.storage.enable': 'true',
+  'remote.log.copy.disable': 'false',
+  'local.retention.bytes': '0',
+}
+
+const SWITCHES = {
+  on: TIERING_ON,
+  off: { 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' },
+  paused: { 'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2', 'local.retention.ms': '-2' },
+}
+
+export async function backUp(context: TieringContext, { client, clock }: SimulatedClient): Promise<void> {
+  const random = context.random('backups')
+  while (!context.isCalm()) {
+    await sleep(clock, randomIntBetween(random, 100, 1_000))
+    const backups = [...context.image().backups.values()]
+    try {
+      if (backups.length > 0 && randomChance(random, 15))
+        await client.admin.backups.delete(randomElement(random, backups).backupId, LIMIT)
+      else if (!backups.some(({ status }) => status === 'running'))
+        await client.admin.backups.start({ full: randomChance(random, 15), ...LIMIT })
+    } catch (error) {
+      tolerate(context, 'backup operator', error)
+    }
+  }
+}
+
+/** @param onDeleting called before records below the offset are deleted */
+export async function disturbUploads(
+  context: TieringContext,
+  { client, clock }: SimulatedClient,
+  onDeleting: (offset: number) => void,
+): Promise<void> {
+  const { plan, tiering, transactions } = context
+  const random = context.random('uploads')
+  const deleteRecords = async (): Promise<void> => {
+    const { logStartOffset = 0, endOffset = 0 } = context.logOf(EVENTS, 0)?.model ?? {}
+    const before = randomIntBetween(random, logStartOffset, endOffset)
+    onDeleting(before)
+    await client.admin.deleteRecords({ topic: EVENTS, partition: 0, before, ...LIMIT })
+    context.onDeleted(topicPartitionKey(EVENTS, 0), before)
+    context.onMark('tiered records deleted')
+  }
+  const switchTiering = async (): Promise<void> => {
+    const state = randomElement(random, ['on', 'on', 'off', 'paused'] as const)
+    context.onTrace(`operator switches tiering: ${state}`)
+    await client.admin.alterConfigs({ topic: EVENTS, set: SWITCHES[state], ...LIMIT })
+    context.onMark(`tiering ${state}`)
+  }
+  const actions = [
+    ...(transactions.hasOperator ? [() => moveLeadersTwice(client, { topic: EVENTS, random, plan })] : []),
+    ...(plan.deletesRecords ? [deleteRecords] : []),
+    ...(tiering.switchesTiering ? [switchTiering, switchTiering] : []),
+  ]
+  while (actions.length > 0 && !context.isCalm()) {
+    await randomElement(random, actions)().catch((error: unknown) => tolerate(context, 'operator', error))
+    await sleep(clock, Math.min(1_500, 700 * randomExponential(random)))
+  }
+}
