@@ -26,6 +26,7 @@ interface Manifest {
 }
 
 const DEPENDENCIES = [
+  'aws4fetch',
   'commander',
   'fflate',
   'jose',
@@ -38,7 +39,7 @@ const DEPENDENCIES = [
 ] as const
 const OPTIONAL_DEPENDENCIES = ['@node-rs/crc32'] as const
 /** Used where a project installs them beside Vltava. */
-const BESIDE = ['zstd-napi'] as const
+const BESIDE = ['@aws-sdk/credential-provider-node', 'zstd-napi'] as const
 /** Imported only by console/, and compiled into its page. */
 const CONSOLE_DEPENDENCIES = ['preact', 'uplot'] as const
 

@@ -1,4 +1,3 @@
-import { env } from 'node:process'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { BackgroundCompressors } from '../base/codec.ts'
 import type { ChecksumsAndCodecs, Mac } from '../base/cpu.ts'
@@ -15,6 +14,7 @@ import { type ListenerCapacity, resolveCapacity } from '../net/node/listening.ts
 import { WsListenerFactory } from '../net/node/ws-listener.ts'
 import { WsTransport } from '../net/node/ws-transport.ts'
 import type { ListenerFactory, Transport } from '../net/transport.ts'
+import { awsEnvironment } from '../platform/node/aws-environment.ts'
 import { createNodeClock } from '../platform/node/node-clock.ts'
 import { createBackgroundCompressors } from '../platform/node/node-compressors.ts'
 import { createNodeCpu } from '../platform/node/node-cpu.ts'
@@ -86,7 +86,7 @@ export function createNodeEnvironment(logger: Logger): Environment {
   return {
     clock,
     random,
-    openObjectStore: (url, access) => openNodeStore(url, access, { clock, random, variables: env }),
+    openObjectStore: (url, access) => openNodeStore(url, access, { clock, random, ...awsEnvironment() }),
     fileSystem: new NodeFileSystem(),
     transport: new WsTransport(clock),
     listeners: new WsListenerFactory({ clock, log, capacity }),

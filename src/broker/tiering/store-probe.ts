@@ -60,7 +60,7 @@ export class StoreProbe {
 
   constructor(options: StoreProbeOptions) {
     this.#options = options
-    this.#timer = new WakeTimer(options.environment.clock, () => void this.#probe())
+    this.#timer = new WakeTimer(options.environment.clock, () => this.#startRound())
     const { own } = options.stores
     this.#problem =
       own === null
@@ -81,8 +81,10 @@ export class StoreProbe {
   /** Checks again if there is a problem. @throws VltavaError INVALID_CONFIG without a store; REMOTE_STORAGE_UNAVAILABLE */
   async requireReady(): Promise<void> {
     const { stores, environment } = this.#options
-    if (stores.own !== null && this.#problem !== null)
-      await settledWithin(environment.clock, [this.#probe()], READY_WAIT_MS)
+    if (this.#problem === null) return
+    this.#startRound()
+    if (this.#round !== null && !this.#isStopped)
+      await settledWithin(environment.clock, [this.#round], READY_WAIT_MS)
     if (this.#problem !== null)
       throw new VltavaError(
         stores.own === null ? 'INVALID_CONFIG' : 'REMOTE_STORAGE_UNAVAILABLE',
@@ -99,7 +101,7 @@ export class StoreProbe {
     const { brokers, objectStoreId } = this.#options.image()
     if (brokers === this.#seen?.brokers && objectStoreId === this.#seen.objectStoreId) return
     this.#seen = { brokers, objectStoreId }
-    if (this.#round === null) void this.#probe()
+    if (this.#round === null) this.#startRound()
     else this.#isRoundStale = true
   }
 
@@ -130,18 +132,17 @@ export class StoreProbe {
     return `Its ${own.url} is a different store. Give every broker the same bucket and prefix, or a directory that all of them share.`
   }
 
-  /** Starts a round of checks, or joins the one in progress. Never rejects. */
-  #probe(): Promise<void> {
+  /** Starts a round of checks, unless one is in progress. */
+  #startRound(): void {
     const { stores, image, nodeId, brokerEpoch } = this.#options
     const self = image().brokers.get(nodeId)
     // Before that, the broker may still be replaying old metadata.
     const isActive = isBrokerActive(self) && self?.brokerEpoch === brokerEpoch()
-    if (this.#isStopped || stores.own === null || !isActive) return Promise.resolve()
+    if (this.#isStopped || stores.own === null || !isActive) return
     this.#round ??= this.#check(stores.own).then(
       () => this.#finishRound(null),
       (error: unknown) => this.#finishRound(messageWithCauses(error)),
     )
-    return this.#round
   }
 
   #finishRound(problem: string | null): void {

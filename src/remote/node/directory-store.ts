@@ -72,9 +72,11 @@ export class DirectoryStore implements ObjectStore {
       const path = join(this.#root, key)
       const file = await io(() => open(temporary, 'wx', FILE_MODE))
       try {
-        await writeSynced(io, file, call.slices(body, 'send')).finally(() =>
-          this.#onThread(() => file.close()),
-        )
+        try {
+          await writeSynced(io, file, call.slices(body, 'send'))
+        } finally {
+          await this.#onThread(() => file.close())
+        }
         await io(() => moveIntoPlace(temporary, path))
       } catch (error) {
         await this.#onThread(() => unlink(temporary)).catch(() => {})
@@ -282,7 +284,11 @@ async function syncParents(io: Io, path: string, top: string): Promise<void> {
   for (let child = path; child.length > top.length; child = dirname(child)) {
     await io(async () => {
       const directory = await open(dirname(child), 'r').catch(nullIfMissing)
-      await directory?.sync().finally(() => directory.close())
+      try {
+        await directory?.sync()
+      } finally {
+        await directory?.close()
+      }
     })
   }
 }

@@ -32,13 +32,13 @@ export interface CredentialOptions {
   readonly clock: Clock
   /** The environment variables of the process. */
   readonly variables: Variables
-  /** Default: imports the optional peer dependency. */
-  readonly loadChain?: () => Promise<ChainModule>
+  /** Loads the optional peer dependency. Without it, the package counts as not installed. */
+  readonly loadChain?: () => Promise<unknown>
 }
 
 export function credentialSource(
   { usesAwsChain, credentialsFile }: Pick<StoreAccess, 'usesAwsChain' | 'credentialsFile'>,
-  { clock, variables, loadChain = () => import(CHAIN_PACKAGE) }: CredentialOptions,
+  { clock, variables, loadChain = () => Promise.reject(new Error('no loader')) }: CredentialOptions,
 ): CredentialSource {
   if (usesAwsChain) return chainSource(loadChain)
   if (credentialsFile === null)
@@ -100,12 +100,12 @@ function keysOf(variables: Variables, source: string): S3Credentials {
   }
 }
 
-function chainSource(loadChain: () => Promise<ChainModule>): CredentialSource {
+function chainSource(loadChain: () => Promise<unknown>): CredentialSource {
   let provider: Promise<CredentialSource> | null = null
   return async () => {
     // The provider caches its credentials, and renews them before they expire.
     provider ??= loadChain().then(
-      (chain) => chain.defaultProvider(),
+      (chain) => (chain as ChainModule).defaultProvider(),
       () => {
         const detail = `remote.storage.s3.credentials.provider=aws-chain needs the package ${CHAIN_PACKAGE}; install it beside vltava, and restart the broker`
         throw new VltavaError('INVALID_CONFIG', detail)

@@ -73,7 +73,8 @@ interface BucketAddress {
 
 export function bucketAddress(bucket: string, access: StoreAccess, variables: Variables): BucketAddress {
   const region =
-    access.region ?? (variables.AWS_REGION?.trim() || variables.AWS_DEFAULT_REGION?.trim() || 'us-east-1')
+    access.region ??
+    (variables['AWS_REGION']?.trim() || variables['AWS_DEFAULT_REGION']?.trim() || 'us-east-1')
   const endpoint =
     access.endpoint ?? `https://s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`
   // A wildcard certificate does not cover a name with a dot.

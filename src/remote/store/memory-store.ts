@@ -1,3 +1,4 @@
+import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Bytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
@@ -146,8 +147,9 @@ export class MemoryObjectStore implements ObjectStore {
       this.#random,
     )
     const arrive = (afterMs: number, run: () => void): void => {
+      const release = (): void => void schedule(bucketClock, 0, run)
       if (until === undefined) schedule(bucketClock, afterMs, run)
-      else void until.then(() => schedule(bucketClock, 0, run))
+      else until.then(release, release)
     }
     return new Promise((resolve, reject) => {
       this.#calls.set(reject, null)
@@ -173,6 +175,6 @@ export class MemoryObjectStore implements ObjectStore {
 
 function schedule(clock: Clock | undefined, delayMs: number, callback: () => void): Timer | null {
   if (clock !== undefined) return clock.setTimer(delayMs, callback)
-  void Promise.resolve().then(callback)
+  queueMicrotask(callback)
   return null
 }

@@ -1,5 +1,6 @@
 // The port to an object store. Callers may rely on two things only: a key changes as a whole, and a call that has resolved is
-// visible to later calls. A call that rejects may still take effect, at any later time.
+// visible to later calls. A call that rejects may still take effect, at any later time. So may an earlier attempt of a call that
+// was retried and has resolved.
 
 import type { Bytes } from '../../base/bytes.ts'
 import type { StoreAccess } from '../../metadata/settings/remote-storage-settings.ts'

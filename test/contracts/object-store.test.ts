@@ -1,0 +1,22 @@
+// S3 runs the same suite in test/remote/node/minio.test.ts.
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { afterAll } from 'vitest'
+import { createNodeClock } from '../../src/platform/node/node-clock.ts'
+import { DirectoryStore } from '../../src/remote/node/directory-store.ts'
+import { MemoryBuckets } from '../../src/remote/store/memory-bucket.ts'
+import { MemoryObjectStore } from '../../src/remote/store/memory-store.ts'
+import { objectStoreContract } from './object-store-contract.ts'
+
+const buckets = new MemoryBuckets()
+const root = mkdtempSync(join(tmpdir(), 'vltava store-'))
+afterAll(() => rmSync(root, { recursive: true, force: true }))
+
+objectStoreContract('memory', (name) => new MemoryObjectStore({ url: `memory://bucket/${name}`, buckets }))
+objectStoreContract(
+  'directory',
+  (name) =>
+    new DirectoryStore(pathToFileURL(join(root, name)).href, { clock: createNodeClock(), timeoutMs: 60_000 }),
+)

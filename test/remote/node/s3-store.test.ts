@@ -1,0 +1,270 @@
+// The responses that a healthy server does not give, from a scripted one on loopback.
+import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type RequestListener } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { inspect } from 'node:util'
+import { expect, onTestFinished, test } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
+import type { Clock } from '../../../src/base/clock.ts'
+import { randomFrom } from '../../../src/base/random.ts'
+import type { StoreAccess } from '../../../src/metadata/settings/remote-storage-settings.ts'
+import { openNodeStore } from '../../../src/remote/node/open-store.ts'
+import { bucketAddress } from '../../../src/remote/node/s3-store.ts'
+import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { listAll } from '../../contracts/object-store-contract.ts'
+import { testAuthority } from '../../support/certificates.ts'
+
+const ACCESS: StoreAccess = {
+  endpoint: null,
+  region: null,
+  isPathStyle: null,
+  credentialsFile: null,
+  usesAwsChain: false,
+  caFile: null,
+  timeoutMs: 1_000,
+}
+const KEYS = {
+  AWS_ACCESS_KEY_ID: 'hidden-id',
+  AWS_SECRET_ACCESS_KEY: 'hidden-key',
+  AWS_SESSION_TOKEN: 'hidden-token',
+}
+const BYTE = Uint8Array.of(1)
+
+const reply =
+  (status: number, body = '', headers: OutgoingHttpHeaders = {}): RequestListener =>
+  (request, response) => {
+    request.resume().on('end', () => response.writeHead(status, headers).end(body))
+  }
+const refuse = (status: number, code: string, headers = {}): RequestListener =>
+  reply(status, `<Error><Code>${code}</Code><Message>hidden-id hidden-token</Message></Error>`, headers)
+const listing = (xml: string): RequestListener => reply(200, `<ListBucketResult>${xml}</ListBucketResult>`)
+const entry = (key: string): string => `<Contents><Key>${key}</Key><Size>1</Size></Contents>`
+const more = (token: string): string =>
+  `<IsTruncated>true</IsTruncated><NextContinuationToken>${token}</NextContinuationToken>`
+const LAST = '<IsTruncated>false</IsTruncated>'
+const unavailable = (text: string): object => ({
+  code: 'REMOTE_STORAGE_UNAVAILABLE',
+  message: expect.stringContaining(text),
+})
+const closed = ({ socket }: IncomingMessage): Promise<unknown> =>
+  new Promise((resolve) => (socket.destroyed ? resolve(null) : socket.on('close', resolve)))
+
+/** The last step of the script repeats. Timeouts pass only by `time.advance`, and backoffs take no time. */
+async function serve(
+  script: readonly RequestListener[],
+  tls?: { readonly cert: string; readonly key: string },
+) {
+  const requests: IncomingMessage[] = []
+  const listener: RequestListener = (request, response) =>
+    script[Math.min(requests.push(request), script.length) - 1]!(request, response)
+  const server = tls === undefined ? createServer(listener) : createTlsServer(tls, listener)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => server.close().closeAllConnections())
+  const endpoint = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const time = new ManualClock()
+  const clock: Clock = {
+    monotonicMs: () => time.monotonicMs(),
+    wallMs: () => time.wallMs(),
+    afterPendingIo: (callback) => time.afterPendingIo(callback),
+    setTimer(delayMs, callback) {
+      if (delayMs === 0) setImmediate(() => time.advance(0))
+      return time.setTimer(delayMs, callback)
+    },
+  }
+  const open = (caFile: string | null = null) => {
+    const store = openNodeStore(
+      's3://bucket/p',
+      { ...ACCESS, endpoint, caFile },
+      { clock, random: randomFrom(() => 0), variables: KEYS },
+    )
+    onTestFinished(() => store.close())
+    return store
+  }
+  return { store: open(), open, requests, time }
+}
+
+test('OBJ-22: put: any object -> one plain PUT with a signed Content-MD5, and no condition or other checksum', async () => {
+  const { store, requests } = await serve([reply(200)])
+  await store.put('a/b', new TextEncoder().encode('abc'))
+  await store.put('c', BYTE)
+  const { method, url, headers, socket } = requests[0]!
+  expect([method, url]).toEqual(['PUT', '/bucket/p/a/b'])
+  expect(headers).toMatchObject({ 'content-md5': 'kAFQmDzST7DWlj99KOF/cg==', 'content-length': '3' })
+  expect(headers.authorization).toContain(
+    'SignedHeaders=content-md5;host;x-amz-content-sha256;x-amz-date;x-amz-security-token,',
+  )
+  expect(requests[1]!.socket).toBe(socket)
+})
+
+test.each<[string, RequestListener]>([
+  ...[429, 500, 502, 504].map((status): [string, RequestListener] => [String(status), reply(status)]),
+  ['503 SlowDown', refuse(503, 'SlowDown')],
+  ['400 RequestTimeout', refuse(400, 'RequestTimeout')],
+  ['200 InternalError', refuse(200, 'InternalError')],
+  ['is reachable', (request) => request.destroy()],
+])('OBJ-22: put: a transient failure (%s) -> three attempts', async (text, failure) => {
+  const { store, requests, time } = await serve([failure, failure, reply(200), failure])
+  await store.put('a', BYTE)
+  await expect(store.put('a', BYTE)).rejects.toMatchObject(unavailable(text))
+  expect([requests.length, time.pendingTimers]).toEqual([6, 0])
+})
+
+test.each([
+  ['The credentials need s3:', refuse(403, 'AccessDenied')],
+  ['lifecycle rules', refuse(403, 'InvalidObjectState')],
+  ['token has expired', refuse(400, 'ExpiredToken')],
+  ['bucket does not exist', refuse(404, 'NoSuchBucket')],
+  ['Check remote.storage.s3.endpoint', reply(404, '<html>Not found</html>')],
+  [
+    'region to eu-west-1',
+    refuse(301, 'PermanentRedirect', { 'x-amz-bucket-region': 'eu-west-1', location: '/other' }),
+  ],
+])(
+  'OBJ-23: every call: a refusal (%s) -> never "absent", no retry, and no key in the error',
+  async (text, refusal) => {
+    const { store, requests } = await serve([refusal])
+    const results = await Promise.allSettled([
+      store.put('a', BYTE),
+      store.get('a'),
+      store.head('a'),
+      store.delete('a'),
+      store.list(''),
+    ])
+    for (const result of results) expect(result).toMatchObject({ reason: unavailable(text) })
+    expect(inspect(results, { depth: null })).not.toContain('hidden')
+    expect(requests).toHaveLength(5)
+  },
+)
+
+test('OBJ-22: delete: NoSuchKey -> success', async () => {
+  const { store } = await serve([refuse(404, 'NoSuchKey')])
+  await expect(store.delete('a')).resolves.toBeUndefined()
+})
+
+test('OBJ-22: get: an object that looks like an error -> its bytes', async () => {
+  const { store, requests } = await serve([refuse(200, 'SlowDown')])
+  expect(new TextDecoder().decode((await store.get('a'))!)).toContain('SlowDown')
+  expect(requests).toHaveLength(1)
+})
+
+test.each([
+  ['the whole object', reply(200, 'abcdef', { 'content-length': 6 })],
+  ['far too much', reply(200, 'a'.repeat(1_000_000))],
+  ['another range', reply(206, 'ab', { 'content-range': 'bytes 0-1/6' })],
+  ['a part of the range', reply(206, 'c', { 'content-range': 'bytes 2-2/6' })],
+  ['less than it says', reply(206, 'c', { 'content-range': 'bytes 2-3/6' })],
+  ['no Content-Range', reply(206, 'cd')],
+])('OBJ-22: get of a range: the server sends %s -> an error', async (_, response) => {
+  const { store } = await serve([response])
+  await expect(store.get('a', { position: 2, length: 2 })).rejects.toMatchObject(
+    unavailable('range requests'),
+  )
+})
+
+test.each([
+  ['Content-Length: 4\r\n\r\nab', 'connection broke'],
+  ['Transfer-Encoding: chunked\r\n\r\n2\r\nab\r\n', 'connection broke'],
+  ['\r\nab', 'has no length'],
+  ['Content-Length: 9000000000\r\n\r\nab', 'more than'],
+])('OBJ-20: get: the connection ends after %j -> an error', async (rest, text) => {
+  const { store } = await serve([({ socket }) => socket.end(`HTTP/1.1 200 OK\r\n${rest}`)])
+  await expect(store.get('a')).rejects.toMatchObject(unavailable(text))
+})
+
+test('OBJ-22: list: an empty page, an escaped token, unsorted and foreign keys -> all our keys', async () => {
+  const { store, requests } = await serve([
+    listing(more('a+/=&amp;&#34;&#x41;')),
+    listing(LAST + ['p/b', 'p/', 'p/my notes', 'p/a'].map(entry).join('')),
+  ])
+  expect(await listAll(store, '')).toEqual(['a 1', 'b 1'])
+  expect(requests[1]!.url).toContain('continuation-token=a%2B%2F%3D%26%22A')
+})
+
+test.each([
+  ['a web page', reply(200, '<html></html>')],
+  ['half a document', reply(200, `<ListBucketResult>${LAST}`)],
+  ['more without a token', listing('<IsTruncated>true</IsTruncated>')],
+  ['the same token again', listing(more('t'))],
+  ['a key outside the prefix', listing(LAST + entry('q/a'))],
+])('OBJ-22: list: %s -> an error instead of a short listing', async (_, response) => {
+  const { store } = await serve([response])
+  await expect(listAll(store, '')).rejects.toMatchObject(unavailable('not a valid listing'))
+})
+
+test('OBJ-19: get: the server stays silent -> each attempt is signed anew, times out and closes its socket', async () => {
+  const { store, requests, time } = await serve([(): void => time.advance(ACCESS.timeoutMs)])
+  await expect(store.get('a')).rejects.toMatchObject(unavailable('no progress for 1000 ms'))
+  expect(new Set(requests.map(({ headers }) => headers.authorization)).size).toBe(3)
+  await Promise.all(requests.map(closed))
+})
+
+test('put: a throttled body pauses for longer than the timeout -> one attempt succeeds', async () => {
+  const { store, requests, time } = await serve([reply(200)])
+  await store.put('a', {
+    sizeBytes: 2,
+    async *pieces() {
+      yield BYTE
+      time.advance(5 * ACCESS.timeoutMs)
+      yield BYTE
+    },
+  })
+  expect(requests).toHaveLength(1)
+})
+
+test.each(['refuses early', 'stops reading'])(
+  'OBJ-19: put: the server %s -> the body is released',
+  async (how) => {
+    const { store } = await serve([
+      (_, response): void => {
+        if (how === 'stops reading') store.close()
+        else response.writeHead(403).end()
+      },
+    ])
+    const released = deferred<number>()
+    const piece = new Uint8Array(1_000_000)
+    const put = store.put('a', {
+      sizeBytes: 50 * piece.length,
+      async *pieces(purpose) {
+        let sent = 0
+        try {
+          for (; sent < 50; sent++) yield piece
+        } finally {
+          if (purpose === 'send') released.resolve(sent)
+        }
+      },
+    })
+    await expect(put).rejects.toMatchObject(unavailable(how === 'stops reading' ? 'closed' : 's3:PutObject'))
+    expect(await released.promise).toBeLessThan(50)
+  },
+)
+
+test('TLS: a private CA -> refused until the setting names it', async () => {
+  const authority = testAuthority()
+  const directory = mkdtempSync(join(tmpdir(), 'vltava-s3-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  writeFileSync(join(directory, 'ca.pem'), authority.ca)
+  const { store, open, requests } = await serve([reply(200)], authority.issue())
+  await expect(store.put('a', BYTE)).rejects.toMatchObject(unavailable('remote.storage.s3.ca.location'))
+  await open(join(directory, 'ca.pem')).put('a', BYTE)
+  expect(requests).toHaveLength(1)
+})
+
+test('OBJ-22: address: path style and region -> from the settings, else the environment', () => {
+  const access = { ...ACCESS, endpoint: 'https://store.invalid:9000' }
+  expect(bucketAddress('b', access, {})).toEqual({
+    baseUrl: 'https://store.invalid:9000/b/',
+    region: 'us-east-1',
+  })
+  expect(bucketAddress('b', { ...access, isPathStyle: false }, { AWS_REGION: 'x' })).toEqual({
+    baseUrl: 'https://b.store.invalid:9000/',
+    region: 'x',
+  })
+  expect(bucketAddress('b', { ...access, region: 'y' }, { AWS_REGION: 'x' }).region).toBe('y')
+  expect(() =>
+    bucketAddress('b', { ...access, endpoint: 'http://127.0.0.1', isPathStyle: false }, {}),
+  ).toThrow('path.style')
+})
