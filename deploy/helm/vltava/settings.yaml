@@ -146,6 +146,24 @@ transactional.id.expiration.ms: {"min":10,"max":2147483647,"pattern":"^([0-9]+([
 transaction.remove.expired.transaction.cleanup.interval.ms: {"min":10,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 timer.topic.num.partitions: {"min":1,"max":100,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 100"}
 timer.topic.replication.factor: {"min":0,"max":64,"pattern":"^[0-9]+$","allowed":"an integer, 0 to 64"}
+backup.interval.ms: {"instead":"use the value backup"}
+backup.retention.count: {"instead":"use the value backup"}
+backup.stall.timeout.ms: {"min":1000,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 s to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+remote.storage.url: {"instead":"use the value objectStore"}
+remote.storage.s3.endpoint: {"instead":"use the value objectStore"}
+remote.storage.s3.region: {"instead":"use the value objectStore"}
+remote.storage.s3.path.style: {"pattern":"(?i)^(true|false)$|^on$|^off$","allowed":"true or false"}
+remote.storage.s3.credentials.file: {"instead":"use the value objectStore"}
+remote.storage.s3.credentials.provider: {"instead":"use the value objectStore"}
+remote.storage.s3.ca.location: {"instead":"use the value objectStore"}
+remote.storage.timeout.ms: {"min":100,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+remote.storage.cleanup.interval.ms: {"min":100,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+remote.storage.delete.delay.ms: {"min":0,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+remote.log.object.bytes: {"min":1024,"max":1073741824,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB to 1 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+remote.log.upload.interval.ms: {"min":0,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+remote.log.manager.task.interval.ms: {"min":10,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+remote.log.manager.copier.thread.pool.size: {"min":1,"max":64,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 64"}
+remote.log.manager.copy.max.bytes.per.second: {"min":1024,"max":9007199254740991,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB or more, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 log.tail.cache.bytes: {"min":0,"max":68719476736,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 64 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 log.journal.bytes: {"min":0,"max":4294967296,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 4 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 log.journal.buffer.bytes: {"min":8192,"max":4294967296,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"8 KiB to 4 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
@@ -153,6 +171,7 @@ log.journal.append.max.bytes: {"min":0,"max":1048576,"pattern":"^[0-9]+([.][0-9]
 log.journal.checkpoint.interval.ms: {"min":1,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 log.producer.state.bytes: {"min":0,"max":68719476736,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 64 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 queued.max.response.bytes: {"min":1048576,"max":68719476736,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 MiB to 64 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
+remote.log.cache.bytes: {"min":1048576,"max":68719476736,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 MiB to 64 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 log.disk.usage.warn.percent: {"min":1,"max":100,"pattern":"^[0-9]+$","allowed":"an integer, 1 % to 100 %"}
 log.disk.usage.max.percent: {"min":1,"max":100,"pattern":"^[0-9]+$","allowed":"an integer, 1 % to 100 %"}
 log.disk.reserve.bytes: {"min":0,"max":1099511627776,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"0 to 1 TiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}

@@ -49,6 +49,27 @@ persistence:
   # The cluster's default class if empty.
   storageClass: ""
 
+# The S3-compatible store for tiered topics and backups.
+objectStore:
+  # s3://bucket or s3://bucket/prefix. No store if empty.
+  url: ""
+  # Amazon S3 if empty.
+  endpoint: ""
+  region: ""
+  # A Secret whose key `credentials` has the lines aws_access_key_id=... and aws_secret_access_key=...
+  credentialsSecret: ""
+  # Use the IAM role of `serviceAccountName` instead. The image must have the package @aws-sdk/credential-provider-node.
+  awsCredentialChain: false
+  # A Secret with the ca.crt that signs the endpoint's certificate, if that is not a public CA.
+  caSecret: ""
+
+# Scheduled backups to the object store.
+backup:
+  # The time between two backups, such as 1h. No schedule if empty.
+  interval: ""
+  # How many scheduled backups are kept.
+  retentionCount: 24
+
 # The recommendation of docs/operations/sizing.md. A broker sizes its buffers from the memory limit.
 # There is no CPU limit, because a throttled broker misses heartbeats.
 resources:
@@ -93,6 +114,7 @@ tolerations: []
 # If empty, the scheduler prefers to spread the pods over the zones.
 topologySpreadConstraints: []
 priorityClassName: ""
+serviceAccountName: ""
 
 # Lets an eviction, as by `kubectl drain`, take only one broker at a time.
 podDisruptionBudget:

@@ -1,8 +1,10 @@
 // helm lint and helm template, over good and bad values.
+
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { parse } from 'yaml'
+import { NODE_SETTINGS } from '../../../src/metadata/settings/node-settings.ts'
 import { readConfig } from '../../../src/server/config.ts'
 import { readDocument } from '../../docs/documents.ts'
 import { samplesOfDocument } from '../../docs/samples/sample.ts'
@@ -16,6 +18,7 @@ const OPEN = { auth: { enabled: false }, tls: { enabled: false } }
 const LOAD_BALANCER = { enabled: true, domain: 'kafka.example.com' }
 const NODE_PORT = { enabled: true, type: 'NodePort', host: '192.0.2.7' }
 const MONITOR = { enabled: true, credentialsSecret: 'metrics' }
+const STORE = { url: 's3://bucket/prod', credentialsSecret: 'my-keys' }
 
 const podTemplate = (manifests: readonly Manifest[]) => one(manifests, 'StatefulSet').spec.template
 
@@ -32,9 +35,54 @@ function brokerConfig(manifests: readonly Manifest[], ordinal: number) {
 describeWith(['helm'], 'the Helm chart: valid values', () => {
   it.each([
     ['the defaults', {}],
-    ['every option', { ...WITH_SECRETS, external: LOAD_BALANCER, serviceMonitor: MONITOR }],
+    [
+      'every option',
+      { ...WITH_SECRETS, external: LOAD_BALANCER, serviceMonitor: MONITOR, objectStore: STORE },
+    ],
   ])('%s -> helm lint --strict passes', async (_, values) => {
     expect(await succeed(helm(['lint', '--strict', CHART], values))).toContain('0 chart(s) failed')
+  })
+
+  it('an object store and a schedule -> the broker gets the settings, and the Secrets at their paths', async () => {
+    const objectStore = { ...STORE, endpoint: 'https://minio.example.com', region: 'eu-1', caSecret: 'my-ca' }
+    const { max } = NODE_SETTINGS['backup.retention.count']
+    const manifests = await template({
+      ...WITH_SECRETS,
+      objectStore,
+      backup: { interval: '1h30m', retentionCount: max },
+    })
+    const { texts, integers } = brokerConfig(manifests, 0)
+    expect({ ...texts, ...integers }).toMatchObject({
+      'remote.storage.url': STORE.url,
+      'remote.storage.s3.endpoint': objectStore.endpoint,
+      'remote.storage.s3.region': 'eu-1',
+      'backup.interval.ms': 5_400_000,
+      'backup.retention.count': max,
+    })
+    const { volumes, containers } = podTemplate(manifests).spec
+    const mountedFile = (secretName: string): string => {
+      const { name, secret } = volumes.find((volume) => volume.secret?.secretName === secretName)!
+      return `${containers[0].volumeMounts.find((mount) => mount.name === name)!.mountPath}/${secret!.items[0]!.path}`
+    }
+    expect(texts['remote.storage.s3.credentials.file']).toBe(mountedFile('my-keys'))
+    expect(texts['remote.storage.s3.ca.location']).toBe(mountedFile('my-ca'))
+  })
+
+  it('an IAM role -> the pods use the service account and the credential chain', async () => {
+    const objectStore = { url: STORE.url, awsCredentialChain: true }
+    const manifests = await template({ ...WITH_SECRETS, objectStore, serviceAccountName: 'brokers' })
+    expect(podTemplate(manifests).spec).toMatchObject({ serviceAccountName: 'brokers' })
+    expect(brokerConfig(manifests, 0).texts['remote.storage.s3.credentials.provider']).toBe('aws-chain')
+  })
+
+  it('reused values of a chart without an object store -> the same pods as with the defaults', async () => {
+    const reused = await template({
+      ...WITH_SECRETS,
+      objectStore: null,
+      backup: null,
+      serviceAccountName: null,
+    })
+    expect(podTemplate(reused)).toEqual(podTemplate(await template(WITH_SECRETS)))
   })
 
   it('the defaults -> a secured cluster of restricted pods, with the resources of the sizing page', async () => {
@@ -258,6 +306,13 @@ describeWith(['helm'], 'the Helm chart: invalid values', () => {
     [{ config: { 'num.partitions': 0 } }, /config.num.partitions: must be an integer, 1 to 10000, got 0/],
     [{ config: { 'log.tail.cache.bytes': '64Mi' } }, /config.log.tail.cache.bytes: must be .*64MiB/],
     [{ config: { 'log.level': 'warn', log: { level: 'info' } } }, /config.log.level: is set twice/],
+    [{ objectStore: { ...STORE, url: 'file:///backups' } }, /objectStore.url: .*share no directory/],
+    [{ objectStore: { ...STORE, endpoint: 'minio:9000' } }, /objectStore.endpoint: must be an http/],
+    [{ objectStore: { url: STORE.url } }, /objectStore.credentialsSecret: is needed/],
+    [{ objectStore: { ...STORE, awsCredentialChain: true } }, /Remove one of the two/],
+    [{ backup: { interval: '1h' } }, /backup.interval: .*Set objectStore.url/],
+    [{ objectStore: STORE, backup: { interval: 'daily' } }, /\/backup\/interval/],
+    [{ config: { 'remote.storage.url': STORE.url } }, /the chart decides .*use the value objectStore/],
     [{ config: { login: 'off' } }, /config.login: the chart decides .*use the value auth/],
     [{ extraEnv: [{ name: 'VLTAVA_NODE_ID', value: '1' }] }, /extraEnv: the chart decides VLTAVA_NODE_ID/],
   ])('%j -> refused with %s', async (values, message) => {

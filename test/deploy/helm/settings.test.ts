@@ -28,6 +28,8 @@ const DECIDED_BY_CHART: readonly (readonly [RegExp, string])[] = [
   [/^cluster\.secret/, 'use the value clusterSecret'],
   [/^(ssl\.|security\.inter\.broker|allow\.plaintext)/, 'use the value tls'],
   [/^(login$|authorizer$|super\.users$|bootstrap\.admin\.)/, 'use the value auth'],
+  [/^remote\.storage\.(url$|s3\.(endpoint|region|credentials|ca)\b)/, 'use the value objectStore'],
+  [/^backup\.(interval\.ms|retention\.count)$/, 'use the value backup'],
 ]
 
 const DURATION = { pattern: '^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$', forms: DURATION_FORMS }

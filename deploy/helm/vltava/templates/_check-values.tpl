@@ -59,6 +59,26 @@
   {{- end -}}
 {{- end -}}
 
+{{- /* The schema does not check the two addresses, because its error would print a key that someone put into them. */ -}}
+{{- with .Values.objectStore -}}
+  {{- if and .url (not (regexMatch `^s3:/(/[\w-][\w.-]*)+/?$` .url)) -}}
+    {{- fail "objectStore.url: must be s3://bucket or s3://bucket/prefix, because the pods share no directory. Put the address of a server in objectStore.endpoint." -}}
+  {{- end -}}
+  {{- if and .endpoint (not (regexMatch `^https?://[^@?#$\s]+$` .endpoint)) -}}
+    {{- fail "objectStore.endpoint: must be an http or https URL without credentials. Set it to https://minio.example.com:9000, for example." -}}
+  {{- end -}}
+  {{- $hasKeys := .credentialsSecret -}}
+  {{- range $.Values.extraEnv }}{{ $hasKeys = or $hasKeys (eq .name "AWS_ACCESS_KEY_ID") }}{{ end -}}
+  {{- if and .credentialsSecret .awsCredentialChain -}}
+    {{- fail "objectStore.credentialsSecret: has no effect with objectStore.awsCredentialChain. Remove one of the two." -}}
+  {{- else if and .url (not (or $hasKeys .awsCredentialChain)) -}}
+    {{- fail "objectStore.credentialsSecret: is needed with objectStore.url. Name a Secret with the key `credentials`, or set objectStore.awsCredentialChain to true." -}}
+  {{- end -}}
+{{- end -}}
+{{- if and (.Values.backup).interval (not (.Values.objectStore).url) -}}
+  {{- fail "backup.interval: backups need an object store. Set objectStore.url." -}}
+{{- end -}}
+
 {{- with .Values.serviceMonitor -}}
   {{- if .enabled -}}
     {{- $access := get (include "vltava.config" $ | fromJson) "metrics.access" | default (ternary "login" "anyone" $.Values.auth.enabled) | toString | lower -}}

@@ -79,6 +79,40 @@ them too. Nothing here may depend on `replicas`, or scaling would restart every 
 - name: VLTAVA_BOOTSTRAP_ADMIN_PASSWORD_FILE
   value: /etc/vltava/admin/password
 {{- end }}
+{{- with .Values.objectStore }}
+{{- with .url }}
+- name: VLTAVA_REMOTE_STORAGE_URL
+  value: {{ quote . }}
+{{- end }}
+{{- with .endpoint }}
+- name: VLTAVA_REMOTE_STORAGE_S3_ENDPOINT
+  value: {{ quote . }}
+{{- end }}
+{{- with .region }}
+- name: VLTAVA_REMOTE_STORAGE_S3_REGION
+  value: {{ quote . }}
+{{- end }}
+{{- if .credentialsSecret }}
+- name: VLTAVA_REMOTE_STORAGE_S3_CREDENTIALS_FILE
+  value: /etc/vltava/store/credentials
+{{- end }}
+{{- if .awsCredentialChain }}
+- name: VLTAVA_REMOTE_STORAGE_S3_CREDENTIALS_PROVIDER
+  value: aws-chain
+{{- end }}
+{{- if .caSecret }}
+- name: VLTAVA_REMOTE_STORAGE_S3_CA_LOCATION
+  value: /etc/vltava/store-ca/ca.crt
+{{- end }}
+{{- end }}
+{{- with (.Values.backup).interval }}
+- name: VLTAVA_BACKUP_INTERVAL_MS
+  value: {{ quote . }}
+{{- with $.Values.backup.retentionCount }}
+- name: VLTAVA_BACKUP_RETENTION_COUNT
+  value: {{ int . | quote }}
+{{- end }}
+{{- end }}
 # The broker ignores the rest. It connects the commands that you run with `kubectl exec`.
 - name: VLTAVA_BOOTSTRAP
   value: {{ join "," $bootstrap | quote }}

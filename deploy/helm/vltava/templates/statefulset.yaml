@@ -29,7 +29,7 @@ spec:
       # Kubernetes would set variables such as VLTAVA_PORT for each Service named vltava*, and the broker reads VLTAVA_* as settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
-      {{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
+      {{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "priorityClassName" "serviceAccountName" "tolerations" }}
       {{- if $value }}
       {{- dict $key $value | toYaml | nindent 6 }}
       {{- end }}
@@ -99,6 +99,12 @@ spec:
             {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /etc/vltava/tls, readOnly: true }
             {{- end }}
+            {{- if (.Values.objectStore).credentialsSecret }}
+            - { name: store, mountPath: /etc/vltava/store, readOnly: true }
+            {{- end }}
+            {{- if (.Values.objectStore).caSecret }}
+            - { name: store-ca, mountPath: /etc/vltava/store-ca, readOnly: true }
+            {{- end }}
       # The files of a Secret belong to root and to fsGroup. 288 is the mode 0440.
       volumes:
         - name: config
@@ -126,6 +132,22 @@ spec:
             items:
               - { key: tls.crt, path: tls.crt }
               - { key: tls.key, path: tls.key }
+              - { key: ca.crt, path: ca.crt }
+        {{- end }}
+        {{- with (.Values.objectStore).credentialsSecret }}
+        - name: store
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288
+            items:
+              - { key: credentials, path: credentials }
+        {{- end }}
+        {{- with (.Values.objectStore).caSecret }}
+        - name: store-ca
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288
+            items:
               - { key: ca.crt, path: ca.crt }
         {{- end }}
   volumeClaimTemplates:
