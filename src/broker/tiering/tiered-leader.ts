@@ -48,6 +48,7 @@ export class TieredLeader {
   readonly #backlog: UploadBacklog
   #knownObjects: KnownObjects | null = null
   #isRetentionDue = false
+  #checkedAtMs = Number.NEGATIVE_INFINITY
   #step: Promise<void> | null = null
   #deletion: Promise<void> | null = null
   #requestedStartOffset: Offset = 0
@@ -81,20 +82,10 @@ export class TieredLeader {
     this.#isRetentionDue = true
   }
 
-  async measureBacklog(): Promise<void> {
-    const { log, bounds } = this.role
-    const startOffset = this.#writer.nextOffset
-    const endOffset = isTiered(this.#configs) ? bounds.lastStableOffset : startOffset
-    const { retentionStats } = log
-    const sizeBytes =
-      startOffset < endOffset
-        ? Math.max(
-            0,
-            (await retentionStats.bytesFrom(startOffset)) - (await retentionStats.bytesFrom(endOffset)),
-          )
-        : 0
-    if (startOffset === this.#writer.nextOffset)
-      this.#backlog.update({ startOffset, endOffset, sizeBytes }, this.#nowMs)
+  /** Call periodically. Records become due by age only here, so that a short interval cannot cause a stream of tiny objects. */
+  async check(): Promise<void> {
+    await this.#measureBacklog()
+    this.#checkedAtMs = this.#nowMs
   }
 
   /** Uploads at most one object, so that partitions take turns. Rejects only after a bug. */
@@ -137,12 +128,12 @@ export class TieredLeader {
     const writer = this.#writer
     const { version } = writer.current
     try {
-      if (this.#hasGap) await writer.advanceStart(this.role.log.logStartOffset)
       // A failure of retention must not stop the uploads. Its next check retries.
       if (this.#isRetentionDue)
         await this.#applyRetention().catch((error: unknown) => this.#report('retention-failed', error))
-      await this.measureBacklog()
+      await this.#measureBacklog()
       if (writer.isStale) return
+      if (this.#hasGap) throw gapError(writer.nextOffset, this.role.log.localLogStartOffset)
       if (this.#isUploadDue) await this.#upload()
       else if (writer.hasUncommittedObjects && this.#deletion === null) await writer.abandon()
       this.#failure = null
@@ -162,12 +153,31 @@ export class TieredLeader {
     }
   }
 
+  async #measureBacklog(): Promise<void> {
+    const startOffset = this.#writer.nextOffset
+    const endOffset = isTiered(this.#configs) ? this.role.bounds.lastStableOffset : startOffset
+    const sizeBytes = startOffset < endOffset ? await this.#bytesBetween(startOffset, endOffset) : 0
+    if (startOffset === this.#writer.nextOffset)
+      this.#backlog.update({ startOffset, endOffset, sizeBytes }, this.#nowMs)
+  }
+
+  /** An estimate from the offset index, unless its error could make a small object look full. */
+  async #bytesBetween(startOffset: Offset, endOffset: Offset): Promise<number> {
+    const { retentionStats, settings } = this.role.log
+    const afterBytes = await retentionStats.bytesFrom(endOffset)
+    let bytes = await retentionStats.bytesFrom(startOffset)
+    const excessBytes = bytes - afterBytes - this.#policy.objectBytes
+    if (excessBytes >= 0 && excessBytes < settings.indexIntervalBytes)
+      bytes = await retentionStats.bytesFrom(startOffset, { isExact: true })
+    return Math.max(0, bytes - afterBytes)
+  }
+
   async #upload(): Promise<void> {
     const { counters } = this.#services
     const sizeBytes = await this.#writer.append(this.#policy.objectBytes)
     counters.uploadedBytes += sizeBytes
     counters.uploadedObjects++
-    await this.measureBacklog()
+    await this.#measureBacklog()
   }
 
   async #applyRetention(): Promise<void> {
@@ -210,7 +220,7 @@ export class TieredLeader {
     this.#services.warnings.warn(event, fields, `${event} ${code}`)
   }
 
-  /** The local log starts beyond the objects, because the records between were deleted. That includes those in the objects. */
+  /** The local log starts beyond the objects. Deletions are committed first, so this is damage, and the objects must stay. */
   get #hasGap(): boolean {
     const { manifest, endOffset } = this.#writer.current.range
     return manifest !== null && this.role.log.localLogStartOffset > endOffset
@@ -221,10 +231,10 @@ export class TieredLeader {
   }
 
   get #isUploadDue(): boolean {
-    return isUploadEnabled(this.#configs) && this.#backlog.isDue(this.#policy, this.#nowMs)
+    return isUploadEnabled(this.#configs) && this.#backlog.isDue(this.#policy, this.#checkedAtMs)
   }
 
-  /** Like Kafka, it has uploaded a record by the time that its segment is closed. */
+  /** Kafka uploads closed segments, so its users lower the segment configs to upload sooner. */
   get #policy(): UploadPolicy {
     const { objectBytes, uploadIntervalMs } = this.#services.settings.remote
     const { segmentBytes, segmentMs } = this.role.log.settings
@@ -245,4 +255,12 @@ export class TieredLeader {
 
 function isConflict(error: unknown): boolean {
   return error instanceof VltavaError && error.code === 'INVALID_UPDATE_VERSION'
+}
+
+function gapError(remoteEndOffset: Offset, localStartOffset: Offset): VltavaError {
+  return new VltavaError(
+    'CORRUPT_MESSAGE',
+    `Offsets ${remoteEndOffset} to ${localStartOffset - 1} are neither in the object store nor on the leader's disk, so uploads have stopped. ` +
+      `Elect a replica that has them. If none does, deleting the records before offset ${localStartOffset} resumes the uploads.`,
+  )
 }

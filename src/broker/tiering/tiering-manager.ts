@@ -141,7 +141,7 @@ export class TieringManager {
         probe.problem === null && partition.localDeletableBelow > partition.log.localLogStartOffset
       if (leader === null && !hasCopies) continue
       try {
-        await leader?.measureBacklog()
+        await leader?.check()
         if (hasCopies) {
           time ??= await clockCheck.now()
           await this.#applyLocalRetention(partition, time)

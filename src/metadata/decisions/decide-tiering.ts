@@ -24,10 +24,10 @@ export function tieringRecords(
   if (wasTiered && !isTiered(configs)) return disablingRecords(topic, configs)
   if (isTiered(configs) && isCoordinatorTopic(topic.name))
     throw new VltavaError('INVALID_CONFIG', `${topic.name} is an internal topic, which cannot be tiered.`)
+  const records = isTiered(configs) && !wasTiered ? enablingRecords(context) : []
   checkNotCompacted(topic, configs)
-  if (!isTiered(configs)) return []
-  checkLocalRetention(wasTiered ? topic.configs : new Map(), configs)
-  return wasTiered ? [] : enablingRecords(context)
+  if (isTiered(configs)) checkLocalRetention(wasTiered ? topic.configs : new Map(), configs)
+  return records
 }
 
 /** Compaction would remove a tombstone from the disk while an object still has the deleted value (OBJ-18). */

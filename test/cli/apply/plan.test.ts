@@ -190,6 +190,7 @@ describe('the planner', () => {
     [{}, 'cleanup.policy: compact', /^Compaction will delete all but/],
     [{ 'cleanup.policy': 'compact' }, 'cleanup.policy: delete', /older than 7d/],
     [{ 'cleanup.policy': 'compact' }, 'retention.ms: 1s', /^$/],
+    [{ 'remote.storage.enable': 'true' }, 'remote.storage.enable: false', /only in the object store/],
     [{}, 'unclean.leader.election.enable: true', /lose acknowledged/],
   ])('configs %j, then %s -> the warning %s', (before, config, warning) => {
     const { changes } = planOf(`topics: [{ name: a, configs: { ${config} } }]`, {

@@ -160,11 +160,15 @@ describe('refusals', () => {
 
   it('a native creation -> the same; one that only validates -> does not hold back auto-creation', async () => {
     const configs = { 'remote.storage.enable': 'true' }
-    await expect(client.admin.createTopic({ name: 'native', configs })).rejects.toThrow(/needs an object store/)
+    await expect(client.admin.createTopic({ name: 'native', configs })).rejects.toThrow(
+      /needs an object store/,
+    )
     expect(await autoCreate('native')).toBe(3)
     expect(await create('trial', configs, { validateOnly: true })).toBe(40)
     expect(await autoCreate('trial')).not.toBe(3)
-    expect(log.named('topic-not-made')[0]!.fields['reason']).toMatch(/is not auto-created.*needs an object store/)
+    expect(log.named('topic-not-made')[0]!.fields['reason']).toMatch(
+      /is not auto-created.*needs an object store/,
+    )
   })
 
   it('changes through either protocol -> each is logged once', async () => {
@@ -207,7 +211,7 @@ describe('a controller of 0.2.0', () => {
 
   it.each([
     ['message.timestamp.type', 'LogAppendTime', 'UNSUPPORTED_VERSION'],
-    ['remote.storage.enable', 'true', 'INVALID_CONFIG'],
+    ['remote.storage.enable', 'true', 'UNSUPPORTED_VERSION'],
     ['retention.hours', '1', 'INVALID_CONFIG'],
   ])('%s=%s -> %s', async (name, value, code) => {
     await expect(sendToOlder({ [name]: value })).rejects.toMatchObject({ code })
