@@ -13,6 +13,7 @@ export interface TieringGateOptions {
   readonly image: () => ClusterImage
   /** Rejects with INVALID_CONFIG if this broker has no store, and with another error if the store is unusable. */
   readonly requireStore: () => Promise<void>
+  readonly hasStoreCheckFailed: () => boolean
 }
 
 /** False for a request that repeats what is already so, which applications send at each start, also during an outage. */
@@ -27,14 +28,20 @@ export function turnsTieringOn(api: AnyApi, request: unknown, image: () => Clust
   return created?.configs.some(enablesTiering) === true && !image().topicIds.has(created.name)
 }
 
-/** @throws VltavaError INVALID_CONFIG, which every client knows and none retries */
-export async function requireStoreForTiering({ image, requireStore }: TieringGateOptions): Promise<void> {
+/** @throws VltavaError INVALID_CONFIG, or the retriable BROKER_FENCED until a starting broker has checked the store */
+export async function requireStoreForTiering({
+  image,
+  requireStore,
+  hasStoreCheckFailed,
+}: TieringGateOptions): Promise<void> {
   try {
     await requireStore()
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
     // The controller refuses this case itself, and then also keeps the topic from being auto-created without its configs.
     if (error.code === 'INVALID_CONFIG' && image().objectStoreId === null) return
+    if (error.code !== 'INVALID_CONFIG' && !hasStoreCheckFailed())
+      throw new VltavaError('BROKER_FENCED', error.message, { definite: true })
     throw new VltavaError(
       'INVALID_CONFIG',
       `remote.storage.enable=true needs a working object store. ${error.message}`,

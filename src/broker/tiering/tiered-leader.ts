@@ -75,7 +75,7 @@ export class TieredLeader {
     if (this.role.hasEnded || this.#step !== null || this.#deletion !== null) return false
     if (writer.isStale || this.#isDownloading) return false
     if (this.#failure !== null) return this.#nowMs >= this.#failure.atMs + this.#failure.backoffMs
-    return this.#isRetentionDue || this.#isUploadDue || this.#hasGap || writer.hasUncommittedObjects
+    return this.#isRetentionDue || this.#isUploadDue || this.role.log.hasGap || writer.hasUncommittedObjects
   }
 
   requestRetention(): void {
@@ -133,7 +133,7 @@ export class TieredLeader {
         await this.#applyRetention().catch((error: unknown) => this.#report('retention-failed', error))
       await this.#measureBacklog()
       if (writer.isStale) return
-      if (this.#hasGap) throw gapError(writer.nextOffset, this.role.log.localLogStartOffset)
+      if (this.role.log.hasGap) throw gapError(writer.nextOffset, this.role.log.localLogStartOffset)
       if (this.#isUploadDue) await this.#upload()
       else if (writer.hasUncommittedObjects && this.#deletion === null) await writer.abandon()
       this.#failure = null
@@ -220,12 +220,6 @@ export class TieredLeader {
     this.#services.warnings.warn(event, fields, `${event} ${code}`)
   }
 
-  /** The local log starts beyond the objects. Deletions are committed first, so this is damage, and the objects must stay. */
-  get #hasGap(): boolean {
-    const { manifest, endOffset } = this.#writer.current.range
-    return manifest !== null && this.role.log.localLogStartOffset > endOffset
-  }
-
   get #isDownloading(): boolean {
     return this.#writer.current.source?.download === true
   }
@@ -257,6 +251,7 @@ function isConflict(error: unknown): boolean {
   return error instanceof VltavaError && error.code === 'INVALID_UPDATE_VERSION'
 }
 
+/** Deletions are committed first, so a gap is damage, and the objects must stay. */
 function gapError(remoteEndOffset: Offset, localStartOffset: Offset): VltavaError {
   return new VltavaError(
     'CORRUPT_MESSAGE',
