@@ -8,16 +8,25 @@ import type { RemoteRange } from '../../model/tiering/remote-log.ts'
 import {
   baseOffsetOf,
   batchSizeOf,
+  isControl,
   leaderEpochOf,
+  maxTimestampOf,
   nextOffsetOf,
   producerIdOf,
+  writeBaseOffsetAndEpoch,
 } from '../../record/batch-format.ts'
 import { withProducer } from '../../record/batch-rewrite.ts'
 import { emptyBatch } from '../../record/empty-batch.ts'
+import { buildMarker } from '../../record/transaction-marker.ts'
 import type { PartitionObjects } from '../../remote/log/partition-objects.ts'
 import type { RemoteLogReader } from '../../remote/log/remote-log-reader.ts'
 
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false } as const
+/**
+ * Replaces each marker. An empty batch would count as consumer lag, and kafkajs does not advance over one at the end of a log.
+ * No producer has this id, because the blocks of ids are numbered from 1.
+ */
+const NEUTRAL_MARKER = { producerId: 0, producerEpoch: 0, coordinatorEpoch: 0, commit: true } as const
 
 export interface RestoredBatchesOptions {
   readonly reader: Pick<RemoteLogReader, 'scan'>
@@ -28,7 +37,7 @@ export interface RestoredBatchesOptions {
 
 /**
  * Yields runs of whole batches without gaps, which the caller owns, from the batch that contains `fromOffset` to the range's end.
- * Offsets and leader epochs are kept. As after a compaction, markers and aborted batches are empty, and committed ones are plain.
+ * Offsets and leader epochs are kept. As after a compaction, aborted batches are empty, and committed ones are plain.
  * Producer ids are removed, because the cluster into which a topic is restored may have given them to others (OBJ-24).
  */
 export async function* restoredBatches(
@@ -48,9 +57,12 @@ export async function* restoredBatches(
 }
 
 function resolveBatch(batch: Uint8Array, aborted: AbortedBatches, cpu: ChecksumsAndCodecs): Uint8Array {
-  if (aborted.isHidden(batch, 0)) {
-    const offsets = { baseOffset: baseOffsetOf(batch, 0), nextOffset: nextOffsetOf(batch, 0) }
-    return emptyBatch({ ...offsets, leaderEpoch: leaderEpochOf(batch, 0) }, cpu)
+  const position = { baseOffset: baseOffsetOf(batch, 0), leaderEpoch: leaderEpochOf(batch, 0) }
+  if (isControl(batch, 0)) {
+    const marker = buildMarker(NEUTRAL_MARKER, maxTimestampOf(batch, 0), cpu)
+    writeBaseOffsetAndEpoch(marker, 0, position)
+    return marker
   }
+  if (aborted.isHidden(batch, 0)) return emptyBatch({ ...position, nextOffset: nextOffsetOf(batch, 0) }, cpu)
   return producerIdOf(batch, 0) < 0 ? batch : withProducer(batch, { ...NO_PRODUCER, cpu })
 }

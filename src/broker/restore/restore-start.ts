@@ -87,6 +87,7 @@ export async function beginRestore(context: RestoreContext, given: StartRequest)
       PRODUCER_ID_BASE_MAX,
       contents.image.producerIdBase + contents.image.metadataOffset,
     ),
+    hasAcls: topic === null && contents.image.acls.size > 0,
     restore: {
       ...options,
       restoreId,

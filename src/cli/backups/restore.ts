@@ -15,7 +15,7 @@ import { collectRepeatedOption, parseConfigs } from '../terminal/text-options.ts
 
 /** Longer than a new cluster waits for brokers that may still be starting. */
 const START_TIMEOUT_MS = 60_000
-const START_OPTIONS = ['from', 'backup', 'topic', 'as', 'config', 'download', 'pin', 'detach']
+const START_OPTIONS = ['from', 'backup', 'topic', 'as', 'config', 'download', 'pin', 'detach'] as const
 
 interface RestoreOptions extends CommonOptions {
   readonly from?: string
@@ -50,7 +50,9 @@ export function addRestoreCommand(command: Command, terminal: Terminal, run: Run
     .option('--no-pin', 'do not protect the backup from deletion; for a read-only store')
     .option('--wait', 'also wait until the history is copied, and the backup is no longer needed')
     .addOption(new Option('--detach', 'do not wait until the topics are usable').conflicts('wait'))
-    .addOption(new Option('--status', 'list the running and the latest restores').conflicts(START_OPTIONS))
+    .addOption(
+      new Option('--status', 'list the running and the latest restores').conflicts([...START_OPTIONS]),
+    )
     .addOption(
       new Option('--cancel <id>', 'end a restore that cannot finish').conflicts([
         ...START_OPTIONS,

@@ -7,12 +7,15 @@ import type { TieringHandlerOptions } from './command-runner.ts'
 
 export function addRestoreHandlers(
   router: Pick<Router, 'handle'>,
-  { controller, random }: TieringHandlerOptions,
+  { controller, random, authorizer }: TieringHandlerOptions,
   expectedBrokers: (image: ClusterImage) => BrokersExpectedToRegister,
 ): void {
   router.handle(changeRestore, async ({ body }) => ({
     body: await controller().run((context) =>
-      decideRestoreChange({ ...context, random, expectedBrokers: expectedBrokers(context.image) }, body),
+      decideRestoreChange(
+        { ...context, random, authorizer, expectedBrokers: expectedBrokers(context.image) },
+        body,
+      ),
     ),
   }))
 }

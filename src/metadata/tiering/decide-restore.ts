@@ -17,6 +17,7 @@ import { type ClusterImage, mayTakeReplicas, type PartitionImage, type TopicImag
 import type { PlacementContext } from '../decisions/decide-create-topic.ts'
 import { type Decision, decisionOf, type MetadataChangeResponse } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
+import type { AccessContext } from '../security/access-decision.ts'
 import { restoreStepRecords } from './restore-step.ts'
 
 type ChangeOf<Type> = Extract<RestoreChange, { readonly type: Type }>
@@ -42,7 +43,7 @@ export function restoringPartitions(image: ClusterImage, restoreId?: string): Re
 }
 
 export function decideRestoreChange(
-  context: PlacementContext,
+  context: PlacementContext & AccessContext,
   { restoreId, change }: { readonly restoreId: string; readonly change: RestoreChange },
 ): Decision<MetadataChangeResponse> {
   const restore = context.image.restores.get(restoreId)
@@ -103,11 +104,15 @@ export function nameList(names: readonly string[]): string {
 }
 
 function begin(
-  { image, nextOffset, expectedBrokers }: PlacementContext,
-  { restore, replicaCount, lastProducerIdBlock }: ChangeOf<'begin'>,
+  { image, nextOffset, expectedBrokers, authorizer }: PlacementContext & AccessContext,
+  { restore, replicaCount, lastProducerIdBlock, hasAcls }: ChangeOf<'begin'>,
 ): MetadataRecord[] {
   checkRestoreTarget(image, restore.topic)
   const warnings = [...restore.warnings]
+  if (hasAcls && !authorizer.isOn)
+    warnings.push(
+      "The backup's ACLs protect nothing until the nodes run with login=required and authorizer=on.",
+    )
   const brokerCount = [...image.brokers.values()].filter(mayTakeReplicas).length
   if (brokerCount < replicaCount) {
     const shortage = `Partitions had up to ${replicaCount} replicas, and this cluster has brokers for ${brokerCount}.`

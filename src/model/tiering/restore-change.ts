@@ -89,6 +89,8 @@ export const restoreChangeSchema = union({
     replicaCount: integer(0, REPLICAS_MAX),
     /** No block of producer ids in the backup has a higher number. */
     lastProducerIdBlock: integer(0, PRODUCER_ID_BASE_MAX),
+    /** Whether ACLs are restored. */
+    hasAcls: boolean(),
   }),
   /** Creates a part of the metadata. */
   step: struct({
