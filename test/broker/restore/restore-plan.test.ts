@@ -1,0 +1,231 @@
+// The steps of a restore, through the controller's decisions.
+import { describe, expect, it } from 'vitest'
+import { seededRandom } from '../../../src/base/random.ts'
+import { planRestore } from '../../../src/broker/restore/restore-plan.ts'
+import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
+import { decideOffsetsTopic } from '../../../src/metadata/decisions/decide-coordinator-topic.ts'
+import { decideCreateTopic } from '../../../src/metadata/decisions/decide-create-topic.ts'
+import { type MetadataRecord, metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
+import { decideRestoreChange } from '../../../src/metadata/tiering/decide-restore.ts'
+import { type RestoreChange, restoreChangeSchema } from '../../../src/model/tiering/restore-change.ts'
+import { RESTORES_MAX, type RestoreState } from '../../../src/model/tiering/restore-state.ts'
+import { decodeWire, encodeWire } from '../../../src/protocol/wire/codec.ts'
+import { RAFT_DEFAULTS } from '../../../src/raft/config.ts'
+import { emptyRange } from '../../../src/tiering/manifest.ts'
+import {
+  apply,
+  CAUSE,
+  clusterOf,
+  contextOf,
+  decided,
+  id128,
+  TOPIC,
+  withTopic,
+} from '../../metadata/cluster-fixture.ts'
+
+const RESTORE: RestoreState = {
+  restoreId: 'r'.repeat(32),
+  url: 'memory://old',
+  clusterId: id128('old'),
+  backupId: 'b',
+  cutAtMs: 1,
+  startedAtMs: 2,
+  topic: null,
+  configs: [],
+  hasStore: true,
+  download: false,
+  pin: null,
+  warnings: [],
+  status: 'creating',
+  stepCount: 0,
+  partitionCount: 1,
+  finishedPartitionCount: 0,
+  sizeBytes: 0,
+}
+const RANGE = {
+  ...emptyRange(2 ** 40),
+  manifest: 'm'.repeat(80),
+  endOffset: 2 ** 41,
+  sizeBytes: 2 ** 41,
+  objectCount: 9,
+}
+const BEGIN = {
+  type: 'begin',
+  restore: RESTORE,
+  replicaCount: 3,
+  lastProducerIdBlock: 500,
+  hasAcls: false,
+} as const
+const THREE = clusterOf([1, 2, 3])
+const ONE_TOPIC = withTopic(THREE, [{ replicas: [1, 2, 3] }])
+const OFFSETS = { partitions: 1, replicationFactor: 1 }
+
+const placing = (image: ClusterImage) => ({
+  ...contextOf(image),
+  random: seededRandom(1),
+  authorizer: { isOn: false, superUsers: [] },
+})
+const configs = (values: Record<string, string>) =>
+  Object.entries(values).map(([name, value]) => ({ name, value }))
+
+function commit(image: ClusterImage, sent: RestoreChange, restoreId = RESTORE.restoreId): ClusterImage {
+  const change = decodeWire(restoreChangeSchema, encodeWire(restoreChangeSchema, sent))
+  const decision = decideRestoreChange(placing(image), { restoreId, change })
+  expect(encodeWire(metadataBatchSchema, decision.records).length).toBeLessThan(RAFT_DEFAULTS.entryMaxBytes)
+  return decided(image, decision)
+}
+
+function changesFor(image: ClusterImage): RestoreChange[] {
+  const partitions = [...image.topics.values()].flatMap(({ topicId, partitions: all }) =>
+    all.map(({ partition }) => ({
+      topicId,
+      partition,
+      range: RANGE,
+      highWatermark: RANGE.endOffset,
+      prefix: null,
+    })),
+  )
+  const steps = planRestore({ image, partitions }, RESTORE)
+  return [
+    BEGIN,
+    ...steps.map(
+      (step, index) => ({ type: 'step', index, isLast: index === steps.length - 1, step }) as const,
+    ),
+  ]
+}
+
+const restored = (original: ClusterImage, target: ClusterImage) =>
+  changesFor(original).reduce((image, change) => commit(image, change), target)
+
+describe('the steps of a restore', () => {
+  it('more than a metadata batch holds, and each step sent twice -> everything once; ACLs first, coordinators last', () => {
+    const acl = {
+      host: '*',
+      operation: 'read',
+      resource: 'topic',
+      pattern: 'literal',
+      name: 't',
+      permission: 'allow',
+    } as const
+    const acls = Array.from(
+      { length: 2_500 },
+      (_, i): MetadataRecord => ({
+        type: 'acl-added',
+        acl: { ...acl, principal: `User:${i}${'語'.repeat(200)}` },
+      }),
+    )
+    let original = apply(decided(THREE, decideOffsetsTopic(placing(THREE), OFFSETS)), acls)
+    original = withTopic(original, Array(4_100).fill({ replicas: [1, 2, 3] }))
+    let image = THREE
+    for (const change of changesFor(original)) {
+      expect(image.topicIds.has('__consumer_offsets')).toBe(false)
+      image = commit(image, change)
+      expect(commit(image, change)).toBe(image)
+      if (image.topics.size > 0) expect(image.acls.size).toBe(acls.length)
+    }
+    expect(new Map(image.topicIds)).toEqual(new Map(original.topicIds))
+    const { partitions } = image.topics.get(TOPIC)!
+    expect(partitions.map(({ remoteLog }) => remoteLog?.source?.directory.split('/').at(-2))).toEqual(
+      Array.from({ length: 4_100 }, (_, i) => `${i}`),
+    )
+  })
+
+  it('other defaults in the new cluster -> the topic keeps its retention, and the cluster its own settings', () => {
+    const defaults = (node: Record<string, string>, dynamic: Record<string, string>): MetadataRecord[] => [
+      { type: 'static-topic-defaults-changed', configs: configs(node), cause: CAUSE },
+      { type: 'broker-configs-changed', brokerId: null, configs: configs(dynamic), cause: CAUSE },
+    ]
+    const original = apply(ONE_TOPIC, [
+      ...defaults({ 'log.retention.ms': '-1' }, { 'log.roll.ms': '5000', 'compression.type': 'gzip' }),
+      {
+        type: 'group-configs-changed',
+        groupId: 'g',
+        configs: configs({ 'share.auto.offset.reset': 'earliest' }),
+        cause: CAUSE,
+      },
+    ])
+    const image = restored(
+      original,
+      apply(THREE, defaults({ 'log.retention.bytes': '1' }, { 'compression.type': 'lz4' })),
+    )
+    expect(Object.fromEntries(image.topics.get(TOPIC)!.overrides)).toEqual({
+      'retention.ms': '-1',
+      'retention.bytes': '-1',
+      'compression.type': 'gzip',
+    })
+    expect(Object.fromEntries(image.brokerConfigs.get(null)!)).toEqual({
+      'log.roll.ms': '5000',
+      'compression.type': 'lz4',
+    })
+    expect(image.groupConfigs.get('g')).toEqual(original.groupConfigs.get('g'))
+  })
+
+  it.each([
+    [[7, 8, 9], 3, 1],
+    [[7, 8], 2, 0],
+    [[7], 1, 0],
+  ])(
+    'two replicas and an observer, on brokers %j -> %i replicas, %i of them observers',
+    (brokers, ...counts) => {
+      const original = withTopic(THREE, [{ replicas: [1, 2, 3], observers: [3] }])
+      const { replicas, observers } = restored(original, clusterOf(brokers)).topics.get(TOPIC)!.partitions[0]!
+      expect([replicas.length, observers.length]).toEqual(counts)
+    },
+  )
+
+  it('brokers that may still be starting -> it waits for them instead of lowering the replication factor', () => {
+    const context = { ...placing(clusterOf([1])), expectedBrokers: { ids: [2, 3], isNewCluster: true } }
+    expect(() => decideRestoreChange(context, { ...RESTORE, change: BEGIN })).toThrow(
+      '2, 3 may still be starting',
+    )
+  })
+
+  it('topics yet to be created -> nobody else can take their names, until the restore is cancelled', () => {
+    const image = commit(THREE, BEGIN)
+    expect(() => decideOffsetsTopic(placing(image), OFFSETS)).toThrow('while a restore creates')
+    expect(decideOffsetsTopic(placing(commit(image, { type: 'cancel' })), OFFSETS).records).not.toEqual([])
+    const one = commit(THREE, {
+      ...BEGIN,
+      restore: { ...RESTORE, topic: { originalName: 'a', name: 'b', topicId: TOPIC } },
+    })
+    const create = (name: string) => () => decideCreateTopic(placing(one), { ...OFFSETS, name, configs: [] })
+    expect(create('b')).toThrow('is being restored')
+    expect(create('a')).not.toThrow()
+  })
+
+  it('ACLs, and a cluster without an authorizer -> a warning', () => {
+    const { restores } = commit(THREE, { ...BEGIN, hasAcls: true })
+    expect(restores.get(RESTORE.restoreId)?.warnings).toEqual([expect.stringContaining('authorizer=on')])
+  })
+
+  it('the id of a deleted topic -> refused', () => {
+    expect(() => restored(ONE_TOPIC, apply(ONE_TOPIC, [{ type: 'topic-deleted', topicId: TOPIC }]))).toThrow(
+      'has had',
+    )
+  })
+
+  it('a partition that only a deposed leader has finished -> the restore does not end', () => {
+    const finish = (leaderEpoch: number) => {
+      const finished = { topicId: TOPIC, partition: 0, leaderEpoch }
+      const image = commit(restored(ONE_TOPIC, THREE), { type: 'finish', partitions: [finished, finished] })
+      return commit(image, { type: 'end' }).restores.get(RESTORE.restoreId)?.status
+    }
+    expect([finish(0), finish(1)]).toEqual(['copying', 'complete'])
+  })
+
+  it('the most restores -> a new one replaces only one that has ended', () => {
+    const begin = (image: ClusterImage, name: string) =>
+      commit(
+        image,
+        {
+          ...BEGIN,
+          restore: { ...RESTORE, restoreId: name, topic: { originalName: name, name, topicId: id128(name) } },
+        },
+        name,
+      )
+    const full = Array.from({ length: RESTORES_MAX }, (_, i) => `t${i}`).reduce(begin, THREE)
+    expect(() => begin(full, 'more')).toThrow('can run at once')
+    const { restores } = begin(commit(full, { type: 'cancel' }, 't3'), 'more')
+    expect([restores.size, restores.has('t3'), restores.has('more')]).toEqual([RESTORES_MAX, false, true])
+  })
+})

@@ -1,0 +1,397 @@
+import { describe, expect, it } from 'vitest'
+import { topicNamed } from '../../../src/metadata/cluster-image.ts'
+import { NEW, OLD, Site, TIERED } from './site.ts'
+
+const COMPACTED = { 'cleanup.policy': 'compact' }
+const error = (code: string, message: string | RegExp) => ({ code, message: expect.stringMatching(message) })
+
+/** A cluster with a backup of the topics `plain` and `table`. */
+async function backedUp(nodes = 1) {
+  const old = await Site.start({ url: OLD, nodes })
+  await old.fill('plain')
+  await old.fill('table', COMPACTED)
+  return { old, backupId: await old.backUp(), plain: await old.read('plain'), table: await old.read('table') }
+}
+
+/** Lets a restore copy only the first data object of each partition. */
+function blockCopies(site: Site, url: string): void {
+  site.bucket(url).intercept = ({ operation, key }) =>
+    operation === 'put' && /-b-.*\.log$/.test(key) && !/\/0{20}-/.test(key) ? { outcome: 'down' } : undefined
+}
+
+/** Writes a committed and an aborted transaction to the topics, and leaves a third one open. */
+async function writeTransactions(site: Site, topics: readonly string[]): Promise<void> {
+  let isOpen = false
+  const transaction = (value: string, end: () => unknown) =>
+    site.client.transaction(async (tx) => {
+      for (const topic of topics) await site.topic(topic).send(value, { key: value, tx })
+      await end()
+    })
+  await site.done(transaction('committed', () => {}))
+  await expect(site.done(transaction('aborted', () => Promise.reject(new Error('no'))))).rejects.toThrow('no')
+  transaction('open', () => {
+    isOpen = true
+    return new Promise(() => {})
+  }).catch(() => {})
+  await site.virtual.until(() => isOpen)
+  await site.done(transaction('later', () => {}))
+}
+
+describe('the restore of a cluster', () => {
+  it.each([
+    ['another store', NEW, 3],
+    ['no store and one broker', null, 1],
+  ])(
+    'OBJ-24, OBJ-25: into a cluster with %s -> the same records, and whole transactions',
+    async (_, url, nodes) => {
+      const old = await Site.start({ url: OLD, nodes: 3 })
+      const configsByTopic = { plain: {}, table: COMPACTED, tiered: TIERED }
+      const topics = Object.keys(configsByTopic)
+      const before = new Map<string, unknown>()
+      for (const [name, configs] of Object.entries(configsByTopic)) await old.fill(name, configs)
+      await old.restartAll()
+      await old.done(old.admin.deleteRecords({ topic: 'plain', partition: 0, before: 4 }))
+      await old.fill('emptied')
+      await old.done(old.admin.deleteRecords({ topic: 'emptied', partition: 0, before: 12 }))
+      await old.virtual.until(
+        () => topicNamed(old.image, 'tiered').partitions[0]!.remoteLog?.range.endOffset === 12,
+      )
+      for (const name of topics) before.set(name, await old.read(name))
+      await writeTransactions(old, topics)
+      await old.backUp()
+      await old.send('plain', 'after the backup')
+
+      const site = await Site.start({ url, nodes, after: old })
+      const restore = await site.restore({ from: OLD })
+      expect(restore).toMatchObject({
+        status: 'complete',
+        finishedPartitionCount: 4,
+        finishedBytes: restore.sizeBytes,
+      })
+      expect(restore.warnings).toEqual(
+        url === null
+          ? [expect.stringMatching(/no longer tiered: tiered/), expect.stringMatching(/up to 3 replicas/)]
+          : [],
+      )
+      expect(site.pins).toEqual([])
+      old.bucket(OLD).faults.outage = 'down'
+      await site.restartAll()
+      await site.done(
+        site.client.transaction(async (tx) => {
+          for (const name of topics) await site.topic(name).send('new', { key: 'new', tx })
+        }),
+      )
+      for (const name of topics) {
+        const records = await site.read(name)
+        expect(records.slice(0, -3), name).toEqual(before.get(name))
+        expect(records.slice(-3).map(({ offset, value }) => `${offset} ${value}`)).toEqual([
+          '12 committed',
+          '17 later',
+          '20 new',
+        ])
+        const [now, then] = [topicNamed(site.image, name), topicNamed(old.image, name)]
+        expect(now.topicId).toBe(then.topicId)
+        expect(now.partitions[0]!.replicas).toHaveLength(nodes)
+        expect(now.partitions[0]!.leaderEpoch).toBeGreaterThan(then.partitions[0]!.leaderEpoch)
+      }
+      expect(await site.send('emptied', 'new')).toMatchObject({ offset: 12 })
+      expect(site.image.producerIdBase).toBeGreaterThanOrEqual(
+        [...old.image.backups.values()][0]!.manifest!.metadataOffset,
+      )
+    },
+  )
+
+  it('committed offsets, a queue and a timer -> each goes on where it was, also after a second restore', async () => {
+    const old = await Site.start({ url: OLD })
+    await old.fill('jobs')
+    await old.done(old.admin.groups.reset({ group: 'readers', topics: ['jobs'], to: 7 }))
+    const work = async (site: Site, count: number): Promise<number[]> => {
+      const offsets: number[] = []
+      const worker = site.topic('jobs').work('workers', ({ offset }) => void offsets.push(offset))
+      await site.virtual.until(() => offsets.length >= count, 60_000)
+      await site.done(worker.close())
+      return offsets
+    }
+    await work(old, 12)
+    await old.send('jobs', 'waiting')
+    await old.done(old.topic('jobs').send('delayed', { delay: '20s' }))
+    await old.backUp()
+    const between = await Site.start({ url: NEW, after: old })
+    await between.restore({ from: OLD })
+    await between.send('jobs', 'between')
+    await between.backUp()
+    old.bucket(OLD).faults.outage = 'down'
+
+    const site = await Site.start({ url: NEW, after: between })
+    await site.restore({ from: NEW }, 'usable')
+    expect((await site.done(site.admin.groups.describe('readers'))).partitions).toMatchObject([
+      { position: 7, lag: 7 },
+    ])
+    expect(await work(site, 3)).toEqual([12, 13, 14])
+    expect((await site.read('jobs')).slice(12).map(({ value }) => value)).toEqual([
+      'waiting',
+      'between',
+      'delayed',
+    ])
+    expect(site.image.producerIdBase).toBeGreaterThan(between.image.producerIdBase)
+  })
+
+  it('users and ACLs -> in force; current passwords stay, and a caller who would be locked out is refused', async () => {
+    const settings = { login: 'required', authorizer: 'on' }
+    const old = await Site.start({ url: OLD, settings })
+    await old.fill('plain')
+    for (const name of ['shop', 'ops']) await old.done(old.admin.users.create({ name, password: 'old' }))
+    const alter = { operation: 'alter', resource: 'cluster' } as const
+    await old.done(
+      old.admin.acls.add([
+        { principal: 'User:shop', operation: 'describe', resource: 'topic', name: 'plain' },
+        { principal: 'User:fired', ...alter, permission: 'deny' },
+      ]),
+    )
+    await old.done(old.admin.quotas.set({ user: 'shop' }, { producer_byte_rate: 1_000_000 }))
+    await old.backUp()
+
+    const site = await Site.start({ url: NEW, settings, after: old })
+    const adminOf = (user: string, password: string) =>
+      site.virtual.cluster.client({ options: { auth: { user, password } } }).client.admin
+    for (const name of ['ops', 'fired']) {
+      await site.done(site.admin.users.create({ name, password: 'new' }))
+      await site.done(site.admin.acls.add({ principal: `User:${name}`, ...alter }))
+    }
+    await expect(site.done(adminOf('fired', 'new').restores.start({ from: OLD }))).rejects.toMatchObject(
+      error('RESTORE_REFUSED', 'super.users'),
+    )
+    const { restores } = adminOf('ops', 'new')
+    const { warnings } = await site.done(restores.start({ from: OLD }).then((id) => restores.wait(id)))
+    expect(warnings).toEqual([expect.stringContaining('current passwords: ops.')])
+    expect(await site.done(adminOf('shop', 'old').listTopics())).toMatchObject([{ name: 'plain' }])
+    expect(
+      await site.done(
+        adminOf('ops', 'new')
+          .quotas.describe()
+          .catch(({ code }) => code),
+      ),
+    ).toBe('CLUSTER_AUTHORIZATION_FAILED')
+    expect([...site.image.quotas.values()]).toEqual([...old.image.quotas.values()])
+  })
+
+  it('OBJ-11, OBJ-12: both clusters collect garbage in one bucket -> the history is readable throughout', async () => {
+    const { old, backupId, plain } = await backedUp()
+    const site = await Site.start({ url: OLD, after: old })
+    await site.backUp()
+    blockCopies(site, OLD)
+    const { restoreId, status } = await site.restore({ from: OLD }, 'usable')
+    expect(status).toBe('copying')
+    await expect(site.backUp()).rejects.toMatchObject(error('BACKUP_FAILED', 'restored'))
+    await old.done(old.admin.deleteTopic('plain'))
+    await expect(old.done(old.admin.backups.delete(backupId))).rejects.toMatchObject(
+      error('BACKUP_FAILED', restoreId),
+    )
+    for (const { virtual } of [old, site]) await virtual.pass(5_000)
+    expect(await site.read('plain')).toEqual(plain)
+    expect(site.dataKeys('plain')).toHaveLength(1)
+
+    site.bucket(OLD).heal()
+    await site.done(site.admin.restores.wait(restoreId))
+    await old.done(old.admin.backups.delete(backupId))
+    await old.virtual.until(() => old.bucket(OLD).keys(`${old.image.clusterId}/logs/`).length === 0)
+    await site.restartAll()
+    await site.virtual.pass(5_000)
+    expect(await site.read('plain')).toEqual(plain)
+  })
+
+  it('faulty stores, and a power loss in each phase -> it resumes, and a repeated start finds it', async () => {
+    const { old, plain, table } = await backedUp(3)
+    const site = await Site.start({ url: NEW, nodes: 3, after: old })
+    old.bucket(OLD).faults.delayMs = 100
+    const restoreId = await site.done(site.admin.restores.start({ from: OLD }))
+    for (const url of [OLD, NEW])
+      Object.assign(site.bucket(url).faults, { failPercent: 5, lostResponsePercent: 5 })
+    expect(site.image.topics.size).toBe(0)
+    await site.restartAll()
+    expect(await site.done(site.admin.restores.start({ from: `${OLD}/` }))).toBe(restoreId)
+    await site.virtual.until(() => site.bucket(NEW).keys(`${site.image.clusterId}/logs/`).length > 0)
+    expect(topicNamed(site.image, 'table').partitions[0]!.remoteLog?.source).toMatchObject({ download: true })
+    await site.restartAll()
+    site.virtual.cluster.node(1).kill()
+    await site.done(site.admin.restores.wait(restoreId))
+    old.bucket(OLD).faults.outage = 'down'
+    site.virtual.cluster.node(1).start()
+    await site.virtual.until(() =>
+      [...site.image.topics.values()].every(({ partitions }) => partitions[0]!.isr.length === 3),
+    )
+    for (const topic of ['plain', 'table'])
+      await site.done(site.admin.electLeaders({ topic, election: { kind: 'replica', replica: 1 } }))
+    expect([await site.read('plain'), await site.read('table'), site.pins]).toEqual([plain, table, []])
+  })
+
+  it('OBJ-26: a cluster with a topic, no backup, or a broker that cannot see it -> refused, and nothing changes', async () => {
+    const { old } = await backedUp()
+    const site = await Site.start({ url: NEW, nodes: 2, after: old })
+    const start = (options: object) =>
+      expect(site.restore({ from: OLD, timeoutMs: 3_000, ...options })).rejects
+    await start({ from: NEW }).toMatchObject(error('BACKUP_NOT_FOUND', 'no complete backup'))
+    await start({ from: 's3://key:hunter2@bucket' }).toMatchObject(error('INVALID_CONFIG', /^(?!.*hunter2)/))
+    await start({ configs: COMPACTED }).toMatchObject(error('INVALID_CONFIG', 'cleanup.policy'))
+    old.bucket(OLD).intercept = ({ nodeId }) => (nodeId === 2 ? { outcome: 'denied' } : undefined)
+    await start({}).toMatchObject({ code: 'REMOTE_STORAGE_UNAVAILABLE' })
+    old.bucket(OLD).heal()
+    await site.done(site.admin.createTopic({ name: 'mine' }))
+    await start({}).toMatchObject(error('RESTORE_REFUSED', 'this one has mine'))
+    expect([site.image.restores.size, site.image.topics.size, site.pins]).toEqual([0, 1, []])
+
+    for (const name of ['plain', 'table']) await old.done(old.admin.deleteTopic(name))
+    await expect(old.restore({ from: OLD })).rejects.toMatchObject(
+      error('RESTORE_REFUSED', 'this very cluster'),
+    )
+  })
+
+  it('two restores at once -> one is refused, and leaves no pin', async () => {
+    const { old } = await backedUp()
+    const site = await Site.start({ url: NEW, after: old })
+    old.bucket(OLD).faults.delayMs = 400
+    const outcomes = await site.done(
+      Promise.allSettled([1, 2].map(() => site.admin.restores.start({ from: OLD }))),
+    )
+    expect(outcomes.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
+    expect(site.pins).toEqual([expect.stringContaining([...site.image.restores.keys()][0]!)])
+  })
+
+  it('a read-only store -> restored only without a pin', async () => {
+    const { old, plain } = await backedUp()
+    const site = await Site.start({ url: NEW, after: old })
+    old.bucket(OLD).intercept = ({ operation }) =>
+      operation === 'put' || operation === 'delete' ? { outcome: 'denied' } : undefined
+    await expect(site.restore({ from: OLD, timeoutMs: 1_000 })).rejects.toThrow('--no-pin')
+    await site.restore({ from: OLD, pin: false })
+    expect(await site.read('plain')).toEqual(plain)
+  })
+
+  it('OBJ-26: damaged objects -> it stalls and names one; the operator can give up just what is lost', async () => {
+    const { old, plain } = await backedUp()
+    await old.done(old.admin.groups.reset({ group: 'readers', topics: ['plain'], to: 7 }))
+    await old.backUp()
+    old.bucket(OLD).flipBit(old.dataKeys('plain')[0]!)
+    for (const key of [old.dataKeys('table')[1]!, ...old.dataKeys('__consumer_offsets')])
+      old.bucket(OLD).remove(key)
+    const site = await Site.start({ url: NEW, after: old })
+    await expect(site.restore({ from: OLD })).rejects.toMatchObject(
+      error('REQUEST_TIMED_OUT', /stalled.*Partition \d of .*\.log/),
+    )
+    const { restoreId, status } = (await site.done(site.admin.restores.list()))[0]!
+    expect(status).toBe('downloading')
+    await expect(site.done(site.admin.restores.cancel(restoreId))).rejects.toMatchObject(
+      error('RESTORE_REFUSED', 'plain, table'),
+    )
+
+    await site.done(site.admin.deleteTopic('table'))
+    await site.done(site.admin.deleteRecords({ topic: 'plain', partition: 0, before: 6 }))
+    await site.virtual.until(() => topicNamed(site.image, 'plain').partitions[0]!.remoteLog?.source === null)
+    expect(await site.done(site.admin.restores.cancel(restoreId))).toEqual({ isPinned: false })
+    await expect(site.done(site.admin.restores.wait(restoreId))).rejects.toMatchObject(
+      error('RESTORE_REFUSED', '2 of 4 partitions'),
+    )
+    old.bucket(OLD).faults.outage = 'down'
+    expect([await site.read('plain'), await site.done(site.admin.groups.list()), site.pins]).toEqual([
+      plain.slice(6),
+      [],
+      [],
+    ])
+    await site.done(site.admin.groups.reset({ group: 'readers', topics: ['plain'], to: 7 }))
+  })
+})
+
+describe('the restore of a topic', () => {
+  it.each([false, true])(
+    'OBJ-24: beside its original, with download %s -> the same producer writes no false duplicate',
+    async (download) => {
+      const { old: site, plain } = await backedUp()
+      await site.done(site.admin.createTopic({ name: 'short' }))
+      await site.send('short', 'first')
+      await site.backUp()
+      for (const topic of ['plain', 'short']) await site.restore({ topic, as: `${topic}-copy`, download })
+      await site.restartAll()
+      await site.send('short-copy', 'second')
+      expect((await site.read('short-copy')).map(({ value }) => value)).toEqual(['first', 'second'])
+      expect(await site.read('plain-copy')).toEqual(plain)
+      expect(site.dataKeys('plain-copy').length === 0).toBe(download)
+    },
+  )
+
+  it.each([false, true])(
+    'markers and aborted records, with download %s -> they do not count as consumer lag',
+    async (download) => {
+      const site = await Site.start({ url: OLD })
+      await site.done(site.admin.createTopic({ name: 'ledger' }))
+      await writeTransactions(site, ['ledger'])
+      await site.backUp()
+      await site.restore({ topic: 'ledger', as: 'copy', download })
+      const last = (await site.read('copy')).at(-1)!
+      await site.done(site.admin.groups.reset({ group: 'readers', topics: ['copy'], to: last.offset + 1 }))
+      expect((await site.done(site.admin.groups.describe('readers'))).partitions).toMatchObject([
+        { position: 6, highWatermark: 8, lag: 0 },
+      ])
+    },
+  )
+
+  it('a deleted tiered topic -> it tiers new records during the copy, and outlives the backup', async () => {
+    const site = await Site.start({ url: OLD, nodes: 3 })
+    await site.fill('orders', TIERED, 2)
+    const backupId = await site.backUp()
+    const before = await site.read('orders')
+    await expect(site.restore({ topic: 'orders' })).rejects.toMatchObject(
+      error('TOPIC_ALREADY_EXISTS', '--as'),
+    )
+    await site.done(site.admin.deleteTopic('orders'))
+    await site.backUp()
+    await expect(site.restore({ topic: 'orders' })).rejects.toMatchObject(
+      error('RESTORE_REFUSED', 'earlier backup'),
+    )
+    await expect(site.restore({ topic: '__consumer_offsets', as: 'x' })).rejects.toMatchObject({
+      code: 'INVALID_TOPIC',
+    })
+    blockCopies(site, OLD)
+    const { restoreId } = await site.restore({ topic: 'orders', backupId }, 'usable')
+    const { partition, offset } = await site.send('orders', 'new')
+    const remoteLog = () => topicNamed(site.image, 'orders').partitions[partition]!.remoteLog!
+    await site.virtual.until(() => remoteLog().range.endOffset > offset!)
+    expect(remoteLog().source).not.toBeNull()
+    site.bucket(OLD).heal()
+    await site.done(site.admin.restores.wait(restoreId))
+    await site.done(site.admin.backups.delete(backupId))
+    const { clusterId, topicIds } = site.image
+    await site.virtual.until(() =>
+      site
+        .bucket(OLD)
+        .keys(`${clusterId}/logs/`)
+        .every((key) => key.includes(topicIds.get('orders')!)),
+    )
+    await site.restartAll()
+    const after = await site.read('orders')
+    expect([after.length, after.filter(({ value }) => value !== 'new')]).toEqual([13, before])
+  })
+
+  it('OBJ-12: the topic is deleted during the copy -> the restore ends incomplete, and frees the backup', async () => {
+    const { old: site, backupId } = await backedUp()
+    blockCopies(site, OLD)
+    const { restoreId } = await site.restore({ topic: 'plain', as: 'copy' }, 'usable')
+    await site.done(site.admin.deleteTopic('copy'))
+    await expect(site.done(site.admin.restores.wait(restoreId))).rejects.toMatchObject(
+      error('RESTORE_REFUSED', 'deleted'),
+    )
+    await site.done(site.admin.backups.delete(backupId))
+    await site.virtual.until(() => site.bucket(OLD).keys(`${site.image.clusterId}/logs/`).length === 0)
+  })
+
+  it('a backup that is older than retention.ms -> a warning, unless a config keeps the records', async () => {
+    const site = await Site.start({ url: OLD })
+    await site.fill('brief', { 'retention.ms': '5000' })
+    await site.backUp()
+    await site.virtual.pass(6_000)
+    const kept = await site.restore({ topic: 'brief', as: 'kept', configs: { 'retention.ms': '-1' } })
+    const lost = await site.restore({ topic: 'brief', as: 'lost' })
+    expect([kept.warnings, lost.warnings]).toEqual([[], [expect.stringContaining('retention.ms=-1')]])
+    await site.virtual.pass(3_000)
+    expect([(await site.read('kept')).length, (await site.read('lost')).length]).toEqual([12, 0])
+  })
+})

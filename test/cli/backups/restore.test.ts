@@ -1,0 +1,57 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { runCommand } from '../../../src/cli/main.ts'
+import { EXIT } from '../../../src/cli/terminal/terminal.ts'
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
+import { capture } from '../capture.ts'
+
+let cluster: TestCluster
+
+beforeAll(async () => {
+  cluster = await startCluster({
+    brokers: 1,
+    sockets: true,
+    settings: { 'remote.storage.url': 'memory://store' },
+  })
+})
+afterAll(() => cluster.stop())
+
+const vltava = (line: string) =>
+  capture((terminal) => runCommand([...line.split(' '), '-b', cluster.bootstrap], terminal))
+
+describe('vltava restore', () => {
+  it('a topic under a new name -> its records and configs; --status lists the restores', async () => {
+    expect((await vltava('restore --status')).text).toContain('Nothing has been restored')
+    for (const line of ['topic create t', 'produce t one two', 'backup create'])
+      expect(await vltava(line)).toMatchObject({ code: EXIT.done })
+    expect((await vltava('restore --topic t --as u --config retention.ms=1d --wait')).text).toMatch(
+      /^Restoring topic t as u from backup \S+ of \S+Z: 1 partition, .*The restore is complete/s,
+    )
+    expect((await vltava('consume u --exit-at-end')).text).toContain('one\ntwo\n')
+    expect((await cluster.client().admin.describeTopic('u')).configs).toMatchObject({
+      'retention.ms': '86400000',
+    })
+    const { restoreId } = JSON.parse(
+      (await vltava('restore -t t --as v --detach --json')).text.match(/^{.*/m)![0],
+    )
+    expect((await vltava('restore --status --wait')).text).toMatch(
+      new RegExp(`\n${restoreId} +complete +\\S+ +v +1 of 1 partition`),
+    )
+    expect(await vltava(`restore --cancel ${restoreId} --yes`)).toEqual({
+      code: EXIT.done,
+      text: `Restore ${restoreId} has ended.\n`,
+    })
+    expect(await vltava('restore --from memory://store')).toEqual({
+      code: EXIT.failed,
+      text: expect.stringContaining('this one has t, u, v'),
+    })
+  })
+
+  it.each([
+    ['restore', 'say what to restore'],
+    ['restore --from memory://store --as u', 'needs --topic'],
+    ['restore --status --topic t', 'cannot be used with'],
+    ['restore --cancel abc', 'add --yes'],
+  ])('%s -> a usage error', async (line, message) => {
+    expect(await vltava(line)).toEqual({ code: EXIT.usage, text: expect.stringContaining(message) })
+  })
+})
