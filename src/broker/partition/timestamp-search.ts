@@ -23,6 +23,11 @@ export async function findTimestamp(
       if (remote.offset >= log.logStartOffset) return remote
       continue
     }
+    if (log.hasGap)
+      throw new VltavaError(
+        'CORRUPT_MESSAGE',
+        `This replica lacks records before offset ${firstReadableOffset} that are not in the object store either. Try again after its repair.`,
+      )
     // Records that left the disk meanwhile were searched in neither tier.
     const hasMoved = (): boolean =>
       log.remoteRange !== null && log.firstReadableOffset !== firstReadableOffset

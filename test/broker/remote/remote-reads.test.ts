@@ -105,6 +105,13 @@ describe('RemoteReads', () => {
     expect(await finding).toEqual({ offset: 3, timestampMs: 103 })
   })
 
+  it('a gap between the tiers -> a lookup by time fails instead of passing over it', async () => {
+    const { replica, log } = await setUp()
+    Object.assign(log, { firstReadableOffset: END + 5, hasGap: true })
+    const finding = findTimestamp(replica, { timestampMs: 100 + END, endOffset: END + 10 })
+    await expect(finding).rejects.toMatchObject({ code: 'CORRUPT_MESSAGE' })
+  })
+
   it('OBJ-12: the manifest is replaced and deleted during a read -> a retry, not damage', async () => {
     const { remoteReads, log, bucket } = await setUp()
     bucket.remove(`log/${log.remoteRange.manifest}`)

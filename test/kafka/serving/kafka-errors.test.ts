@@ -8,7 +8,7 @@ describe("errors for Kafka's clients", () => {
   it.each([
     ['produce', [6, 7, 19, 20, 51]],
     ['transaction', [14, 15, 16, 51]],
-    ['read', [6, 74, 75, 78]],
+    ['read', [6, 9, 74, 75, 78]],
     ['group', [14, 15, 16]],
     ['shareSession', [122, 123, 133]],
     ['sharePartition', [6, 7, 100]],

@@ -2,12 +2,15 @@ import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { committedBatches } from '../../../src/cli/kafka-client/committed-records.ts'
 import { text } from '../../../src/client/node.ts'
 import type { ReadOptions } from '../../../src/client/session/read-options.ts'
+import { findCoordinatorApi } from '../../../src/kafka-wire/apis/classic-groups.ts'
+import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { fetch } from '../../../src/protocol/fetch.ts'
 import { measureLag } from '../../../src/protocol/groups/measure-lag.ts'
 import { offsetAfter } from '../../../src/storage/partition-log/read-ahead.ts'
 import { offsetsIn } from '../../kafka/data/calls.ts'
+import { WireMember } from '../../kafka/share/wire-member.ts'
 import { cpu } from '../../record/batches.ts'
-import { lines } from '../virtual-topic.ts'
+import { lines, VirtualTopic } from '../virtual-topic.ts'
 import { HistoryCluster, padded, textOf } from './history-cluster.ts'
 
 const world = new HistoryCluster()
@@ -178,7 +181,9 @@ describe('transactions in the object store', () => {
     const all = kafka.topic.image.replicas
     for (const replicas of [all.filter((id) => id !== node.id), all]) {
       await run(() => world.client.admin.reassignPartitions([{ topic: world.topic, partition: 0, replicas }]))
-      await virtual.pass(3_000)
+      await virtual.until(() =>
+        [world.replicas, kafka.topic.image.isr].every(({ length }) => length === replicas.length),
+      )
     }
     await world.write(['last'])
     const readFrom = node.id
@@ -298,6 +303,26 @@ describe('a slow or failing object store', () => {
       expect(await run(() => consuming)).toEqual(ALL)
     },
   )
+
+  it("OBJ-15: Kafka's share consumer in an outage -> an error after its wait, and the records afterwards", async () => {
+    const set = { 'share.auto.offset.reset': 'earliest' }
+    await run(() => world.client.admin.groups.alterConfigs({ group: world.topic, set }))
+    await kafka.connect().call(findCoordinatorApi, 3, { key: world.topic })
+    await virtual.pass(500)
+    const [coordinator] = (await VirtualTopic.find(virtual, OFFSETS_TOPIC)).leaders
+    const member = new WireMember(
+      { groupId: world.topic, memberId: 'one' },
+      kafka.topic.id,
+      world.connectToLeader(),
+    )
+    await member.join(kafka.connect(coordinator), world.topic)
+    bucket.faults.outage = 'down'
+    const { responses } = await member.fetch({ maxWaitMs: 1_000 })
+    expect(responses[0]!.partitions).toMatchObject([{ errorCode: 6, acquiredRecords: [] }])
+    // The broker still remembers the failure when this fetch arrives.
+    bucket.faults.outage = null
+    expect(await member.acquire({ topics: member.topics() })).toEqual(['0:0-1#1'])
+  })
 
   it.each<[string, (key: string) => unknown]>([
     ['is missing', (key) => bucket.remove(key)],

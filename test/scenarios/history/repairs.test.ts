@@ -8,6 +8,7 @@ it('a repair: the only replica is damaged during an outage -> it is repaired onc
   await kafka.start()
   await world.beginTest()
   const node = kafka.leaderOf(0)
+  await world.configure({ 'min.insync.replicas': '1' })
   await run(() =>
     world.client.admin.reassignPartitions([{ topic: world.topic, partition: 0, replicas: [node.id] }]),
   )
