@@ -8,6 +8,7 @@ import { queueStepsOf } from './queue-scenario.ts'
 import { type Outcome, publish, type Result, tableOf } from './report.ts'
 import { stepsOf } from './scenario.ts'
 import { Stage } from './stage.ts'
+import { tieredStepsOf } from './tiered-scenario.ts'
 import { transactionStepsOf } from './transaction-scenario.ts'
 
 /** Each has brokers of its own. */
@@ -15,6 +16,7 @@ const SCENARIOS = {
   groups: { brokers: 3, isLocked: false, stepsOf },
   transactions: { brokers: 1, isLocked: false, stepsOf: transactionStepsOf },
   queues: { brokers: 3, isLocked: false, stepsOf: queueStepsOf },
+  tiered: { brokers: 1, isLocked: false, stepsOf: tieredStepsOf },
   logins: { brokers: 1, isLocked: true, stepsOf: lockedStepsOf },
 } as const
 type Scenario = (typeof SCENARIOS)[keyof typeof SCENARIOS]
@@ -56,6 +58,7 @@ async function play(name: string, installed: Installed, scenario: Scenario): Pro
     verbose: options.verbose === true,
     brokers: scenario.brokers,
     isLocked: scenario.isLocked,
+    hasStore: scenario === SCENARIOS.tiered,
   })
   await stage.startBrokers()
   const works = Object.entries(scenario.stepsOf({ stage, client, driver: installed.start(stage) }))

@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
 import { lastLines } from '../../src/cli/local/last-lines.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import { enableAuth, secretFilePath } from '../../src/cli/local/local-lock.ts'
@@ -38,6 +39,12 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'leader.imbalance.check.interval.seconds': '0',
 }
 
+const QUICK_UPLOADS = {
+  'remote.log.object.bytes': '1024',
+  'remote.log.upload.interval.ms': '0',
+  'remote.log.manager.task.interval.ms': '100',
+}
+
 export interface StageOptions {
   readonly records: number
   /** The deadline of each step: against hangs, not a measure of speed. */
@@ -46,6 +53,8 @@ export interface StageOptions {
   readonly brokers: number
   /** As `cluster up --locked` starts them. */
   readonly isLocked: boolean
+  /** Whether the brokers have an object store, in a directory. */
+  readonly hasStore?: boolean
 }
 
 export class Stage {
@@ -58,6 +67,7 @@ export class Stage {
   readonly #stepMs: number
   readonly #kafkaPorts: readonly number[]
   readonly #client: Client
+  readonly #storeSettings: Readonly<Record<string, string>>
   #awaited: string | null = null
 
   private constructor(
@@ -70,6 +80,9 @@ export class Stage {
     this.records = options.records
     this.#stepMs = options.stepMs
     this.#kafkaPorts = kafkaPorts
+    this.#storeSettings = options.hasStore
+      ? { ...QUICK_UPLOADS, 'remote.storage.url': pathToFileURL(join(cluster.dataDir, 'store')).href }
+      : {}
     this.#client = this.clientOf(options.auth)
     process.on('exit', this.#destroy)
   }
@@ -121,6 +134,7 @@ export class Stage {
       this.cluster.start(id, {
         ...SETTINGS,
         ...QUICK_CHECKPOINTS,
+        ...this.#storeSettings,
         'kafka.listener.port': String(this.#kafkaPorts[id - 1]),
       })
     await this.cluster.whenReady(this.#stepMs)

@@ -12,7 +12,7 @@ import type { Run } from './scenario.ts'
 import { PARTITIONS, type Stage, TOPIC } from './stage.ts'
 
 /** One offset each: a producer's letter, then a value or an outcome. Aborts overlap, and end in another order than they began. */
-const INTERLEAVED =
+export const INTERLEAVED =
   'a lost,b lost,c kept,b lost,a lost,b abort,b kept,c commit,c lost,a abort,a kept,b commit,c abort,a commit'.split(
     ',',
   )
@@ -135,7 +135,7 @@ async function writeLogs(run: TransactionRun): Promise<void> {
   await writeSteps(run, INTERLEAVED, INTERLEAVED_PARTITIONS)
 }
 
-async function writeSteps(
+export async function writeSteps(
   { stage, socket }: TransactionRun,
   steps: readonly string[],
   partitions: readonly number[],
