@@ -33,6 +33,10 @@ import { benchmarkRecovery } from './storage-recovery.js'
 import { benchmarkStorageStart } from './storage-start.js'
 import { benchmarkSteady } from './storage-steady.js'
 import { benchmarkTestCluster } from './test-cluster.js'
+import { benchmarkHistoryRead } from './tiering/history-read.js'
+import { benchmarkManyObjects } from './tiering/many-objects.js'
+import { benchmarkNewReplica } from './tiering/new-replica.js'
+import { benchmarkUploadLatency } from './tiering/upload-latency.js'
 import { benchmarkTls } from './tls.js'
 import { benchmarkTyped } from './typed.js'
 
@@ -62,6 +66,10 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   'storage-start': benchmarkStorageStart,
   'storage-steady': benchmarkSteady,
   'test-cluster': benchmarkTestCluster,
+  'tiering-objects': benchmarkManyObjects,
+  'tiering-read': benchmarkHistoryRead,
+  'tiering-replica': benchmarkNewReplica,
+  'tiering-upload': benchmarkUploadLatency,
   tls: benchmarkTls,
   typed: benchmarkTyped,
 }

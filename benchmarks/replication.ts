@@ -84,7 +84,7 @@ async function isCopied(client: Client, topic: string): Promise<boolean> {
   return listed?.partitions[0]?.isr.length === 2
 }
 
-async function fill(
+export async function fill(
   client: Client,
   { topic, bytes }: { readonly topic: string; readonly bytes: number },
 ): Promise<void> {

@@ -1,0 +1,90 @@
+// OBJ-27: the acknowledgement time of a steady producer, while the uploads of a backlog on the same broker are paused and resumed in turn.
+import { setTimeout as delay } from 'node:timers/promises'
+import { median } from '../cluster.js'
+import { againstGoal } from '../groups/common.js'
+import { fill } from '../replication.js'
+import { benchmarkWithMinio, type Client, type Stage, sumOfSizes, TOPIC } from './stage.js'
+
+const LIVE_TOPIC = 'live'
+const RECORDS_PER_MS = 5
+const VALUE = new Uint8Array(100)
+const RATE_LIMIT = 'remote.log.manager.copy.max.bytes.per.second'
+/** In MB/s; null is the broker's default. */
+const RATE_LIMITS = [null, 20]
+
+const FULL = { backlogBytes: 2e9, rounds: 5, windowMs: 3_000, settleMs: 1_000 }
+const SMALL = { backlogBytes: 4e6, rounds: 1, windowMs: 100, settleMs: 50 }
+
+export const benchmarkUploadLatency = benchmarkWithMinio({ brokers: 1 }, async (stage) => {
+  const { print, client } = stage
+  const { admin } = client
+  const { backlogBytes, rounds, windowMs, settleMs } = stage.small ? SMALL : FULL
+  print(
+    `tiering-upload: p99 of ${RECORDS_PER_MS * 1_000} records/s with fsync, while their broker uploads a backlog`,
+  )
+  await admin.createTopic({ name: LIVE_TOPIC, partitions: 1, replicationFactor: 1 })
+  const configs = { 'remote.storage.enable': 'true', 'remote.log.copy.disable': 'true' }
+  await admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 1, configs })
+  const pause = (isPaused: boolean): Promise<void> =>
+    admin.alterConfigs({ topic: TOPIC, set: { 'remote.log.copy.disable': String(isPaused) } })
+  const measureP99 = (): Promise<number> =>
+    produceSteadily(client, settleMs).then(() => produceSteadily(client, windowMs))
+  const results = []
+  let writtenBytes = 0
+  for (const route of stage.routes) {
+    await stage.useRoute(route)
+    await measureP99()
+    const pausedMs: number[] = []
+    const variants = RATE_LIMITS.map((limit) => ({ limit, uploadingMs: [] as number[], bytes: 0 }))
+    for (let round = 0; round < rounds; round++) {
+      const bytes = Math.max(0, backlogBytes - writtenBytes + (await uploadedBytes(stage)))
+      await fill(client, { topic: TOPIC, bytes })
+      writtenBytes += bytes
+      for (const variant of variants) {
+        const { limit } = variant
+        const change =
+          limit === null ? { delete: [RATE_LIMIT] } : { set: { [RATE_LIMIT]: String(limit * 1e6) } }
+        await admin.brokers.alterConfigs({ broker: null, ...change })
+        const startBytes = await uploadedBytes(stage)
+        await pause(false)
+        variant.uploadingMs.push(await measureP99())
+        variant.bytes += (await uploadedBytes(stage)) - startBytes
+      }
+      if (!stage.small && (await uploadedBytes(stage)) >= writtenBytes)
+        throw new Error('the backlog was uploaded before the round ended; raise backlogBytes')
+      await pause(true)
+      pausedMs.push(await measureP99())
+    }
+    print(`  +${route.latencyMs} ms: ${median(pausedMs)} ms without uploads`)
+    for (const { limit, uploadingMs, bytes } of variants) {
+      const megabytesPerSecond = Math.round(bytes / 1e3 / rounds / (settleMs + windowMs))
+      const ratio = median(uploadingMs) / median(pausedMs)
+      const setting = limit === null ? 'default settings' : `a limit of ${limit} MB/s`
+      const rise = againstGoal(100 * (ratio - 1), '% higher', { atMost: 20 })
+      print(`    ${setting}: ${median(uploadingMs)} ms at ${megabytesPerSecond} MB/s; ${rise}`)
+      results.push({ latencyMs: route.latencyMs, limit, uploadingMs, pausedMs, megabytesPerSecond, ratio })
+    }
+  }
+  return { backlogBytes, results }
+})
+
+async function uploadedBytes(stage: Stage): Promise<number> {
+  return sumOfSizes(await stage.dataObjects())
+}
+
+/** Resolves to the p99. Times count from when a record was due, so a stall of this process does not hide itself. */
+async function produceSteadily(client: Client, durationMs: number): Promise<number> {
+  const producer = client.producer()
+  const record = { topic: LIVE_TOPIC, value: VALUE }
+  await producer.send(record)
+  const timesMs: Promise<number>[] = []
+  const startMs = performance.now()
+  while (timesMs.length < durationMs * RECORDS_PER_MS) {
+    const dueMs = startMs + timesMs.length / RECORDS_PER_MS
+    if (dueMs > performance.now()) await delay(1)
+    else timesMs.push(producer.send(record).then(() => performance.now() - dueMs))
+  }
+  const sorted = Float64Array.from(await Promise.all(timesMs)).sort()
+  await producer.close()
+  return Number(sorted[Math.floor(0.99 * sorted.length)]!.toFixed(2))
+}
