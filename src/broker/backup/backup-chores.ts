@@ -9,7 +9,7 @@ import {
   isUploading,
   newBackupToken,
 } from '../../model/tiering/backup-state.ts'
-import { DELETION_MARK_NAME, isPublished, MANIFEST_NAME } from '../../remote/backups/backup-catalog.ts'
+import { DELETION_MARK_NAME, MANIFEST_NAME } from '../../remote/backups/backup-catalog.ts'
 import { MANIFEST_FILE } from '../../remote/backups/backup-format.ts'
 import { expiredBackups, msUntilScheduledBackup } from '../../tiering/backup-schedule.ts'
 import { isChoreBroker } from '../tiering/remote-context.ts'
@@ -186,18 +186,9 @@ export class BackupChores {
     const files = await catalog.files(clusterId)
     if (files.size === 0) return
     const { backups } = await context.freshImage()
-    for (const [backupId, names] of files) {
-      const ref = { clusterId, backupId }
-      const backup = backups.get(backupId)
-      // A whole backup without a mark was never deleted, so the metadata must be an older copy.
-      if (
-        backup === undefined &&
-        isPublished(names) &&
-        names.includes((await catalog.readManifest(ref)).contents)
-      )
-        continue
-      for (const name of unusedFiles(backup, names)) await catalog.delete(ref, name)
-    }
+    for (const [backupId, names] of files)
+      for (const name of unusedFiles(backups.get(backupId), names))
+        await catalog.delete({ clusterId, backupId }, name)
   }
 
   #onFailure(error: unknown): void {

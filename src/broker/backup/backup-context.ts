@@ -30,7 +30,7 @@ export interface BackupContext
     | 'whenApplied'
   > {
   readonly stores: ObjectStores
-  readonly probe: Pick<StoreProbe, 'requireReady'>
+  readonly probe: Pick<StoreProbe, 'requireReady' | 'hasFailed'>
 }
 
 /** @throws VltavaError as `StoreProbe.requireReady` */

@@ -139,7 +139,9 @@ export class Backups {
         'BACKUP_NOT_FOUND',
         `This cluster has no backup ${backupId}. \`vltava backup list\` shows its backups.`,
       )
-    if (backup.manifest !== null) {
+    // If the store is lost for good, its backups would keep the cluster from ever using another one.
+    const skipsStore = force && context.probe.hasFailed
+    if (backup.manifest !== null && !skipsStore) {
       const catalog = await readyCatalog(context)
       const pins = await catalog.pins(backup.manifest)
       if (pins.length > 0 && !force)
@@ -150,5 +152,6 @@ export class Backups {
       for (const restoreId of pins) await catalog.unpin(backup.manifest, restoreId)
     }
     await commitBackupChange(context, backupId, { type: 'delete' })
+    if (skipsStore) await commitBackupChange(context, backupId, { type: 'remove' })
   }
 }

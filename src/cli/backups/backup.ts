@@ -52,7 +52,10 @@ export function addBackupCommands(backup: Command, terminal: Terminal, run: RunA
     )
   withConnectionOptions(backup.command('delete').alias('rm').argument('<id>', 'the backup'))
     .description('delete a backup, or cancel a running one; the other backups stay complete')
-    .option('--force', 'even if a restore still reads from it, which then loses history')
+    .option(
+      '--force',
+      'even if the store is lost, or a restore still reads from the backup and then loses history',
+    )
     .option('--yes', 'confirm that the backup is deleted permanently; required')
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples(`vltava backup delete ${EXAMPLE_ID} --yes`))

@@ -11,7 +11,7 @@ export const BACKUP_PROBLEM_MAX_CHARACTERS = 1_000
 const count = integer(0, Number.MAX_SAFE_INTEGER)
 
 /** Ids and file names become parts of keys. */
-export const BACKUP_NAME_FORMAT = { regex: /^[\w-]+$/, meaning: 'letters, digits, - and _' }
+export const BACKUP_NAME_FORMAT = { regex: /^[\w-]+$/, meaning: 'letters, digits, - and _' } as const
 
 export const backupIdSchema = text(100, BACKUP_NAME_FORMAT)
 const fileNameSchema = text(100, BACKUP_NAME_FORMAT)
@@ -83,7 +83,7 @@ export const backupChangeSchema = union({
   complete: struct({}),
   fail: struct({ progress: backupProgressSchema }),
   delete: struct({}),
-  /** The deletion mark is in the store, and no restore has pinned the backup. */
+  /** The deletion mark is in the store, and no restore has pinned the backup; or the deletion is forced. */
   remove: struct({}),
 })
 

@@ -159,7 +159,7 @@ export const deleteBackup = defineApi({
   doc: 'Starts to delete a backup, or cancels a running one. A backup that a restore has pinned is refused.',
   request: struct({
     backupId: backupIdSchema,
-    /** Whether to remove the pins first. */
+    /** Whether to remove the pins first, and to do without a store that is unusable. */
     force: boolean(),
   }),
   response: struct({}),

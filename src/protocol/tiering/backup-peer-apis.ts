@@ -20,7 +20,11 @@ import { backupTokenSchema } from './backup-apis.ts'
 /** The longest time for which a backup can delay the end of a transaction. */
 export const MARKER_LEASE_MAX_MS = 8_000
 
-const leadership = { topicId: topicIdSchema, partition: partitionIndexSchema, leaderEpoch: leaderEpochSchema }
+const leadership = {
+  topicId: topicIdSchema,
+  partition: partitionIndexSchema,
+  leaderEpoch: leaderEpochSchema,
+} as const
 const leaderships = list(struct(leadership), PARTITIONS_PER_REQUEST_MAX)
 
 export const changeBackup = defineApi({

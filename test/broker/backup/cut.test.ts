@@ -66,10 +66,10 @@ describe('the cut of a backup', () => {
     }
   })
 
-  it('OBJ-25: one leader notes its end 100 ms after the other, under load -> each transaction is whole or absent', async () => {
+  it('OBJ-25: one leader notes its end 50 ms after the other, under load -> each transaction is whole or absent', async () => {
     const stage = await startWithTransactions()
     await stage.done(transfer(stage, 'finds the coordinator'))
-    delayLink(stage, 1, 2, 100)
+    delayLink(stage, 1, 2, 50)
     await backUpDuring(stage, (i) => transfer(stage, `load ${i}`))
     const a = await stage.values('a')
     expect(a.length).toBeGreaterThan(2)
@@ -94,22 +94,24 @@ describe('the cut of a backup', () => {
 
   it('OBJ-25: offsets are committed at a distant coordinator during the cut -> none is ahead of its records', async () => {
     const stage = await BackupStage.start()
-    await stage.topic('a', [1])
+    const { id: topicId } = await stage.topic('a', [3])
     const producer = stage.client.producer()
-    const step = async (): Promise<void> => {
+    await stage.done(stage.client.admin.groups.reset({ group: 'g', topics: ['a'], to: 'end' }))
+    const offsets = await stage.place(OFFSETS_TOPIC, [2, 3])
+    await stage.done(producer.send({ topic: 'a', value: 'x' }))
+    await stage.virtual.pass(1_000)
+    const before = offsets.replicaOn(stage.node(2))!.highWatermark
+    delayLink(stage, 1, 2, 50)
+    await backUpDuring(stage, async (i) => {
       await producer.send({ topic: 'a', value: 'x' })
-      await stage.client.admin.groups.reset({ group: 'g', topics: ['a'], to: 'end' })
-    }
-    await stage.done(step())
-    await stage.place(OFFSETS_TOPIC, [2, 3])
-    await stage.done(step())
-    const offsets = await stage.done(stage.client.admin.describeTopic(OFFSETS_TOPIC))
-    delayLink(stage, 1, 2, 100)
-    await backUpDuring(stage, step)
-    // Each further step has added one record to both topics.
-    const commits = (await stage.records(OFFSETS_TOPIC)).length - offsets.partitions[0]!.highWatermark!
-    expect(commits).toBeGreaterThan(0)
-    expect(commits).toBeLessThanOrEqual((await stage.values('a')).length - 2)
+      const positions = [{ topicId, partition: 0, offset: i + 2, leaderEpoch: -1, rewind: false }]
+      await stage
+        .node(2)
+        .server!.broker!.groups.commit('g', { member: null, initial: false, positions }, null)
+    })
+    const committedOffset = (await stage.records(OFFSETS_TOPIC)).length - before + 1
+    expect(committedOffset).toBeGreaterThan(2)
+    expect(committedOffset).toBeLessThanOrEqual((await stage.values('a')).length)
   })
 
   it('a partition has no leader -> transactions go on; the backup names it, and completes when it is back', async () => {

@@ -53,11 +53,14 @@ describe('verifying a backup', () => {
     },
   )
 
-  it("OBJ-26: a partition's manifests are lost -> a problem", async () => {
+  it("OBJ-26: a partition's manifests are lost -> a problem; a backup that has to extend them starts over", async () => {
     const stage = await startWithRecords()
     await stage.done(stage.backups.create())
     for (const key of stage.keys('.manifest')) stage.bucket.remove(key)
     expect((await stage.done(stage.backups.verify())).problems).toMatchObject([{ topic: 't' }])
+    await stage.done(stage.client.producer().send({ topic: 't', value: 'new' }))
+    await stage.done(stage.backups.create())
+    expect(await stage.values('t')).toEqual([...lines('record', 45), 'new'])
   })
 
   it('the store fails slowly -> its error, and no verdict', async () => {
@@ -132,6 +135,17 @@ describe('creating and deleting backups', () => {
     stage.bucket.intercept = () => undefined
     stage.bucket.remove(pinKey(backup))
     await stage.virtual.until(() => stage.keys('/logs/').length + stage.keys('/backups/').length === 0)
+  })
+
+  it('the store has lost everything -> no backup until the old ones are deleted by force', async () => {
+    const stage = await startWithRecords()
+    const { backupId } = await stage.done(stage.backups.create())
+    for (const key of stage.bucket.keys()) stage.bucket.remove(key)
+    await stage.virtual.until(() => stage.count('object-store-unusable') > 0, 60_000)
+    await expect(stage.done(stage.backups.create())).rejects.toMatchObject({ code: 'BACKUP_FAILED' })
+    await stage.done(stage.backups.delete(backupId, { force: true }))
+    await stage.done(stage.backups.create())
+    expect(await stage.values('t')).toHaveLength(45)
   })
 
   it('a schedule is set at run time -> it keeps the newest, and those that are manual or pinned', async () => {

@@ -24,10 +24,9 @@ describe('holding markers for a backup', () => {
     const gate = new MarkerGate(clock)
     const decision = {}
     expect(gate.enter(decision)).toBeNull()
-    await Promise.all([
-      expect(gate.hold('first', 1_000)).rejects.toThrow('waiting for its markers'),
-      clock.advance(1_000),
-    ])
+    const first = gate.hold('first', 1_000)
+    clock.advance(1_000)
+    await expect(first).rejects.toThrow('waiting for its markers')
     await expect(gate.hold('second', 1_000)).rejects.toThrow('waiting for its markers')
     expect(gate.whenReleased).toBeNull()
     gate.leave(decision)

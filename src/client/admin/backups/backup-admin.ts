@@ -34,6 +34,8 @@ import {
 const POLL_MIN_MS = 50
 const POLL_MAX_MS = 1_000
 const REMOVAL_WAIT_MS = 5_000
+/** Outlasts a brief outage. A wrong key should not take the whole timeout to show. */
+const STORE_WAIT_MS = 5_000
 const STORE_ERRORS_MAX = 5
 const PROBLEMS_MAX = 1_000
 
@@ -174,8 +176,18 @@ function requestBackup(
   isFull: boolean,
 ): Promise<ResponseOf<typeof createBackup>> {
   const send = coordinatorRequest(createBackup, { token: newBackupToken(context.environment.random), isFull })
+  const storeDeadlineMs = calls.deadlineMs(STORE_WAIT_MS)
+  const onFailure = (thrown: unknown): never => {
+    const error = toVltavaError(thrown)
+    if (
+      error.code !== 'REMOTE_STORAGE_UNAVAILABLE' ||
+      context.environment.clock.monotonicMs() < storeDeadlineMs
+    )
+      throw error
+    throw new VltavaError('BACKUP_FAILED', error.message, { cause: error })
+  }
   return calls.sendToAny(
-    (connection, timeoutMs) => calls.abort.change(() => send(connection, timeoutMs)),
+    (connection, timeoutMs) => calls.abort.change(() => send(connection, timeoutMs)).catch(onFailure),
     deadlineMs,
   )
 }

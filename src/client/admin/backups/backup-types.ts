@@ -98,7 +98,7 @@ export const VERIFY_BACKUP_OPTIONS = {
 } as const
 
 export const DELETE_BACKUP_OPTIONS = {
-  /** Deletes the backup even if a restore still reads from it, which then loses history. Default false. */
+  /** Deletes the backup even if the store is lost, or a restore still reads from it and then loses history. Default false. */
   force: booleanOption(false),
   ...TIMEOUT_OPTIONS,
 } as const

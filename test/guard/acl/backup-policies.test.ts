@@ -1,0 +1,22 @@
+import { describe, expect, it } from 'vitest'
+import { BACKUP_POLICIES } from '../../../src/guard/acl/backup-policies.ts'
+import type { Permissions } from '../../../src/guard/acl/permissions.ts'
+import { listBackups } from '../../../src/protocol/tiering/backup-apis.ts'
+
+describe('the policy of list-backups', () => {
+  it.each([true, false])(
+    'a problem names a topic, alter on the cluster is %s -> shown only with it',
+    async (mayAlter) => {
+      const response = await BACKUP_POLICIES.find(({ api }) => api === listBackups)!.authorize({
+        body: { backupId: null },
+        payload: new Uint8Array(0),
+        check: () => null,
+        permissions: { may: () => mayAlter } as unknown as Permissions,
+        serve: () => ({
+          body: { backups: [{ progress: { problem: 'Partition 0 of salaries has no leader.' } }] },
+        }),
+      })
+      expect(JSON.stringify(response).includes('salaries')).toBe(mayAlter)
+    },
+  )
+})
