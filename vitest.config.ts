@@ -17,13 +17,14 @@ const GROUPS: readonly Group[] = [
     name: 'end-to-end',
     files: [
       'browser/*',
-      'end-to-end/*',
+      'end-to-end/**/*',
       'remote/node/real-broker',
       'console/{access-views,backup-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
     ],
     slow: [
       'browser/*',
       'end-to-end/!(one-failover)',
+      'end-to-end/backups/*',
       'remote/node/real-broker',
       'console/{access-views,backup-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
     ],
@@ -68,6 +69,7 @@ const GROUPS: readonly Group[] = [
     ],
     slow: [
       'broker/{coordinator/group-coordinator,coordinator/offset-transactions,coordinator/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
+      'broker/{backup/*,restore/restore,tiering/uploads}',
       'broker/share/share-manager',
       'broker/timers/faults',
       'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',

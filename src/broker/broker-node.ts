@@ -368,6 +368,7 @@ export class BrokerNode {
           controllerChannel,
           whenApplied,
           image: () => this.image,
+          hasStoreCheckFailed: () => this.remote.probe.hasFailed,
           requireStore: () => this.remote.probe.requireReady(),
         }),
     }

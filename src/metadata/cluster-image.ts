@@ -113,6 +113,8 @@ export interface AccessImage {
 export interface RemoteStorageImage {
   /** By id, in the order of their creation. */
   readonly backups: ReadonlyMap<string, BackupState>
+  /** The ids of the last BACKUPS_MAX removed backups. Their remains in the store may be deleted. */
+  readonly removedBackups: readonly string[]
   readonly restores: ReadonlyMap<string, RestoreState>
   /** Added to the number of each block of producer ids, so that a restored cluster repeats no id of the original. */
   readonly producerIdBase: number
@@ -158,6 +160,7 @@ export const EMPTY_IMAGE: ClusterImage = {
   acls: new Map(),
   quotas: new Map(),
   backups: new Map(),
+  removedBackups: [],
   restores: new Map(),
   producerIdBase: 0,
   objectStoreId: null,

@@ -122,6 +122,7 @@ class ImageBuilder {
         this.#accessDraft.apply(record)
         break
       case 'backup-changed':
+      case 'backup-removed':
       case 'restore-changed':
       case 'producer-id-base-raised':
       case 'object-store-changed':

@@ -133,6 +133,11 @@ export const backupRecordSchema = struct({
   backup: backupStateSchema,
 })
 
+export const removedBackupRecordSchema = struct({
+  /** The id of the backup. */
+  backupId: backupIdSchema,
+})
+
 export const restoreRecordSchema = struct({
   /** The complete state of the restore. */
   restore: restoreStateSchema,
@@ -328,10 +333,7 @@ export const metadataRecordSchema = union({
   /** Adds a backup, or replaces its state. */
   'backup-changed': backupRecordSchema,
   /** Removes a backup. The objects that only it named become garbage. */
-  'backup-removed': struct({
-    /** The id of the backup. */
-    backupId: backupIdSchema,
-  }),
+  'backup-removed': removedBackupRecordSchema,
   /** Adds a restore, or replaces its state. */
   'restore-changed': restoreRecordSchema,
   /** Removes a restore that has ended. */

@@ -46,6 +46,7 @@ import {
   objectStoreRecordSchema,
   producerIdBaseRecordSchema,
   quotaRecordSchema,
+  removedBackupRecordSchema,
   restoreRecordSchema,
   truncatedLogEndsSchema,
   userRecordSchema,
@@ -132,6 +133,7 @@ export const snapshotRecordSchema = union({
   /** The topic defaults on which the configurations of all brokers agree. Absent if there are none. */
   'static-topic-defaults': struct({ configs: configsSchema }),
   'backup-changed': backupRecordSchema,
+  'backup-removed': removedBackupRecordSchema,
   'restore-changed': restoreRecordSchema,
   'producer-id-base-raised': producerIdBaseRecordSchema,
   'object-store-changed': objectStoreRecordSchema,

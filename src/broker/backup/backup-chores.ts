@@ -2,6 +2,7 @@
 // chore follows from the metadata and can be repeated, so another broker takes over at any point.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { hasKnownBackup } from '../../metadata/remote-storage-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   type BackupManifest,
@@ -9,7 +10,7 @@ import {
   isUploading,
   newBackupToken,
 } from '../../model/tiering/backup-state.ts'
-import { DELETION_MARK_NAME, MANIFEST_NAME } from '../../remote/backups/backup-catalog.ts'
+import { DELETION_MARK_NAME, isPublished, MANIFEST_NAME } from '../../remote/backups/backup-catalog.ts'
 import { MANIFEST_FILE } from '../../remote/backups/backup-format.ts'
 import { expiredBackups, msUntilScheduledBackup } from '../../tiering/backup-schedule.ts'
 import { isChoreBroker } from '../tiering/remote-context.ts'
@@ -176,7 +177,7 @@ export class BackupChores {
     context.environment.log.info('backup-deleted', { backupId })
   }
 
-  /** Lists first and reads the metadata afterwards, so a file of an unknown backup belongs to one that was removed. */
+  /** Lists first and reads the metadata afterwards, so the metadata has every backup that this cluster has begun. */
   async #deleteUnusedFiles(): Promise<void> {
     const context = this.#context
     // No backup can have begun before the probe has succeeded once.
@@ -185,10 +186,15 @@ export class BackupChores {
     const clusterId = context.image().clusterId!
     const files = await catalog.files(clusterId)
     if (files.size === 0) return
-    const { backups } = await context.freshImage()
-    for (const [backupId, names] of files)
-      for (const name of unusedFiles(backups.get(backupId), names))
+    const image = await context.freshImage()
+    for (const [backupId, names] of files) {
+      if (isPublished(names) && !hasKnownBackup(image, backupId)) {
+        this.#warnings.warn('backup-unknown', { backupId })
+        continue
+      }
+      for (const name of unusedFiles(image.backups.get(backupId), names))
         await catalog.delete({ clusterId, backupId }, name)
+    }
   }
 
   #onFailure(error: unknown): void {

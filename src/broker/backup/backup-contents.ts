@@ -59,11 +59,12 @@ export function contentsOf({ image }: ClusterCut, uploaded: readonly UploadedPar
         leaderEpoch: byKey.get(partitionKey(topic.topicId, each.partition))!.leaderEpoch,
       })),
     }))
-  const { backups, restores, deletedTopics } = EMPTY_IMAGE
+  const { backups, removedBackups, restores, deletedTopics } = EMPTY_IMAGE
   return {
     image: {
       ...image,
       backups,
+      removedBackups,
       restores,
       deletedTopics,
       topics: new Map(topics.map((topic) => [topic.topicId, topic])),

@@ -2,12 +2,14 @@
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
+import { hasKnownBackup } from '../../metadata/remote-storage-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, TopicPartition } from '../../model/ids.ts'
 import { DELETED_TOPICS_MAX } from '../../model/limits.ts'
+import type { BackupManifest } from '../../model/tiering/backup-state.ts'
 import { COLLECTOR_CONCURRENCY } from '../../model/tiering/object-limits.ts'
 import type { RemoteRange } from '../../model/tiering/remote-log.ts'
-import { BackupCatalog } from '../../remote/backups/backup-catalog.ts'
+import { BackupCatalog, isPublished } from '../../remote/backups/backup-catalog.ts'
 import { rangesOfBackupPartition } from '../../remote/backups/backup-format.ts'
 import { loadManifest } from '../../remote/log/object-loads.ts'
 import { PartitionObjects } from '../../remote/log/partition-objects.ts'
@@ -39,16 +41,19 @@ interface ListedPartition extends Omit<Garbage, 'key'> {
 
 /** @throws VltavaError if the contents of a backup cannot be read, since they could refer to any object. */
 export async function findGarbage(search: GarbageSearch, keys: readonly string[]): Promise<Garbage[]> {
-  const { store, cpu, clusterId, image } = search
+  const { store, cpu, clusterId } = search
   const byDirectory = groupByPartition(search, keys)
   const all = [...byDirectory.values()]
   await forEachConcurrently(all, COLLECTOR_CONCURRENCY, async (listed) => {
     const { owner } = listed
     if (owner !== 'deleted' && owner.remoteLog) await keepRange(search, listed, owner.remoteLog.range)
   })
-  for (const { manifest } of image.backups.values()) {
-    if (manifest === null || all.every(({ candidates }) => candidates.names.size === 0)) continue
-    const { partitions } = await new BackupCatalog(store, cpu).readContents(manifest)
+  const hasCandidates = (): boolean => all.some(({ candidates }) => candidates.names.size > 0)
+  if (!hasCandidates()) return []
+  const catalog = new BackupCatalog(store, cpu)
+  for await (const manifest of keptBackups(catalog, search)) {
+    if (!hasCandidates()) break
+    const { partitions } = await catalog.readContents(manifest)
     await forEachConcurrently(partitions, COLLECTOR_CONCURRENCY, async (backedUp) => {
       const listed = byDirectory.get(partitionDirectory(clusterId, backedUp.topicId, backedUp.partition))
       if (listed === undefined) return
@@ -58,6 +63,17 @@ export async function findGarbage(search: GarbageSearch, keys: readonly string[]
   return all.flatMap(({ directory, candidates, partition, owner }) =>
     [...candidates.names].map((name) => ({ key: directory + name, partition, owner })),
   )
+}
+
+/** Includes the complete backups that the metadata has never had, because nobody has asked to delete those. */
+async function* keptBackups(
+  catalog: BackupCatalog,
+  { clusterId, image }: GarbageSearch,
+): AsyncGenerator<BackupManifest> {
+  for (const { manifest } of image.backups.values()) if (manifest !== null) yield manifest
+  for (const [backupId, names] of await catalog.files(clusterId))
+    if (isPublished(names) && !hasKnownBackup(image, backupId))
+      yield await catalog.readManifest({ clusterId, backupId })
 }
 
 /** Whether a restore may have brought the partition back under its old id, and so the object under its old name. */

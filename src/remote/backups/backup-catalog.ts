@@ -198,7 +198,7 @@ export class BackupCatalog {
 }
 
 /** Whether a directory with these files is offered to restores. */
-function isPublished(names: readonly string[]): boolean {
+export function isPublished(names: readonly string[]): boolean {
   return names.includes(MANIFEST_NAME) && !names.includes(DELETION_MARK_NAME)
 }
 

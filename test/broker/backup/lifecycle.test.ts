@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import { BackupCatalog } from '../../../src/remote/backups/backup-catalog.ts'
+import { encodeBackupFile, MANIFEST_FILE } from '../../../src/remote/backups/backup-format.ts'
 import { lines } from '../../scenarios/virtual-topic.ts'
+import { cpu } from '../../storage/fixtures.ts'
 import { BackupStage, STORE_URL } from './backup-stage.ts'
 
 async function startWithRecords(settings = {}, values = lines('record', 45)): Promise<BackupStage> {
@@ -135,6 +138,25 @@ describe('creating and deleting backups', () => {
     stage.bucket.intercept = () => undefined
     stage.bucket.remove(pinKey(backup))
     await stage.virtual.until(() => stage.keys('/logs/').length + stage.keys('/backups/').length === 0)
+  })
+
+  it('OBJ-11: the store has a backup that is newer than the metadata -> it stays whole until its manifest is removed', async () => {
+    const stage = await startWithRecords()
+    const { backupId, clusterId } = await stage.done(stage.backups.create())
+    const manifest = { ...(await new BackupCatalog(stage.snapshot(), cpu).find()), backupId: 'newer' }
+    const directory = `${clusterId}/backups/newer/`
+    stage.bucket.set(directory + manifest.contents, stage.bucket.peek(stage.keys('/contents-')[0]!)!)
+    stage.bucket.set(`${directory}manifest`, encodeBackupFile(MANIFEST_FILE, manifest, cpu))
+    await stage.done(stage.backups.delete(backupId))
+    await stage.virtual.pass(30_000)
+    expect(await stage.values('t', 'newer')).toHaveLength(45)
+    expect(stage.keys(backupId)).toEqual([])
+    expect(stage.count('backup-unknown')).toBeGreaterThan(0)
+    stage.bucket.remove(`${directory}manifest`)
+    await stage.virtual.until(
+      () => stage.keys('/logs/').length + stage.keys('/backups/').length === 0,
+      120_000,
+    )
   })
 
   it('the store has lost everything -> no backup until the old ones are deleted by force', async () => {

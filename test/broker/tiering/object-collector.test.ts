@@ -288,6 +288,6 @@ test('collector: stopped during the delay, or without a store -> no deletion and
   await world.log.pass(INTERVAL_MS + DELAY_MS / 2)
   collector.stop()
   await world.log.pass(100)
-  expect(world.bucket.requests).toMatchObject({ list: 1, delete: 0 })
+  expect(world.bucket.requests).toMatchObject({ list: 2, delete: 0 })
   expect(world.log.clock.pendingTimers).toBe(0)
 })
