@@ -16,16 +16,8 @@ export function rangeInPlace(remoteLog: RemoteLog | null | undefined): RemoteRan
   return remoteLog.range
 }
 
-/**
- * Local retention never passes the end of the objects. So if the local log starts after it, the records before were deleted from
- * the partition, and the objects no longer belong to the log.
- */
-export function adjoiningRange(range: RemoteRange | null, localStartOffset: Offset): RemoteRange | null {
-  return range !== null && localStartOffset <= range.endOffset ? range : null
-}
-
 export function wholeLogStart(range: RemoteRange | null, localStartOffset: Offset): Offset {
-  return Math.min(localStartOffset, adjoiningRange(range, localStartOffset)?.startOffset ?? localStartOffset)
+  return Math.min(localStartOffset, range?.startOffset ?? localStartOffset)
 }
 
 /** Whether the leader epochs miss the start of the objects, such as after they were rebuilt from the local batches. */
@@ -47,12 +39,8 @@ export function leaderPreparation(
   return continuesRange(log, range) ? null : 'start-at-remote-end'
 }
 
-function continuesRange(
-  { localLogStartOffset, logEndOffset, epochs }: LocalPart,
-  range: RemoteRange,
-): boolean {
+function continuesRange({ logEndOffset, epochs }: LocalPart, range: RemoteRange): boolean {
   if (logEndOffset < range.endOffset) return false
-  if (localLogStartOffset > range.endOffset) return true
   const epoch = epochs.epochAt(range.endOffset - 1)
   if (epoch >= 0) return epoch === range.lastEpoch
   // The epochs before the local log were lost. Its records may be committed, so only a proof of divergence discards them.

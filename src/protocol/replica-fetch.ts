@@ -46,7 +46,7 @@ export const replicaFetch = defineApi({
         /** The leader epoch of the follower's last record; -1 while its log is empty. */
         lastFetchedEpoch: leaderEpochOrNoneSchema,
         maxBytes: integer(1, FETCH_RESPONSE_MAX_BYTES),
-        /** The follower's log start offset. If it is below the leader's, the leader responds without waiting. */
+        /** The first offset on the follower's disk. If it is below the log start offset, the leader responds without waiting. */
         logStartOffset: offsetSchema,
         /** The follower's log is partly corrupt, so it must not join the ISR until it is repaired. */
         damaged: boolean(),
@@ -73,6 +73,7 @@ export const replicaFetch = defineApi({
         /** The logs diverge: the follower must truncate to the end of this epoch (REP-05). No records are returned. */
         diverging: nullable(struct({ epoch: leaderEpochOrNoneSchema, endOffset: offsetSchema })),
         highWatermark: offsetSchema,
+        /** With OFFSET_MOVED_TO_TIERED_STORAGE, the lowest offset at which the follower may start again. */
         logStartOffset: offsetSchema,
         batchesBytes: integer(0, FETCH_RESPONSE_MAX_BYTES),
         /** Compaction may have removed records below this offset. The follower stores it durably before it appends. */
@@ -92,6 +93,8 @@ export const replicaFetch = defineApi({
     'UNKNOWN_LEADER_EPOCH',
     'STALE_BROKER_EPOCH',
     'OFFSET_OUT_OF_RANGE',
+    'OFFSET_MOVED_TO_TIERED_STORAGE',
+    'OFFSET_NOT_AVAILABLE',
     'CORRUPT_MESSAGE',
     'STORAGE_ERROR',
     'INVALID_REQUEST',

@@ -146,9 +146,11 @@ export class PartitionLeader {
     if (follower === null) return { kind: 'error', code: 'UNKNOWN_LEADER_EPOCH' }
     if (fetch.brokerEpoch < follower.brokerEpoch) return { kind: 'error', code: 'STALE_BROKER_EPOCH' }
     follower.updateBrokerEpoch(fetch.brokerEpoch)
-    follower.isDamaged = fetch.isDamaged ?? false
+    follower.isDamaged ||= fetch.isDamaged ?? false
     const check = checkFetchPosition(fetch, this)
     if (check.kind !== 'valid') return check
+    // A follower that emptied its damaged log must not join the ISR with the progress from before.
+    follower.isDamaged = fetch.isDamaged ?? false
     this.#advanceTime(fetch.nowMs)
     follower.recordFetch(fetch, this)
     const isrProposal = this.#isrManager.proposeExpand(follower, this)

@@ -3,7 +3,7 @@ import { silentLog } from '../../src/base/log.ts'
 import { FollowerLivenessTracker } from '../../src/broker/cluster/follower-liveness-tracker.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../src/broker/common/broker-environment.ts'
 import { ResponseMemoryBudget } from '../../src/broker/fetch/response-memory-budget.ts'
-import { Partition } from '../../src/broker/partition/partition.ts'
+import { Partition, type RemoteTargetState } from '../../src/broker/partition/partition.ts'
 import type { PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
 import type { TopicLimits } from '../../src/broker/partition/topic-limits.ts'
 import type { PartitionImage } from '../../src/metadata/cluster-image.ts'
@@ -41,6 +41,8 @@ const LIMITS: TopicLimits = {
 interface HostingOptions extends TestLogOptions {
   readonly isr?: readonly NodeId[]
   readonly disk?: MemoryFileSystem
+  /** Needed once the metadata has a remote log. */
+  readonly remote?: Omit<RemoteTargetState, 'remoteLog'>
 }
 
 export interface HostedPartition {
@@ -65,7 +67,7 @@ export interface HostedPartition {
  */
 export async function hostedPartition(
   leader: NodeId,
-  { isr = REPLICAS, disk = new MemoryFileSystem(), ...options }: HostingOptions = {},
+  { isr = REPLICAS, disk = new MemoryFileSystem(), remote, ...options }: HostingOptions = {},
 ): Promise<HostedPartition> {
   const { log } = await openTestLog(disk, options)
   for (let offset = 0; offset < 5; offset++) {
@@ -99,6 +101,7 @@ export async function hostedPartition(
       brokerEpoch: 11,
       brokers: new Map(BROKER_STATES),
       limits: { ...LIMITS, ...limits },
+      remote: image.remoteLog && { ...remote!, remoteLog: image.remoteLog },
     })
   }
   await update({})

@@ -166,6 +166,8 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     if (role.hasEnded)
       return errorResult({ error: toPartitionError(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
     if (isOnlyInStore(role, request.fetchOffset)) return movedResult(role)
+    if (request.damaged && mustRefill(position, role))
+      return movedResult(role, role.log.remoteRange!.endOffset)
     const maxBytes = this.#maxBytesUnderThrottle(position, role, limit.maxBytes)
     const { atLeastOneBatch } = limit
     const offset = request.fetchOffset
@@ -256,10 +258,20 @@ function isOnlyInStore({ log }: LeaderRole, offset: Offset): boolean {
   return log.remoteRange !== null && offset >= log.logStartOffset && offset < log.firstReadableOffset
 }
 
-/** Followers never copy from the store. The response has the local log start offset, at or after which they start again. */
-function movedResult({ bounds, log }: LeaderRole): PartitionData {
+/** A follower with a gap after the objects copies the local part again, once no clean election can need its log. */
+function mustRefill({ request, replicaId }: FollowerPosition, { log, stateMachine }: LeaderRole): boolean {
+  if (log.remoteRange === null || log.hasGap || request.logStartOffset <= log.remoteRange.endOffset)
+    return false
+  return !stateMachine.isBelowMinIsr && !stateMachine.isr.maximalIsr.includes(replicaId)
+}
+
+/** Followers never copy from the store. They start again at an object border at or after `fromOffset`. */
+function movedResult(
+  { bounds, log }: LeaderRole,
+  fromOffset: Offset = log.firstReadableOffset,
+): PartitionData {
   const error = toPartitionError(new VltavaError('OFFSET_MOVED_TO_TIERED_STORAGE'))
-  return errorResult({ error }, { ...bounds, logStartOffset: log.firstReadableOffset })
+  return errorResult({ error }, { ...bounds, logStartOffset: fromOffset })
 }
 
 /** An error result that includes the leader's log start offset, which the follower needs after OFFSET_OUT_OF_RANGE. */

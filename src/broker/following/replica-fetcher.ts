@@ -448,7 +448,7 @@ function buildFetchState(role: FollowerRole, maxBytes: number): FetchState | nul
   const { topicId, partition, log } = role
   // The leader waits for deletions on this disk. Those of objects are committed in the metadata.
   const logStartOffset = log.localLogStartOffset
-  const damaged = log.health.corruptRanges.length > 0
+  const damaged = log.health.corruptRanges.length > 0 || role.hasGap
   const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch } = request
   const body = {
     topicId,

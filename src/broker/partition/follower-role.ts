@@ -55,6 +55,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   readonly #highWatermarkWaiters: ParkedFetches
   readonly #history: () => PartitionHistory
   #localStartLoader: LocalStartLoader | null = null
+  #hasGap: boolean
   #hasEnded = false
   /** The latest log operation, such as an append. Appends to many logs may share it. */
   #logOperation: Promise<void> | null = null
@@ -71,6 +72,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.log = options.log
     this.#environment = options.environment
     this.#history = options.history
+    this.#hasGap = options.log.hasGap
     this.#highWatermarkWaiters = options.highWatermarkWaiters
     this.replica = new ReadableFollower({ ...options, clock: options.environment.clock })
   }
@@ -94,6 +96,12 @@ export class FollowerRole implements TopicPartition, WriteListener {
   /** The value is frozen while this log has records below the leader's log start, which cannot be checked for divergence. */
   get highWatermark(): Offset {
     return this.#frozenHighWatermark ?? this.stateMachine.highWatermark
+  }
+
+  /** Counts only a gap from before this role. A new one is no damage: the leader's deletion has arrived before its metadata. */
+  get hasGap(): boolean {
+    this.#hasGap &&= this.log.hasGap
+    return this.#hasGap
   }
 
   get truncatedRecords(): number {
@@ -197,6 +205,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   /** Where to start again if the fetch offset is only in the store. Until that is loaded, the response counts as a failure. */
   #localStartFor(response: FetchResponse<LeaderBatches>): LocalStart | null {
     if (response.kind !== 'error' || response.code !== 'OFFSET_MOVED_TO_TIERED_STORAGE') return null
+    if (response.logStartOffset! <= this.log.logEndOffset && !this.hasGap) return null
     this.#localStartLoader ??= new LocalStartLoader({
       environment: this.#environment,
       log: this.log,

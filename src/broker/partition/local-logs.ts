@@ -52,7 +52,24 @@ export class LocalLogs {
   }
 
   get damagedLogs(): readonly TopicPartition[] {
-    return this.#unhealthyLogs(({ log }) => log.health.corruptRanges.length > 0)
+    return this.#unhealthyLogs(({ log, hasGap }) => log.health.corruptRanges.length > 0 || hasGap)
+  }
+
+  reportGap(partition: Partition, topic: TopicImage): void {
+    const { environment, onCorruption } = this.#options
+    const { log, topicId } = partition
+    if (this.#unhealthyPartitions.has(partition)) return
+    this.#unhealthyPartitions.add(partition)
+    environment.log.warn('log-gap-after-objects', {
+      topic: topic.name,
+      topicId,
+      partition: partition.partition,
+      remoteEndOffset: log.remoteRange?.endOffset,
+      localLogStartOffset: log.localLogStartOffset,
+      advice:
+        'this replica lacks the records in between; it recovers by itself if an in-sync replica has them',
+    })
+    onCorruption()
   }
 
   isOffline(key: PartitionKey): boolean {

@@ -409,6 +409,7 @@ export class PartitionRegistry {
       this.#outdatedPartitions.add(key)
       throw error
     }
+    if (partition.hasGap) this.#logs.reportGap(partition, topic)
     this.#clearPendingPartition(key)
     if (this.#imagePublisher.isNewestPublished && this.#stopping === null)
       this.#lateRoleChangeTimer.arm(environment.clock.monotonicMs() + LATE_ROLE_CHANGE_DEBOUNCE_MS)

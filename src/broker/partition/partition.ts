@@ -129,6 +129,11 @@ export class Partition implements TopicPartition, Tickable {
     return this.#remote?.remoteLog ?? null
   }
 
+  /** A log with a gap counts as damaged: the replica leaves the ISR if another can lead. */
+  get hasGap(): boolean {
+    return (this.follower ?? this.log).hasGap
+  }
+
   /** Why this replica cannot load its log from the store in order to lead; null unless the last attempt failed. */
   get remoteProblem(): string | null {
     return this.#remoteReplica?.preparationProblem ?? null
@@ -297,6 +302,8 @@ export class Partition implements TopicPartition, Tickable {
     if (remote === undefined) return
     const { log } = this
     const startBefore = log.logStartOffset
+    // An upload or a deletion can close the gap.
+    if (this.hasGap) this.#services.fetchers.markChanged(this)
     this.#remote = remote
     log.setRemoteRange(rangeInPlace(remote.remoteLog))
     if (log.logStartOffset > startBefore) this.logStartMoved(log.logStartOffset)

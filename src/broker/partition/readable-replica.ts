@@ -139,7 +139,8 @@ export class ReadableFollower implements ReadableReplica {
       const detail = `This replica has got nothing from its leader, broker ${stateMachine.leaderId}, for a while; read from there.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }
-    if (!stateMachine.matchesLeader || this.#isTruncating) {
+    const lacksOffset = this.log.hasGap && offset < this.log.localLogStartOffset
+    if (!stateMachine.matchesLeader || this.#isTruncating || lacksOffset) {
       const detail = `This replica has yet to bring its log in line with the one of its leader, broker ${stateMachine.leaderId}.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }

@@ -145,7 +145,7 @@ export class RemoteReplica {
     // The log can start inside its first batch.
     const restarts = isEmpty && baseOffset !== log.logEndOffset
     if (restarts) await log.truncateFullyAndStartAt(baseOffset)
-    // Aborted records and markers are left out, as after a compaction.
+    // Aborted records are left out, as after a compaction.
     const compaction = { compactedBelow: Math.max(endOffset, log.compaction.compactedBelow) }
     if (log.compaction.mustRecordLeaderCompaction(compaction))
       await log.compaction.recordLeaderCompaction(compaction)

@@ -43,17 +43,24 @@ export class LogReader {
 
   offsetForTimestamp(search: TimestampSearch): Promise<TimestampAndOffset | null> {
     const { segments, trimmer, corruptionTracker } = this.#options
-    return this.#retryIfSegmentsChange(search.endOffset, (endOffset) =>
+    const found = this.#retryIfSegmentsChange(search.endOffset, (endOffset) =>
       findTimestamp(segments, { ...search, endOffset, startOffset: trimmer.firstReadableOffset }, (segment) =>
         corruptionTracker.verifySegment(segment),
       ),
     )
+    if (!trimmer.isInGap(trimmer.startOffset - 1)) return found
+    return found.then((record) => {
+      // The missing records come before this one, and may have reached the timestamp too.
+      if (record !== null && trimmer.isInGap(record.offset - 1)) throw gapError(trimmer)
+      return record
+    })
   }
 
   checkOffset(offset: Offset): void {
     const { trimmer, writer } = this.#options
     const { firstReadableOffset } = trimmer
     if (offset >= firstReadableOffset && offset <= writer.endOffset) return
+    if (trimmer.isInGap(offset)) throw gapError(trimmer)
     const holds = `holds ${firstReadableOffset} to ${writer.endOffset} (exclusive)`
     throw new VltavaError('OFFSET_OUT_OF_RANGE', `Offset ${offset} is outside of the log, which ${holds}.`)
   }
@@ -149,6 +156,15 @@ export class LogReader {
       }
     }
   }
+}
+
+/** OFFSET_OUT_OF_RANGE would make consumers skip records that nobody has deleted. */
+function gapError({ remoteRange, startOffset }: LogStartTrimmer): VltavaError {
+  return new VltavaError(
+    'CORRUPT_MESSAGE',
+    `Offsets ${remoteRange!.endOffset} to ${startOffset - 1} are neither in the object store nor on this broker's disk. ` +
+      `Start a replica that has them, or seek to offset ${startOffset}.`,
+  )
 }
 
 /** The error of a closed log: its topic was deleted, the replica was reassigned, or the broker is stopping. */

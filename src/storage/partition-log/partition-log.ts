@@ -13,7 +13,6 @@ import type { Clock } from '../../base/clock.ts'
 import type { EpochEntry, ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
 import type { BatchMetadata } from '../../log/producer-table.ts'
-import { adjoiningRange } from '../../log/remote-part.ts'
 import {
   type LeaderEpoch,
   type Offset,
@@ -208,7 +207,12 @@ export class PartitionLog {
 
   /** The objects that hold the offsets below the local log, and often some of it. This class never reads them. */
   get remoteRange(): RemoteRange | null {
-    return adjoiningRange(this.#logStartTrimmer.remoteRange, this.localLogStartOffset)
+    return this.#logStartTrimmer.remoteRange
+  }
+
+  /** Whether records are missing between the objects and the local log, such as after segment files were removed by hand. */
+  get hasGap(): boolean {
+    return this.#logStartTrimmer.isInGap(this.localLogStartOffset - 1)
   }
 
   /** Call with each committed change of the objects. */
@@ -401,7 +405,7 @@ export class PartitionLog {
 
   /**
    * Durably advances the local log start offset, at most to the log end offset. Whole segments are deleted even on a full disk.
-   * Records in `remoteRange` stay in the log, unless the offset is beyond its end.
+   * Records in `remoteRange` stay in the log.
    * @param offset the caller must keep it at or below the high watermark.
    */
   deleteRecordsBefore(offset: Offset): Promise<void> {

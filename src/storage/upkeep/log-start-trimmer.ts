@@ -42,7 +42,12 @@ export class LogStartTrimmer {
   }
 
   get wholeLogStartOffset(): Offset {
-    return this.remoteRange === null ? this.#startOffset : wholeLogStart(this.remoteRange, this.#startOffset)
+    return wholeLogStart(this.remoteRange, this.#startOffset)
+  }
+
+  /** Whether the offset is after the objects, but before the local log. */
+  isInGap(offset: Offset): boolean {
+    return this.remoteRange !== null && offset >= this.remoteRange.endOffset && offset < this.#startOffset
   }
 
   /** The start of the local log; always durable. */
