@@ -228,13 +228,12 @@ describe('the restore of a cluster', () => {
   it('OBJ-26: a cluster with a topic, no backup, or a broker that cannot see it -> refused, and nothing changes', async () => {
     const { old } = await backedUp()
     const site = await Site.start({ url: NEW, nodes: 2, after: old })
-    const start = (options: object) =>
-      expect(site.restore({ from: OLD, timeoutMs: 3_000, ...options })).rejects
+    const start = (options: object) => expect(site.restore({ from: OLD, ...options })).rejects
     await start({ from: NEW }).toMatchObject(error('BACKUP_NOT_FOUND', 'no complete backup'))
     await start({ from: 's3://key:hunter2@bucket' }).toMatchObject(error('INVALID_CONFIG', /^(?!.*hunter2)/))
     await start({ configs: COMPACTED }).toMatchObject(error('INVALID_CONFIG', 'cleanup.policy'))
     old.bucket(OLD).intercept = ({ nodeId }) => (nodeId === 2 ? { outcome: 'denied' } : undefined)
-    await start({}).toMatchObject({ code: 'REMOTE_STORAGE_UNAVAILABLE' })
+    await start({}).toMatchObject(error('RESTORE_REFUSED', OLD))
     old.bucket(OLD).heal()
     await site.done(site.admin.createTopic({ name: 'mine' }))
     await start({}).toMatchObject(error('RESTORE_REFUSED', 'this one has mine'))
@@ -262,7 +261,7 @@ describe('the restore of a cluster', () => {
     const site = await Site.start({ url: NEW, after: old })
     old.bucket(OLD).intercept = ({ operation }) =>
       operation === 'put' || operation === 'delete' ? { outcome: 'denied' } : undefined
-    await expect(site.restore({ from: OLD, timeoutMs: 1_000 })).rejects.toThrow('--no-pin')
+    await expect(site.restore({ from: OLD })).rejects.toThrow('--no-pin')
     await site.restore({ from: OLD, pin: false })
     expect(await site.read('plain')).toEqual(plain)
   })

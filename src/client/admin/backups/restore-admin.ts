@@ -1,4 +1,4 @@
-import { VltavaError } from '../../../model/errors.ts'
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { MetadataOffset } from '../../../model/ids.ts'
 import { newBackupToken } from '../../../model/tiering/backup-state.ts'
 import {
@@ -22,6 +22,8 @@ import {
 
 const POLL_MIN_MS = 50
 const POLL_MAX_MS = 1_000
+/** A wrong URL or key looks like an outage, and should not take the whole timeout to be reported. */
+const STORE_RETRY_MS = 5_000
 
 /**
  * Restores a whole cluster or one topic from a backup: `client.admin.restores`. Every call needs `alter` on the cluster.
@@ -44,7 +46,7 @@ export class RestoreAdmin {
   /**
    * Starts a restore, which goes on without the client, and resolves to its id. If the same restore is running, it resolves to the
    * id of that one.
-   * @throws VltavaError RESTORE_REFUSED, TOPIC_ALREADY_EXISTS, BACKUP_NOT_FOUND, REMOTE_STORAGE_UNAVAILABLE, INVALID_CONFIG
+   * @throws VltavaError RESTORE_REFUSED, also if a store keeps failing; TOPIC_ALREADY_EXISTS; BACKUP_NOT_FOUND; INVALID_CONFIG
    */
   async start(options: StartRestoreOptions = {}): Promise<string> {
     const { from, backupId, topic, as, configs, download, pin, ...rest } = resolveOptions(
@@ -68,11 +70,21 @@ export class RestoreAdmin {
     })
     const { calls, deadlineMs } = startCall(this.#context, rest, 'restores.start')
     const { clock } = this.#context.environment
+    let storeDeadlineMs: number | undefined
+    const limitStoreRetries = (thrown: unknown): never => {
+      const error = toVltavaError(thrown)
+      if (error.code !== 'REMOTE_STORAGE_UNAVAILABLE') throw error
+      storeDeadlineMs ??= calls.deadlineMs(STORE_RETRY_MS)
+      if (clock.monotonicMs() < storeDeadlineMs) throw error
+      throw new VltavaError('RESTORE_REFUSED', error.message, { cause: error })
+    }
     // The polls stay with one broker, which has the checks in progress, and waits before it responds without a result.
     return await calls.sendToAny(async (connection, timeoutMs) => {
       while (clock.monotonicMs() < deadlineMs) {
         calls.abort.throwIfAborted()
-        const { result } = await calls.abort.change(() => send(connection, timeoutMs))
+        const { result } = await calls.abort
+          .change(() => send(connection, timeoutMs))
+          .catch(limitStoreRetries)
         if (result !== null) return result
       }
       throw new VltavaError(
