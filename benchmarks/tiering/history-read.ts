@@ -1,19 +1,29 @@
 // One consumer reads a partition that is only in the store. The baseline, in alternating rounds, downloads the same objects in
-// parallel and discards their bytes.
+// parallel and discards their bytes. A third figure leaves out the second hop: the broker's reader alone, with its checksums.
 import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
+import { basename, dirname } from 'node:path/posix'
 import { finished } from 'node:stream/promises'
 import { AwsV4Signer } from 'aws4fetch'
+import { NODE_SETTINGS } from '../../dist/metadata/settings/node-settings.js'
+import { createNodeClock } from '../../dist/platform/node/node-clock.js'
+import { PartitionObjects } from '../../dist/remote/log/partition-objects.js'
+import { RemoteLogReader } from '../../dist/remote/log/remote-log-reader.js'
+import { parseObjectName } from '../../dist/tiering/object-names.js'
 import { median } from '../cluster.js'
 import { againstGoal } from '../groups/common.js'
 import { fill } from '../replication.js'
+import { cpu } from '../storage-fixtures.js'
 import { MINIO_KEYS } from './minio-server.js'
 import {
   benchmarkWithMinio,
   type Client,
+  listObjects,
   localLogBytes,
+  openStore,
   type Route,
   type Stage,
+  sumOfSizes,
   TOPIC,
   until,
 } from './stage.js'
@@ -31,7 +41,7 @@ export const benchmarkHistoryRead = benchmarkWithMinio({ brokers: 1 }, async (st
   }
   await client.admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 1 })
   await fill(client, { topic: TOPIC, bytes })
-  await consume(client)
+  const endOffset = await consume(client)
   const localMegabytesPerSecond = await megabytesPerSecond(() => consume(client))
   print(
     `tiering-read: one consumer reads ${bytes / 1e6} MB of one partition; from the local log at ${localMegabytesPerSecond} MB/s`,
@@ -42,13 +52,16 @@ export const benchmarkHistoryRead = benchmarkWithMinio({ brokers: 1 }, async (st
   })
   await until('the records have left the disk', () => localLogBytes(cluster, 1) === 0)
   const keys = (await stage.dataObjects()).map(({ key }) => key)
+  const scan = await prepareScan(stage, endOffset)
   const results = []
   for (const route of stage.routes) {
     await stage.useRoute(route)
     const plainRounds: number[] = []
+    const readerRounds: number[] = []
     const consumerRounds: number[] = []
     for (let round = 0; round < rounds; round++) {
       plainRounds.push(await megabytesPerSecond(() => download(stage, route, [...keys])))
+      readerRounds.push(await megabytesPerSecond(() => scan(route)))
       consumerRounds.push(await megabytesPerSecond(() => consume(client)))
     }
     const [plain, consumer] = [median(plainRounds), median(consumerRounds)]
@@ -56,17 +69,58 @@ export const benchmarkHistoryRead = benchmarkWithMinio({ brokers: 1 }, async (st
     print(
       `  +${route.latencyMs} ms: ${consumer} MB/s = ${share} of ${PARALLEL_GETS} parallel GETs (${plain} MB/s)`,
     )
-    results.push({ latencyMs: route.latencyMs, consumerRounds, plainRounds, ratio: consumer / plain })
+    const reader = median(readerRounds)
+    print(`    the broker's reader alone: ${reader} MB/s = ${Math.round((100 * reader) / plain)} %`)
+    results.push({
+      latencyMs: route.latencyMs,
+      readerRounds,
+      consumerRounds,
+      plainRounds,
+      ratio: consumer / plain,
+    })
   }
   return { bytes, objects: keys.length, localMegabytesPerSecond, results }
 })
 
-async function consume(client: Client): Promise<void> {
+/** Resolves to the end offset. */
+async function consume(client: Client): Promise<number> {
   let offset = 0
   for await (const batch of client.consumer({ topic: TOPIC, from: 'beginning' }).batches()) {
     if (batch.firstOffset !== offset) throw new Error(`offset ${offset} was skipped`)
     offset = batch.nextOffset
     if (offset === batch.highWatermark) break
+  }
+  return offset
+}
+
+/** Clients do not see the partition's root manifest, so this takes the newest one in the store. */
+async function prepareScan(stage: Stage, endOffset: number): Promise<(route: Route) => Promise<void>> {
+  const { minio } = stage
+  const direct = openStore(minio, minio.access.endpoint)
+  const manifests = await listObjects(direct, '.manifest').finally(() => direct.close())
+  const versionOf = (key: string): number => Number(parseObjectName(basename(key))!.version)
+  const root = manifests.sort((a, b) => versionOf(b.key) - versionOf(a.key))[0]!.key
+  const data = await stage.dataObjects()
+  const range = {
+    manifest: basename(root),
+    startOffset: 0,
+    endOffset,
+    sizeBytes: sumOfSizes(data),
+    objectCount: data.length,
+    lastEpoch: 0,
+  }
+  const cacheBytes = NODE_SETTINGS['remote.log.cache.bytes'].fallback
+  return async ({ endpoint }) => {
+    const store = openStore(minio, endpoint)
+    const reader = new RemoteLogReader({ environment: { cpu, clock: createNodeClock() }, cacheBytes })
+    try {
+      for await (const _ of reader.scan(
+        new PartitionObjects({ store, directory: `${dirname(root)}/` }),
+        range,
+      ));
+    } finally {
+      store.close()
+    }
   }
 }
 

@@ -56,11 +56,7 @@ export function benchmarkWithMinio(
       new URL(endpoint).port,
       String(ADDED_LATENCY_MS),
     ])
-    const store = openNodeStore(minio.url, minio.access, {
-      clock: createNodeClock(),
-      random: createNodeRandom(),
-      variables: {},
-    })
+    const store = openStore(minio, endpoint)
     try {
       const [port] = await once(proxy, 'message', { signal: AbortSignal.timeout(READY_MS) })
       const slow = { latencyMs: ADDED_LATENCY_MS, endpoint: `http://127.0.0.1:${port}` }
@@ -81,10 +77,12 @@ export function benchmarkWithMinio(
         }
         await useRoute(routes[0]!)
         const client = createClient({ bootstrap: cluster.bootstrap })
-        const dataObjects = (): Promise<ObjectInfo[]> => listDataObjects(store)
-        return measure({ ...options, cluster, client, minio, routes, useRoute, dataObjects }).finally(() =>
-          client.close(),
-        )
+        const dataObjects = (): Promise<ObjectInfo[]> => listObjects(store, '.log')
+        try {
+          return await measure({ ...options, cluster, client, minio, routes, useRoute, dataObjects })
+        } finally {
+          await client.close()
+        }
       })
     } finally {
       store.close()
@@ -94,12 +92,20 @@ export function benchmarkWithMinio(
   }
 }
 
-async function listDataObjects(store: ObjectStore): Promise<ObjectInfo[]> {
+export function openStore({ url, access }: Minio, endpoint: string): ObjectStore {
+  return openNodeStore(
+    url,
+    { ...access, endpoint },
+    { clock: createNodeClock(), random: createNodeRandom(), variables: {} },
+  )
+}
+
+export async function listObjects(store: ObjectStore, suffix: string): Promise<ObjectInfo[]> {
   const objects: ObjectInfo[] = []
   let token: string | null = null
   do {
     const page: ObjectPage = await store.list('', { token })
-    objects.push(...page.objects.filter(({ key }) => key.endsWith('.log')))
+    objects.push(...page.objects.filter(({ key }) => key.endsWith(suffix)))
     token = page.nextToken
   } while (token !== null)
   return objects
