@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { brotliCompressSync } from 'node:zlib'
 import { defineConfig, type Plugin } from 'vite'
+import { withoutApiDocs } from '../scripts/strip-api-docs.mjs'
 
 /** Brotli saves a seventh over gzip, but is too slow for the first request to a broker. */
 const brotli: Plugin = {
@@ -13,14 +14,9 @@ const brotli: Plugin = {
   },
 }
 
-/** Only the protocol reference reads the descriptions of the APIs. */
-const withoutApiDocs: Plugin = {
+const smallApis: Plugin = {
   name: 'without-api-docs',
-  enforce: 'pre',
-  transform: {
-    filter: { id: /\/src\/protocol\// },
-    handler: (code) => code.replaceAll(/^ {2}doc:\s+['"][\s\S]*?['"],$/gm, ''),
-  },
+  transform: { filter: { id: /\/src\/protocol\// }, handler: withoutApiDocs },
 }
 
 /** Imports of the client that the page never uses, or loads on demand. */
@@ -39,7 +35,7 @@ const LEFT_OUT = [
 export default defineConfig({
   // Relative addresses also work behind a proxy that adds a path.
   base: './',
-  plugins: [withoutApiDocs, brotli],
+  plugins: [smallApis, brotli],
   logLevel: 'warn',
   resolve: {
     alias: [

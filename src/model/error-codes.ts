@@ -251,11 +251,11 @@ export const ERRORS = {
   ),
   QUORUM_AT_RISK: row(1007, false, true, 'Too few of the voters that would be left answer.'),
   REPLICA_BEHIND: row(1020, true, true, 'The replica does not have the records that the read needs yet.'),
-  REMOTE_STORAGE_UNAVAILABLE: row(1030, true, true, 'The object store is unreachable, or refuses requests.'),
+  REMOTE_STORAGE_UNAVAILABLE: row(1030, true, true, 'The object store cannot be used.'),
   REMOTE_OBJECT_DAMAGED: row(1031, false, true, 'An object in the store is missing or damaged.'),
   BACKUP_NOT_FOUND: row(1032, false, true, 'The backup does not exist.'),
   BACKUP_FAILED: row(1033, false, true, 'The backup could not be created or deleted.'),
-  RESTORE_REFUSED: row(1034, false, true, 'The backup cannot be restored into this cluster.'),
+  RESTORE_REFUSED: row(1034, false, true, 'The backup cannot be restored.'),
   LOGIN_UNAVAILABLE: row(1210, true, true, 'The login cannot be checked at the moment.'),
   // Client-side errors, never sent over the wire.
   CONNECTION_FAILED: row(1100, true, true, 'No connection could be made.'),

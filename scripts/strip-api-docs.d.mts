@@ -1,0 +1,2 @@
+export function withoutApiDocs(source: string): string
+export function stripApiDocs(directory: string): void
