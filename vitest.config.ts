@@ -98,6 +98,7 @@ const GROUPS: readonly Group[] = [
     slow: [
       'remote/node/minio',
       'share/share-partition',
+      'storage/partition-log/tiered-log',
       'storage/journal/journal-sweep',
       'storage/transactions/transaction-properties',
       'storage/upkeep/compaction-replicas',

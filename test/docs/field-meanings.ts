@@ -36,6 +36,7 @@ const BY_NAME: Readonly<Record<string, string>> = {
   transactionalId: 'The name under which a producer runs its transactions.',
   highWatermark: 'Everything below it is committed. Exclusive.',
   incarnationId: 'Identifies one run of the process.',
+  backupId: 'The id of the backup.',
   index: 'An index in the Raft log.',
   instanceId: 'The instance id of a static member; null for other members.',
   isBroker: 'Whether the node has the role broker.',

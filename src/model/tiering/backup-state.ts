@@ -75,13 +75,34 @@ export const backupStateSchema = struct({
 export type BackupState = Infer<typeof backupStateSchema>
 
 export const backupChangeSchema = union({
-  begin: struct({ isScheduled: boolean(), isFull: boolean(), startedAtMs: count }),
-  progress: struct({ progress: backupProgressSchema }),
+  /** Adds the backup, unless one is running. */
+  begin: struct({
+    /** Whether the schedule requests it. */
+    isScheduled: boolean(),
+    /** Whether it reuses nothing of earlier backups. */
+    isFull: boolean(),
+    /** By the clock of the broker that requests it. */
+    startedAtMs: count,
+  }),
+  /** A report of the broker that runs it. */
+  progress: struct({
+    /** Replaces the last report. */
+    progress: backupProgressSchema,
+  }),
   /** Fixes the manifest, which is then written to the store. */
-  seal: struct({ progress: backupProgressSchema, manifest: backupManifestSchema }),
+  seal: struct({
+    /** The final report. */
+    progress: backupProgressSchema,
+    manifest: backupManifestSchema,
+  }),
   /** The manifest is in the store. */
   complete: struct({}),
-  fail: struct({ progress: backupProgressSchema }),
+  /** Gives up the backup. */
+  fail: struct({
+    /** The final report, with the reason. */
+    progress: backupProgressSchema,
+  }),
+  /** Starts its deletion. */
   delete: struct({}),
   /** The deletion mark is in the store, and no restore has pinned the backup; or the deletion is forced. */
   remove: struct({}),

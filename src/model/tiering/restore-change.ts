@@ -56,12 +56,28 @@ const stepSchema = union({
   /** Users. */
   users: struct({
     /** Some of those in the backup. */
-    users: list(struct({ name: userNameSchema, credentials: credentialsSchema }), RESTORE_STEP_ENTRIES_MAX),
+    users: list(
+      struct({
+        /** The user name. */
+        name: userNameSchema,
+        /** One for each SCRAM mechanism. */
+        credentials: credentialsSchema,
+      }),
+      RESTORE_STEP_ENTRIES_MAX,
+    ),
   }),
   /** Quotas. */
   quotas: struct({
     /** Some of those in the backup. */
-    quotas: list(struct({ entity: quotaEntitySchema, values: quotaValuesSchema }), RESTORE_STEP_ENTRIES_MAX),
+    quotas: list(
+      struct({
+        /** The clients that the quotas apply to. */
+        entity: quotaEntitySchema,
+        /** The limits. */
+        values: quotaValuesSchema,
+      }),
+      RESTORE_STEP_ENTRIES_MAX,
+    ),
   }),
   /** Group configs. */
   groups: struct({

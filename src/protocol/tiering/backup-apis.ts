@@ -57,7 +57,11 @@ export const listBackups = defineApi({
     /** Only this backup; null for all. */
     backupId: nullable(backupIdSchema),
   }),
-  response: struct({ clusterId: clusterIdSchema, backups: list(backupStateSchema, BACKUPS_MAX) }),
+  response: struct({
+    clusterId: clusterIdSchema,
+    /** Oldest first. */
+    backups: list(backupStateSchema, BACKUPS_MAX),
+  }),
   errors: ['REQUEST_TIMED_OUT'],
 })
 
@@ -83,7 +87,12 @@ export const listStoredBackups = defineApi({
         backups: list(backupManifestSchema, STORED_BACKUPS_MAX),
         /** The backups whose manifest cannot be read. */
         unreadable: list(
-          struct({ clusterId: clusterIdSchema, backupId: backupIdSchema, problem }),
+          struct({
+            clusterId: clusterIdSchema,
+            backupId: backupIdSchema,
+            /** Why it cannot be read. */
+            problem,
+          }),
           BACKUPS_MAX,
         ),
       }),
@@ -110,7 +119,13 @@ const verifyStepSchema = struct({
   sizeBytes: count,
   /** What is missing or damaged. */
   problems: list(
-    struct({ topic: text(TOPIC_NAME_MAX_CHARACTERS), partition: partitionIndexSchema, problem }),
+    struct({
+      /** The name of the topic. */
+      topic: text(TOPIC_NAME_MAX_CHARACTERS),
+      partition: partitionIndexSchema,
+      /** Names the object and what is wrong with it. */
+      problem,
+    }),
     VERIFY_STEP_OBJECTS_MAX,
   ),
 })

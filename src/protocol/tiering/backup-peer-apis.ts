@@ -35,7 +35,11 @@ export const changeBackup = defineApi({
   servedBy: 'controller',
   oneWay: false,
   doc: "Changes a backup's state. A change that does not apply to the current state does nothing.",
-  request: struct({ backupId: backupIdSchema, change: backupChangeSchema }),
+  request: struct({
+    backupId: backupIdSchema,
+    /** What has happened to it. */
+    change: backupChangeSchema,
+  }),
   response: struct({
     metadataOffset: metadataOffsetSchema,
     /** For `begin`, an existing backup can take the place of the requested one. */
@@ -108,11 +112,17 @@ const uploadStepSchema = struct({
   prefix: nullable(stablePrefixSchema),
   /** The size of the batches that this step uploaded. */
   uploadedBytes: integer(0, Number.MAX_SAFE_INTEGER),
-  /** `outdated`: the log no longer has what it had at the cut. */
+  /** Whether another step follows. */
   outcome: union({
+    /** More records are left. */
     unfinished: struct({}),
+    /** Everything up to the cut is in the store. */
     finished: struct({ range: remoteRangeSchema }),
-    outdated: struct({ reason: text(BACKUP_PROBLEM_MAX_CHARACTERS) }),
+    /** The log no longer has what it had at the cut. */
+    outdated: struct({
+      /** What has changed. */
+      reason: text(BACKUP_PROBLEM_MAX_CHARACTERS),
+    }),
   }),
 })
 

@@ -180,7 +180,7 @@ test('OBJ-11: a whole backup runs during the listing, and the broker has not app
   world.bucket.intercept = ({ operation }) => (operation === 'list' ? { delayMs: 5_000 } : undefined)
   world.start()
   await world.log.pass(INTERVAL_MS + 1)
-  expect(world.bucket.requests.list).toBe(1)
+  expect(world.bucket.requests.list).toBe(2)
   world.log.tag = { leaderEpoch: 0, version: 'backup' }
   await world.completeBackup((await world.log.produce(1).upload()).range)
   expect(await world.keysLater()).toHaveLength(3)
@@ -273,12 +273,12 @@ test.each<[string, (world: World) => unknown]>([
   expect(world.bucket.requests.delete).toBe(0)
 })
 
-test('collector: nothing changes -> one listing in 24 intervals, from one broker', async () => {
+test('collector: nothing changes -> one listing of logs and one of backups in 24 intervals, from one broker', async () => {
   const world = await new World().tier(3)
   world.start()
   world.start({ nodeId: 2 })
   await world.log.pass(24 * INTERVAL_MS)
-  expect(world.bucket.requests.list).toBe(1)
+  expect(world.bucket.requests.list).toBe(2)
 })
 
 test('collector: stopped during the delay, or without a store -> no deletion and no timer', async () => {
