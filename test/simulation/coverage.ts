@@ -1,6 +1,7 @@
 // Rare branches that a set of runs must have reached, or it has tested nothing there (SIM-25). Marks are the names of
 // faults that took effect, of events that nodes logged, of outcomes that clients saw, and of what became of messages.
 import { FAULT_NAMES } from '../../src/testing/simulation/nemesis.ts'
+import { STORE_FAULTS } from './run/simulation-plan.ts'
 import type { LoadKind } from './seed-ranges.ts'
 
 export const REQUIRED_MARKS: readonly string[] = [
@@ -138,7 +139,33 @@ const QUEUE_MARKS: readonly string[] = [
   'fault clock',
 ]
 
-const TIERING_MARKS: readonly string[] = []
+const TIERING_MARKS: readonly string[] = [
+  ...STORE_FAULTS.map((name) => `store fault ${name}`),
+  'history read',
+  'history found by time',
+  'remote start moved',
+  'transaction across the remote end',
+  'log local-retention',
+  'log remote-upload-failed',
+  'log remote-read-failed',
+  'log log-started-from-store',
+  'follower from the store became leader',
+  'expired object collected',
+  'uncommitted object collected',
+  'tiered records deleted',
+  'tiered topic deleted',
+  'tiering off',
+  'tiering on',
+  'tiering paused',
+  'backup complete',
+  'backup deleted',
+  'backup reused an earlier one',
+  'transaction open at a cut',
+  'log backup-cut-repeated',
+  'fault during a restore',
+  'restored with a store',
+  'restored without a store',
+]
 
 /** For each kind of load: the marks, and the number of its runs from which on all of them have to be hit. */
 export const COVERAGE: Readonly<
@@ -147,7 +174,7 @@ export const COVERAGE: Readonly<
   plain: { runs: 150, marks: REQUIRED_MARKS },
   transactions: { runs: 50, marks: TRANSACTION_MARKS },
   queues: { runs: 200, marks: QUEUE_MARKS },
-  tiering: { runs: 200, marks: TIERING_MARKS },
+  tiering: { runs: 300, marks: TIERING_MARKS },
 }
 
 export function missingMarks(

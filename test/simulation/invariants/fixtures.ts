@@ -289,6 +289,7 @@ export function clusterImage(change: ImageChange = {}): ClusterImage {
     acls: new Map(),
     quotas: new Map(),
     backups: new Map(),
+    removedBackups: [],
     restores: new Map(),
     producerIdBase: 0,
     objectStoreId: null,

@@ -67,8 +67,10 @@ export class ReplicaInvariants {
     const { highWatermark, log, key } = partition
     const state = this.#stateOf(node, partition)
     const who = (): string => `${key}: node ${node.id}`
+    // A follower that starts again from the object store empties its log first, and a full disk can leave it so.
+    const isEmptied = log.logEndOffset === 0 && Boolean(partition.remoteLog)
     demand(
-      highWatermark >= state.highWatermark,
+      highWatermark >= state.highWatermark || isEmptied,
       'INV-16',
       () => `${who()} took its high watermark back from ${state.highWatermark} to ${highWatermark}`,
     )

@@ -92,9 +92,15 @@ export class LogObserver {
       const startOffset = log.remoteRange === null ? log.firstReadableOffset : log.logStartOffset
       model.logStartOffset = Math.max(model.logStartOffset, startOffset)
       const lastStableOffset = log.transactions.lastStableOffset(highWatermark)
-      // The outcomes below the local start of a tiered log are in the store.
-      if (lastStableOffset !== seen.lastStableOffset && lastStableOffset > log.localLogStartOffset)
-        model.checkLastStableOffset(`node ${node.id}`, lastStableOffset, highWatermark)
+      // A follower that starts again from the store empties its log first, and serves no reads meanwhile.
+      const isEmptied = log.remoteRange !== null && partition.follower?.stateMachine.isTruncating === true
+      if (lastStableOffset !== seen.lastStableOffset && !isEmptied)
+        model.checkLastStableOffset(
+          `node ${node.id}`,
+          lastStableOffset,
+          highWatermark,
+          log.firstReadableOffset,
+        )
       seen.lastStableOffset = lastStableOffset
       this.#markRareCases(seen)
     }

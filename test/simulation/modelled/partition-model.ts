@@ -96,12 +96,20 @@ export class PartitionModel {
     return transaction
   }
 
-  /** A replica's last stable offset must not pass a record whose marker is not below the replica's high watermark. */
-  checkLastStableOffset(who: string, lastStableOffset: Offset, highWatermark: Offset): void {
+  /**
+   * A replica's last stable offset must not pass a record whose marker is not below the replica's high watermark.
+   * @param localStartOffset the records below it are read from objects, which have their outcomes
+   */
+  checkLastStableOffset(
+    who: string,
+    lastStableOffset: Offset,
+    highWatermark: Offset,
+    localStartOffset = 0,
+  ): void {
     for (const { offsets, outcome, markerOffset } of this.transactions) {
       // A follower may have copied the log after compaction removed the records of a finished transaction.
       if (markerOffset < highWatermark || (this.isCompacted && outcome !== 'open')) continue
-      const first = offsets.find((offset) => offset >= this.logStartOffset)
+      const first = offsets.find((offset) => offset >= Math.max(this.logStartOffset, localStartOffset))
       demand(
         first === undefined || lastStableOffset <= first,
         'STABLE-OFFSET',

@@ -85,6 +85,8 @@ export interface TieringPlan {
   readonly retentionBytes: number | null
   /** Whether an operator pauses the uploads of the events, and turns its tiering off and on. */
   readonly switchesTiering: boolean
+  /** Whether an operator adds empty replicas to partitions with history in the store, and elects them. */
+  readonly replacesReplicas: boolean
   readonly hasBackups: boolean
   /** Whether a group commits offsets of the events outside of transactions. */
   readonly hasGroup: boolean

@@ -520,7 +520,9 @@ class SimulationRun {
       onLoggedError: (node, text) => {
         const hasFlips = this.#marks.has('fault bit-flip') || this.#marks.has('fault dead-flip')
         const isFound = hasFlips && /^log-damaged|^compaction-failed .*CorruptLogError/.test(text)
-        if (!isFound && !this.#world.hasRecentDiskFault(node))
+        // Metadata can be staler than the collector's short grace period. LOST-OBJECT catches the objects that still count.
+        const isCollected = /^remote-producer-state-lost .* is missing/.test(text)
+        if (!isFound && !isCollected && !this.#world.hasRecentDiskFault(node))
           this.#fail(new Error(`JEP-4: node ${node} logged an error: ${text}`))
       },
     })

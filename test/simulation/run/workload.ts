@@ -233,11 +233,11 @@ export class Workload {
   }
 
   #newModelledLoad(): ModelledLoad | null {
-    const { plan, kernel, onAcknowledged, onDeleted } = this.#options
+    const { plan, kernel, copies, onAcknowledged, onDeleted } = this.#options
     const { topics, transactions, queues, tiering } = plan
     const options = { ...this.#sideLoad(topics[0]!), ...this.#recording(), onAcknowledged }
     if (transactions !== undefined && tiering !== undefined)
-      return new TieringLoad({ ...options, transactions, tiering, kernel, onDeleted })
+      return new TieringLoad({ ...options, transactions, tiering, kernel, copies, onDeleted })
     if (transactions !== undefined) return new TransactionLoad({ ...options, transactions })
     return queues === undefined ? null : new QueueLoad({ ...options, queues })
   }

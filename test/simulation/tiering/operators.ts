@@ -1,4 +1,4 @@
-// Operators who create and delete backups, and who disturb the uploads of EVENTS.
+// Operators who create and delete backups, disturb the uploads of EVENTS, and replace replicas.
 import { topicPartitionKey } from '../../../src/history/history-key.ts'
 import {
   randomChance,
@@ -7,9 +7,10 @@ import {
   randomIntBetween,
 } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
-import { sleep } from '../run/operator.ts'
+import { askForMove, nodesOf, sleep } from '../run/operator.ts'
 import { tolerate } from '../transactions/load-context.ts'
 import { moveLeadersTwice } from '../transactions/operators.ts'
+import { ORDERS } from '../transactions/transaction-plan.ts'
 import { LIMIT, type TieringContext } from './tiering-context.ts'
 import { EVENTS } from './tiering-plan.ts'
 
@@ -71,5 +72,32 @@ export async function disturbUploads(
   while (actions.length > 0 && !context.isCalm()) {
     await randomElement(random, actions)().catch((error: unknown) => tolerate(context, 'operator', error))
     await sleep(clock, Math.min(1_500, 700 * randomExponential(random)))
+  }
+}
+
+/** Adds an empty replica, elects it as soon as it is in sync, and removes the oldest one (OBJ-17). */
+export async function replaceReplicas(context: TieringContext, by: SimulatedClient): Promise<void> {
+  const random = context.random('replacements')
+  const topic = randomElement(random, [EVENTS, ORDERS])
+  const moveTo = (replicas: readonly number[]): Promise<void> =>
+    askForMove(
+      { ...context, by, random },
+      { topic, partition: 0, replicas },
+      { what: 'move', asker: 'moves', mark: 'replicas moved' },
+    )
+  while (!context.isCalm()) {
+    await sleep(by.clock, 300)
+    const { topics, topicIds } = context.image()
+    const { replicas, leader, reassignment, remoteLog } = topics.get(topicIds.get(topic)!)!.partitions[0]!
+    if (reassignment !== null || remoteLog === undefined) continue
+    const replica = replicas.at(-1)!
+    const spare = nodesOf(context.plan).find((id) => !replicas.includes(id))
+    try {
+      if (leader !== replica)
+        await by.client.admin.electLeaders({ topic, election: { kind: 'replica', replica }, ...LIMIT })
+      await moveTo(spare === undefined || replicas.length > 3 ? replicas.slice(1) : [...replicas, spare])
+    } catch (error) {
+      tolerate(context, 'operator', error)
+    }
   }
 }

@@ -4,6 +4,7 @@ import type { TopicPartitionKey } from '../../../src/history/history.ts'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import type { SimulationKernel } from '../../../src/testing/simulation/simulation-kernel.ts'
 import type { LoadDriver } from '../modelled/modelled-load.ts'
+import type { KeptCopies } from '../run/kept-copies.ts'
 import type { TieringPlan } from '../run/simulation-plan.ts'
 import { type LoadContext, REQUEST_TIMEOUT_MS, tolerate } from '../transactions/load-context.ts'
 import type { CommittedLog } from './committed-log.ts'
@@ -11,6 +12,7 @@ import type { CommittedLog } from './committed-log.ts'
 export const LIMIT = { timeoutMs: REQUEST_TIMEOUT_MS }
 
 export interface TieringLoadOptions extends Omit<LoadContext, 'logs'> {
+  readonly copies: KeptCopies
   readonly kernel: SimulationKernel
   readonly onDeleted: (key: TopicPartitionKey, offset: number) => void
   readonly tiering: TieringPlan

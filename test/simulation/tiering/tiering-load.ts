@@ -11,7 +11,7 @@ import { BackupInvariants } from './backup-invariants.ts'
 import { CommittedLog } from './committed-log.ts'
 import { commitEvents, HistoryReader, produceEvents } from './history-clients.ts'
 import { ObjectLedger } from './object-ledger.ts'
-import { backUp, disturbUploads, TIERING_ON } from './operators.ts'
+import { backUp, disturbUploads, replaceReplicas, TIERING_ON } from './operators.ts'
 import { RestoredCluster } from './restored-cluster.ts'
 import { injectStoreFaults } from './store-faults.ts'
 import { TierInvariants } from './tier-invariants.ts'
@@ -130,6 +130,7 @@ export class TieringLoad implements ModelledLoad {
       produceEvents(context, process, this.#tokens).then(() => produced.abort()),
       this.#reader.run(),
       disturbUploads(context, process, (offset) => this.#tiers.allowEventDeletion(offset)),
+      tiering.replacesReplicas && replaceReplicas(context, process),
       tiering.hasGroup && commitEvents(context, process, produced.signal),
       tiering.hasBackups && backUp(context, process),
     ])

@@ -21,7 +21,7 @@ export const EVENT_MAX_BYTES = EVENT_VALUE_BYTES + 90
 export function withTiering(base: SimulationPlan, random: Random): SimulationPlan {
   const hasBackups = randomChance(random, 60)
   const workers = hasBackups && randomChance(random, 25) ? 1 : 0
-  const plan = withTransactions(base, random, workers)
+  const plan = withTransactions(withFewerNodes(base), random, workers)
   const restore = { nodes: randomElement(random, [1, 2, 3]), hasStore: randomChance(random, 75) }
   const tiering: TieringPlan = {
     storeFaults: STORE_FAULTS.filter((name) => randomChance(random, 40) && isPossible(name, plan)),
@@ -29,6 +29,7 @@ export function withTiering(base: SimulationPlan, random: Random): SimulationPla
     listingPageSize: randomElement(random, [7, 1_000]),
     retentionBytes: randomElement(random, [null, 6_000, 15_000]),
     switchesTiering: randomChance(random, 20),
+    replacesReplicas: plan.nodes > 1 && !plan.movesReplicas && randomChance(random, 60),
     hasBackups,
     hasGroup: hasBackups && workers === 0 && randomChance(random, 40),
     restore: hasBackups && randomChance(random, 30) ? restore : null,
@@ -39,13 +40,22 @@ export function withTiering(base: SimulationPlan, random: Random): SimulationPla
     topics: randomTopics(plan, tiering, random),
     settings: { ...plan.settings, ...randomSettings(tiering, random) },
     transactions: { ...plan.transactions!, producerIds: plan.transactions!.producerIds.slice(0, 2) },
-    safetyMs: randomIntBetween(random, 3_000, 6_000),
-    movesReplicas: plan.movesReplicas || (plan.nodes > 1 && randomChance(random, 25)),
+    safetyMs: randomIntBetween(random, 3_000, 5_000),
+    // A record needs a quiet second to get into the store and off the disks.
+    faultEveryMs: randomElement(random, [800, 1_500, 3_000]),
+    faultLastsMs: randomElement(random, [200, 700]),
   }
 }
 
 export function storeSettings({ tiering }: SimulationPlan): Readonly<Record<string, string>> {
   return tiering === undefined ? {} : { 'remote.storage.url': STORE_URL }
+}
+
+/** Each node applies every commit of an upload, so those that the plan does not need only cost time. */
+function withFewerNodes(plan: SimulationPlan): SimulationPlan {
+  const { replicationFactor, observers = 0 } = plan.topics[0]!
+  const needed = Math.max(3, replicationFactor + observers, (plan.racks ?? 0) + 1)
+  return { ...plan, nodes: Math.min(plan.nodes, needed), voters: Math.min(plan.voters, 3) }
 }
 
 /** A plan without kills may not survive one, and beside a lost disk any other fault of a node could be one too many. */
@@ -63,6 +73,8 @@ function randomSettings({ hasBackups }: TieringPlan, random: Random): Record<str
     'log.retention.check.interval.ms': randomElement(random, [300, 1_000]),
     'remote.storage.cleanup.interval.ms': randomElement(random, [200, 600]),
     'remote.storage.delete.delay.ms': randomElement(random, [0, 300]),
+    'log.cleaner.backoff.ms': randomElement(random, [500, 1_500]),
+    'replica.high.watermark.checkpoint.interval.ms': randomElement(random, [1_000, 5_000]),
     'backup.interval.ms': hasBackups && randomChance(random, 20) ? 1_500 : 0,
     'backup.retention.count': randomElement(random, [1, 2]),
     'backup.stall.timeout.ms': randomElement(random, [2_000, 60_000]),
