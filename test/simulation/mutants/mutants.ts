@@ -11,6 +11,7 @@ import { RAFT_MUTANTS } from './raft-mutants.ts'
 import { READ_MUTANTS } from './read-mutants.ts'
 import { REPLICATION_MUTANTS } from './replication-mutants.ts'
 import { JOURNAL_MUTANTS, STORAGE_MUTANTS } from './storage-mutants.ts'
+import { TIERING_MUTANTS } from './tiering/tiering-mutants.ts'
 import { TRANSACTION_MUTANTS } from './transactions/transaction-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
@@ -26,6 +27,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...GRAY_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...TIERING_MUTANTS,
   ...CANARIES,
 ]
 

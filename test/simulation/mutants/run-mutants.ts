@@ -9,6 +9,7 @@ import { MUTANTS, mutantOf } from './mutants.ts'
 import { mutantsTable } from './mutants-table.ts'
 import { QUEUE_MUTANTS } from './queues/queue-mutants.ts'
 import { RECORDED_MAX, type RecordedSeeds, readRecordedSeeds, writeRecordedSeeds } from './recorded-seeds.ts'
+import { TIERING_MUTANTS } from './tiering/tiering-mutants.ts'
 import { TRANSACTION_MUTANTS } from './transactions/transaction-mutants.ts'
 
 const PROOF_SEEDS = 200
@@ -19,7 +20,7 @@ Proves that the tests notice faults that are put into the product on purpose. Wi
 its recorded seeds or its tests, as in CI. Without a <mutant>, such as M1, all of them run.
 
   --prove           search for seeds instead, until ${RECORDED_MAX} have noticed the mutant
-    --from S        begin with seed S (default: 1, ${FIRST_SEEDS.transactions} for a mutant of transactions, ${FIRST_SEEDS.queues} for one of queues)
+    --from S        begin with seed S (default: 1, ${FIRST_SEEDS.transactions} for a mutant of transactions, ${FIRST_SEEDS.queues} for one of queues, ${FIRST_SEEDS.tiering} for one of tiering)
     --seeds N       try at most N seeds for each mutant (default: ${PROOF_SEEDS})
   --record          write the seeds that noticed into killing-seeds.json
   --jobs N          run N processes at once (default: one for each core)
@@ -99,6 +100,7 @@ async function main(options: Options): Promise<boolean> {
 }
 
 function firstSeedFor(mutant: Mutant): number {
+  if (TIERING_MUTANTS.includes(mutant)) return FIRST_SEEDS.tiering
   if (QUEUE_MUTANTS.includes(mutant)) return FIRST_SEEDS.queues
   return TRANSACTION_MUTANTS.includes(mutant) ? FIRST_SEEDS.transactions : 1
 }

@@ -1,0 +1,131 @@
+// Bugs in tiering, backups and restores. Only the seeds with an object store can detect them.
+import type { Mutant } from '../mutant.ts'
+
+export const TIERING_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'O1',
+    name: 'local retention deletes records that are not in the store',
+    item: 'OBJ-21',
+    edit: {
+      file: 'src/broker/partition/partition.ts',
+      text: 'return Math.min(range.endOffset, role.highWatermark)',
+      replacement: 'return role.highWatermark',
+    },
+    killer: { kind: 'simulation', expected: /NO-GAP/ },
+  },
+  {
+    id: 'O2',
+    name: 'the collector deletes an object that awaits its commit',
+    item: 'OBJ-11',
+    edit: {
+      file: 'src/tiering/garbage.ts',
+      text: 'version > (owner.remoteLog?.version ?? 0)',
+      replacement: 'version > (owner.remoteLog?.version ?? 0) + 1',
+    },
+    killer: { kind: 'simulation', expected: /LOST-OBJECT/ },
+  },
+  {
+    id: 'O3',
+    name: 'the collector keeps nothing for backups',
+    item: 'OBJ-12',
+    edit: {
+      file: 'src/broker/tiering/garbage-search.ts',
+      text: 'of rangesOfBackupPartition(backedUp))',
+      replacement: 'of rangesOfBackupPartition(backedUp).slice(0, 0))',
+    },
+    killer: { kind: 'simulation', expected: /LOST-OBJECT/ },
+  },
+  {
+    id: 'O4',
+    name: 'the collector keeps the objects of a deleted topic',
+    item: 'OBJ-10',
+    edit: {
+      file: 'src/tiering/garbage.ts',
+      text: "if (owner === 'deleted') return false",
+      replacement: "if (owner === 'deleted') return true",
+    },
+    killer: { kind: 'simulation', expected: /GARBAGE/ },
+  },
+  {
+    id: 'O5',
+    name: 'the name of an object has no random part',
+    item: 'OBJ-01',
+    edit: {
+      file: 'src/tiering/object-names.ts',
+      text: '[random.u32(), random.u32()]',
+      replacement: '[0, 0]',
+    },
+    killer: { kind: 'simulation', expected: /IMMUTABLE/ },
+  },
+  {
+    id: 'O6',
+    name: 'an object lists no aborted transactions',
+    item: 'OBJ-16',
+    edit: {
+      file: 'src/broker/tiering/log-uploader.ts',
+      text: 'return [...byMarkerOffset.values()]',
+      replacement: 'return []',
+    },
+    killer: { kind: 'simulation', expected: /ABORTED-READ/ },
+  },
+  {
+    id: 'O7',
+    name: 'retention counts a record in both tiers twice',
+    item: 'OBJ-07',
+    edit: {
+      file: 'src/broker/tiering/tiered-retention.ts',
+      text: 'bytesFrom(range.endOffset,',
+      replacement: 'bytesFrom(log.firstReadableOffset,',
+    },
+    killer: { kind: 'simulation', expected: /RETENTION/ },
+  },
+  {
+    id: 'O8',
+    name: 'a follower that starts from the store takes no producers',
+    item: 'OBJ-17',
+    edit: {
+      file: 'src/broker/remote/remote-history.ts',
+      text: 'state?.snapshot ?? null',
+      replacement: 'null',
+    },
+    killer: { kind: 'simulation', expected: /OBJ-17/ },
+  },
+  {
+    id: 'O9',
+    name: 'markers are not held during the cut of a backup',
+    item: 'OBJ-25',
+    edit: {
+      file: 'src/broker/backup/cluster-cut.ts',
+      text: '[...groupByLeader(coordinators)]',
+      replacement: '[...groupByLeader(coordinators.slice(0, 0))]',
+    },
+    killer: {
+      kind: 'tests',
+      files: ['test/broker/backup/cut.test.ts'],
+      expected: /OBJ-25: a commit has reached only one partition/,
+      reason: 'whole clusters find it (BACKUP-CUT), but at about one seed in a hundred',
+    },
+  },
+  {
+    id: 'O10',
+    name: 'a backup does not list the transactions of its cut as aborted',
+    item: 'OBJ-25',
+    edit: {
+      file: 'src/tiering/backup-tail.ts',
+      text: 'for (const marker of markers) this.add(marker)',
+      replacement: '',
+    },
+    killer: { kind: 'simulation', expected: /BACKUP-RECORDS/ },
+  },
+  {
+    id: 'O11',
+    name: 'a restore ends without copying the history',
+    item: 'OBJ-12',
+    edit: {
+      file: 'src/broker/restore/restore-runner.ts',
+      text: 'isCopied: false',
+      replacement: 'isCopied: true',
+    },
+    killer: { kind: 'simulation', expected: /RESTORE/ },
+  },
+]
