@@ -90,6 +90,7 @@ export class RemoteLogWriter {
     this.#requireVersion(version)
     append.range ??= await updateRange(context, range, { append: [append.object], startOffset })
     await this.#commit(version, append.range, append.object.entry.baseOffset)
+    this.#services.reader.forgetRoot(context.objects, range)
     this.#unfinished = null
     return append.object.entry.sizeBytes
   }

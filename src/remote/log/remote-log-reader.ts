@@ -143,6 +143,11 @@ export class RemoteLogReader {
     return this.#cached(objects).manifest(reference)
   }
 
+  /** Every upload replaces a root manifest. The old ones would fill the cache of a broker that serves no history at all. */
+  forgetRoot(objects: PartitionObjects, { manifest }: RemoteRange): void {
+    if (manifest !== null) this.#cache.delete(objects.directory + manifest)
+  }
+
   async objectAt(objects: PartitionObjects, range: RemoteRange, offset: Offset): Promise<ManifestEntry> {
     return this.#cached(objects).objectAt(range, offset)
   }

@@ -65,6 +65,14 @@ describe('history in the object store', () => {
     expect(bucket.requests.get).toBeGreaterThan(gets)
   })
 
+  it('uploads that nobody reads -> the replaced manifests do not pile up in the cache', async () => {
+    const { remote } = kafka.leaderOf(0).server!.broker!
+    const before = remote.cacheMemory.usedBytes
+    await world.write(lines('old', 30))
+    await world.moveToStore()
+    expect(remote.cacheMemory.usedBytes - before).toBeLessThan(10_000)
+  })
+
   it('a fetch with a large minBytes -> what one object has, without waiting for more', async () => {
     await writeBothTiers()
     const [fetched] = await world.fetch({ minBytes: 2 ** 20, maxWaitMs: 300_000 })
