@@ -33,7 +33,7 @@ const PARALLEL_GETS = 8
 export const benchmarkHistoryRead = benchmarkWithMinio({ brokers: 1 }, async (stage) => {
   const { small, print, client, cluster } = stage
   // Many times the broker's cache, so that every round reads from the store.
-  const { bytes, rounds } = small ? { bytes: 8e6, rounds: 1 } : { bytes: 2e9, rounds: 3 }
+  const { bytes, rounds } = small ? { bytes: 8e6, rounds: 1 } : { bytes: 1e9, rounds: 3 }
   const megabytesPerSecond = async (read: () => Promise<unknown>): Promise<number> => {
     const startMs = performance.now()
     await read()
