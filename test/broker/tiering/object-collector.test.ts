@@ -180,7 +180,7 @@ test('OBJ-11: a whole backup runs during the listing, and the broker has not app
   world.bucket.intercept = ({ operation }) => (operation === 'list' ? { delayMs: 5_000 } : undefined)
   world.start()
   await world.log.pass(INTERVAL_MS + 1)
-  expect(world.bucket.requests.list).toBe(2)
+  expect(world.bucket.requests.list).toBe(1)
   world.log.tag = { leaderEpoch: 0, version: 'backup' }
   await world.completeBackup((await world.log.produce(1).upload()).range)
   expect(await world.keysLater()).toHaveLength(3)

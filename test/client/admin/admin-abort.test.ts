@@ -44,6 +44,11 @@ const READS: Readonly<Record<string, Call>> = {
   'surveys.replicas': ({ surveys }, options) => surveys.replicas(1, options),
   'surveys.traffic': ({ surveys }, options) => surveys.traffic(null, options),
   'surveys.topics': ({ surveys }, options) => surveys.topics(null, options),
+  'backups.list': ({ backups }, options) => backups.list(options),
+  'backups.verify': ({ backups }, options) => backups.verify(options),
+  'backups.wait': ({ backups }, options) => backups.wait('b', options),
+  'restores.list': ({ restores }, options) => restores.list(options),
+  'restores.wait': ({ restores }, options) => restores.wait('r', options),
   'timers.count': ({ timers }, options) => timers.count(options),
   'timers.list': ({ timers }, options) => timers.list(options),
   'timers.stream': ({ timers }, options) => timers.stream(options).next(),
@@ -88,6 +93,11 @@ const CHANGES: Readonly<Record<string, Call>> = {
   'quorum.transferController': ({ quorum }, options) => quorum.transferController({ nodeId: 9, ...options }),
   'quotas.set': ({ quotas }, options) =>
     quotas.set({ user: 'ada' }, { producer_byte_rate: 1_000_000 }, options),
+  'backups.create': ({ backups }, options) => backups.create(options),
+  'backups.start': ({ backups }, options) => backups.start(options),
+  'backups.delete': ({ backups }, options) => backups.delete('b', options),
+  'restores.start': ({ restores }, options) => restores.start(options),
+  'restores.cancel': ({ restores }, options) => restores.cancel('r', options),
   'transactions.abort': ({ transactions }, options) => transactions.abort('x', options),
   'transactions.abortHanging': ({ transactions }, options) =>
     transactions.abortHanging({ topic: 't', partition: 0, firstOffset: 0 }, options),
@@ -161,7 +171,7 @@ function methodsOf(object: object, prefix = ''): readonly string[] {
 }
 
 const isChange = (api: string): boolean =>
-  !/^(count|describe|list|find|read|measure|survey)-|^(cluster-metadata|create-token)$/.test(api)
+  !/^(count|describe|list|find|read|measure|survey|verify)-|^(cluster-metadata|create-token)$/.test(api)
 
 describe('admin calls with a signal', () => {
   it('the tables of this file -> name every method', () => {
