@@ -17,6 +17,8 @@ export const REMOTE_READ_AHEAD_MAX_BYTES = 64 * MIB
 export const REMOTE_READ_AHEAD_MAX_OBJECTS = 24
 /** The readers that a broker tracks for read-ahead. With more, their shares of the cache would be too small to help. */
 export const REMOTE_READERS_MAX = 512
+/** The cached manifests below the roots, of about 50 KiB each. A reader of old history uses one or two at a time. */
+export const REMOTE_OLDER_MANIFESTS_MAX = 320
 /** After this pause, a reader loses its share of the cache, and what was read ahead for it is evicted first. */
 export const REMOTE_READER_IDLE_MS = 10_000
 /** GETs in flight for the readers of one broker. Each takes a connection. */

@@ -59,6 +59,7 @@ export class CachedObjects {
         keys: [key],
         sizeBytes: Math.min(reference.objectCount, MANIFEST_FAN_OUT) * MANIFEST_ENTRY_HEAP_BYTES,
         fetch: () => loadManifest(this.context, reference),
+        isOlderManifest: reference.level !== undefined,
         measure: ({ entries, epochs }) =>
           entries.length * MANIFEST_ENTRY_HEAP_BYTES + epochs.length * EPOCH_HEAP_BYTES,
       })

@@ -5,6 +5,7 @@ import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   REMOTE_LOADS_MAX,
+  REMOTE_OLDER_MANIFESTS_MAX,
   REMOTE_QUEUED_LOADS_MAX,
   REMOTE_READER_IDLE_MS,
 } from '../../model/tiering/object-limits.ts'
@@ -21,9 +22,12 @@ export interface Load<T> {
   readonly fetch: () => Promise<T>
   /** Corrects `sizeBytes` where that was an estimate. */
   readonly measure?: (value: T) => number
+  /** Whether it is a manifest below a root. Their number grows with the history, so they have a limit of their own. */
+  readonly isOlderManifest?: boolean
 }
 
 interface Entry {
+  readonly isOlderManifest: boolean
   readonly keys: readonly string[]
   sizeBytes: number
   /** A promise during the load. */
@@ -38,6 +42,7 @@ export class ObjectCache {
   /** A loaded entry is in one of these two sets, which are in the order of the last use. */
   readonly #wanted = new Set<Entry>()
   readonly #consumed = new Set<Entry>()
+  readonly #olderManifests = new Set<Entry>()
   readonly #queue: { readonly sizeBytes: number; readonly start: () => void }[] = []
   #loadedBytes = 0
   #loadingBytes = 0
@@ -74,14 +79,20 @@ export class ObjectCache {
   }
 
   /** A failure is not cached. */
-  load<T>({ keys, sizeBytes, fetch, measure }: Load<T>): Promise<T> {
+  load<T>({ keys, sizeBytes, fetch, measure, isOlderManifest = false }: Load<T>): Promise<T> {
     if (this.#queue.length >= REMOTE_QUEUED_LOADS_MAX) {
       const message = `${REMOTE_QUEUED_LOADS_MAX} reads already wait for the object store; try again later.`
       return Promise.reject(new VltavaError('REMOTE_STORAGE_UNAVAILABLE', message))
     }
     const { promise, resolve, reject } = deferred<T>()
     const overheadBytes = keys.length * KEY_OVERHEAD_BYTES
-    const entry: Entry = { keys, sizeBytes: sizeBytes + overheadBytes, value: promise, usedAtMs: 0 }
+    const entry: Entry = {
+      keys,
+      sizeBytes: sizeBytes + overheadBytes,
+      value: promise,
+      usedAtMs: 0,
+      isOlderManifest,
+    }
     for (const key of keys) this.#entries.set(key, entry)
     const run = async (): Promise<void> => {
       const reservedBytes = entry.sizeBytes
@@ -149,11 +160,15 @@ export class ObjectCache {
   }
 
   #unlink(entry: Entry): boolean {
+    this.#olderManifests.delete(entry)
     return this.#wanted.delete(entry) || this.#consumed.delete(entry)
   }
 
   #markUsed(entry: Entry): void {
     entry.usedAtMs = this.#clock.monotonicMs()
     this.#wanted.add(entry)
+    if (!entry.isOlderManifest || this.#olderManifests.add(entry).size <= REMOTE_OLDER_MANIFESTS_MAX) return
+    const [leastRecent] = this.#olderManifests
+    this.delete(leastRecent!.keys[0]!)
   }
 }

@@ -81,7 +81,9 @@ function readBody(response: IncomingMessage, maxBytes: number, call: WatchedCall
     response.on('error', () => reject(new Error('the connection broke during the response')))
     const declared = response.headers['content-length']
     if (Number(declared) > maxBytes) return resolve(null)
-    const whole = declared === undefined ? null : new Uint8Array(Number(declared))
+    // It is not zeroed, so only its received part may be returned.
+    const whole =
+      declared === undefined ? null : new Uint8Array(Buffer.allocUnsafeSlow(Number(declared)).buffer)
     const chunks: Uint8Array[] = []
     let receivedBytes = 0
     let reportedBytes = 0
@@ -94,6 +96,6 @@ function readBody(response: IncomingMessage, maxBytes: number, call: WatchedCall
       reportedBytes = receivedBytes
       call.progress()
     })
-    response.on('end', () => resolve(whole ?? concatBytes(chunks)))
+    response.on('end', () => resolve(whole?.subarray(0, receivedBytes) ?? concatBytes(chunks)))
   })
 }
