@@ -42,9 +42,9 @@ export interface Minio {
 }
 
 /** @param ports two free ones */
-export async function startMinioOn(ports: readonly number[]): Promise<Minio> {
+export async function startMinioOn(ports: readonly number[], parentDirectory = tmpdir()): Promise<Minio> {
   if (PROGRAM === undefined) throw new Error('minio is not installed; CONTRIBUTING.md says how to get it')
-  const home = mkdtempSync(join(tmpdir(), 'vltava-minio-'))
+  const home = mkdtempSync(join(parentDirectory, 'vltava-minio-'))
   const [address, consoleAddress] = ports.map((port) => `127.0.0.1:${port}`)
   const endpoint = `http://${address}`
   const args = [

@@ -1,7 +1,7 @@
 // Broker processes with a MinIO server, which they reach directly or through a proxy that adds latency.
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePorts } from '../../dist/cli/local/free-ports.js'
@@ -18,6 +18,7 @@ import { type Minio, SKIP_MINIO, startMinioOn } from './minio-server.js'
 export const TOPIC = 'history'
 export const MIB = 2 ** 20
 const ADDED_LATENCY_MS = 50
+const MEMORY_DIRECTORY = '/dev/shm'
 const TIMEOUT_MS = 900_000
 
 /** These only shorten the wait until an upload begins. */
@@ -44,13 +45,15 @@ export interface Stage extends BenchmarkOptions {
   dataObjects(): Promise<readonly ObjectInfo[]>
 }
 
+/** `inMemory` keeps MinIO's files off the brokers' disk, whose fsyncs would wait for them as for no real store. */
 export function benchmarkWithMinio(
-  { brokers }: { readonly brokers: number },
+  { brokers, inMemory = false }: { readonly brokers: number; readonly inMemory?: boolean },
   measure: (stage: Stage) => ReturnType<Benchmark>,
 ): Benchmark {
   return async (options) => {
     if (SKIP_MINIO) return { skipped: 'minio is not installed; CONTRIBUTING.md says how to get it' }
-    const minio = await startMinioOn(await freePorts(2))
+    const parent = inMemory && !options.small && existsSync(MEMORY_DIRECTORY) ? MEMORY_DIRECTORY : undefined
+    const minio = await startMinioOn(await freePorts(2), parent)
     const { endpoint } = minio.access
     const proxy = fork(new URL('./latency-proxy.js', import.meta.url), [
       new URL(endpoint).port,

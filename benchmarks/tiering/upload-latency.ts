@@ -9,13 +9,13 @@ const LIVE_TOPIC = 'live'
 const RECORDS_PER_MS = 5
 const VALUE = new Uint8Array(100)
 const RATE_LIMIT = 'remote.log.manager.copy.max.bytes.per.second'
-/** In MB/s; null is the broker's default. */
-const RATE_LIMITS = [null, 20]
+/** In MB/s; null is the broker's default. It comes last, so that the upload in flight ends soon after the pause. */
+const RATE_LIMITS = [20, null]
 
-const FULL = { backlogBytes: 2e9, rounds: 5, windowMs: 3_000, settleMs: 1_000 }
+const FULL = { backlogBytes: 3e9, rounds: 3, windowMs: 3_000, settleMs: 1_000 }
 const SMALL = { backlogBytes: 4e6, rounds: 1, windowMs: 100, settleMs: 50 }
 
-export const benchmarkUploadLatency = benchmarkWithMinio({ brokers: 1 }, async (stage) => {
+export const benchmarkUploadLatency = benchmarkWithMinio({ brokers: 1, inMemory: true }, async (stage) => {
   const { print, client } = stage
   const { admin } = client
   const { backlogBytes, rounds, windowMs, settleMs } = stage.small ? SMALL : FULL
@@ -33,13 +33,13 @@ export const benchmarkUploadLatency = benchmarkWithMinio({ brokers: 1 }, async (
   let writtenBytes = 0
   for (const route of stage.routes) {
     await stage.useRoute(route)
+    const bytes = Math.max(0, backlogBytes - writtenBytes + (await uploadedBytes(stage)))
+    await fill(client, { topic: TOPIC, bytes })
+    writtenBytes += bytes
     await measureP99()
     const pausedMs: number[] = []
     const variants = RATE_LIMITS.map((limit) => ({ limit, uploadingMs: [] as number[], bytes: 0 }))
     for (let round = 0; round < rounds; round++) {
-      const bytes = Math.max(0, backlogBytes - writtenBytes + (await uploadedBytes(stage)))
-      await fill(client, { topic: TOPIC, bytes })
-      writtenBytes += bytes
       for (const variant of variants) {
         const { limit } = variant
         const change =
