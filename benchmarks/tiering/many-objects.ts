@@ -15,7 +15,7 @@ import { type Client, directoryBytes, filesBelow, MIB, QUICK_UPLOADS, TOPIC, unt
 const PARTITIONS = 25
 /** Each record is a batch, and fills an object. */
 const OBJECT_BYTES = 1024
-/** They are spread over the whole history, so that the cache has every manifest. */
+/** They are spread over the whole history, so that every manifest is loaded. */
 const READS_PER_PARTITION = 40
 
 export const benchmarkManyObjects: Benchmark = ({ small, print }) =>
@@ -52,7 +52,7 @@ export const benchmarkManyObjects: Benchmark = ({ small, print }) =>
       for (const step of ['uploaded', 'read'] as const) {
         const growthBytes =
           many[step].liveBytes + many.metadataBytes - few[step].liveBytes - few.metadataBytes
-        const when = step === 'uploaded' ? 'after the uploads' : 'with every manifest in the cache'
+        const when = step === 'uploaded' ? 'after the uploads' : 'after the reads'
         print(`  growth with metadata, ${when}: ${againstGoal(growthBytes / MIB, 'MiB', { atMost: 50 })}`)
       }
       return { few, many }

@@ -11,7 +11,7 @@ export const MESSAGE_UNAUTHENTICATED_MAX_BYTES = HEADER_UNAUTHENTICATED_MAX_BYTE
 export const MESSAGE_MAX_BYTES = 24 * 1024 * 1024
 /** Record bytes in one fetch response. Lower than Kafka's fetch.max.bytes of 50 MiB, to keep frames short. */
 export const FETCH_RESPONSE_MAX_BYTES = 16 * 1024 * 1024
-/** Nesting of msgpack arrays in a header; the deepest schema has 8. */
+/** Nesting of msgpack arrays in a header; the deepest schema has 11. */
 export const HEADER_DEPTH_MAX = 16
 /** Values in one header, nested ones included: metadata of 10,000 partitions has about 200,000. */
 export const HEADER_ELEMENTS_MAX = 2 ** 20

@@ -2,8 +2,7 @@
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import type { Offset } from '../model/ids.ts'
 import type { PartitionCut, StablePrefix } from '../model/tiering/backup-partition.ts'
-import type { RemoteRange } from '../model/tiering/remote-log.ts'
-import { emptyRange } from './manifest.ts'
+import { emptyRange, type RemoteRange } from '../model/tiering/remote-log.ts'
 
 /** The log of a leader that knows its high watermark. It need not be the leader that noted the cut. */
 export interface BackupLogView {

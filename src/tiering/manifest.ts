@@ -59,17 +59,6 @@ const ENTRY_COLUMNS = [
 ] as const
 const REFERENCE_FIELDS = ['level', 'baseOffset', 'endOffset', 'sizeBytes', 'objectCount'] as const
 
-export function emptyRange(offset: Offset): RemoteRange {
-  return {
-    manifest: null,
-    startOffset: offset,
-    endOffset: offset,
-    sizeBytes: 0,
-    objectCount: 0,
-    lastEpoch: -1,
-  }
-}
-
 export function rootOf({
   manifest,
   endOffset,

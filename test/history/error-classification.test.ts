@@ -133,6 +133,12 @@ const DEFINITE: readonly ErrorName[] = [
   'VOTER_NOT_FOUND',
   'VOTER_NOT_READY',
   'QUORUM_AT_RISK',
+  'OFFSET_MOVED_TO_TIERED_STORAGE',
+  'REMOTE_STORAGE_UNAVAILABLE',
+  'REMOTE_OBJECT_DAMAGED',
+  'BACKUP_NOT_FOUND',
+  'BACKUP_FAILED',
+  'RESTORE_REFUSED',
 ]
 
 describe('errors as outcomes', () => {

@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { EpochHistory } from '../../src/log/epoch-history.ts'
 import type { PartitionCut, StablePrefix } from '../../src/model/tiering/backup-partition.ts'
 import type { BackupState } from '../../src/model/tiering/backup-state.ts'
+import { emptyRange } from '../../src/model/tiering/remote-log.ts'
 import { type BackupLogView, planBackupStep } from '../../src/tiering/backup-plan.ts'
 import { expiredBackups, msUntilScheduledBackup } from '../../src/tiering/backup-schedule.ts'
-import { emptyRange } from '../../src/tiering/manifest.ts'
 
 const range = (startOffset: number, endOffset: number) => ({
   ...emptyRange(startOffset),

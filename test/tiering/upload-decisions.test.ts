@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { planRetention } from '../../src/log/retention-plan.ts'
-import { emptyRange, type ManifestEntry } from '../../src/tiering/manifest.ts'
+import { emptyRange } from '../../src/model/tiering/remote-log.ts'
+import type { ManifestEntry } from '../../src/tiering/manifest.ts'
 import { objectRetentionCause, updateKnownObjects, uploadTimeOf } from '../../src/tiering/remote-retention.ts'
 import { UploadBacklog } from '../../src/tiering/upload-backlog.ts'
 import { UploadPacer } from '../../src/tiering/upload-pacer.ts'

@@ -5,7 +5,10 @@ import type { AuthorizerConfig } from '../../metadata/security/access-decision.t
 
 /** The part of the Controller that the handlers of this directory use. */
 export interface CommandRunner {
-  run<Response>(decide: (context: DecisionContext) => Decision<Response>, timeoutMs?: number): Promise<Response>
+  run<Response>(
+    decide: (context: DecisionContext) => Decision<Response>,
+    timeoutMs?: number,
+  ): Promise<Response>
 }
 
 export interface TieringHandlerOptions {

@@ -1,6 +1,7 @@
 // The rules for the configs of tiered topics, and what turning tiering on or off does to the metadata.
 import { VltavaError } from '../../model/errors.ts'
 import { TIERING_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { emptyRange } from '../../model/tiering/remote-log.ts'
 import { isCoordinatorTopic } from '../../model/topic-name.ts'
 import type { TopicImage } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
@@ -93,15 +94,7 @@ function disablingRecords({ topicId, name, partitions }: TopicBefore, configs: C
         'INVALID_CONFIG',
         `Topic ${name} is being restored. Turn tiering off after the restore.`,
       )
-    const { startOffset } = remoteLog.range
-    const range = {
-      manifest: null,
-      startOffset,
-      endOffset: startOffset,
-      sizeBytes: 0,
-      objectCount: 0,
-      lastEpoch: -1,
-    }
+    const range = emptyRange(remoteLog.range.startOffset)
     const emptied = { version: remoteLog.version + 1, range, source: null }
     return [{ type: 'remote-log-changed', topicId, partition, remoteLog: emptied }]
   })

@@ -2,8 +2,13 @@
 // does not apply does nothing.
 import { unreachable } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset, TopicId } from '../../model/ids.ts'
-import type { RemoteLog, RemoteRange, RemoteSource } from '../../model/tiering/remote-log.ts'
+import type { TopicId } from '../../model/ids.ts'
+import {
+  emptyRange,
+  type RemoteLog,
+  type RemoteRange,
+  type RemoteSource,
+} from '../../model/tiering/remote-log.ts'
 import type { RestoreChange } from '../../model/tiering/restore-change.ts'
 import {
   checkNameNotBeingRestored,
@@ -182,7 +187,7 @@ function finishPartitions(
     )
     .map((finished) => {
       const { range } = finished.remoteLog
-      return withoutSource(finished, finished.source.download ? noObjects(range.startOffset) : range)
+      return withoutSource(finished, finished.source.download ? emptyRange(range.startOffset) : range)
     })
   if (records.length === 0) return []
   const finishedPartitionCount = restore.finishedPartitionCount + records.length
@@ -199,7 +204,7 @@ function cancel(image: ClusterImage, restore: RestoreState): MetadataRecord[] {
       `These topics still need backup ${restore.backupId}: ${nameList([...names])}. Delete them first, or let the restore finish.`,
     )
   return [
-    ...unfinished.map((internal) => withoutSource(internal, noObjects(internal.remoteLog.range.endOffset))),
+    ...unfinished.map((internal) => withoutSource(internal, emptyRange(internal.remoteLog.range.endOffset))),
     endRecord(restore),
   ]
 }
@@ -218,16 +223,5 @@ function withoutSource(
     topicId: topic.topicId,
     partition: partition.partition,
     remoteLog: { ...remoteLog, version: remoteLog.version + 1, range, source: null },
-  }
-}
-
-function noObjects(offset: Offset): RemoteRange {
-  return {
-    manifest: null,
-    startOffset: offset,
-    endOffset: offset,
-    sizeBytes: 0,
-    objectCount: 0,
-    lastEpoch: -1,
   }
 }

@@ -2,6 +2,7 @@
 // size does not depend on the number of objects.
 import { boolean, type Infer, integer, nullable, struct, text } from '../../schema/schema.ts'
 import { leaderEpochOrNoneSchema, leaderEpochSchema, offsetSchema } from '../id-schemas.ts'
+import type { Offset } from '../ids.ts'
 
 const count = integer(0, Number.MAX_SAFE_INTEGER)
 
@@ -24,6 +25,17 @@ export const remoteRangeSchema = struct({
 })
 
 export type RemoteRange = Infer<typeof remoteRangeSchema>
+
+export function emptyRange(offset: Offset): RemoteRange {
+  return {
+    manifest: null,
+    startOffset: offset,
+    endOffset: offset,
+    sizeBytes: 0,
+    objectCount: 0,
+    lastEpoch: -1,
+  }
+}
 
 /** Where the history of a restored partition is, until it has been copied or downloaded. */
 export const remoteSourceSchema = struct({

@@ -5,9 +5,8 @@ import { EpochHistory } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { MANIFEST_FAN_OUT } from '../../model/tiering/object-limits.ts'
-import type { RemoteRange } from '../../model/tiering/remote-log.ts'
+import { emptyRange, type RemoteRange } from '../../model/tiering/remote-log.ts'
 import {
-  emptyRange,
   encodeManifest,
   endsWithFullLevel,
   firstEndingAfter,

@@ -11,6 +11,7 @@ import {
   REMOTE_LOADING_POSITIONS_MAX,
   REMOTE_WAITING_MAX_BYTES,
 } from '../../../src/model/tiering/read-limits.ts'
+import { emptyRange } from '../../../src/model/tiering/remote-log.ts'
 import { baseOffsetOf } from '../../../src/record/batch-format.ts'
 import { updateRange } from '../../../src/remote/log/manifest-writer.ts'
 import { writeObject } from '../../../src/remote/log/object-writer.ts'
@@ -19,7 +20,6 @@ import { RemoteLogReader } from '../../../src/remote/log/remote-log-reader.ts'
 import { MemoryObjectStore } from '../../../src/remote/store/memory-store.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { emptyRange } from '../../../src/tiering/manifest.ts'
 import { batchOf, cpu, record } from '../../record/batches.ts'
 
 const END = 20

@@ -7,11 +7,11 @@ import { decideOffsetsTopic } from '../../../src/metadata/decisions/decide-coord
 import { decideCreateTopic } from '../../../src/metadata/decisions/decide-create-topic.ts'
 import { type MetadataRecord, metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
 import { decideRestoreChange } from '../../../src/metadata/tiering/decide-restore.ts'
+import { emptyRange } from '../../../src/model/tiering/remote-log.ts'
 import { type RestoreChange, restoreChangeSchema } from '../../../src/model/tiering/restore-change.ts'
 import { RESTORES_MAX, type RestoreState } from '../../../src/model/tiering/restore-state.ts'
 import { decodeWire, encodeWire } from '../../../src/protocol/wire/codec.ts'
 import { RAFT_DEFAULTS } from '../../../src/raft/config.ts'
-import { emptyRange } from '../../../src/tiering/manifest.ts'
 import {
   apply,
   CAUSE,

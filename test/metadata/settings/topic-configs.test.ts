@@ -106,11 +106,7 @@ describe('topic settings', () => {
       '0',
       'compression.gzip.level must be a whole number from -1 to 9, except 0, got "0".',
     ],
-    [
-      'remote.storage.enable',
-      'yes',
-      'remote.storage.enable must be one of "true", "false", got "yes".',
-    ],
+    ['remote.storage.enable', 'yes', 'remote.storage.enable must be one of "true", "false", got "yes".'],
     [
       'retention.hours',
       '1',

@@ -10,9 +10,8 @@ import {
 import { localRetentionOf } from '../../../src/metadata/settings/topic-configs.ts'
 import { decideRemoteLogCommits } from '../../../src/metadata/tiering/decide-remote-log.ts'
 import { TIERING_METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
-import type { RemoteRange } from '../../../src/model/tiering/remote-log.ts'
+import { emptyRange, type RemoteRange } from '../../../src/model/tiering/remote-log.ts'
 import type { RemoteLogCommit } from '../../../src/model/tiering/remote-log-commit.ts'
-import { emptyRange } from '../../../src/tiering/manifest.ts'
 import {
   apply,
   clusterOf,

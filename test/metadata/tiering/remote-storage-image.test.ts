@@ -21,8 +21,8 @@ it('a snapshot with a remote log and 1,001 removed backups -> the same image, wh
     ...Array.from({ length: 1_001 }, (_, i) => ({ type: 'backup-removed', backupId: `b${i}` }) as const),
   ]
   const image = applyBatch(before, records, before.metadataOffset + 1)
-  const { encode, decode } = snapshotRecordSchema
-  const loaded = imageOfRecords([...recordsOfImage(image)].map((record) => decode(encode(record), 'record')))
+  const stored = [...recordsOfImage(image)].map((record) => snapshotRecordSchema.encode(record))
+  const loaded = imageOfRecords(stored.map((wire) => snapshotRecordSchema.decode(wire, 'record')))
   expect(loaded).toEqual(image)
   expect(loaded).toMatchObject({ objectStoreId: 's', producerIdBase: 40 })
   expect(['b0', 'b1', 'b1000'].map((id) => hasKnownBackup(loaded, id))).toEqual([false, true, true])

@@ -134,8 +134,10 @@ describe('codec', () => {
     const depth = (doc: SchemaDoc): number =>
       doc.fields === undefined ? 0 : 1 + Math.max(0, ...doc.fields.map(({ doc: inner }) => depth(inner)))
     for (const { name, request, response } of APIS) {
+      // Half is kept for the bodies of `wire` fields. change-restore has none.
+      const depthMax = name === 'change-restore' ? HEADER_DEPTH_MAX : HEADER_DEPTH_MAX / 2
       const deepest = 1 + Math.max(depth(request.describe()), depth(response.describe()))
-      expect(deepest, name).toBeLessThanOrEqual(HEADER_DEPTH_MAX / 2)
+      expect(deepest, name).toBeLessThanOrEqual(depthMax)
     }
   })
 })

@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { MANIFEST_FAN_OUT } from '../../../src/model/tiering/object-limits.ts'
+import { emptyRange } from '../../../src/model/tiering/remote-log.ts'
 import { leaderEpochOf } from '../../../src/record/batch-format.ts'
-import { emptyRange, type ManifestEntry } from '../../../src/tiering/manifest.ts'
+import type { ManifestEntry } from '../../../src/tiering/manifest.ts'
 import { newObjectName } from '../../../src/tiering/object-names.ts'
 import { DIRECTORY, KIB, StoredLog, toArray } from './stored-log.ts'
 

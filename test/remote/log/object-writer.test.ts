@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
+import { emptyRange } from '../../../src/model/tiering/remote-log.ts'
 import { baseOffsetOf } from '../../../src/record/batch-format.ts'
 import { emptyBatch } from '../../../src/record/empty-batch.ts'
-import { emptyRange } from '../../../src/tiering/manifest.ts'
 import { cpu, TIME_MS, utf8 } from '../../record/batches.ts'
 import { DIRECTORY, KIB, MIB, StoredLog } from './stored-log.ts'
 

@@ -1,7 +1,7 @@
 // A log in memory, and its objects in a store on virtual time.
 import { seededRandom } from '../../../src/base/random.ts'
 import type { AbortedTransaction } from '../../../src/log/aborted-index.ts'
-import type { RemoteRange } from '../../../src/model/tiering/remote-log.ts'
+import { emptyRange, type RemoteRange } from '../../../src/model/tiering/remote-log.ts'
 import { nextOffsetOf } from '../../../src/record/batch-format.ts'
 import {
   type ManifestContext,
@@ -17,7 +17,6 @@ import {
 } from '../../../src/remote/log/remote-log-reader.ts'
 import { MemoryObjectStore } from '../../../src/remote/store/memory-store.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { emptyRange } from '../../../src/tiering/manifest.ts'
 import { partitionDirectory, type WriterTag } from '../../../src/tiering/object-names.ts'
 import { id128, TOPIC } from '../../metadata/cluster-fixture.ts'
 import { batchOf, cpu, TIME_MS } from '../../record/batches.ts'
