@@ -11,6 +11,8 @@ const VALUE = new Uint8Array(100)
 const RATE_LIMIT = 'remote.log.manager.copy.max.bytes.per.second'
 /** In MB/s; null is the broker's default. It comes last, so that the upload in flight ends soon after the pause. */
 const RATE_LIMITS = [20, null]
+/** A baseline this far above its best round would make any upload look harmless. */
+const DISTURBED_FACTOR = 2
 
 const FULL = { backlogBytes: 3e9, rounds: 3, windowMs: 3_000, settleMs: 1_000 }
 const SMALL = { backlogBytes: 4e6, rounds: 1, windowMs: 100, settleMs: 50 }
@@ -55,12 +57,15 @@ export const benchmarkUploadLatency = benchmarkWithMinio({ brokers: 1, inMemory:
       await pause(true)
       pausedMs.push(await measureP99())
     }
-    print(`  +${route.latencyMs} ms: ${median(pausedMs)} ms without uploads`)
+    print(`  +${route.latencyMs} ms: ${median(pausedMs)} ms without uploads (rounds: ${pausedMs.join(', ')})`)
+    const isDisturbed = median(pausedMs) > DISTURBED_FACTOR * Math.min(...pausedMs)
     for (const { limit, uploadingMs, bytes } of variants) {
       const megabytesPerSecond = Math.round(bytes / 1e3 / rounds / (settleMs + windowMs))
       const ratio = median(uploadingMs) / median(pausedMs)
       const setting = limit === null ? 'default settings' : `a limit of ${limit} MB/s`
-      const rise = againstGoal(100 * (ratio - 1), '% higher', { atMost: 20 })
+      const rise = isDisturbed
+        ? 'the baseline was disturbed, so run it again'
+        : againstGoal(100 * (ratio - 1), '% higher', { atMost: 20 })
       print(`    ${setting}: ${median(uploadingMs)} ms at ${megabytesPerSecond} MB/s; ${rise}`)
       results.push({ latencyMs: route.latencyMs, limit, uploadingMs, pausedMs, megabytesPerSecond, ratio })
     }
@@ -77,14 +82,21 @@ async function produceSteadily(client: Client, durationMs: number): Promise<numb
   const producer = client.producer()
   const record = { topic: LIVE_TOPIC, value: VALUE }
   await producer.send(record)
-  const timesMs: Promise<number>[] = []
+  // Keeping a promise for each record would lengthen this process's GC pauses, which count towards the times.
+  const timesMs = new Float64Array(durationMs * RECORDS_PER_MS)
   const startMs = performance.now()
-  while (timesMs.length < durationMs * RECORDS_PER_MS) {
-    const dueMs = startMs + timesMs.length / RECORDS_PER_MS
-    if (dueMs > performance.now()) await delay(1)
-    else timesMs.push(producer.send(record).then(() => performance.now() - dueMs))
+  let failure: Error | null = null
+  for (let index = 0; index < timesMs.length; index++) {
+    const dueMs = startMs + index / RECORDS_PER_MS
+    const onSettled = (error: Error | null): void => {
+      failure ??= error
+      timesMs[index] = performance.now() - dueMs
+    }
+    while (dueMs > performance.now()) await delay(1)
+    while (!producer.enqueue(record, onSettled)) await producer.writable()
   }
-  const sorted = Float64Array.from(await Promise.all(timesMs)).sort()
+  await producer.flush()
   await producer.close()
-  return Number(sorted[Math.floor(0.99 * sorted.length)]!.toFixed(2))
+  if (failure !== null) throw failure
+  return Number(timesMs.sort()[Math.floor(0.99 * timesMs.length)]!.toFixed(2))
 }
