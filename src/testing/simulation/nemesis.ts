@@ -74,9 +74,15 @@ export class Nemesis {
     if (this.#options.config.faults.length > 0) this.#scheduleNextFault()
   }
 
-  /** Restarts a crashed node after a delay, as a supervisor would. */
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  /** Restarts a crashed node, as a supervisor would. A slow disk can report an injected error long after `stop`. */
   restartCrashedNode(node: SimulatedNode): void {
-    this.#startNodeLater(node)
+    const { kernel } = this.#options
+    if (this.#isStopped) kernel.schedule(kernel.nowMs, () => node.start())
+    else this.#startNodeLater(node)
   }
 
   /** Stops injecting faults, heals the network and disks, and resumes paused nodes. Dead nodes stay down. */

@@ -122,6 +122,7 @@ class SimulationRun {
   /** The largest log start offset of any replica of each key. */
   readonly #logStarts = new Map<TopicPartitionKey, number>()
   #acknowledged = 0
+  #isShuttingDown = false
   /** The first problem. It ends the run after the current event. */
   #problem: Error | null = null
 
@@ -393,6 +394,7 @@ class SimulationRun {
 
   /** Stops all clients and nodes in order, and checks that no connection, listener or timer remains. */
   async #shutDown(): Promise<void> {
+    this.#isShuttingDown = true
     const { nodes } = this.#cluster
     const clients = this.#cluster.clients.filter(({ clock }) => !clock.isHalted)
     await this.#whenDone('the clients close', () => Promise.all(clients.map(({ client }) => client.close())))
@@ -515,6 +517,7 @@ class SimulationRun {
         if (isUnregistered) this.#mark('unregistered broker ended')
         else if (!this.#world.hasRecentDiskFault(node))
           this.#fail(new Error(`JEP-4: node ${node}: ${reason}: ${describeError(error)}`))
+        if (this.#isShuttingDown || (isUnregistered && this.#world.nemesis.isStopped)) return
         this.#world.nemesis.restartCrashedNode(this.#cluster.node(node))
       },
       onLoggedError: (node, text) => {

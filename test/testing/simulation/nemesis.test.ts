@@ -206,6 +206,19 @@ describe('Nemesis faults', () => {
     expect(node.currentIncarnation!.number).toBe(2)
   })
 
+  it('restartCrashedNode: an fsync in flight fails after stop -> the node is started again', async () => {
+    const of = await afflicted([])
+    const node = of.cluster.node(2)
+    node.disk.faults = { ...HEALTHY_DISK, failedSyncsPerMille: 1_000, latencyMultiplier: 1_000 }
+    const created = of.cluster.client().client.admin.createTopic({ name: 'orders' })
+    created.catch(() => {})
+    await of.until(() => of.diskFaults.has('failed-sync'))
+    of.nemesis.stop()
+    expect(node.currentIncarnation?.number).toBe(1)
+    await of.advance(20_000)
+    expect([node.currentIncarnation?.number, node.isReady]).toEqual([2, true])
+  })
+
   it('wipe: may not -> does not; may -> once, on an empty disk', async () => {
     const refused = await afflicted(['wipe'], { mayWipe: () => false })
     await refused.advance(5_000)
