@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
+import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { lastLines } from '../../src/cli/local/last-lines.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import { enableAuth, secretFilePath } from '../../src/cli/local/local-lock.ts'
@@ -14,7 +15,6 @@ import type { Client } from '../../src/client/client.ts'
 import { type Auth, createClient, VltavaError } from '../../src/client/node.ts'
 import type { CompressionType } from '../../src/record/batch-format.ts'
 import { QUICK_CHECKPOINTS } from '../end-to-end/command.ts'
-import { stablePorts } from './ports.ts'
 import { Programs } from './programs.ts'
 import { bufferOf, bytesOf, type TestRecord } from './records.ts'
 
@@ -89,7 +89,7 @@ export class Stage {
 
   static async create(options: StageOptions): Promise<Stage> {
     const { brokers } = options
-    const [ports, kafkaPorts] = [await stablePorts(brokers), await stablePorts(brokers)]
+    const [ports, kafkaPorts] = [await freePorts(brokers), await freePorts(brokers)]
     const dataDir = mkdtempSync(join(tmpdir(), 'vltava-clients-'))
     const cluster = LocalCluster.create({ dataDir, brokers, ports })
     if (!options.isLocked) return new Stage(cluster, kafkaPorts, { ...options, auth: null })

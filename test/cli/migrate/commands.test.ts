@@ -11,6 +11,7 @@ import { resolveEndpoint } from '../../../src/cli/kafka-client/endpoint.ts'
 import { propertyLine } from '../../../src/cli/kafka-client/java-properties.ts'
 import { KafkaCluster } from '../../../src/cli/kafka-client/kafka-cluster.ts'
 import type { ConfigValues } from '../../../src/cli/kafka-client/topic-admin.ts'
+import { freePorts } from '../../../src/cli/local/free-ports.ts'
 import { runCommand } from '../../../src/cli/main.ts'
 import { Findings } from '../../../src/cli/migrate/findings.ts'
 import { validated } from '../../../src/cli/migrate/plan.ts'
@@ -22,7 +23,6 @@ import { encodeResponse } from '../../../src/kafka-wire/codec/frame.ts'
 import { parseKafkaAddress } from '../../../src/model/kafka-address.ts'
 import type { ConfigSource } from '../../../src/server/config-sources.ts'
 import { operatorToken } from '../../../src/server/security/operator-token.ts'
-import { stablePorts } from '../../clients/ports.ts'
 import { Nodes } from '../../kafka/nodes.ts'
 import { writeCertificates } from '../../support/certificates.ts'
 import { capture } from '../capture.ts'
@@ -50,7 +50,7 @@ async function start(
 
 beforeAll(async () => {
   source = await start()
-  target = await start({ 'kafka.listener.port': (await stablePorts(1))[0]! })
+  target = await start({ 'kafka.listener.port': (await freePorts(1))[0]! })
 })
 
 afterAll(async () => {
@@ -273,7 +273,7 @@ describe('vltava migrate', () => {
     await once(proxy.listen(0, '127.0.0.1'), 'listening')
     onTestFinished(() => void proxy.close())
     const { port } = proxy.address() as AddressInfo
-    const ownPort = (await stablePorts(1))[0]!
+    const ownPort = (await freePorts(1))[0]!
     const old = {
       ...(await start({ 'kafka.listener.port': ownPort, 'kafka.advertised.port': port })),
       kafka: `127.0.0.1:${ownPort}`,

@@ -1,10 +1,10 @@
 // The clusters that engines connect to: Vltava's broker processes, and Apache Kafka as the source or target of a copy.
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
+import { freePorts } from '../../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
-import { stablePorts } from '../../clients/ports.ts'
 import { runJava, startJava } from './java.ts'
 import type { Testbed } from './testbed.ts'
 
@@ -24,7 +24,7 @@ export async function startVltava(
   bed: Testbed,
   { brokers = 3, settings = {} }: { brokers?: number; settings?: Readonly<Record<string, string>> } = {},
 ): Promise<Vltava> {
-  const [ports, kafkaPorts] = [await stablePorts(brokers), await stablePorts(brokers)]
+  const [ports, kafkaPorts] = [await freePorts(brokers), await freePorts(brokers)]
   const cluster = LocalCluster.create({ dataDir: join(bed.directory, `vltava-${ports[0]}`), brokers, ports })
   bed.atEnd(() => cluster.stop(0))
   const startStoppedBrokers = async (): Promise<void> => {
@@ -67,7 +67,7 @@ export async function startKafka(
   bed: Testbed,
   options: KafkaOptions = {},
 ): Promise<{ kafkaBootstrap: string }> {
-  const [address, controller] = (await stablePorts(2)).map((port) => `127.0.0.1:${port}`) as [string, string]
+  const [address, controller] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`) as [string, string]
   const listeners = [`PLAINTEXT://${address}`, ...(options.listeners ?? [])].join(',')
   const config = bed.properties('kafka', {
     'node.id': 1,

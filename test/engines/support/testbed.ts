@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
 import type { CommandLine } from '../../../benchmarks/peers/processes.ts'
+import { freePorts } from '../../../src/cli/local/free-ports.ts'
 import { lastLines } from '../../../src/cli/local/last-lines.ts'
-import { stablePorts } from '../../clients/ports.ts'
 
 /** A deadline against hangs, not a measure of speed. */
 const WAIT_MS = 300_000
@@ -42,7 +42,7 @@ export class Testbed {
   }
 
   async port(): Promise<number> {
-    return (await stablePorts(1))[0]!
+    return (await freePorts(1))[0]!
   }
 
   /** Writes a file and returns its path. */
