@@ -80,6 +80,19 @@ function readContract(open: (name?: string) => ObjectStore): void {
       })
   })
 
+  test.each([5, 500_000])(
+    'get: %i bytes into a view -> that view, and nothing around it changes',
+    async (length) => {
+      const store = open()
+      const bytes = Uint8Array.from({ length: length + 2 }, (_, index) => 1 + (index % 251))
+      await store.put('a', bytes)
+      const buffer = new Uint8Array(length + 2)
+      const into = buffer.subarray(1, -1)
+      expect((await store.get('a', { position: 1, length, into })) === into).toBe(true)
+      expect([buffer[0], equalBytes(into, bytes.subarray(1, -1)), buffer.at(-1)]).toEqual([0, true, 0])
+    },
+  )
+
   test('buffers: the caller changes what it put and what it got -> the object stays', async () => {
     const store = open()
     const bytes = DIGITS.slice()

@@ -97,7 +97,7 @@ export class DirectoryStore implements ObjectStore {
         if (wanted.position + wanted.length > stats.size) throw shortObjectError(this.url, key, wanted)
         if (range === undefined && stats.size > WHOLE_OBJECT_MAX_BYTES)
           throw new Error(`the object has more than ${WHOLE_OBJECT_MAX_BYTES} bytes`)
-        const bytes = new Uint8Array(wanted.length)
+        const bytes = range?.into ?? new Uint8Array(wanted.length)
         for (let filled = 0; filled < bytes.length; ) {
           const length = Math.min(STEP_BYTES, bytes.length - filled)
           const { bytesRead } = await io(() => file.read(bytes, filled, length, wanted.position + filled))

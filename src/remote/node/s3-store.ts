@@ -29,6 +29,7 @@ import {
   WHOLE_OBJECT_MAX_BYTES,
 } from '../store/store-checks.ts'
 import { exchange, type HttpResponse } from './http-exchange.ts'
+import { RangeReads } from './range-reads.ts'
 import {
   type CredentialOptions,
   type CredentialSource,
@@ -63,6 +64,7 @@ interface S3Request {
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: Uint8Array | StreamedBody
   readonly responseMaxBytes?: number
+  readonly into?: Bytes | undefined
 }
 
 interface BucketAddress {
@@ -95,6 +97,7 @@ export class S3Store implements ObjectStore {
   readonly #credentials: CredentialSource
   readonly #readCa: (() => Promise<string>) | null
   readonly #agent: HttpAgent
+  readonly #rangeReads: RangeReads
   readonly #calls: WatchedCalls
   readonly #backoff: InterruptibleSleep
   readonly #signingKeys = new Map<string, ArrayBuffer>()
@@ -115,6 +118,7 @@ export class S3Store implements ObjectStore {
       access.caFile === null ? null : reloadingFile('remote.storage.s3.ca.location', access.caFile, clock)
     const Agent = this.#address.baseUrl.startsWith('https:') ? HttpsAgent : HttpAgent
     this.#agent = new Agent({ keepAlive: true, timeout: IDLE_SOCKET_MS, maxFreeSockets: IDLE_SOCKETS_MAX })
+    this.#rangeReads = new RangeReads(this.#agent)
     this.#calls = new WatchedCalls(url, clock, access.timeoutMs)
     this.#backoff = new InterruptibleSleep(clock)
   }
@@ -135,8 +139,10 @@ export class S3Store implements ObjectStore {
     const request = { operation: 'get', key } as const
     if (range !== undefined) {
       const read = await this.#getRange(request, range)
-      if (read !== null && read.bytes.length < range.length) throw shortObjectError(this.url, key, range)
-      return read?.bytes ?? null
+      if (read === null) return null
+      if (read.bytes.length < range.length) throw shortObjectError(this.url, key, range)
+      if (read.bytes !== range.into) range.into?.set(read.bytes)
+      return range.into ?? read.bytes
     }
     const response = await this.#send({ ...request, responseMaxBytes: WHOLE_OBJECT_MAX_BYTES })
     const { status, headers, body } = response
@@ -184,10 +190,10 @@ export class S3Store implements ObjectStore {
   /** Returns fewer bytes only if the store says that the object ends there. `sizeBytes` is 0 if it ends before the range. */
   async #getRange(
     request: S3Request,
-    { position, length }: ByteRange,
+    { position, length, into }: ByteRange,
   ): Promise<{ readonly bytes: Bytes; readonly sizeBytes: number } | null> {
     const range = `bytes=${position}-${position + length - 1}`
-    const response = await this.#send({ ...request, headers: { range }, responseMaxBytes: length })
+    const response = await this.#send({ ...request, headers: { range }, responseMaxBytes: length, into })
     const { status, headers, body } = response
     if (isMissingKey(response)) return null
     if (status === 416) return { bytes: new Uint8Array(0), sizeBytes: 0 }
@@ -227,7 +233,7 @@ export class S3Store implements ObjectStore {
   }
 
   async #attempt(
-    { operation, key, query, headers = {}, body, responseMaxBytes = 0 }: S3Request,
+    { operation, key, query, headers = {}, body, responseMaxBytes = 0, into }: S3Request,
     call: WatchedCall,
   ): Promise<HttpResponse> {
     const { accessKeyId, secretAccessKey, sessionToken = '' } = await this.#credentials()
@@ -253,8 +259,9 @@ export class S3Store implements ObjectStore {
       ca,
     }
     return await exchange(
-      { url: signed.url, options, body, responseMaxBytes: Math.max(responseMaxBytes, ERROR_MAX_BYTES) },
+      { url: signed.url, options, body, into, responseMaxBytes: Math.max(responseMaxBytes, ERROR_MAX_BYTES) },
       call,
+      this.#rangeReads,
     )
   }
 

@@ -90,7 +90,8 @@ export class MemoryObjectStore implements ObjectStore {
     )
     if (bytes === undefined) return null
     if (range !== undefined && bytes.length < range.length) throw shortObjectError(this.url, key, range)
-    return bytes
+    range?.into?.set(bytes)
+    return range?.into ?? bytes
   }
 
   async head(key: string): Promise<ObjectInfo | null> {

@@ -15,9 +15,11 @@ export interface ByteRange {
   readonly position: number
   /** At least 1. */
   readonly length: number
+  /** Has this length, and becomes the result. After a call that rejects, the store may still write to it. */
+  readonly into?: Bytes | undefined
 }
 
-/** A body that is produced piece by piece, so that a large object is never in memory. */
+/** A body that is produced piece by piece, so that a large object is never in memory. A piece is valid until the next is requested. */
 export interface StreamedBody {
   readonly sizeBytes: number
   /** May be called several times, for a checksum and for retries. Each call yields the same bytes, or throws. */

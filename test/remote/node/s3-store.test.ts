@@ -242,14 +242,53 @@ test.each(['refuses early', 'stops reading'])(
   },
 )
 
-test('TLS: a private CA -> refused until the setting names it', async () => {
+function privateCa() {
   const authority = testAuthority()
   const directory = mkdtempSync(join(tmpdir(), 'vltava-s3-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   writeFileSync(join(directory, 'ca.pem'), authority.ca)
-  const { store, open, requests } = await serve([reply(200)], authority.issue())
+  return { certificate: authority.issue(), caFile: join(directory, 'ca.pem') }
+}
+
+test.each(['http', 'https'])(
+  'OBJ-20: get of a large range over %s: whole, chunked, cut short or malformed -> its bytes, or an error',
+  async (scheme) => {
+    const text = Array.from({ length: 100_000 }, (_, index) => index).join()
+    const { length } = text
+    const range = { 'content-range': `bytes 1-${length}/${2 * length}` }
+    const whole = reply(206, text, { ...range, 'content-length': length })
+    const raw =
+      (rest: string): RequestListener =>
+      ({ socket }) =>
+        socket.end(
+          `HTTP/1.1 206 OK\r\nContent-Range: ${range['content-range']}\r\nContent-Length: ${length}\r\n${rest}`,
+        )
+    const short = raw(`\r\n${'x'.repeat(length - 1)}`)
+    const malformed = raw(`no header\r\n\r\n${'x'.repeat(length)}`)
+    const closing = raw(`Connection: close\r\n\r\n${text}`)
+    const tls = scheme === 'https' ? privateCa() : undefined
+    const { open, requests } = await serve(
+      [whole, reply(206, text, range), whole, short, malformed, closing, short],
+      tls?.certificate,
+    )
+    const store = open(tls?.caFile)
+    for (let count = 0; count < 4; count++) {
+      const into = Buffer.alloc(length)
+      await store.get('a', { position: 1, length, into })
+      expect(into.toString()).toBe(text)
+    }
+    expect([requests.length, new Set(requests.map(({ socket }) => socket)).size]).toEqual([6, 3])
+    await expect(store.get('a', { position: 1, length })).rejects.toMatchObject(
+      unavailable('connection broke'),
+    )
+  },
+)
+
+test('TLS: a private CA -> refused until the setting names it', async () => {
+  const { certificate, caFile } = privateCa()
+  const { store, open, requests } = await serve([reply(200)], certificate)
   await expect(store.put('a', BYTE)).rejects.toMatchObject(unavailable('remote.storage.s3.ca.location'))
-  await open(join(directory, 'ca.pem')).put('a', BYTE)
+  await open(caFile).put('a', BYTE)
   expect(requests).toHaveLength(1)
 })
 
