@@ -9,6 +9,8 @@ import { NODE_SETTINGS } from '../../dist/metadata/settings/node-settings.js'
 import { createNodeClock } from '../../dist/platform/node/node-clock.js'
 import { PartitionObjects } from '../../dist/remote/log/partition-objects.js'
 import { RemoteLogReader } from '../../dist/remote/log/remote-log-reader.js'
+import { ReadBuffers } from '../../dist/storage/segment/read-buffers.js'
+import { TailCacheBudget } from '../../dist/storage/segment/tail-cache.js'
 import { parseObjectName } from '../../dist/tiering/object-names.js'
 import { median } from '../cluster.js'
 import { againstGoal } from '../groups/common.js'
@@ -112,12 +114,15 @@ async function prepareScan(stage: Stage, endOffset: number): Promise<(route: Rou
   const cacheBytes = NODE_SETTINGS['remote.log.cache.bytes'].fallback
   return async ({ endpoint }) => {
     const store = openStore(minio, endpoint)
-    const reader = new RemoteLogReader({ environment: { cpu, clock: createNodeClock() }, cacheBytes })
+    const buffers = new ReadBuffers(new TailCacheBudget(NODE_SETTINGS['log.tail.cache.bytes'].fallback))
+    const reader = new RemoteLogReader({
+      environment: { cpu, clock: createNodeClock() },
+      cacheBytes,
+      buffers,
+    })
+    const objects = new PartitionObjects({ store, directory: `${dirname(root)}/` })
     try {
-      for await (const _ of reader.scan(
-        new PartitionObjects({ store, directory: `${dirname(root)}/` }),
-        range,
-      ));
+      for await (const { batches } of reader.scan(objects, range)) buffers.recycle(batches)
     } finally {
       store.close()
     }

@@ -179,8 +179,10 @@ export class BrokerNode {
     const hostedPartitions = (): Iterable<Partition> => registry.hostedPartitions
     this.#lagCheck = new LagCheck(clock, hostedPartitions, () => this.#checkPeersAndDisk())
     const newestImage = (): ClusterImage => metadataFollower.image
-    const remoteReaders = createRemoteReaders({ environment, settings, newestImage }, (key): void =>
-      registry.find(key)?.highWatermarkWaiters.wakeAll(),
+    const remoteReaders = createRemoteReaders(
+      { environment, settings, newestImage },
+      directory.readBuffers,
+      (key): void => registry.find(key)?.highWatermarkWaiters.wakeAll(),
     )
     const { remoteReads, history } = remoteReaders
     const registry = new PartitionRegistry({

@@ -4,6 +4,7 @@ import type { PartitionKey } from '../model/ids.ts'
 import type { MemoryUse } from '../model/memory-budgets.ts'
 import type { Router } from '../net/router.ts'
 import { RemoteLogReader } from '../remote/log/remote-log-reader.ts'
+import type { ReadBuffers } from '../storage/segment/read-buffers.ts'
 import { Backups, type BackupsOptions } from './backup/backups.ts'
 import { ObjectStores } from './remote/object-stores.ts'
 import { partitionObjectsOf } from './remote/partition-objects-of.ts'
@@ -26,10 +27,11 @@ export interface RemoteReaders {
 
 export function createRemoteReaders(
   { environment, settings, newestImage }: Pick<RemoteContext, 'environment' | 'settings' | 'newestImage'>,
+  buffers: ReadBuffers,
   onLoaded: (key: PartitionKey) => void,
 ): RemoteReaders {
   const stores = new ObjectStores({ environment, settings })
-  const reader = new RemoteLogReader({ environment, cacheBytes: settings.remote.cacheBytes })
+  const reader = new RemoteLogReader({ environment, cacheBytes: settings.remote.cacheBytes, buffers })
   const remoteReads = new RemoteReads({
     environment,
     reader,
@@ -58,7 +60,7 @@ export class RemoteStorage {
     this.readers = options
     this.#cacheLimitBytes = options.settings.remote.cacheBytes
     this.probe = new StoreProbe(options)
-    this.#uploader = new LogUploader(options)
+    this.#uploader = new LogUploader(options, options.reader.buffers)
     const context = { ...options, probe: this.probe, uploader: this.#uploader }
     this.tiering = new TieringManager(context)
     this.#backups = new Backups(context)

@@ -95,13 +95,14 @@ export class ConsumerFetch {
     const result = this.waitingFetches.serve(request, connection, (bounded) =>
       this.#handler.handle(bounded, connection, response),
     )
-    // Only a socket copies the bytes and reports when it is done; other channels may pass the views on. A fetch that completes
-    // synchronously has read no file.
-    if (result instanceof Promise && response?.output.sendQueue)
+    // Only a socket copies the bytes and reports when it is done; other channels may pass the views on.
+    if (!response?.output.sendQueue) return result
+    if (result instanceof Promise)
       result.then(
         ({ payload }) => this.#recycleWhenSent(payload, response),
         () => {},
       )
+    else this.#recycleWhenSent(result.payload, response)
     return result
   }
 

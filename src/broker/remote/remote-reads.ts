@@ -28,8 +28,6 @@ const LOADED_KEEP_MS = 1_000
 const RETRY_BACKOFF_MS = 500
 /** Longer than a client's backoff, so that it sees one lasting error and not an empty response now and then. */
 const FAILURE_KEEP_MS = 10_000
-/** A view keeps its whole chunk alive after the cache has dropped it, so one of less than this part is copied (OBJ-13). */
-const VIEW_MIN_FRACTION = 1 / 8
 const OUTCOME_OVERHEAD_BYTES = 1_024
 
 export interface RemoteReadsOptions {
@@ -53,7 +51,7 @@ export interface RemoteReadRequest {
 }
 
 export interface RemoteBatches {
-  /** They may be shared, and must not be changed. */
+  /** The caller owns them, as it does those of a segment read. */
   readonly batches: readonly Uint8Array[]
   /** At least the aborted transactions that overlap the batches. */
   readonly aborted: readonly AbortedTransaction[]
@@ -95,14 +93,16 @@ export class RemoteReads {
   readCached(log: TieredLog, request: RemoteReadRequest): RemoteBatches {
     const key = loadKey(log, request.offset)
     const loaded = this.#loaded.get(key)
-    if (loaded !== undefined) return withinLimits(loaded, request)
+    // Other fetches of this offset get the same outcome.
+    if (loaded !== undefined)
+      return withinLimits(loaded, request, (part) => this.#options.reader.buffers.copy(part))
     const failure = this.#loads.get(key) ?? this.#failures.get(key)
     const mayLoad = this.#loads.size < REMOTE_LOADING_POSITIONS_MAX && !this.#isStopped
     if (mayLoad && !this.#loads.has(key) && this.#backoffs.get(key) === undefined) {
       const read = this.#startRead(log, request)
       if (!(read instanceof Promise)) {
         this.#failures.delete(key)
-        return withinLimits(read, request)
+        return withinLimits(read, request, (part) => part)
       }
       this.#loads.set(key, failure)
       this.#finishLoad(log, key, read).catch((error: unknown) =>
@@ -122,7 +122,9 @@ export class RemoteReads {
   /** Waits for the store. The batches are copies, so they retain no more than their size. */
   async read(log: TieredLog, request: RemoteReadRequest): Promise<RemoteBatches> {
     const read = await this.#wait(log, async () => this.#startRead(log, request))
-    return withinLimits(read, request, Number.POSITIVE_INFINITY)
+    const result = withinLimits(read, request, (part) => new Uint8Array(part))
+    this.#options.reader.buffers.recycle(read.batches)
+    return result
   }
 
   /** Runs a request that holds batches while it waits for the store. The memory for responses stays free for local reads. */
@@ -159,14 +161,18 @@ export class RemoteReads {
     for (const outcomes of [this.#loaded, this.#failures, this.#backoffs]) outcomes.clear()
   }
 
-  /** The result has at least one batch, so that it is of use to every fetch of this offset, whatever its limits. */
+  /** The result of a load has at least one batch, so that it is of use to every fetch of this offset, whatever its limits. */
   #startRead(
     log: TieredLog,
-    { offset, maxBytes }: RemoteReadRequest,
+    { offset, maxBytes, atLeastOneBatch }: RemoteReadRequest,
   ): RemoteBatches | Promise<RemoteBatches> {
     const { reader, objectsOf } = this.#options
     try {
-      return reader.read(objectsOf(log), log.remoteRange!, { offset, maxBytes, atLeastOneBatch: true })
+      return reader.read(objectsOf(log), log.remoteRange!, {
+        offset,
+        maxBytes,
+        atLeastOneBatch: atLeastOneBatch || 'after-load',
+      })
     } catch (error) {
       return Promise.reject(error)
     }
@@ -182,10 +188,12 @@ export class RemoteReads {
       this.#failures.set(key, outcome)
       this.#backoffs.set(key, outcome, { onExpired: wake })
     } else {
-      const batches = outcome.batches.map((view) => copyIfSmall(view, VIEW_MIN_FRACTION))
-      const weight = batches.reduce((sum, { buffer }) => sum + buffer.byteLength, OUTCOME_OVERHEAD_BYTES)
+      const weight = outcome.batches.reduce(
+        (sum, { buffer }) => sum + buffer.byteLength,
+        OUTCOME_OVERHEAD_BYTES,
+      )
       this.#failures.delete(key)
-      this.#loaded.set(key, { batches, aborted: outcome.aborted }, { weight })
+      this.#loaded.set(key, outcome, { weight })
     }
     wake()
   }
@@ -236,7 +244,7 @@ function loadKey({ topicId, partition }: TopicPartition, offset: Offset): string
 function withinLimits(
   read: RemoteBatches,
   { endOffset, maxBytes, atLeastOneBatch }: RemoteReadRequest,
-  viewMinFraction = VIEW_MIN_FRACTION,
+  take: (part: Uint8Array) => Uint8Array,
 ): RemoteBatches {
   const batches: Uint8Array[] = []
   let takenBytes = 0
@@ -248,14 +256,10 @@ function withinLimits(
       takenBytes += sizeBytes
       end += sizeBytes
     }
-    if (end > 0) batches.push(copyIfSmall(part.subarray(0, end), viewMinFraction))
+    if (end > 0) batches.push(take(part.subarray(0, end)))
     if (end < part.length) break
   }
   return { batches, aborted: read.aborted }
-}
-
-function copyIfSmall(view: Uint8Array, minFraction: number): Uint8Array {
-  return view.length < minFraction * view.buffer.byteLength ? new Uint8Array(view) : view
 }
 
 function busyError(): VltavaError {

@@ -11,6 +11,7 @@ import {
   type WrittenObject,
   writeObject,
 } from '../../remote/log/object-writer.ts'
+import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import { UploadPacer } from '../../tiering/upload-pacer.ts'
 import type { Replica } from '../partition/replica-read.ts'
 import type { RemoteContext } from './remote-context.ts'
@@ -20,7 +21,7 @@ export type LogUploaderOptions = Pick<RemoteContext, 'environment' | 'settings'>
 /** Without its own `read` and `abortedIn`, an upload must end at or below the last stable offset. */
 export interface Upload
   extends Pick<WriteContext, 'objects' | 'tag'>,
-    Partial<Omit<ObjectSource, 'throttle'>> {
+    Partial<Omit<ObjectSource, 'throttle' | 'release'>> {
   readonly baseOffset: Offset
   readonly endOffset: Offset
   /** Called before each piece. Throws to cancel the upload. */
@@ -31,10 +32,12 @@ const PIECE = { maxBytes: UPLOAD_READ_BYTES, atLeastOneBatch: true, waitsForStor
 
 export class LogUploader {
   readonly #options: LogUploaderOptions
+  readonly #buffers: ReadBuffers
   readonly #pacer = new UploadPacer()
   readonly #sleeper: InterruptibleSleep
 
-  constructor(options: LogUploaderOptions) {
+  constructor(options: LogUploaderOptions, buffers: ReadBuffers) {
+    this.#buffers = buffers
     this.#options = options
     this.#sleeper = new InterruptibleSleep(options.environment.clock)
   }
@@ -53,6 +56,7 @@ export class LogUploader {
         maxBytes: settings.remote.objectBytes,
         ...logSource(replica, { collectsAborted: upload.abortedIn === undefined }),
         ...upload,
+        release: (batches) => this.#buffers.recycle(batches),
         throttle: async (bytes, pass) => {
           await pace(bytes, pass)
           if (replica.hasEnded || this.#sleeper.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')

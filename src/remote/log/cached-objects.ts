@@ -4,6 +4,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { MANIFEST_FAN_OUT } from '../../model/tiering/object-limits.ts'
 import type { RemoteRange } from '../../model/tiering/remote-log.ts'
+import { type ReadBuffers, sizeClassBytes } from '../../storage/segment/read-buffers.ts'
 import {
   firstEndingAfter,
   type Manifest,
@@ -36,16 +37,20 @@ export interface CachedChunk extends Chunk {
   readonly verifiedBlocks: Set<number>
 }
 
+export interface CacheContext extends ReadContext {
+  readonly buffers: ReadBuffers
+}
+
 export function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
   return value instanceof Promise ? value.then(next) : next(value)
 }
 
 export class CachedObjects {
-  readonly context: ReadContext
+  readonly context: CacheContext
   readonly cache: ObjectCache
   readonly #counters: { fetchedBytes: number }
 
-  constructor(context: ReadContext, cache: ObjectCache, counters: { fetchedBytes: number }) {
+  constructor(context: CacheContext, cache: ObjectCache, counters: { fetchedBytes: number }) {
     this.context = context
     this.cache = cache
     this.#counters = counters
@@ -102,8 +107,26 @@ export class CachedObjects {
     return `${this.context.objects.directory}${entry.name}#${block}`
   }
 
-  /** The chunk that has the block. If there is none, it fetches about `sizeBytes`, but no block twice. */
-  chunk(object: IndexedObject, firstBlock: number, sizeBytes: number): CachedChunk | Promise<CachedChunk> {
+  /**
+   * Passes on the chunk that has the block. If there is none, it fetches about `sizeBytes`, but no block twice.
+   * @param use must copy what it keeps, because a later load overwrites the chunk's buffer.
+   */
+  withChunk<T>(
+    object: IndexedObject,
+    { block, sizeBytes }: { readonly block: number; readonly sizeBytes: number },
+    use: (chunk: CachedChunk) => T,
+  ): T | Promise<T> {
+    const chunk = this.#chunk(object, block, sizeBytes)
+    if (!(chunk instanceof Promise)) return use(chunk)
+    // The next load can evict the chunk between the end of its own load and this callback.
+    const unpin = this.cache.pin(this.blockKey(object, block))
+    return chunk.then((loaded) => {
+      unpin()
+      return use(loaded)
+    })
+  }
+
+  #chunk(object: IndexedObject, firstBlock: number, sizeBytes: number): CachedChunk | Promise<CachedChunk> {
     const cached = this.cache.get<CachedChunk>(this.blockKey(object, firstBlock))
     if (cached !== undefined) return cached
     const { index } = object
@@ -115,11 +138,14 @@ export class CachedObjects {
       if (this.cache.has(key)) break
       keys.push(key)
     }
-    return this.cache.load({
+    const chunkBytes = blockPosition(index, endBlock) - blockPosition(index, firstBlock)
+    return this.cache.load<CachedChunk>({
       keys,
-      sizeBytes: blockPosition(index, endBlock) - blockPosition(index, firstBlock),
+      sizeBytes: sizeClassBytes(chunkBytes),
+      recycle: this.#recycle,
       fetch: async () => {
-        const chunk = await loadChunk(this.context, object, { firstBlock, endBlock })
+        const into = this.context.buffers.takeView(chunkBytes)
+        const chunk = await loadChunk(this.context, object, { firstBlock, endBlock, into })
         this.#counters.fetchedBytes += chunk.bytes.length
         return { ...chunk, verifiedBlocks: new Set<number>() }
       },
@@ -142,6 +168,9 @@ export class CachedObjects {
     this.cache.delete(this.blockKey(object, block))
     throw damagedBlockError(this.context.objects, object, block)
   }
+
+  /** A closure of `#chunk` would keep the object's index in memory for as long as the chunk. */
+  readonly #recycle = ({ bytes }: Chunk): void => this.context.buffers.recycle([bytes])
 
   #descend(reference: ManifestReference, offset: Offset): ManifestEntry | Promise<ManifestEntry> {
     return andThen(this.manifest(reference), ({ entries }) => {

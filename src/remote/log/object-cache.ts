@@ -22,6 +22,8 @@ export interface Load<T> {
   readonly fetch: () => Promise<T>
   /** Corrects `sizeBytes` where that was an estimate. */
   readonly measure?: (value: T) => number
+  /** Called when the value leaves the cache, unless it is pinned then. */
+  readonly recycle?: (value: T) => void
   /** Whether it is a manifest below a root. Their number grows with the history, so they have a limit of their own. */
   readonly isOlderManifest?: boolean
 }
@@ -33,6 +35,8 @@ interface Entry {
   /** A promise during the load. */
   value: unknown
   usedAtMs: number
+  pins: number
+  readonly recycle: Load<unknown>['recycle']
 }
 
 export class ObjectCache {
@@ -74,12 +78,20 @@ export class ObjectCache {
     return entry.value as T | Promise<T>
   }
 
+  /** Keeps the value of a load from being recycled until the returned function is called. It can still be evicted. */
+  pin(key: string): () => void {
+    const entry = this.#entries.get(key)
+    if (entry === undefined) return () => {}
+    entry.pins++
+    return () => void entry.pins--
+  }
+
   mayReadAhead(sizeBytes: number): boolean {
     return this.#queue.length === 0 && this.#fits(sizeBytes, READ_AHEAD_SHARE)
   }
 
   /** A failure is not cached. */
-  load<T>({ keys, sizeBytes, fetch, measure, isOlderManifest = false }: Load<T>): Promise<T> {
+  load<T>({ keys, sizeBytes, fetch, measure, recycle, isOlderManifest = false }: Load<T>): Promise<T> {
     if (this.#queue.length >= REMOTE_QUEUED_LOADS_MAX) {
       const message = `${REMOTE_QUEUED_LOADS_MAX} reads already wait for the object store; try again later.`
       return Promise.reject(new VltavaError('REMOTE_STORAGE_UNAVAILABLE', message))
@@ -91,6 +103,8 @@ export class ObjectCache {
       sizeBytes: sizeBytes + overheadBytes,
       value: promise,
       usedAtMs: 0,
+      pins: 0,
+      recycle: recycle as Entry['recycle'],
       isOlderManifest,
     }
     for (const key of keys) this.#entries.set(key, entry)
@@ -132,6 +146,7 @@ export class ObjectCache {
     if (entry === undefined || !this.#unlink(entry)) return
     for (const each of entry.keys) this.#entries.delete(each)
     this.#loadedBytes -= entry.sizeBytes
+    if (entry.pins === 0) entry.recycle?.(entry.value)
   }
 
   /** Loads take at most half of the capacity, so that their results stay until the readers come back for them. */

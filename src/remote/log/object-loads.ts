@@ -15,6 +15,7 @@ import {
   type ObjectIndex,
 } from '../../tiering/object-index.ts'
 import { indexNameOf } from '../../tiering/object-names.ts'
+import type { ByteRange } from '../store/object-store.ts'
 import type { PartitionObjects } from './partition-objects.ts'
 
 export interface ReadContext {
@@ -64,11 +65,11 @@ export async function loadProducerState(
 export async function loadChunk(
   { objects }: ReadContext,
   { entry, index }: IndexedObject,
-  run: BlockRun,
+  { into, ...run }: BlockRun & Pick<ByteRange, 'into'>,
 ): Promise<Chunk> {
   const position = blockPosition(index, run.firstBlock)
   const length = blockPosition(index, run.endBlock) - position
-  return { ...run, bytes: await objects.get(entry.name, { position, length }) }
+  return { ...run, bytes: await objects.get(entry.name, { position, length, into }) }
 }
 
 export function blockBytes(index: ObjectIndex, { bytes, firstBlock }: Chunk, block: number): Uint8Array {

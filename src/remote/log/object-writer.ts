@@ -31,6 +31,8 @@ export type UploadPass = 'scan' | 'checksum' | 'send'
 export interface ObjectSource extends ObjectBounds {
   /** Whole batches, from the one that contains the offset. Their size determines how long the event loop is blocked. */
   read(offset: Offset): readonly Uint8Array[] | Promise<readonly Uint8Array[]>
+  /** Called when the result of a `read` is no longer used. A pass may end without releasing its last one. */
+  release?(batches: readonly Uint8Array[]): void
   /** Called once for each batch of the object, in order. */
   onBatch?(bytes: Uint8Array, position: number): void
   /** Called after the last `onBatch`, as is `producerState`. */
@@ -102,7 +104,7 @@ async function scanSource(
     builder.add(run)
     for (let at = 0; at < run.length; at += batchSizeOf(run, at)) source.onBatch?.(run, at)
     if (builder.sizeBytes > OBJECT_BUFFER_MAX_BYTES) kept = null
-    // A view would keep the whole read buffer of the source alive.
+    // The source may overwrite the run after its release.
     kept?.push(new Uint8Array(run))
   }
   return { builder, buffered: kept === null ? null : concatBytes(kept) }
@@ -138,13 +140,15 @@ async function* readRuns(
 ): AsyncGenerator<Uint8Array> {
   const selector = new BatchSelector(source, environment.cpu)
   while (!selector.isComplete) {
-    const runs = (await source.read(selector.nextOffset)).flatMap((bytes) => selector.select(bytes))
+    const batches = await source.read(selector.nextOffset)
+    const runs = batches.flatMap((bytes) => selector.select(bytes))
     if (runs.length === 0 && !selector.isComplete) throw noBatchError(selector.nextOffset)
     await source.throttle?.(
       runs.reduce((sum, run) => sum + run.length, 0),
       pass,
     )
     yield* runs
+    source.release?.(batches)
     // A source in memory would otherwise keep producers waiting for the whole object (OBJ-27).
     if (!selector.isComplete) await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
   }

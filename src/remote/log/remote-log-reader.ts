@@ -9,6 +9,8 @@ import type { RemoteRange } from '../../model/tiering/remote-log.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 import { clipEmptyBatch, isEmptyBatch } from '../../record/empty-batch.ts'
 import type { TimestampAndOffset } from '../../storage/append/timestamp-lookup.ts'
+import { ReadBuffers } from '../../storage/segment/read-buffers.ts'
+import { TailCacheBudget } from '../../storage/segment/tail-cache.ts'
 import {
   firstEndingAfter,
   type Manifest,
@@ -30,6 +32,8 @@ const SCAN_READ_BYTES = 1024 * 1024
 export interface RemoteLogReaderOptions {
   readonly environment: { readonly cpu: ChecksumsAndCodecs; readonly clock: Clock }
   readonly cacheBytes: number
+  /** For the cache and for the results of reads. By default no buffer is used twice. */
+  readonly buffers?: ReadBuffers
 }
 
 export interface RemoteReadRequest {
@@ -37,11 +41,12 @@ export interface RemoteReadRequest {
   /** A batch that extends beyond it is left out, or clipped if it is empty. */
   readonly endOffset?: Offset
   readonly maxBytes: number
-  readonly atLeastOneBatch: boolean
+  /** 'after-load' applies only to a read that waits for the store. */
+  readonly atLeastOneBatch: boolean | 'after-load'
 }
 
 export interface RemoteRead {
-  /** Runs of whole batches. They are views of the cache, and must not be changed. */
+  /** Runs of whole batches. The caller owns them, and may recycle them. */
   readonly batches: readonly Uint8Array[]
   /** The offset after the last batch; the requested one if no batch fits the limits. */
   readonly nextOffset: Offset
@@ -59,12 +64,14 @@ export interface RemoteReadStats {
 }
 
 export class RemoteLogReader {
+  readonly buffers: ReadBuffers
   readonly #environment: RemoteLogReaderOptions['environment']
   readonly #cache: ObjectCache
   readonly #streams: ReadStreams
   readonly #counters = { hits: 0, misses: 0, fetchedBytes: 0 }
 
-  constructor({ environment, cacheBytes }: RemoteLogReaderOptions) {
+  constructor({ environment, cacheBytes, buffers }: RemoteLogReaderOptions) {
+    this.buffers = buffers ?? new ReadBuffers(new TailCacheBudget(0))
     this.#environment = environment
     this.#cache = new ObjectCache(environment.clock, cacheBytes)
     // The other half is for chunks that reach beyond a window at either end, and for indexes and manifests.
@@ -85,17 +92,21 @@ export class RemoteLogReader {
     const cached = this.#cached(objects)
     const opened = andThen(cached.objectAt(range, offset), (entry) => cached.open(entry))
     const stream = this.#streams.onRead(objects.directory, offset, this.#environment.clock.monotonicMs())
+    let atLeastOneBatch = request.atLeastOneBatch === true
     const result = andThen(opened, (object) => {
       const block = firstEndingAfter(object.index.blocks, offset)
-      const loaded = cached.chunk(object, block, Math.min(maxBytes, this.#streams.demandBytes))
-      const windowBytes = this.#streams.readAheadBytes(stream)
-      if (windowBytes > 0) new RemoteReadAhead(cached, stream, windowBytes).start(range, object, offset)
-      return andThen(loaded, (chunk) => {
-        const read = collectBatches(cached, { object, chunk, block }, request)
+      const sizeBytes = Math.min(maxBytes, this.#streams.demandBytes)
+      const reading = cached.withChunk(object, { block, sizeBytes }, (chunk) => {
+        const read = collectBatches(cached, { object, chunk, block }, { ...request, atLeastOneBatch })
         this.#advance(stream, read, cached.blockKey(object, chunk.firstBlock))
         return read
       })
+      const windowBytes = this.#streams.readAheadBytes(stream)
+      if (windowBytes > 0) new RemoteReadAhead(cached, stream, windowBytes).start(range, object, offset)
+      return reading
     })
+    // A cached read has ended by now.
+    atLeastOneBatch = request.atLeastOneBatch !== false
     this.#counters[result instanceof Promise ? 'misses' : 'hits']++
     return result
   }
@@ -167,7 +178,8 @@ export class RemoteLogReader {
   }
 
   #cached(objects: PartitionObjects): CachedObjects {
-    return new CachedObjects({ objects, cpu: this.#environment.cpu }, this.#cache, this.#counters)
+    const context = { objects, cpu: this.#environment.cpu, buffers: this.buffers }
+    return new CachedObjects(context, this.#cache, this.#counters)
   }
 
   /** A chunk counts as consumed only once a read starts after it, because a fetch may repeat its read. */
@@ -215,5 +227,5 @@ function collectBatches(
   }
   if (end === start) return { batches: [], nextOffset, aborted: [] }
   const aborted = abortedOverlapping(object.index.aborted, baseOffsetOf(bytes, start), nextOffset)
-  return { batches: [bytes.subarray(start, end)], nextOffset, aborted }
+  return { batches: [cached.context.buffers.copy(bytes.subarray(start, end))], nextOffset, aborted }
 }

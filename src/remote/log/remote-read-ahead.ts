@@ -57,7 +57,7 @@ export class RemoteReadAhead {
       // Unlike `has`, this counts as a use. The window of a slow reader would otherwise look abandoned.
       if (objects.cache.get(key) === undefined) {
         if (!objects.cache.mayReadAhead(chunkBytes)) return
-        this.#watch(objects.chunk(object, block, chunkBytes))
+        this.#watch(objects.withChunk(object, { block, sizeBytes: chunkBytes }, () => {}))
       }
       const keys = objects.cache.keysOfEntry(key)
       block += keys.length - keys.indexOf(key)

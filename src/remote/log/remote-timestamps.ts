@@ -87,7 +87,11 @@ async function* blocksWhere(
     const object = await objects.open(entry)
     for (const [block, { endOffset, maxTimestampMs }] of object.index.blocks.entries()) {
       if (isWanted({ baseOffset: blockOffset(object.index, block), endOffset, maxTimestampMs }))
-        yield objects.requireBlock(object, await objects.chunk(object, block, 1), block)
+        yield await objects.withChunk(
+          object,
+          { block, sizeBytes: 1 },
+          (chunk) => new Uint8Array(objects.requireBlock(object, chunk, block)),
+        )
     }
   }
 }

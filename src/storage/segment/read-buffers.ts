@@ -1,8 +1,9 @@
-// The buffers into which segments are read. A new large buffer costs more than the read that fills it: the kernel zeroes and maps
-// its pages, and V8 starts a full GC for every few dozen. So the buffers of sent responses are used again.
+// The buffers into which segments and objects are read. A new large buffer costs more than the read that fills it: the kernel
+// zeroes and maps its pages, and V8 starts a full GC for every few dozen. So a buffer is used again once its last user is done.
 //
 // Buffers are not zeroed, and may hold records of another topic. Only views of batches that were read into them and verified may
 // be passed on. Spare buffers and those of read-aheads are entries of the tail cache budget, which evicts them like any other.
+import type { Bytes } from '../../base/bytes.ts'
 import type { BudgetEntry, TailCacheBudget } from './tail-cache.ts'
 
 /** Smaller buffers are cheap to allocate, and smaller reads are rarely those of a backlog. */
@@ -11,6 +12,15 @@ export const LARGE_READ_BYTES = 64 * 1024
 const BUDGET_FRACTION_MAX = 1 / 4
 /** A read-ahead that is unused after this many other large reads has probably lost its reader, and gives way to a new one. */
 const READ_AHEAD_STALE_AFTER_READS = 256
+/** Rounding up to one of this many sizes wastes at most an eighth. */
+const SIZE_CLASSES_PER_DOUBLING = 8
+
+/** A spare buffer fits only a read of exactly its size, so reads of varying sizes round them up. */
+export function sizeClassBytes(sizeBytes: number): number {
+  if (sizeBytes < LARGE_READ_BYTES) return sizeBytes
+  const stepBytes = 2 ** (31 - Math.clz32(sizeBytes)) / SIZE_CLASSES_PER_DOUBLING
+  return Math.ceil(sizeBytes / stepBytes) * stepBytes
+}
 
 export interface HeldBuffer extends BudgetEntry {
   readonly heldAtReadCount: number
@@ -39,6 +49,17 @@ export class ReadBuffers {
     const bytes = this.#takeSpare(sizeBytes) ?? new Uint8Array(Buffer.allocUnsafeSlow(sizeBytes).buffer)
     this.#lent.add(bytes.buffer)
     return bytes
+  }
+
+  /** Like `take`, but returns a view of a buffer of `sizeClassBytes`. */
+  takeView(sizeBytes: number): Bytes {
+    return this.take(sizeClassBytes(sizeBytes)).subarray(0, sizeBytes) as Bytes
+  }
+
+  copy(bytes: Uint8Array): Uint8Array {
+    const copy = this.takeView(bytes.length)
+    copy.set(bytes)
+    return copy
   }
 
   isLent(view: Uint8Array): boolean {

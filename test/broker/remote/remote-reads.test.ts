@@ -144,6 +144,19 @@ describe('RemoteReads', () => {
     expect(count({ maxBytes: 1, atLeastOneBatch: false })).toBe(0)
   })
 
+  it('a fetch without space starts a load, and others overwrite their results -> each gets intact batches', async () => {
+    const { remoteReads, log, nextWake } = await setUp()
+    const full = { ...REQUEST, maxBytes: 1, atLeastOneBatch: false }
+    expect(() => remoteReads.readCached(log, full)).toThrow(remoteReads.wouldWait)
+    await nextWake()
+    for (const offset of [0, 0, 1, 1]) {
+      expect(remoteReads.readCached(log, { ...full, offset }).batches).toEqual([])
+      const { batches } = remoteReads.readCached(log, { ...REQUEST, offset })
+      expect(batches).toEqual([BATCHES[offset]])
+      batches[0]!.fill(0)
+    }
+  })
+
   it('OBJ-13: the store hangs -> loads and waiting requests stay within their limits', async () => {
     const { remoteReads, reader, log, bucket } = await setUp()
     const store = deferred<void>()

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { REMOTE_LOADS_MAX, REMOTE_QUEUED_LOADS_MAX } from '../../../src/model/tiering/object-limits.ts'
 import { PartitionObjects } from '../../../src/remote/log/partition-objects.ts'
@@ -199,4 +199,51 @@ test('read: a slow consumer and a full cache -> what was read ahead stays until 
     await log.pass(3_000)
   }
   expect(log.reader.stats.fetchedBytes).toBe(log.range.sizeBytes)
+})
+
+test('scan: a log of many times the cache -> the GETs reuse the buffers of evicted chunks', async () => {
+  const log = await new StoredLog().produce(200, { valueBytes: 130 * KIB }).upload()
+  log.resetReader(2 * MIB)
+  const get = vi.spyOn(log.store, 'get')
+  const scan = async (): Promise<void> => {
+    for await (const { batches } of log.reader.scan(log.objects, log.range)) log.buffers.recycle(batches)
+  }
+  await log.run(scan())
+  expect(get.mock.calls.length).toBeGreaterThan(80)
+  expect(new Set(get.mock.calls.flatMap(([, range]) => range?.into?.buffer ?? [])).size).toBeLessThan(20)
+})
+
+test.each([1, 300 * KIB, 2 * MIB])(
+  'OBJ-19: reads and lookups at once, in a cache of %i bytes -> none sees a recycled buffer',
+  async (cacheBytes) => {
+    const log = new StoredLog()
+    for (let offset = 0; offset < 30; offset++)
+      log.produce(1, { valueBytes: 130 * KIB, timestamps: [offset] })
+    await log.upload()
+    log.resetReader(cacheBytes)
+    const random = seededRandom(cacheBytes)
+    const readAtRandom = async (): Promise<void> => {
+      for (let count = 0; count < 20; count++) {
+        const offset = random.below(30)
+        const { batches } = await log.startRead(offset, { maxBytes: 1 })
+        const timestampMs = random.below(30)
+        const found = await log.reader.findTimestamp(log.objects, log.range, { timestampMs })
+        expect([found?.offset, Buffer.compare(batches[0]!, log.batches[offset]!)]).toEqual([timestampMs, 0])
+        log.buffers.recycle(batches)
+      }
+    }
+    await log.run(Promise.all(Array.from({ length: 8 }, readAtRandom)))
+  },
+)
+
+test('OBJ-19: findTimestamp: a read evicts its cached block at any step -> the right record', async () => {
+  const log = await new StoredLog().produce(2, { valueBytes: 130 * KIB, timestamps: [5] }).upload()
+  for (let steps = 0; steps < 50; steps++) {
+    log.resetReader(200 * KIB)
+    await log.read(0, { maxBytes: 1 })
+    const finding = log.reader.findTimestamp(log.objects, log.range, { timestampMs: 5 })
+    for (let step = 0; step < steps; step++) await Promise.resolve()
+    await log.read(1, { maxBytes: 1 })
+    expect(await log.run(finding)).toEqual({ offset: 0, timestampMs: 5 })
+  }
 })

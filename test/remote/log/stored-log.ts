@@ -16,6 +16,8 @@ import {
   type RemoteReadRequest,
 } from '../../../src/remote/log/remote-log-reader.ts'
 import { MemoryObjectStore } from '../../../src/remote/store/memory-store.ts'
+import { ReadBuffers } from '../../../src/storage/segment/read-buffers.ts'
+import { TailCacheBudget } from '../../../src/storage/segment/tail-cache.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { partitionDirectory, type WriterTag } from '../../../src/tiering/object-names.ts'
 import { id128, TOPIC } from '../../metadata/cluster-fixture.ts'
@@ -28,7 +30,16 @@ export const DIRECTORY = partitionDirectory(CLUSTER, TOPIC, 0)
 export const DAMAGED = { code: 'REMOTE_OBJECT_DAMAGED' }
 export const UNAVAILABLE = { code: 'REMOTE_STORAGE_UNAVAILABLE' }
 
+/** Overwrites whatever is recycled at once, however small, so that every test notices a later use. */
+class ScrubbedBuffers extends ReadBuffers {
+  override recycle(views: readonly Uint8Array[]): void {
+    for (const view of views) view.fill(0xee)
+    super.recycle(views)
+  }
+}
+
 export class StoredLog {
+  readonly buffers = new ScrubbedBuffers(new TailCacheBudget(64 * MIB))
   readonly clock = new ManualClock()
   readonly environment = { cpu, clock: this.clock, random: seededRandom(1) }
   readonly store = new MemoryObjectStore({ clock: this.clock })
@@ -36,7 +47,7 @@ export class StoredLog {
   readonly batches: Uint8Array[] = []
   readonly aborted: AbortedTransaction[] = []
   objects = new PartitionObjects({ store: this.store, directory: DIRECTORY })
-  reader = new RemoteLogReader({ environment: this.environment, cacheBytes: 64 * MIB })
+  reader = new RemoteLogReader({ environment: this.environment, cacheBytes: 64 * MIB, buffers: this.buffers })
   range: RemoteRange = emptyRange(0)
   tag: WriterTag = { leaderEpoch: 0, version: 1 }
   fanOut = 3
@@ -71,6 +82,7 @@ export class StoredLog {
         endOffset: this.endOffset,
         maxBytes: Number.POSITIVE_INFINITY,
         read: (offset) => [Buffer.concat(this.batchesFrom(offset).slice(0, 5))],
+        release: (batches) => (source.read === undefined ? this.buffers.recycle(batches) : undefined),
         abortedIn: () => this.aborted,
         ...source,
       }),
@@ -90,7 +102,7 @@ export class StoredLog {
 
   /** Starts again with an empty cache, and counts the GETs from here. */
   resetReader(cacheBytes = 64 * MIB): void {
-    this.reader = new RemoteLogReader({ environment: this.environment, cacheBytes })
+    this.reader = new RemoteLogReader({ environment: this.environment, cacheBytes, buffers: this.buffers })
     this.bucket.requests.get = 0
   }
 

@@ -133,6 +133,17 @@ describe('ReadBuffers', () => {
     expect(taken.map((one) => [lent.buffer, foreign.buffer].indexOf(one))).toEqual([0, -1])
   })
 
+  it.each([
+    [65_535, 65_535],
+    [65_536, 65_536],
+    [65_537, 73_728],
+    [1_000_000, 1_048_576],
+    [4_194_305, 4_718_592],
+  ])('a view of %i bytes -> a buffer of %i', (sizeBytes, bufferBytes) => {
+    const view = new ReadBuffers(new TailCacheBudget(0)).takeView(sizeBytes)
+    expect([view.length, view.buffer.byteLength]).toEqual([sizeBytes, bufferBytes])
+  })
+
   it('a quarter of the budget is held -> only a stale read-ahead gives way', () => {
     const budget = new TailCacheBudget(8 * READ_BYTES)
     const buffers = new ReadBuffers(budget)
