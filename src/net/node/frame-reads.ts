@@ -2,6 +2,7 @@
 // directly into its own buffer, and ws still validates it. Node supports this (`onread`) only for outgoing sockets (followers,
 // consumers), and not for TLS over a resettable socket (tls-dialer.ts).
 import { connect, type Socket } from 'node:net'
+import { connectWithDirectReads } from '../../base/async/direct-reads.ts'
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import type { HostPort } from '../server-address.ts'
 import { FrameHeaderParser } from './frame-header-parser.ts'
@@ -88,16 +89,5 @@ export class FrameReadBuffers {
 }
 
 export function connectWithReadBuffers(buffers: FrameReadBuffers, { host, port }: HostPort): Socket {
-  const callback = (readBytes: number): boolean => {
-    try {
-      const bytes = buffers.takeBytesToForward(readBytes)
-      return bytes === null || socket.push(bytes)
-    } catch (error) {
-      // After an exception Node would read into the same buffer again, which may belong to a message by now.
-      socket.destroy()
-      throw error
-    }
-  }
-  const socket = connect({ host, port, onread: { buffer: () => buffers.nextReadBuffer, callback } })
-  return socket
+  return connectWithDirectReads(buffers, (reads) => connect({ host, port, ...reads }))
 }

@@ -3,6 +3,7 @@
 // so it still validates the head and manages the connection. Every other response passes through unchanged.
 import type { Agent, ClientRequest } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { connectWithDirectReads } from '../../base/async/direct-reads.ts'
 import type { Bytes } from '../../base/bytes.ts'
 
 const SCRATCH_BYTES = 64 * 1024
@@ -99,18 +100,7 @@ export class RangeReads {
     const connect = agent.createConnection.bind(agent)
     agent.createConnection = (options) => {
       const buffers = new RangeReadBuffers()
-      const callback = (readBytes: number): boolean => {
-        try {
-          const bytes = buffers.takeBytesToForward(readBytes)
-          return bytes === null || socket.push(bytes)
-        } catch (error) {
-          // After an exception Node would read into the same buffer again, which may be in the cache by now.
-          socket.destroy()
-          throw error
-        }
-      }
-      const socketOptions = { ...options, onread: { buffer: () => buffers.nextReadBuffer, callback } }
-      const socket: Duplex = connect(socketOptions)!
+      const socket = connectWithDirectReads(buffers, (reads) => connect({ ...options, ...reads })!)
       this.#buffersBySocket.set(socket, buffers)
       return socket
     }
