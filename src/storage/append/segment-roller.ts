@@ -1,8 +1,9 @@
 // Decides when the active segment is full or old enough, and rolls it. No call may overlap with a write to the log.
 import type { Clock } from '../../base/clock.ts'
 import type { Offset } from '../../model/ids.ts'
-import { HEADER_BYTES, maxTimestampOf } from '../../record/batch-format.ts'
+import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readRange } from '../files/file-io.ts'
+import { parseBatchHeader } from '../segment/batch-scan.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import type { Flusher } from './flusher.ts'
@@ -57,7 +58,8 @@ export class SegmentRoller {
     const { handle, sizeBytes } = localLog.activeSegmentView
     if (this.#firstAppendAtMs !== null || sizeBytes < HEADER_BYTES) return
     const header = await readRange(handle, { position: 0, endPosition: HEADER_BYTES })
-    const timestampMs = maxTimestampOf(header, 0)
+    const batch = parseBatchHeader({ bytes: header, at: 0, position: 0 })
+    const timestampMs = typeof batch === 'string' ? -1 : batch.maxTimestampMs
     const ageMs = timestampMs < 0 ? 0 : Math.max(0, clock.wallMs() - timestampMs)
     this.#firstAppendAtMs = clock.monotonicMs() - ageMs
   }

@@ -1,12 +1,11 @@
-// Finds offsets by timestamp, for ListOffsets.
+// Finds offsets by timestamp, for ListOffsets. Skipped batches are verified too, because a corrupt timestamp could hide the match.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { baseOffsetOf, baseTimestampOf } from '../../record/batch-format.ts'
 import { decompressStoredBatch } from '../../record/batch-validation.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
-import { readRange } from '../files/file-io.ts'
-import { type ScannedBatch, scanBatches } from '../segment/batch-scan.ts'
+import { hasValidCrc, type ScanResult, scanBatches } from '../segment/batch-scan.ts'
 import type { LogSegment, LogSegments, SegmentView } from '../segment/log-segment.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
 
@@ -24,76 +23,115 @@ export interface TimestampSearch {
 /** `startOffset` is the log start offset: records below it are ignored, even if their segment or batch still exists. */
 type BoundedTimestampSearch = TimestampSearch & { readonly startOffset: Offset }
 
+/** The part of LogCorruptionTracker that a lookup uses. */
+interface CorruptionTracker {
+  positionAfterCorruption(segment: LogSegment, offset: Offset): OffsetPosition | null
+  throwIfCorrupt(offset: Offset): void
+  verifySegment(segment: LogSegment): Promise<unknown>
+}
+
+interface SegmentSearch extends BoundedTimestampSearch {
+  readonly cpu: ChecksumsAndCodecs
+}
+
+interface SearchResult extends ScanResult {
+  readonly found: TimestampAndOffset | null
+}
+
+/** The time index usually leads to within a few batches of the match. */
+const SCAN_CHUNK_BYTES = 64 * 1024
+const WRONG_CHECKSUM = 'its checksum is wrong'
+
 /**
  * For a batch that cannot be decompressed, returns its first offset and base timestamp, which may be earlier than requested.
- * @param onCorrupt called with a corrupt segment before the search fails.
  * @returns null if no record below the end offset matches.
- * @throws VltavaError CORRUPT_MESSAGE
+ * @throws VltavaError CORRUPT_MESSAGE if the match may be in a corrupt batch.
  */
 export async function findTimestamp(
   segments: LogSegments,
   search: BoundedTimestampSearch,
-  onCorrupt: (segment: LogSegment) => Promise<unknown>,
+  tracker: CorruptionTracker,
 ): Promise<TimestampAndOffset | null> {
   for (const segment of [...segments.all]) {
     if (segment.baseOffset >= search.endOffset) return null
-    try {
-      const found = await segment.use((open) => findInSegment(open, search, segments.context.cpu))
-      if (found !== null) return found
-    } catch (error) {
-      if (error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE') await onCorrupt(segment)
-      throw error
-    }
+    const endOffset = Math.min(search.endOffset, segment.endOffset)
+    if (endOffset <= search.startOffset) continue
+    const found = await findInSegment(segment, { ...search, endOffset, cpu: segments.context.cpu }, tracker)
+    if (found !== null) return found
   }
   return null
 }
 
+/** Records the corruption that it meets and searches once more, because the corrupt batches may be before the searched range. */
 async function findInSegment(
-  open: SegmentView,
-  search: BoundedTimestampSearch,
-  cpu: ChecksumsAndCodecs,
+  segment: LogSegment,
+  search: SegmentSearch,
+  tracker: CorruptionTracker,
 ): Promise<TimestampAndOffset | null> {
-  if (open.maxTimestampMs < search.timestampMs) return null
-  const start = open.offsetIndex.floor(open.timeIndex.searchStartOffset(search.timestampMs))
-  let batch = await findBatch(open, { ...start, ...search, offset: start.offset })
-  if (batch === 'index-wrong') {
-    await open.dropOffsetIndex()
-    batch = await findBatch(open, { position: 0, offset: open.baseOffset, ...search })
+  for (let isVerified = false; ; isVerified = true) {
+    const result = await segment.use(async (open) => {
+      if (open.maxTimestampMs < search.timestampMs) return null
+      const startOffset = Math.max(search.startOffset, open.timeIndex.searchStartOffset(search.timestampMs))
+      return scanFromIndex(
+        open,
+        { ...search, startOffset },
+        tracker.positionAfterCorruption(segment, startOffset),
+      )
+    })
+    if (result === null) return null
+    const { found, end, corruption } = result
+    if (corruption === null) return found
+    tracker.throwIfCorrupt(end.offset)
+    if (isVerified)
+      throw new VltavaError(
+        'CORRUPT_MESSAGE',
+        `${segment.path} holds no batch of offset ${end.offset} at position ${end.position}: ${corruption}.`,
+      )
+    await tracker.verifySegment(segment)
   }
-  if (batch === null || batch === 'index-wrong') return null
-  const { position, sizeBytes } = batch
-  const bytes = await readRange(open.handle, { position, endPosition: position + sizeBytes })
-  // The matching records of this batch may all be below the log start offset; then continue after it.
-  return (
-    firstMatchingRecord(bytes, search, cpu) ??
-    findInSegment(open, { ...search, startOffset: batch.nextOffset }, cpu)
-  )
 }
 
-async function findBatch(
+/** @param resume the first valid batch after the last corrupt range below the start offset, if any. */
+async function scanFromIndex(
   open: SegmentView,
-  search: BoundedTimestampSearch & OffsetPosition,
-): Promise<ScannedBatch | 'index-wrong' | null> {
-  let found: ScannedBatch | null = null
+  search: SegmentSearch,
+  resume: OffsetPosition | null,
+): Promise<SearchResult> {
+  const floor = open.offsetIndex.floor(search.startOffset)
+  if (resume !== null && resume.offset >= floor.offset) return scanFrom(open, search, resume)
+  const result = await scanFrom(open, search, floor)
+  const hasInvalidHeader = result.corruption !== null && result.corruption !== WRONG_CHECKSUM
+  if (!hasInvalidHeader || result.end.position !== floor.position || floor.position === 0) return result
+  // The index entry does not point at a batch.
+  await open.dropOffsetIndex()
+  return scanFrom(open, search, resume ?? { position: 0, offset: open.baseOffset })
+}
+
+async function scanFrom(
+  open: SegmentView,
+  search: SegmentSearch,
+  start: OffsetPosition,
+): Promise<SearchResult> {
+  const { timestampMs, startOffset, endOffset, cpu } = search
+  const endPosition = open.sizeBytes
+  let found: TimestampAndOffset | null = null
   const { end, corruption } = await scanBatches({
     handle: open.handle,
-    start: { position: search.position, offset: search.offset, leaderEpoch: -1 },
-    endPosition: open.sizeBytes,
-    readsWholeBatches: false,
+    start: { ...start, leaderEpoch: -1 },
+    endPosition,
+    chunkBytes: SCAN_CHUNK_BYTES,
+    readsWholeBatches: true,
     visit(batch) {
-      if (batch.nextOffset > search.endOffset) return 'stop'
-      if (batch.maxTimestampMs < search.timestampMs || batch.nextOffset <= search.startOffset)
-        return undefined
-      found = batch
-      return 'stop'
+      if (!hasValidCrc(batch, cpu)) return { corruption: WRONG_CHECKSUM }
+      if (batch.nextOffset > endOffset) return 'stop'
+      if (batch.maxTimestampMs < timestampMs || batch.nextOffset <= startOffset) return undefined
+      // The matching records of this batch may all be below the log start offset.
+      found = firstMatchingRecord(batch.bytes.subarray(batch.at, batch.at + batch.sizeBytes), search, cpu)
+      return found === null ? undefined : 'stop'
     },
   })
-  if (corruption === null) return found
-  if (end.position === search.position && search.position > 0) return 'index-wrong'
-  throw new VltavaError(
-    'CORRUPT_MESSAGE',
-    `${open.path} holds no batch of offset ${end.offset} at position ${end.position}: ${corruption}.`,
-  )
+  if (end.offset >= endOffset) return { found, end, corruption: null }
+  return { found, end, corruption: end.position < endPosition ? corruption : 'the file ends' }
 }
 
 export function firstMatchingRecord(

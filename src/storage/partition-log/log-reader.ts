@@ -44,8 +44,10 @@ export class LogReader {
   offsetForTimestamp(search: TimestampSearch): Promise<TimestampAndOffset | null> {
     const { segments, trimmer, corruptionTracker } = this.#options
     const found = this.#retryIfSegmentsChange(search.endOffset, (endOffset) =>
-      findTimestamp(segments, { ...search, endOffset, startOffset: trimmer.firstReadableOffset }, (segment) =>
-        corruptionTracker.verifySegment(segment),
+      findTimestamp(
+        segments,
+        { ...search, endOffset, startOffset: trimmer.firstReadableOffset },
+        corruptionTracker,
       ),
     )
     if (!trimmer.isInGap(trimmer.startOffset - 1)) return found

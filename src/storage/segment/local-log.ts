@@ -11,7 +11,7 @@ import type { StorageFailure } from '../files/storage-failure.ts'
 import type { LogSegment, LogSegments, SegmentView } from './log-segment.ts'
 import type { OffsetPosition } from './offset-index.ts'
 import type { OpenSegment } from './open-segment.ts'
-import { indexBatches, Segment, type SegmentContext } from './segment.ts'
+import { Segment, type SegmentContext } from './segment.ts'
 import { DELETED_SUFFIX, removeIndexFiles } from './segment-files.ts'
 import { type RecoveredSegment, type RecoveryOptions, recoverSegment } from './segment-recovery.ts'
 import { commitSwap, finishSwap } from './segment-swap.ts'
@@ -321,17 +321,20 @@ export class LocalLog implements LogSegments {
     }
   }
 
-  /** Replaces the log file of a sealed segment by the repaired, fsynced copy at `path`. */
-  async replaceFile(segment: LogSegment, path: string): Promise<void> {
+  /**
+   * Discards the indexes of a repaired, sealed segment, so that the next read rebuilds them.
+   * @param copyPath a repaired, fsynced copy that replaces the log file.
+   */
+  async reloadRepaired(segment: LogSegment, copyPath?: string): Promise<void> {
     assert(segment instanceof Segment, 'only a local segment has a file')
     const { fileSystem, directory } = this.context
-    // Block reads, and remove the indexes first: batches have other positions in the new file.
+    // Block reads, and remove the indexes first: batches have other positions in a copy.
     const ready = deferred<void>()
     segment.blockReadsUntil(ready.promise)
     try {
       await segment.close()
       await removeIndexFiles(fileSystem, segment.files)
-      await fileSystem.rename(path, segment.path)
+      if (copyPath !== undefined) await fileSystem.rename(copyPath, segment.path)
       await fileSystem.syncDirectory(directory)
     } finally {
       ready.resolve()
@@ -417,7 +420,7 @@ export class LocalLog implements LogSegments {
 async function truncateSegment(segment: Segment, end: OffsetPosition): Promise<void> {
   const open = segment.isActive ? segment.writableSegment : await segment.activate({ discardContent: false })
   try {
-    if (open.offsetIndex.count === 0) await open.loadIndexes(end.offset)
+    if (open.offsetIndex.count === 0) await open.loadIndexes(segment.endOffset)
   } catch (error) {
     // Ignore a transient error: without the index files, re-indexing only has to scan more of the segment.
     if (!isTransientError(error)) throw error
@@ -426,6 +429,6 @@ async function truncateSegment(segment: Segment, end: OffsetPosition): Promise<v
   // New records will reuse the truncated offsets, so the old index files would be wrong.
   await open.removeIndexFiles()
   await open.truncate(end.position)
-  await indexBatches(open, { ...lastIndexed, leaderEpoch: -1 })
+  await segment.indexBatches(open, lastIndexed, end.offset)
   segment.endOffset = end.offset
 }

@@ -14,7 +14,7 @@ export interface SegmentView {
   readonly handle: ReadableFile
   /** The size of the whole batches, in the file or the write buffer, excluding a write in flight. */
   readonly sizeBytes: number
-  /** -1 if the segment has no records. */
+  /** -1 if the segment has no records; UNKNOWN_MAX_TIMESTAMP if a batch was corrupt when it was indexed. */
   readonly maxTimestampMs: number
   readonly offsetIndex: Pick<OffsetIndex, 'floor' | 'last'>
   readonly timeIndex: Pick<TimeIndex, 'searchStartOffset'>

@@ -2,17 +2,18 @@
 // and the log file lags behind by the write buffer.
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset } from '../../model/ids.ts'
 import { baseOffsetOf, batchSizeOf, HEADER_BYTES, maxTimestampOf } from '../../record/batch-format.ts'
 import { readSmallFile, writeFully } from '../files/file-io.ts'
 import type { FileSystem, ReadableFile } from '../files/file-system.ts'
-import type { ScannedBatch } from './batch-scan.ts'
+import { hasValidCrc, type ScannedBatch } from './batch-scan.ts'
 import type { SegmentView } from './log-segment.ts'
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, type OffsetPosition } from './offset-index.ts'
 import type { PooledFile } from './pooled-file.ts'
 import { removeIndexFiles, type SegmentFilePaths } from './segment-files.ts'
-import { TIME_INDEX_ENTRY_BYTES, TimeIndex, timeIndexTrailer } from './time-index.ts'
+import { TIME_INDEX_ENTRY_BYTES, TimeIndex, timeIndexTrailer, UNKNOWN_MAX_TIMESTAMP } from './time-index.ts'
 import { WriteBuffer, type WriteBufferUsage } from './write-buffer.ts'
 
 interface OpenSegmentOptions {
@@ -107,7 +108,7 @@ export class OpenSegment implements SegmentView, ReadableFile {
     return this.#maxTimestampMs
   }
 
-  /** Indexes a written or scanned batch. Must be called in file order. */
+  /** Indexes a written or verified batch. Must be called in file order. */
   indexBatch(batch: IndexedBatch): void {
     // Only the batch with the base offset of the segment may have an entry for position 0.
     const isIndexable = batch.position > 0 || batch.baseOffset === this.baseOffset
@@ -118,6 +119,19 @@ export class OpenSegment implements SegmentView, ReadableFile {
     }
     this.#maxTimestampMs = Math.max(this.#maxTimestampMs, batch.maxTimestampMs)
     this.#sizeBytes = Math.max(this.#sizeBytes, batch.position + batch.sizeBytes)
+  }
+
+  /** Indexes a whole batch from the file. Its timestamp counts only if its checksum is right. */
+  indexUnverifiedBatch(batch: ScannedBatch, cpu: ChecksumsAndCodecs): void {
+    this.indexBatch(batch)
+    if (!hasValidCrc(batch, cpu)) this.markTimestampsUnknownFrom(batch.baseOffset)
+  }
+
+  markTimestampsUnknownFrom(offset: Offset): void {
+    this.#timeIndex.truncate(offset)
+    this.#setValidTimeEntriesOnDisk(Math.min(this.#timeEntriesWritten, this.#timeIndex.count))
+    this.#timeIndex.append({ timestampMs: UNKNOWN_MAX_TIMESTAMP, offset: offset + 1 })
+    this.#maxTimestampMs = UNKNOWN_MAX_TIMESTAMP
   }
 
   indexAppendedBatches(bytes: Uint8Array): void {
@@ -159,6 +173,11 @@ export class OpenSegment implements SegmentView, ReadableFile {
       'a thinned time index does not know the largest time below each offset entry',
     )
     this.#offsetIndex.truncate(offset)
+    const timeEntries = this.#timeIndex.count
+    this.#timeIndex.truncate(this.#offsetIndex.last.offset)
+    // Sealing moves the last time entry to the end of the segment, so its record may be anywhere after the previous entry.
+    if (this.#timeIndex.count === timeEntries - 1)
+      this.#offsetIndex.truncate((this.#timeIndex.last?.offset ?? this.baseOffset) + 1)
     const last = this.#offsetIndex.last
     this.#timeIndex.truncate(last.offset)
     this.#lastIndexEntryPosition = last.position
@@ -201,13 +220,12 @@ export class OpenSegment implements SegmentView, ReadableFile {
   async writeIndexes(): Promise<void> {
     assert(!this.#areIndexesDownsampled, 'thinned indexes do not match their files')
     const offsetEntries = this.#offsetIndex.count
-    await this.#write(
-      this.files.offsetIndex,
-      this.#offsetIndex.toBytes(this.#offsetEntriesWritten),
-      this.#offsetEntriesWritten * OFFSET_INDEX_ENTRY_BYTES,
-    )
-    this.#offsetEntriesWritten = offsetEntries
+    const added = this.#offsetIndex.toBytes(this.#offsetEntriesWritten)
+    const position = this.#offsetEntriesWritten * OFFSET_INDEX_ENTRY_BYTES
+    // The time index goes first: recovery resumes at the last offset entry, and needs the max timestamp below it.
     await this.#writeTimeIndex()
+    await this.#write(this.files.offsetIndex, added, position)
+    this.#offsetEntriesWritten = offsetEntries
   }
 
   async #writeTimeIndex(): Promise<void> {

@@ -54,6 +54,7 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
   const corruptions = [...flushed.corruptions, ...(verified?.corruptions ?? [])]
   if (corruptions.length > 0 && !toleratesCorruption)
     throw new CorruptLogError(open.files.log, corruptions[0]!, corruptions[0]!.reason)
+  if (corruptions.length > 0) open.markTimestampsUnknownFrom(corruptions[0]!.offset)
   if (flushed.end === null || verified === null) {
     return { endOffset: recoveryPoint, recoveryTruncation: null, corruptions, isCorruptToEndOfFile: true }
   }
@@ -77,11 +78,11 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
   }
 }
 
-/** Scans the headers from the last index entry to the recovery point. Verifies checksums only if the headers are inconsistent. */
+/** Indexes the batches from the last index entry to the recovery point. Reports corruption only if their headers are inconsistent. */
 async function scanFlushedRange(options: RecoveryOptions, recoveryPoint: Offset): Promise<VerifyResult> {
   const { open } = options
   const start = { ...open.truncateIndexes(recoveryPoint), leaderEpoch: -1 }
-  const scanned = await scanToRecoveryPoint(open, start, recoveryPoint)
+  const scanned = await scanToRecoveryPoint(options, start, recoveryPoint)
   if (scanned.corruption === null && scanned.end.offset === recoveryPoint)
     return { corruptions: [], end: scanned.end }
   if (
@@ -92,7 +93,7 @@ async function scanFlushedRange(options: RecoveryOptions, recoveryPoint: Offset)
     // The index entry is wrong, or the batch that it points to is corrupt.
     await open.dropOffsetIndex()
     const again = await scanToRecoveryPoint(
-      open,
+      options,
       { ...open.truncateIndexes(open.baseOffset), leaderEpoch: -1 },
       recoveryPoint,
     )
@@ -116,7 +117,7 @@ async function scanFlushedRange(options: RecoveryOptions, recoveryPoint: Offset)
 }
 
 function scanToRecoveryPoint(
-  open: OpenSegment,
+  { open, cpu }: RecoveryOptions,
   start: BatchScanPosition,
   recoveryPoint: Offset,
 ): Promise<ScanResult> {
@@ -124,10 +125,10 @@ function scanToRecoveryPoint(
     handle: open.handle,
     start,
     endPosition: open.sizeBytes,
-    readsWholeBatches: false,
+    readsWholeBatches: true,
     visit(batch) {
       if (batch.nextOffset > recoveryPoint) return 'stop'
-      open.indexBatch(batch)
+      open.indexUnverifiedBatch(batch, cpu)
       return undefined
     },
   })

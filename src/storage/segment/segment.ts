@@ -7,8 +7,9 @@ import type { Log } from '../../base/log.ts'
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { removeIfPresent } from '../files/file-io.ts'
-import { type BatchScanPosition, scanBatches } from './batch-scan.ts'
+import { scanBatches } from './batch-scan.ts'
 import type { LogSegment, SegmentView } from './log-segment.ts'
+import type { OffsetPosition } from './offset-index.ts'
 import { OpenSegment } from './open-segment.ts'
 import { type FileOwner, SegmentRemovedError } from './pooled-file.ts'
 import type { PooledFileSystem } from './pooled-files.ts'
@@ -167,6 +168,21 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     await removeIfPresent(fileSystem, this.files.log)
   }
 
+  /** Indexes the batches from `start` on, up to the first invalid header or until the segment is removed. */
+  async indexBatches(open: OpenSegment, start: OffsetPosition, endOffset: Offset): Promise<void> {
+    const { end } = await scanBatches({
+      handle: open.handle,
+      start: { ...start, leaderEpoch: -1 },
+      endPosition: open.sizeBytes,
+      readsWholeBatches: true,
+      visit: (batch) => {
+        open.indexUnverifiedBatch(batch, this.#context.cpu)
+        return this.#isRemovedFromLog ? 'stop' : undefined
+      },
+    })
+    if (end.offset < endOffset) open.markTimestampsUnknownFrom(end.offset)
+  }
+
   #blockReads<T>(until: Promise<T>): Promise<T> {
     const activation = until.finally(() => {
       if (this.#readBarrier === activation) this.#readBarrier = null
@@ -229,10 +245,10 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     }
   }
 
-  /** Rebuilds the indexes from the batch headers, up to the first corruption, which reads report when they reach it. */
+  /** Rebuilds the indexes from the batches. Corruption is left for the reads that reach it to report. */
   async #rebuildIndexes(open: OpenSegment): Promise<void> {
     const start = open.truncateIndexes(this.baseOffset)
-    await indexBatches(open, { ...start, leaderEpoch: -1 }, () => this.#isRemovedFromLog)
+    await this.indexBatches(open, start, this.endOffset)
     // Skip the index files of a removed segment: `markRemovedFromLog` is waiting, and another segment may reuse their names.
     if (this.#isRemovedFromLog) throw new SegmentRemovedError(this.path)
     // Warn only if the rebuilt index has entries: a segment too small for an entry never had an offset index file.
@@ -250,22 +266,4 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     const { fileSystem, indexIntervalBytes, writeBuffers } = this.#context
     return { fileSystem, files: this.files, baseOffset: this.baseOffset, indexIntervalBytes, writeBuffers }
   }
-}
-
-/** Indexes the batches from `start` on, up to the first corruption or until `isStopped`. */
-export async function indexBatches(
-  open: OpenSegment,
-  start: BatchScanPosition,
-  isStopped: () => boolean = () => false,
-): Promise<void> {
-  await scanBatches({
-    handle: open.handle,
-    start,
-    endPosition: open.sizeBytes,
-    readsWholeBatches: false,
-    visit(batch) {
-      open.indexBatch(batch)
-      return isStopped() ? 'stop' : undefined
-    },
-  })
 }

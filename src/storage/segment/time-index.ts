@@ -16,6 +16,12 @@ export const TIME_INDEX_ENTRY_BYTES = 12
 /** The timestamp that marks the checksum entry. It cannot be -1, which is the timestamp of an empty batch. */
 const CRC_TRAILER_MARKER_TIMESTAMP = -2
 
+/**
+ * Stands for the max timestamp of corrupt batches. It is an upper bound of the real one, so no lookup skips them, and retention
+ * treats it like any timestamp in the future.
+ */
+export const UNKNOWN_MAX_TIMESTAMP: number = Number.MAX_SAFE_INTEGER
+
 export interface TimeIndexEntry {
   readonly timestampMs: number
   readonly offset: Offset

@@ -25,6 +25,7 @@ import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import { SegmentRemovedError } from '../segment/pooled-file.ts'
+import { UNKNOWN_MAX_TIMESTAMP } from '../segment/time-index.ts'
 import { type AbortedRange, buildKeyOffsetMap, type CompactionScanContext } from './compaction-scan.ts'
 import type { CompactionState } from './compaction-state.ts'
 import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
@@ -386,7 +387,8 @@ export class LogCompaction {
     try {
       const { baseOffset, endOffset } = segment
       const stats = { ...(await this.#readSegmentStats(segment)), baseOffset, endOffset, segment }
-      this.#segmentStatsCache.set(segment, stats)
+      // An unknown timestamp changes when the segment is repaired.
+      if (stats.maxTimestampMs !== UNKNOWN_MAX_TIMESTAMP) this.#segmentStatsCache.set(segment, stats)
       return stats
     } catch (error) {
       if (error instanceof SegmentRemovedError) return null

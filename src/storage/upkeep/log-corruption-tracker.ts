@@ -118,9 +118,14 @@ export class LogCorruptionTracker {
    * @throws VltavaError CORRUPT_MESSAGE if `offset` itself is in a corrupt range.
    */
   nextCorruptOffset(offset: Offset): Offset {
+    this.throwIfCorrupt(offset)
+    return this.#ranges.nextCorruptOffsetAfter(offset)
+  }
+
+  /** @throws VltavaError CORRUPT_MESSAGE if `offset` is in a known corrupt range. */
+  throwIfCorrupt(offset: Offset): void {
     const corrupt = this.#ranges.rangeContaining(offset)
     if (corrupt !== undefined) throw corruptRangeError(corrupt)
-    return this.#ranges.nextCorruptOffsetAfter(offset)
   }
 
   /** Verifies all that is written of a segment, and updates its corrupt ranges. Returns whether the segment is corrupt. */

@@ -13,6 +13,7 @@ import { type FileRange, readFully, removeIfPresent, writeFully } from '../files
 import type { FileHandle, ReadableFile } from '../files/file-system.ts'
 import { parseBatchHeader, type ScannedBatch, validateStoredBatch } from '../segment/batch-scan.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
+import { UNKNOWN_MAX_TIMESTAMP } from '../segment/time-index.ts'
 import type { CompactionState } from './compaction-state.ts'
 import type { CorruptRange } from './corrupt-ranges.ts'
 import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
@@ -83,7 +84,8 @@ export class LogRepair {
     const plan = { range, source, beginOffset: await this.#findRepairStartOffset(range, source) }
     const isRepaired = await this.#repairInPlace(plan)
     if (!corruptionTracker.isCorrupt(range)) return true
-    if (!isRepaired) await this.#repairByCopy(segment, plan)
+    if (isRepaired) await this.#reindexIfTimestampsUnknown(segment, range)
+    else await this.#repairByCopy(segment, plan)
     await corruptionTracker.verifySegment(segment)
     await this.#options.transactions.maintain()
     return !corruptionTracker.isCorrupt(range)
@@ -142,6 +144,17 @@ export class LogRepair {
     }
   }
 
+  async #reindexIfTimestampsUnknown(segment: LogSegment, range: CorruptRange): Promise<void> {
+    const { localLog, writer, corruptionTracker } = this.#options
+    if (await segment.use(async (open) => open.maxTimestampMs !== UNKNOWN_MAX_TIMESTAMP)) return
+    await writer.runBetweenWrites(async () => {
+      if (!corruptionTracker.isCorrupt(range)) return
+      // Rolling lets appends continue while the indexes are rebuilt.
+      if (segment.isActive) await writer.roll()
+      await localLog.reloadRepaired(segment)
+    })
+  }
+
   async #repairByCopy(segment: LogSegment, plan: RepairPlan): Promise<void> {
     const { localLog, writer, corruptionTracker } = this.#options
     const { range } = plan
@@ -172,7 +185,7 @@ export class LogRepair {
     }
     await writer.runBetweenWrites(async () => {
       if (!corruptionTracker.isCorrupt(range) || segment.isActive) await removeIfPresent(fileSystem, path)
-      else await localLog.replaceFile(segment, path)
+      else await localLog.reloadRepaired(segment, path)
     })
   }
 

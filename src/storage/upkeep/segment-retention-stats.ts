@@ -1,4 +1,4 @@
-// Provides the sizes and timestamps of a log's segments for retention. Each sealed segment is opened at most once for this, and
+// Provides the sizes and timestamps of a log's segments for retention. An intact sealed segment is opened at most once for this, and
 // only if retention needs it, so a long log is not opened as a whole.
 import type { Clock } from '../../base/clock.ts'
 import type { SegmentRetentionInfo } from '../../log/retention-plan.ts'
@@ -7,6 +7,7 @@ import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readFully } from '../files/file-io.ts'
 import { parseBatchHeader } from '../segment/batch-scan.ts'
 import type { LogSegment, LogSegments, SegmentView } from '../segment/log-segment.ts'
+import { UNKNOWN_MAX_TIMESTAMP } from '../segment/time-index.ts'
 
 /** The cached size and timestamps of a segment. They are valid only while the segment's end offset equals `endOffset`. */
 interface SegmentStats {
@@ -26,12 +27,13 @@ export class SegmentRetentionStats {
     this.#clock = clock
   }
 
-  /** The max timestamp of the active segment, or of the previous one if the active one is empty; -1 if there is no record. */
+  /** The max timestamp of the active segment, or of the previous one if the active one is empty; -1 if none is known. */
   async newestTimestampMs(): Promise<number> {
     const { active } = this.#segments
     const isEmpty = active.baseOffset === active.endOffset
     const last = isEmpty ? (this.#segments.all.at(-2) ?? active) : active
-    return (await this.#loadRetentionInfo(last, { size: false, time: true })).maxTimestampMs ?? -1
+    const { maxTimestampMs } = await this.#loadRetentionInfo(last, { size: false, time: true })
+    return isKnown(maxTimestampMs) ? maxTimestampMs : -1
   }
 
   /**
@@ -84,7 +86,7 @@ export class SegmentRetentionStats {
       const { endOffset } = segment
       return { baseOffset, endOffset, sizeBytes, maxTimestampMs, knownSinceMs: stats.knownSinceMs }
     }
-    if ((wanted.time && stats.maxTimestampMs === null) || (wanted.size && stats.sizeBytes === null)) {
+    if ((wanted.time && !isKnown(stats.maxTimestampMs)) || (wanted.size && stats.sizeBytes === null)) {
       await segment.use(async ({ sizeBytes, maxTimestampMs }) => {
         stats.sizeBytes = sizeBytes
         stats.maxTimestampMs = maxTimestampMs
@@ -110,6 +112,10 @@ export class SegmentRetentionStats {
     }
     return stats
   }
+}
+
+function isKnown(maxTimestampMs: number | null): maxTimestampMs is number {
+  return maxTimestampMs !== null && maxTimestampMs !== UNKNOWN_MAX_TIMESTAMP
 }
 
 /** The position of the first batch at or after the offset; the end of the segment if a header on the way is corrupt. */
