@@ -56,7 +56,7 @@ export interface HostedPartition {
   /** Metadata says something else of the partition from now on. */
   readonly update: (change: Partial<PartitionImage>, limits?: Partial<TopicLimits>) => Promise<void>
   /** The other replica says that it has fsynced everything below the offset. */
-  followerReaches(offset: Offset): void
+  followerReaches(offset: Offset, lastFetchedEpoch?: number): void
   /** Whether something happened since this was asked last that makes it be looked at. */
   unsettled(): boolean
 }
@@ -118,14 +118,14 @@ export async function hostedPartition(
       find: () => partition,
       whenLogCreated: () => null,
     } as unknown as PartitionRegistry,
-    followerReaches(offset) {
+    followerReaches(offset, lastFetchedEpoch = 2) {
       partition.requireLeader().followerFetched({
         replicaId: 2,
         brokerEpoch: 12,
         currentLeaderEpoch: 3,
         fetchOffset: offset,
         flushedOffset: offset,
-        lastFetchedEpoch: 2,
+        lastFetchedEpoch,
         nowMs: clock.monotonicMs(),
       })
     },

@@ -5,7 +5,7 @@ import type { RemoteSearch } from '../remote/remote-reads.ts'
 import { hasOnlyRemoteFrom, type Replica, requireRemoteReads } from './replica-read.ts'
 
 /** A search begins again if retention has overtaken it. */
-const ATTEMPTS_MAX = 3
+export const SEARCH_ATTEMPTS_MAX = 3
 
 /** The first record at or after the time. */
 export async function findTimestamp(
@@ -13,7 +13,7 @@ export async function findTimestamp(
   search: RemoteSearch & { readonly timestampMs: number },
 ): Promise<TimestampAndOffset | null> {
   const { log } = replica
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+  for (let attempt = 0; attempt < SEARCH_ATTEMPTS_MAX; attempt++) {
     const { firstReadableOffset } = log
     const endOffset = Math.min(search.endOffset, firstReadableOffset)
     const remote = hasOnlyRemoteFrom(log, 0)
@@ -38,7 +38,11 @@ export async function findTimestamp(
       if (!(thrown instanceof VltavaError) || !hasMoved()) throw thrown
     }
   }
-  throw new VltavaError('OFFSET_NOT_AVAILABLE', 'Records were deleted during the search; try again.')
+  throw searchOvertakenError()
+}
+
+export function searchOvertakenError(): VltavaError {
+  return new VltavaError('OFFSET_NOT_AVAILABLE', 'Records were deleted during the search; try again.')
 }
 
 /** Binary search over time, because the largest timestamp of a segment may belong to a deleted or uncommitted record. */

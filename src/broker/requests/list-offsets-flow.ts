@@ -16,7 +16,12 @@ import {
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
-import { findMaxTimestamp, findTimestamp } from '../partition/timestamp-search.ts'
+import {
+  findMaxTimestamp,
+  findTimestamp,
+  SEARCH_ATTEMPTS_MAX,
+  searchOvertakenError,
+} from '../partition/timestamp-search.ts'
 import { toConsumerError } from '../remote/read-errors.ts'
 
 type Request = RequestOf<typeof listOffsets>
@@ -103,6 +108,7 @@ export class ListOffsetsHandler {
       const role = this.#requireLeader(request)
       const { spec } = request
       const bound = consumerBound(isolation)
+      const searchedEndOffset = role.bounds[bound]
       let offset = (await lookUpOffset(role, spec, bound))?.offset ?? null
       if (offset !== null && spec.type === 'latest' && spec.minus !== undefined) {
         const maxBytes = Math.min(HIDDEN_SCAN_MAX_BYTES, REQUEST_SCAN_MAX_BYTES / partitions.length)
@@ -116,7 +122,8 @@ export class ListOffsetsHandler {
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
       const { leaderEpoch, bounds } = role
       const { logStartOffset, lastStableOffset, logEndOffset } = bounds
-      const highWatermark = bounds[bound]
+      // Without a match, a consumer starts at the high watermark, so it must not be beyond the records that were searched.
+      const highWatermark = offset === null ? Math.max(searchedEndOffset, logStartOffset) : bounds[bound]
       const response = { error: null, offset, leaderEpoch, logStartOffset, highWatermark, logEndOffset }
       return lastStableOffset < highWatermark ? { ...response, lastStableOffset } : response
     } catch (thrown) {
@@ -143,17 +150,20 @@ async function lookUpOffset(
     return log.remoteRange && { offset: log.remoteRange.endOffset - 1, timestampMs: -1 }
   if (spec.type === 'earliest-pending-upload')
     return { offset: log.remoteRange?.endOffset ?? log.logStartOffset, timestampMs: -1 }
-  const endOffset = role.bounds[bound]
   const isCertain = role.highWatermark >= stateMachine.leaderEpochStartOffset
-  if (spec.type !== 'timestamp') {
-    if (!isCertain) throw offsetNotAvailableError(role)
-    return spec.type === 'latest'
-      ? { offset: endOffset, timestampMs: -1 }
-      : findMaxTimestamp(role, { endOffset, timeoutMs })
+  if (spec.type !== 'timestamp' && !isCertain) throw offsetNotAvailableError(role)
+  if (spec.type === 'latest') return { offset: role.bounds[bound], timestampMs: -1 }
+  for (let attempt = 0; attempt < SEARCH_ATTEMPTS_MAX; attempt++) {
+    const { logStartOffset } = log
+    const search = { endOffset: role.bounds[bound], timeoutMs }
+    const found = await (spec.type === 'timestamp'
+      ? findTimestamp(role, { ...search, timestampMs: spec.timestampMs })
+      : findMaxTimestamp(role, search))
+    if (found === null && !isCertain) throw offsetNotAvailableError(role)
+    // If retention deleted the match during the search, a record beyond the searched range may have taken its place.
+    if (found !== null || log.logStartOffset === logStartOffset) return found
   }
-  const found = await findTimestamp(role, { timestampMs: spec.timestampMs, endOffset, timeoutMs })
-  if (found === null && !isCertain) throw offsetNotAvailableError(role)
-  return found
+  throw searchOvertakenError()
 }
 
 function offsetNotAvailableError(role: LeaderRole): VltavaError {

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { ListOffsetsHandler } from '../../../src/broker/requests/list-offsets-flow.ts'
 import type { Offset } from '../../../src/model/ids.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
@@ -71,5 +71,41 @@ describe('ListOffsetsHandler', () => {
     expect(partition.requireLeader().stateMachine.logEndOffset).toBe(6)
     expect(await find(latest)).toBe(5)
     expect(await find(timeOf(5))).toBe(null)
+  })
+})
+
+describe('a lookup by time while offset 5 is committed', () => {
+  const target = { topicId: TOPIC_ID, partition: 0, currentLeaderEpoch: -1 }
+
+  async function overtakenHandler({ deleteBefore }: { deleteBefore: Offset }) {
+    const leader = await newLeader()
+    leader.followerReaches(5)
+    const role = leader.partition.requireLeader()
+    const { log } = role
+    vi.spyOn(log, 'offsetForTimestamp').mockImplementationOnce(async (search) => {
+      await role.append(batchOf({ text: '5', timestampMs: 1_050 }), -1).written
+      leader.partition.written(6)
+      await log.flush()
+      leader.partition.flushed(6)
+      leader.followerReaches(6, 3)
+      expect(role.highWatermark).toBe(6)
+      await log.deleteRecordsBefore(deleteBefore)
+      return log.offsetForTimestamp(search)
+    })
+    return new ListOffsetsHandler(leader)
+  }
+
+  it.each([timeOf(1), { type: 'max-timestamp' } as const])(
+    '$type: all earlier records are deleted -> finds offset 5',
+    async (spec) => {
+      const handler = await overtakenHandler({ deleteBefore: 5 })
+      expect(await handler.findOffset(target, spec)).toMatchObject({ offset: 5, timestampMs: 1_050 })
+    },
+  )
+
+  it('no earlier record matches -> the high watermark, where a consumer then starts, does not skip it', async () => {
+    const handler = await overtakenHandler({ deleteBefore: 0 })
+    const { partitions } = await handler.handle({ partitions: [{ ...target, spec: timeOf(5) }] })
+    expect(partitions).toMatchObject([{ error: null, offset: null, highWatermark: 5 }])
   })
 })
