@@ -347,6 +347,7 @@ export class BrokerNode {
         clock,
         disconnectedLeaders: () => this.fetchers.connectionLostAtMsByLeader,
         images: () => ({ applied: registry.appliedImage, newest: metadataFollower.image }),
+        isStopped: () => this.#stopped,
         waitForNextImage: (timeoutMs) =>
           this.#metadataOffsetWaiters.waitUntilReached(this.image.metadataOffset + 1, timeoutMs),
       }),

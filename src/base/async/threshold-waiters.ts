@@ -11,6 +11,7 @@ export class ThresholdWaiters {
   readonly #clock: Clock
   readonly #waiters = new Set<Waiter>()
   #currentValue: number
+  #isClosed = false
 
   constructor(clock: Clock, currentValue = 0) {
     this.#clock = clock
@@ -19,7 +20,7 @@ export class ThresholdWaiters {
 
   /** Resolves when the value reaches the threshold or the timeout expires. Waiters resolve in call order. */
   waitUntilReached(threshold: number, timeoutMs: number): Promise<void> {
-    if (threshold <= this.#currentValue) return Promise.resolve()
+    if (threshold <= this.#currentValue || this.#isClosed) return Promise.resolve()
     return new Promise((resolve) => {
       const timer = this.#clock.setTimer(timeoutMs, () => this.#resolveWaiter(waiter))
       const waiter: Waiter = { threshold, timer, resolve }
@@ -32,7 +33,13 @@ export class ThresholdWaiters {
     for (const waiter of this.#waiters) if (waiter.threshold <= value) this.#resolveWaiter(waiter)
   }
 
+  /** Later waits resolve at once too: a request can arrive during a shutdown, and its timer would keep the process alive. */
   close(): void {
+    this.#isClosed = true
+    this.wakeAll()
+  }
+
+  wakeAll(): void {
     for (const waiter of this.#waiters) this.#resolveWaiter(waiter)
   }
 

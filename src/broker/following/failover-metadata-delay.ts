@@ -14,6 +14,8 @@ export interface FailoverMetadataDelayOptions {
   readonly disconnectedLeaders: () => ReadonlyMap<NodeId, number>
   /** Responses are built from the `applied` image; the partitions are about to apply the `newest` one. */
   readonly images: () => Readonly<Record<'applied' | 'newest', ClusterImage>>
+  readonly isStopped: () => boolean
+  /** Resolves at once after the broker has stopped. */
   readonly waitForNextImage: (timeoutMs: number) => Promise<void>
 }
 
@@ -26,16 +28,16 @@ export class FailoverMetadataDelay {
 
   /** Resolves once none of the leaders that the caller cares about is in the middle of a failover. */
   async whenFailoversComplete(isRelevant: (leaderId: NodeId) => boolean): Promise<void> {
-    const { clock, disconnectedLeaders, waitForNextImage } = this.#options
+    const { clock, disconnectedLeaders, isStopped, waitForNextImage } = this.#options
     for (const [leaderId, sinceMs] of disconnectedLeaders()) {
       const leftMs = (): number => sinceMs + DELAY_MAX_MS - clock.monotonicMs()
-      while (leftMs() > 0 && disconnectedLeaders().has(leaderId) && isRelevant(leaderId))
+      while (!isStopped() && leftMs() > 0 && disconnectedLeaders().has(leaderId) && isRelevant(leaderId))
         await waitForNextImage(leftMs())
     }
     // Also wait for leaders that are fenced in the newest metadata image but not yet in the one that clients see.
     // `disconnectedLeaders` no longer lists them.
     const endMs = clock.monotonicMs() + DELAY_MAX_MS
-    while (clock.monotonicMs() < endMs && this.#newlyFencedBrokers().some(isRelevant))
+    while (!isStopped() && clock.monotonicMs() < endMs && this.#newlyFencedBrokers().some(isRelevant))
       await waitForNextImage(endMs - clock.monotonicMs())
   }
 

@@ -318,7 +318,7 @@ export class PartitionRegistry {
   #scheduleReconcile(key: PartitionKey): Promise<void> {
     const done = this.#scheduler.schedule(key)
     if (!this.#scheduler.has(key)) this.#failedPartitions.delete(key)
-    if (!this.isAboutToLead(key)) this.#pendingPartitions.get(key)?.close()
+    if (!this.isAboutToLead(key)) this.#pendingPartitions.get(key)?.wakeAll()
     return done
   }
 
@@ -363,7 +363,7 @@ export class PartitionRegistry {
         log.error(event, { key, error, advice })
       }
       this.#failedPartitions.add(key)
-      this.#pendingPartitions.get(key)?.close()
+      this.#pendingPartitions.get(key)?.wakeAll()
       if (this.#stopping === null) this.#retryTimer.arm(clock.monotonicMs() + RECONCILE_RETRY_MS)
       return false
     }

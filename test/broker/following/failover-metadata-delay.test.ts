@@ -30,6 +30,7 @@ describe('metadata about a leader whose link broke 100 ms ago', () => {
         newest: elapsedMs() < replacedAtMs ? BEFORE : AFTER,
         applied: elapsedMs() < appliedAtMs ? BEFORE : AFTER,
       }),
+      isStopped: () => false,
       waitForNextImage: (timeoutMs) => images.waitUntilReached(elapsedMs() + 1, timeoutMs),
     })
     clock.advance(100)
@@ -40,5 +41,20 @@ describe('metadata about a leader whose link broke 100 ms ago', () => {
       if (elapsedMs() <= 300) images.advanceTo(elapsedMs())
     }
     expect(await answered).toBe(answeredAtMs)
+  })
+
+  it('is not delayed further once the broker stops', async () => {
+    let waits = 0
+    const delay = new FailoverMetadataDelay({
+      clock: new ManualClock(),
+      disconnectedLeaders: () => new Map([[2, -100]]),
+      images: () => ({ newest: AFTER, applied: BEFORE }),
+      isStopped: () => waits > 0,
+      async waitForNextImage() {
+        if (++waits > 1) throw new Error('waited after the stop')
+      },
+    })
+    await delay.whenFailoversComplete(() => true)
+    expect(waits).toBe(1)
   })
 })
