@@ -56,7 +56,7 @@ export interface HostedPartition {
   /** Metadata says something else of the partition from now on. */
   readonly update: (change: Partial<PartitionImage>, limits?: Partial<TopicLimits>) => Promise<void>
   /** The other replica says that it has fsynced everything below the offset. */
-  followerReaches(offset: Offset, lastFetchedEpoch?: number): void
+  readonly followerReaches: (offset: Offset, lastFetchedEpoch?: number) => void
   /** Whether something happened since this was asked last that makes it be looked at. */
   unsettled(): boolean
 }

@@ -154,9 +154,7 @@ export class Partition implements TopicPartition, Tickable {
     const { log } = this
     const limit = Math.min(offset, this.localDeletableBelow)
     if (limit <= log.localLogStartOffset) return
-    await this.#useRemoteReplica().changeLog(() =>
-      limit === log.logEndOffset ? log.deleteRecordsBefore(limit) : log.deleteSegmentsBefore(limit),
-    )
+    await this.#useRemoteReplica().changeLog(() => log.deleteUploadedBefore(limit))
   }
 
   /** The replica that serves a consumer, or null. `fromReplica` says whether the consumer accepts a follower. */

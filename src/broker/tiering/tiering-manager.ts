@@ -160,8 +160,10 @@ export class TieringManager {
     if (configs === null) return
     const offset = await planLocalRetention(partition, { ...localRetentionOf(configs), time })
     if (offset === null) return
+    const previousStartOffset = partition.log.localLogStartOffset
     await partition.deleteLocalBefore(offset)
     const { topicId, partition: index, localLogStartOffset } = partition.log
+    if (localLogStartOffset === previousStartOffset) return
     this.#options.environment.log.info('local-retention', { topicId, partition: index, localLogStartOffset })
   }
 

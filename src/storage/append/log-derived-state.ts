@@ -131,7 +131,6 @@ export class LogDerivedStateManager {
   /** Saves a snapshot at a segment roll, unless a save is in flight: tiny segments must not queue up copies of the state. */
   onRoll(): void {
     if (this.#snapshotSavesInFlight > 0 || !this.#snapshotMissesBatchesBelow(this.#appliedEndOffset)) return
-    if (!this.#isSnapshotStale) this.#lastGoodSnapshotOffset = this.#snapshotEndOffset
     this.#saveSnapshot()
   }
 
@@ -170,9 +169,14 @@ export class LogDerivedStateManager {
    * log start offset advances. Works on a full disk.
    */
   async beforeLogStartAdvance(startOffset: Offset): Promise<void> {
-    if (this.#snapshotMissesBatchesBelow(startOffset) || this.#isSnapshotStale) this.#saveSnapshot()
+    if ((await this.saveSnapshotUpTo(startOffset)) < startOffset) await this.#removeSnapshotFile()
+  }
+
+  /** Returns the offset below which a restart needs no batches. It is less than `offset` if the snapshot could not be saved. */
+  async saveSnapshotUpTo(offset: Offset): Promise<Offset> {
+    if (this.#snapshotMissesBatchesBelow(offset) || this.#isSnapshotStale) this.#saveSnapshot()
     await this.#pendingSnapshotWrites
-    if (this.#isSnapshotStale && this.#lastGoodSnapshotOffset < startOffset) await this.#removeSnapshotFile()
+    return this.#isSnapshotStale ? Math.min(offset, this.#lastGoodSnapshotOffset) : offset
   }
 
   /** Call after a state change that replaying the log would not reproduce. */
@@ -228,6 +232,8 @@ export class LogDerivedStateManager {
     const { file, epochs, clock, segments } = this.#options
     this.#bytesSinceSnapshot = 0
     if (file === null || this.#isClosed) return
+    if (!this.#isSnapshotStale && this.#snapshotSavesInFlight === 0)
+      this.#lastGoodSnapshotOffset = this.#snapshotEndOffset
     const endOffset = this.#appliedEndOffset
     // Copy now, but encode just before the write: all logs may save at once, and JSON takes several times the memory.
     const encode = this.#state.snapshot({ endOffset, leaderEpoch: epochs.epochAt(endOffset - 1) })

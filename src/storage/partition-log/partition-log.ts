@@ -417,6 +417,11 @@ export class PartitionLog {
     return this.#runBetweenWrites(() => this.#advanceLogStart(this.#localLog.floor(offset)?.baseOffset ?? 0))
   }
 
+  /** Deletes the whole segments below `offset`, whose records stay in `remoteRange`. A full disk may allow only some of them. */
+  deleteUploadedBefore(offset: Offset): Promise<void> {
+    return this.#runBetweenWrites(() => this.#advanceLogStart(offset, { isUploaded: true }))
+  }
+
   rollIfOld(): Promise<void> {
     return this.#runBetweenWrites(() => this.#writer.rollIfOld())
   }
@@ -508,10 +513,11 @@ export class PartitionLog {
     return this.#writer.append(append, mode)
   }
 
-  async #advanceLogStart(offset: Offset): Promise<void> {
+  async #advanceLogStart(offset: Offset, { isUploaded = false } = {}): Promise<void> {
     const before = this.#logStartTrimmer.startOffset
     try {
-      await this.#logStartTrimmer.trimTo(offset)
+      if (isUploaded) await this.#logStartTrimmer.trimUploaded(offset)
+      else await this.#logStartTrimmer.trimTo(offset)
     } finally {
       const { startOffset } = this.#logStartTrimmer
       if (startOffset > before) {

@@ -64,10 +64,29 @@ export class LogStartTrimmer {
    * @throws file system errors. Segments deleted before the error stay deleted, and `startOffset` reflects that.
    */
   async trimTo(offset: Offset): Promise<void> {
-    const { localLog, derived, writer, checkpoint } = this.#options
+    const { derived, writer } = this.#options
     const startOffset = Math.min(offset, writer.endOffset)
     if (startOffset <= this.#startOffset) return
     await derived.beforeLogStartAdvance(startOffset)
+    await this.#advanceTo(startOffset)
+  }
+
+  /**
+   * Like `trimTo`, for whole segments whose records stay in the object store. A retry of those records must still be recognised
+   * after a restart, so this stops at the last durable snapshot of the producers (OBJ-17).
+   */
+  async trimUploaded(offset: Offset): Promise<void> {
+    const { localLog, derived, writer } = this.#options
+    const segmentBoundary = (limit: Offset): Offset =>
+      limit === writer.endOffset ? limit : (localLog.floor(limit)?.baseOffset ?? 0)
+    const wanted = segmentBoundary(offset)
+    if (wanted <= this.#startOffset) return
+    const startOffset = segmentBoundary(await derived.saveSnapshotUpTo(wanted))
+    if (startOffset > this.#startOffset) await this.#advanceTo(startOffset)
+  }
+
+  async #advanceTo(startOffset: Offset): Promise<void> {
+    const { localLog, writer, checkpoint } = this.#options
     const before = this.#startOffset
     try {
       await this.#deleteSegmentsBelow(startOffset)

@@ -4,9 +4,10 @@ import { deferred } from '../../../src/base/async/deferred.ts'
 import type { PartitionHistory } from '../../../src/broker/remote/partition-history.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { emptyRange, type RemoteLog, type RemoteRange } from '../../../src/model/tiering/remote-log.ts'
+import { MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
 import type { LocalStart } from '../../../src/storage/partition-log/log-truncation.ts'
 import { settled } from '../../storage/append/gated-disk.ts'
-import { baseOffsetsOf, stamped } from '../../storage/fixtures.ts'
+import { baseOffsetsOf, batchOf, openTestLog, stamped } from '../../storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 const ELECTED = { leader: 1, leaderEpoch: 4 }
@@ -158,4 +159,49 @@ describe('a follower', () => {
     ])
     expect(role.stateMachine.nextFetch()).toMatchObject({ fetchOffset: 30, lastFetchedEpoch: 2 })
   })
+})
+
+describe('local deletion without space for the producer state', () => {
+  it.each([
+    ['stays full', 6],
+    ['gets space again', 8],
+  ])(
+    'OBJ-17: the disk %s -> deletes up to %i, and a restart knows every producer',
+    async (outcome, startOffset) => {
+      let isFull = false
+      const disk = new MemoryFileSystem({
+        onOperation: ({ path }) =>
+          isFull && path.endsWith('producer-state.tmp') ? posixError('ENOSPC', path) : undefined,
+      })
+      const remote = { history: () => ({}) as PartitionHistory, onPrepared() {} }
+      const { partition, update, followerReaches } = await hostedPartition(1, {
+        disk,
+        remote,
+        settings: { segmentBytes: 100 },
+      })
+      const { log } = partition
+      const batchAt = (offset: number) => batchOf({ text: 'v', producer: [offset, 0, 0] })
+      for (const offset of [5, 6, 7]) {
+        isFull = offset === 7
+        await partition.requireLeader().append(batchAt(offset), -1).written
+        await log.flush()
+        await settled()
+      }
+      partition.written(8)
+      partition.flushed(8)
+      followerReaches(8, 3)
+      await update({ remoteLog: remoteLogOf({ endOffset: 8, lastEpoch: 3 }) })
+
+      await partition.deleteLocalBefore(8)
+      isFull = outcome === 'stays full'
+      await partition.deleteLocalBefore(8)
+      const { log: restarted } = await openTestLog(disk.afterKill())
+      for (const baseOffset of [5, 6, 7])
+        expect(restarted.appendAsLeader(batchAt(baseOffset), 4)).toMatchObject({
+          isDuplicate: true,
+          baseOffset,
+        })
+      expect(log.localLogStartOffset).toBe(startOffset)
+    },
+  )
 })

@@ -81,7 +81,7 @@ describe('local deletion', () => {
       prepare: async (disk) => (await filled(disk)).close(),
       state: () => ({ localStart: 0 }),
       async run(disk, state) {
-        await (await open(disk)).deleteRecordsBefore(4)
+        await (await open(disk)).deleteUploadedBefore(4)
         state.localStart = 4
       },
       async check(disk, state) {
