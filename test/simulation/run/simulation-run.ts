@@ -363,7 +363,7 @@ class SimulationRun {
   }
 
   #noteLogStarts(nodes: readonly RunningNodeView[]): void {
-    if (!this.#plan.deletesRecords) return
+    if (!this.#plan.deletesRecords && this.#plan.tiering === undefined) return
     for (const { server } of nodes) {
       for (const { log, topicId, partition } of server.broker?.registry.hostedPartitions ?? []) {
         if (log.logStartOffset === 0) continue
