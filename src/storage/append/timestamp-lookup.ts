@@ -8,6 +8,7 @@ import { RecordCursor } from '../../record/record-cursor.ts'
 import { hasValidCrc, type ScanResult, scanBatches } from '../segment/batch-scan.ts'
 import type { LogSegment, LogSegments, SegmentView } from '../segment/log-segment.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
+import { chooseReadStart } from '../segment/segment-reader.ts'
 
 export interface TimestampAndOffset {
   readonly offset: Offset
@@ -97,11 +98,10 @@ async function scanFromIndex(
   search: SegmentSearch,
   resume: OffsetPosition | null,
 ): Promise<SearchResult> {
-  const floor = open.offsetIndex.floor(search.startOffset)
-  if (resume !== null && resume.offset >= floor.offset) return scanFrom(open, search, resume)
-  const result = await scanFrom(open, search, floor)
+  const start = chooseReadStart(open.offsetIndex.floor(search.startOffset), resume)
+  const result = await scanFrom(open, search, start)
   const hasInvalidHeader = result.corruption !== null && result.corruption !== WRONG_CHECKSUM
-  if (!hasInvalidHeader || result.end.position !== floor.position || floor.position === 0) return result
+  if (start.isTrusted || !hasInvalidHeader || result.end.position !== start.position) return result
   // The index entry does not point at a batch.
   await open.dropOffsetIndex()
   return scanFrom(open, search, resume ?? { position: 0, offset: open.baseOffset })

@@ -49,7 +49,7 @@ interface ReadStartPosition extends OffsetPosition {
   readonly isTrusted: boolean
 }
 
-function chooseReadStart(indexed: OffsetPosition, resume: OffsetPosition | null): ReadStartPosition {
+export function chooseReadStart(indexed: OffsetPosition, resume: OffsetPosition | null): ReadStartPosition {
   if (resume !== null && resume.offset >= indexed.offset) return { ...resume, isTrusted: true }
   return { ...indexed, isTrusted: indexed.position === 0 }
 }
