@@ -48,8 +48,7 @@ export class MetadataCatchUp {
     this.#pendingCatchUp = null
     try {
       const committed = await this.#fetchCommitOffset(CATCH_UP_TIMEOUT_MS)
-      if (!this.#batchDelaySleep.isStopped)
-        await this.#metadataOffsetWaiters.waitUntilReached(committed, CATCH_UP_TIMEOUT_MS)
+      await this.#metadataOffsetWaiters.waitUntilReached(committed, CATCH_UP_TIMEOUT_MS)
       return (this.#metadata.image?.metadataOffset ?? -1) >= committed
     } catch (error) {
       if (error instanceof VltavaError) return false
