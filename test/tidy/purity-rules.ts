@@ -117,8 +117,8 @@ const EXEMPTIONS: readonly Exemption[] = [
   },
 ]
 
-/** Directories that may construct a Date from an explicit value, for formatting or parsing. */
-const MAY_FORMAT_DATES: readonly string[] = ['src/cli/', 'src/server/', 'src/testing/']
+/** Directories that may parse a date, or build one from its fields. Both can depend on the machine's time zone. */
+const MAY_USE_LOCAL_DATES: readonly string[] = ['src/cli/', 'src/server/', 'src/testing/']
 
 /** Code below the purity line must be synchronous and deterministic. */
 export function belowPurityLine(tree: SourceTree): readonly Finding[] {
@@ -136,6 +136,7 @@ function findImpurities(tree: SourceTree, path: string, module: ts.SourceFile): 
     findings.push({ path, line: lineOf(node), rule: 'below-purity-line', message })
   }
   for (const reference of globalReferences({ tree, module, names: FORBIDDEN_BELOW, inTypes: false })) {
+    if (isCalendarArithmetic(reference)) continue
     if (reference.text !== 'Math' || isForbiddenMember(reference)) report(reference, referenceName(reference))
   }
   walk(module, (node) => {
@@ -195,7 +196,8 @@ export function abovePurityLine(tree: SourceTree): readonly Finding[] {
 
 function isAllowedAbove(path: string, reference: ts.Identifier): boolean {
   if (FORBIDDEN_MEMBERS.has(reference.text)) return !isForbiddenMember(reference)
-  if (reference.text === 'Date') return matchesAnyPath(path, MAY_FORMAT_DATES) && hasExplicitTime(reference)
+  if (isCalendarArithmetic(reference)) return true
+  if (reference.text === 'Date') return matchesAnyPath(path, MAY_USE_LOCAL_DATES) && hasExplicitTime(reference)
   return isExempt(path, reference.text)
 }
 
@@ -212,11 +214,16 @@ function isForbiddenMember(reference: ts.Identifier): boolean {
   return !isTested
 }
 
-/** `new Date(ms)`, `Date.parse(text)` and `Date.UTC(...)` do not read the clock. */
-function hasExplicitTime(date: ts.Identifier): boolean {
-  const parent = date.parent
+/** `new Date(ms)` and `Date.UTC(...)` read neither the clock nor the time zone. */
+function isCalendarArithmetic({ text, parent }: ts.Identifier): boolean {
+  if (text !== 'Date') return false
+  if (ts.isNewExpression(parent)) return parent.arguments?.length === 1
+  return ts.isPropertyAccessExpression(parent) && parent.name.text === 'UTC'
+}
+
+function hasExplicitTime({ parent }: ts.Identifier): boolean {
   if (ts.isNewExpression(parent)) return (parent.arguments?.length ?? 0) > 0
-  return ts.isPropertyAccessExpression(parent) && ['parse', 'UTC'].includes(parent.name.text)
+  return ts.isPropertyAccessExpression(parent) && parent.name.text === 'parse'
 }
 
 function referenceName(reference: ts.Identifier): string {

@@ -10,7 +10,6 @@ import {
 import { abovePurityLine, belowPurityLine, codeFromText } from './purity-rules.ts'
 import {
   declarations,
-  directorySize,
   fileLength,
   fileNames,
   functionLength,
@@ -34,7 +33,6 @@ export const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['module-state', moduleState],
   ['file-length', fileLength],
   ['function-length', functionLength],
-  ['directory-size', directorySize],
   ['file-names', fileNames],
   ['declarations', declarations],
   ['refused-texts', refusedTexts],

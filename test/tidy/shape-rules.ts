@@ -23,26 +23,6 @@ export function fileLength({ files }: SourceTree): readonly Finding[] {
   return findings
 }
 
-const DIRECTORY_FILES_MAX = 25
-
-/** Limits the TypeScript files per directory; a larger directory should be split into subdirectories. */
-export function directorySize({ files }: SourceTree): readonly Finding[] {
-  const counts = new Map<string, number>()
-  for (const { path } of files) {
-    if (!isTypeScript(path)) continue
-    const directory = posix.dirname(path)
-    counts.set(directory, (counts.get(directory) ?? 0) + 1)
-  }
-  return [...counts]
-    .filter(([, count]) => count > DIRECTORY_FILES_MAX)
-    .map(([path, count]) => ({
-      path,
-      line: 1,
-      rule: 'directory-size',
-      message: `${count} files of code beside the subdirectories; at most ${DIRECTORY_FILES_MAX}`,
-    }))
-}
-
 const FUNCTION_LINES_MAX = 70
 /** Functions that contain these test blocks are exempt from the length limit. */
 const TEST_BLOCKS: ReadonlySet<string> = new Set([

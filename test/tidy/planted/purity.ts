@@ -95,7 +95,7 @@ const OWN_NAMES = [
   '}',
   'export class Timers { setTimeout(): void {} }',
   'export type Started = Date | WeakRef<object> | typeof setTimeout',
-  'export const top = Math.max(1, 2)',
+  'export const top = Math.max(1, new Date(Date.UTC(2000, 0)).getUTCDay())',
   'export { top as self }',
   "export { fetch as navigator } from '../protocol/fetch.ts'",
 ].join('\n')
@@ -178,11 +178,10 @@ export const PLANTED_IMPURITIES: readonly Planted[] = [
   },
   {
     rule: 'above-purity-line',
-    name: 'a Date of a given time in the commands -> allowed; one of now -> refused',
+    name: 'a Date of a given time -> allowed; a parsed one -> only in the commands; one of now -> refused',
     files: { 'src/cli/terminal/output.ts': DATES, 'src/client/text.ts': DATES },
     findings: [
       'src/cli/terminal/output.ts:3 above-purity-line: Date is not allowed here: use an injected interface',
-      'src/client/text.ts:1 above-purity-line: Date is not allowed here: use an injected interface',
       'src/client/text.ts:2 above-purity-line: Date.parse is not allowed here: use an injected interface',
       'src/client/text.ts:3 above-purity-line: Date is not allowed here: use an injected interface',
     ],

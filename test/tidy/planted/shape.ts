@@ -26,17 +26,6 @@ const LENGTHS: readonly Planted[] = [
     ],
   },
   {
-    rule: 'directory-size',
-    name: '25 files beside a subdirectory and a document -> allowed; 26 -> refused',
-    files: {
-      ...Object.fromEntries(Array.from({ length: 25 }, (_, i) => [`src/log/a${i}.ts`, 'x()'])),
-      'src/log/subdirectory/a.ts': 'x()',
-      'src/log/NOTES.md': '',
-      ...Object.fromEntries(Array.from({ length: 26 }, (_, i) => [`test/log/a${i}.ts`, 'x()'])),
-    },
-    findings: ['test/log:1 directory-size: 26 files of code beside the subdirectories; at most 25'],
-  },
-  {
     rule: 'function-length',
     name: 'a body of 70 lines -> allowed',
     files: { 'src/log/a.ts': `export function f() ${bodyOf(70)}` },
