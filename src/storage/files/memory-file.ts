@@ -16,13 +16,21 @@ export interface FilePowerLoss {
 interface SyncSnapshot {
   readonly version: number
   readonly sizeBytes: number
-  readonly dirtySectors: ReadonlyMap<number, { readonly version: number; readonly bytes: Uint8Array }>
+  readonly dirtyRuns: readonly (SectorRun & { readonly bytes: Uint8Array })[]
+}
+
+/** Adjacent sectors (`end` exclusive) that the same change made dirty. */
+interface SectorRun {
+  readonly first: number
+  end: number
+  readonly version: number
 }
 
 export class MemoryFile {
   /** The buffer may be longer than the file; bytes beyond the file size are zero. */
   #content = new Uint8Array(0)
   #sizeBytes = 0
+  /** A view of the start of its buffer, the rest of which is zero. */
   #durableContent = new Uint8Array(0)
   /** Counts changes, so that overlapping syncs that complete out of order never restore older bytes. */
   #changeCount = 0
@@ -111,35 +119,38 @@ export class MemoryFile {
 
   /** @param range only the sectors of these bytes are synced; by default, all. */
   beginSync({ start, end } = { start: 0, end: Number.POSITIVE_INFINITY }): SyncSnapshot {
-    const dirtySectors = new Map<number, { version: number; bytes: Uint8Array }>()
+    const runs: SectorRun[] = []
     for (const [sector, version] of this.#dirtySectorVersions) {
-      if ((sector + 1) * SECTOR_BYTES > start && sector * SECTOR_BYTES < end)
-        dirtySectors.set(sector, { version, bytes: this.#copyOfSector(sector) })
+      if ((sector + 1) * SECTOR_BYTES <= start || sector * SECTOR_BYTES >= end) continue
+      const last = runs.at(-1)
+      if (last?.end === sector && last.version === version) last.end++
+      else runs.push({ first: sector, end: sector + 1, version })
     }
-    return { version: this.#changeCount, sizeBytes: this.#sizeBytes, dirtySectors }
+    const dirtyRuns = runs.map((run) => ({ ...run, bytes: this.#copyOfSectors(run.first, run.end) }))
+    return { version: this.#changeCount, sizeBytes: this.#sizeBytes, dirtyRuns }
   }
 
   completeSync(snapshot: SyncSnapshot): void {
     if (snapshot.version >= this.#durableChangeCount) {
       this.#durableChangeCount = snapshot.version
-      if (snapshot.sizeBytes !== this.#durableContent.length)
-        this.#durableContent = resizedCopy(this.#durableContent, snapshot.sizeBytes)
+      if (snapshot.sizeBytes !== this.#durableContent.length) this.#resizeDurableContent(snapshot.sizeBytes)
     }
-    for (const [sector, { version, bytes }] of snapshot.dirtySectors) {
-      if (this.#dirtySectorVersions.get(sector) === version) this.#dirtySectorVersions.delete(sector)
-      if ((this.#durableSectorVersions.get(sector) ?? -1) >= version) continue
-      this.#durableSectorVersions.set(sector, version)
-      const start = sector * SECTOR_BYTES
-      if (start < this.#durableContent.length)
-        this.#durableContent.set(bytes.subarray(0, this.#durableContent.length - start), start)
+    this.#markClean(snapshot)
+    for (const { first, end, version, bytes } of snapshot.dirtyRuns) {
+      for (let sector = first; sector < end; sector++) {
+        if ((this.#durableSectorVersions.get(sector) ?? -1) >= version) continue
+        this.#durableSectorVersions.set(sector, version)
+        const start = sector * SECTOR_BYTES
+        const startInRun = (sector - first) * SECTOR_BYTES
+        const length = Math.min(SECTOR_BYTES, this.#durableContent.length - start)
+        if (length > 0) this.#durableContent.set(bytes.subarray(startInRun, startInRun + length), start)
+      }
     }
   }
 
   /** Simulates a failed fsync on Linux: the bytes stay readable and are marked clean, but never reach the disk. */
   failSync(snapshot: SyncSnapshot): void {
-    for (const [sector, { version }] of snapshot.dirtySectors) {
-      if (this.#dirtySectorVersions.get(sector) === version) this.#dirtySectorVersions.delete(sector)
-    }
+    this.#markClean(snapshot)
   }
 
   /** A copy including unsynced bytes, as the next process would see the file after a kill. */
@@ -168,7 +179,7 @@ export class MemoryFile {
       if (start >= sizeBytes) continue
       const target = content.subarray(start, start + SECTOR_BYTES)
       const outcome = loss.sectorOutcome(sector)
-      if (outcome === 'kept') target.set(this.#copyOfSector(sector).subarray(0, target.length))
+      if (outcome === 'kept') target.set(this.#copyOfSectors(sector, sector + 1).subarray(0, target.length))
       // Garbage affects only appended bytes; overwritten synced bytes keep their old or new value.
       if (outcome === 'garbage')
         loss.fillWithGarbage(target.subarray(Math.max(0, this.#durableContent.length - start)))
@@ -185,9 +196,17 @@ export class MemoryFile {
     for (const [position, flip] of this.#bitFlips) to.#bitFlips.set(position, flip)
   }
 
-  #copyOfSector(sector: number): Uint8Array {
-    const start = sector * SECTOR_BYTES
-    return this.#content.slice(start, Math.min(start + SECTOR_BYTES, this.#sizeBytes))
+  #copyOfSectors(first: number, end: number): Uint8Array {
+    return this.#content.slice(first * SECTOR_BYTES, Math.min(end * SECTOR_BYTES, this.#sizeBytes))
+  }
+
+  /** A sector that has changed since the snapshot stays dirty. */
+  #markClean(snapshot: SyncSnapshot): void {
+    for (const { first, end, version } of snapshot.dirtyRuns) {
+      for (let sector = first; sector < end; sector++) {
+        if (this.#dirtySectorVersions.get(sector) === version) this.#dirtySectorVersions.delete(sector)
+      }
+    }
   }
 
   #markDirty(start: number, end: number): void {
@@ -195,6 +214,15 @@ export class MemoryFile {
     for (let sector = Math.floor(start / SECTOR_BYTES); sector * SECTOR_BYTES < end; sector++) {
       this.#dirtySectorVersions.set(sector, this.#changeCount)
     }
+  }
+
+  /** The buffer doubles, because a copy at every sync would make appending to a file quadratic. */
+  #resizeDurableContent(sizeBytes: number): void {
+    const old = this.#durableContent.fill(0, sizeBytes)
+    const capacityBytes = old.buffer.byteLength
+    const { buffer } =
+      sizeBytes > capacityBytes ? resizedCopy(old, Math.max(sizeBytes, 2 * capacityBytes)) : old
+    this.#durableContent = new Uint8Array(buffer, 0, sizeBytes)
   }
 
   #ensureCapacity(bytes: number): void {
