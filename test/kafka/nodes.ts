@@ -4,6 +4,7 @@ import type { ConfigSource } from '../../src/server/config-sources.ts'
 import { createNodeEnvironment, type Environment } from '../../src/server/node-environment.ts'
 import { NodeServer, type NodeServerOptions } from '../../src/server/node-server.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
+import { SMALL_JOURNAL } from '../../src/testing/cluster/node-lifecycle.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
 
 const CALM_MS = 120_000
@@ -28,6 +29,7 @@ export class Nodes {
       'broker.heartbeat.interval.ms': 50,
       // The controller would undo a test's elections 5 s after the start, in whichever test runs then.
       'leader.imbalance.check.interval.seconds': 0,
+      ...SMALL_JOURNAL,
       ...given,
     }
     const config = readConfig({ flags, environment: {}, file: null })

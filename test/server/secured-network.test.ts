@@ -9,6 +9,7 @@ import { type Client, type CreateClientOptions, createClient } from '../../src/c
 import { readConfig } from '../../src/server/config.ts'
 import type { ConfigSource } from '../../src/server/config-sources.ts'
 import { NodeServer } from '../../src/server/node-server.ts'
+import { SMALL_JOURNAL } from '../../src/testing/cluster/node-lifecycle.ts'
 import { Nodes } from '../kafka/nodes.ts'
 import { writeCertificates } from '../support/certificates.ts'
 
@@ -106,7 +107,7 @@ describe('nodes with TLS', () => {
     'SEC-06: the certificate of a peer is %s -> no link, not even a plain one, and the log says why',
     async (_, ofPeer, reason) => {
       const peer = await nodes.start({ ...ofPeer(), 'allow.plaintext.listeners': true })
-      const flags = { ...BOTH, ...joining(peer), 'log.dir': '/joining', 'listener.port': 0 }
+      const flags = { ...BOTH, ...SMALL_JOURNAL, ...joining(peer), 'log.dir': '/joining', 'listener.port': 0 }
       const config = readConfig({ flags, environment: {}, file: null })
       const server = await NodeServer.start({
         environment: nodes.environment,

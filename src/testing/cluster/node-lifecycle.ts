@@ -45,7 +45,10 @@ export class NodeLifecycle<State extends { readonly clock: Clock }> {
 }
 
 /** The default journal is preallocated, which would cost every node of a test 80 MiB of memory or disk writes. */
-const SMALL_JOURNAL = { 'log.journal.bytes': 512 * 1024, 'log.journal.buffer.bytes': 256 * 1024 } as const
+export const SMALL_JOURNAL = {
+  'log.journal.bytes': 512 * 1024,
+  'log.journal.buffer.bytes': 256 * 1024,
+} as const
 
 type ServerOptions = Pick<NodeServerOptions, 'secret' | 'software'> & {
   readonly flags: ConfigSource

@@ -7,6 +7,7 @@ import { readConfig } from '../../../src/server/config.ts'
 import { resolveAdvertisedUrl } from '../../../src/server/listeners/advertised-url.ts'
 import { createNodeEnvironment } from '../../../src/server/node-environment.ts'
 import { NodeServer } from '../../../src/server/node-server.ts'
+import { SMALL_JOURNAL } from '../../../src/testing/cluster/node-lifecycle.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 
 describe('where others reach a node', () => {
@@ -56,7 +57,7 @@ async function startOnAll(log: RecordingLog, secret: Uint8Array | null) {
       },
     },
     config: readConfig({
-      flags: { 'log.dir': directory, 'listener.host': '0.0.0.0', 'listener.port': 0 },
+      flags: { ...SMALL_JOURNAL, 'log.dir': directory, 'listener.host': '0.0.0.0', 'listener.port': 0 },
       environment: {},
       file: null,
     }),

@@ -9,6 +9,7 @@ import { readConfig } from '../../../src/server/config.ts'
 import { METRIC_DEFINITIONS, MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { createNodeEnvironment } from '../../../src/server/node-environment.ts'
 import { NodeServer } from '../../../src/server/node-server.ts'
+import { SMALL_JOURNAL } from '../../../src/testing/cluster/node-lifecycle.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { NO_TRANSACTIONS } from '../../broker/no-transactions.ts'
 
@@ -24,7 +25,7 @@ async function startNode(flags: Readonly<Record<string, string | number>> = {}):
   const server = await NodeServer.start({
     environment: createNodeEnvironment(new RecordingLog()),
     config: readConfig({
-      flags: { 'log.dir': directory, 'listener.port': 0, ...flags },
+      flags: { ...SMALL_JOURNAL, 'log.dir': directory, 'listener.port': 0, ...flags },
       environment: {},
       file: null,
     }),
