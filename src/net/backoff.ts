@@ -1,3 +1,4 @@
+import { backoffDelayMs } from '../base/backoff.ts'
 import type { Random } from '../base/random.ts'
 
 export interface BackoffOptions {
@@ -16,9 +17,7 @@ export interface BackoffOptions {
  */
 export function backoffMs(options: BackoffOptions): number {
   const { attempt, baseMs = 50, maxMs = 1_000, random } = options
-  // Cap the exponent: otherwise the power overflows to Infinity, and 0 * Infinity is NaN.
-  const exponent = Math.min(Math.max(0, attempt - 1), 30)
-  const delayMs = Math.min(maxMs, baseMs * 2 ** exponent)
+  const delayMs = backoffDelayMs({ baseMs, maxMs }, attempt)
   const fixedMs = Math.floor(delayMs / 2)
   return fixedMs + random.below(Math.floor(delayMs - fixedMs) + 1)
 }

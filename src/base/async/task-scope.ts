@@ -1,0 +1,249 @@
+// The owner of background work. Scopes nest: a node has one, each feature has a child of it, and each leadership a child of that.
+// Cancellation is cooperative: a task checks `isStopped` between its steps, and whoever stops a scope also closes the stores and
+// connections that its tasks may be waiting for.
+import { AssertionError } from '../assert.ts'
+import { type Backoff, backoffDelayMs } from '../backoff.ts'
+import type { Clock, Timer } from '../clock.ts'
+import type { Process } from '../process.ts'
+import { type Deferred, deferred } from './deferred.ts'
+import { InterruptibleSleep } from './interruptible-sleep.ts'
+import { type TaskMonitor, TaskRun } from './task-monitor.ts'
+
+/** As a delay or an interval: no timer is set. */
+export const NEVER = Number.POSITIVE_INFINITY
+
+export interface RetryPolicy<E> {
+  /** The class of the errors to retry; `Error` for all. Other errors are fatal, and so is a failed assertion. */
+  readonly retry: abstract new (
+    ...args: never[]
+  ) => E
+  /** A number is a constant delay in milliseconds. */
+  readonly backoff: Backoff | number
+  /** Called for each error that will be retried. Throw to give up. */
+  readonly onFailure?: (error: E) => void
+}
+
+export interface Task<E> {
+  /** A metric label, so it must come from a fixed set. */
+  readonly name: string
+  /** What happens if the work throws. `fatal` ends the process. */
+  readonly onError: 'fatal' | RetryPolicy<E>
+}
+
+type Work<T> = (run: TaskRun) => T | Promise<T>
+
+/** A task that runs repeatedly. Its runs never overlap. */
+export interface TaskLoop {
+  /** Runs the task now, or again after the run in progress. A task that has failed first waits out its backoff. */
+  wake(): void
+  /** Like `wake`, but also ends a backoff. */
+  runNow(): void
+}
+
+export interface PeriodicTask {
+  /** Restarts the wait if the interval has changed. */
+  reschedule(): void
+}
+
+export interface TaskEnvironment {
+  readonly clock: Clock
+  readonly process: Pick<Process, 'fail'>
+}
+
+export class TaskScope {
+  /** Shared by all scopes of a node. */
+  readonly monitor: TaskMonitor
+  readonly #environment: TaskEnvironment
+  readonly #parent: TaskScope | null
+  readonly #sleeper: InterruptibleSleep
+  /** The child scopes, loops and timers that end with this scope. */
+  readonly #owned = new Set<Timer>()
+  #runningCount = 0
+  #drained: Deferred<void> | null = null
+
+  constructor(environment: TaskEnvironment, parent: TaskScope | null = null) {
+    this.#environment = environment
+    this.#parent = parent
+    this.#sleeper = new InterruptibleSleep(environment.clock)
+    this.monitor = parent?.monitor ?? { totals: new Map(), failing: new Map() }
+    parent?.own(this)
+  }
+
+  get isStopped(): boolean {
+    return this.#sleeper.isStopped
+  }
+
+  /** The tasks in progress, including those of child scopes that have been stopped. */
+  get runningCount(): number {
+    return this.#runningCount
+  }
+
+  /** The parent retains the child until one of them is stopped. */
+  child(): TaskScope {
+    return new TaskScope(this.#environment, this)
+  }
+
+  /** Cancels the resource when this scope stops, or now if it has. */
+  own<T extends Timer>(resource: T): T {
+    if (this.isStopped) resource.cancel()
+    else this.#owned.add(resource)
+    return resource
+  }
+
+  /** Resolves early if this scope is woken or stopped. */
+  sleep(delayMs: number): Promise<void> {
+    return this.#sleeper.sleep(delayMs)
+  }
+
+  /** Ends the sleeps, and the backoffs of `spawn` and `retry`, in this scope but not in its children. */
+  wake(): void {
+    this.#sleeper.wake()
+  }
+
+  /** Starts the work before it returns, and repeats it in the background until it does not throw. */
+  spawn<E>(task: Task<E>, work: Work<unknown>): void {
+    this.retry(task, work).catch((error: unknown) => this.#fail(task, error))
+  }
+
+  /** Like `spawn`, for a step of another task. Resolves to null if the scope stops first, and rejects with a fatal error. */
+  async retry<T, E>(task: Task<E>, work: Work<T>): Promise<T | null> {
+    const run = new TaskRun(task.name, this, this.#environment.clock)
+    this.#count(1)
+    try {
+      while (!this.isStopped) {
+        run.outcome = null
+        try {
+          const result = await work(run)
+          if (run.outcome === null) run.recordSuccess()
+          return result
+        } catch (error) {
+          this.#onError(task, run, error)
+        }
+        await this.sleep(backoffMsOf(task, run)!)
+      }
+      return null
+    } finally {
+      this.monitor.failing.delete(run)
+      this.#count(-1)
+    }
+  }
+
+  /** Runs the work an interval from now, and then an interval after each run has ended. */
+  every<E>(task: Task<E>, intervalMs: () => number, work: Work<void>): PeriodicTask {
+    let waitMs = NEVER
+    const loop = this.#loop(task, async (run) => {
+      await work(run)
+      waitMs = intervalMs()
+      return waitMs
+    })
+    const reschedule = (): void => {
+      if (intervalMs() === waitMs) return
+      waitMs = intervalMs()
+      loop.runAfter(waitMs)
+    }
+    reschedule()
+    return { reschedule }
+  }
+
+  /** The work returns the time after which it runs again without being woken. After a failed run, a backoff replaces that time. */
+  whenWoken<E>(task: Task<E>, work: Work<number>): TaskLoop {
+    return this.#loop(task, work)
+  }
+
+  /** Stops this scope and its children without waiting. The parent's `stop` still waits for their tasks. */
+  cancel(): void {
+    if (this.isStopped) return
+    this.#sleeper.stop()
+    for (const resource of this.#owned) resource.cancel()
+    this.#owned.clear()
+    if (this.#parent !== null) this.#parent.#owned.delete(this)
+  }
+
+  /** Resolves once every task has ended, so a task must not await it. */
+  async stop(): Promise<void> {
+    this.cancel()
+    if (this.#runningCount === 0) return
+    this.#drained ??= deferred()
+    await this.#drained.promise
+  }
+
+  #loop<E>(task: Task<E>, work: Work<number>): TaskLoop & { runAfter(delayMs: number): void } {
+    const { clock } = this.#environment
+    const run = new TaskRun(task.name, this, clock)
+    let timer: Timer | null = null
+    let isRunning = false
+    let isWoken = false
+    let skipsBackoff = false
+    const isDue = (): boolean =>
+      !this.isStopped && (skipsBackoff || (isWoken && backoffMsOf(task, run) === null))
+    const runAfter = (delayMs: number): void => {
+      timer?.cancel()
+      timer = isRunning || this.isStopped || delayMs === NEVER ? null : clock.setTimer(delayMs, runNow)
+    }
+    const runWhileDue = async (): Promise<void> => {
+      let delayMs = NEVER
+      while (isDue()) {
+        isWoken = false
+        skipsBackoff = false
+        run.outcome = null
+        try {
+          delayMs = await work(run)
+          if (run.outcome === null) run.recordSuccess()
+        } catch (error) {
+          this.#onError(task, run, error)
+        }
+      }
+      isRunning = false
+      runAfter(backoffMsOf(task, run) ?? delayMs)
+    }
+    const wake = (): void => {
+      isWoken = true
+      if (isRunning || !isDue()) return
+      isRunning = true
+      timer?.cancel()
+      this.#count(1)
+      runWhileDue().then(
+        () => this.#count(-1),
+        (error: unknown) => {
+          this.#count(-1)
+          this.#fail(task, error)
+        },
+      )
+    }
+    const runNow = (): void => {
+      skipsBackoff = true
+      wake()
+    }
+    this.own({
+      cancel: () => {
+        timer?.cancel()
+        this.monitor.failing.delete(run)
+      },
+    })
+    return { wake, runNow, runAfter }
+  }
+
+  /** Rethrows the error unless the task retries it. */
+  #onError<E>({ onError }: Task<E>, run: TaskRun, error: unknown): void {
+    if (onError === 'fatal' || error instanceof AssertionError || !(error instanceof onError.retry))
+      throw error
+    run.recordFailure(error)
+    if (!this.isStopped) onError.onFailure?.(error)
+  }
+
+  #fail<E>({ name }: Task<E>, error: unknown): void {
+    this.#environment.process.fail(`the background task ${name} stopped`, error)
+  }
+
+  #count(change: 1 | -1): void {
+    this.#runningCount += change
+    if (this.#runningCount === 0) this.#drained?.resolve()
+    if (this.#parent !== null) this.#parent.#count(change)
+  }
+}
+
+/** null unless the last run has failed and the task has a backoff. */
+function backoffMsOf<E>({ onError }: Task<E>, { outcome, failureCount }: TaskRun): number | null {
+  if (onError === 'fatal' || outcome !== 'failed') return null
+  return typeof onError.backoff === 'number' ? onError.backoff : backoffDelayMs(onError.backoff, failureCount)
+}
