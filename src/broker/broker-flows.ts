@@ -1,10 +1,10 @@
 import type { SecurityServices } from '../guard/guard.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import type { NodeId } from '../model/ids.ts'
-import type { Connection } from '../net/connection.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts'
 import type { describeConfigs } from '../protocol/configs.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
+import type { Peers } from './cluster/peers.ts'
 import type { BrokerEnvironment, BrokerSettings } from './common/broker-environment.ts'
 import type { GroupCoordinator } from './coordinator/group-coordinator.ts'
 import type { ConsumerFetch } from './fetch/consumer-fetch.ts'
@@ -45,8 +45,7 @@ export interface BrokerServices {
   readonly describeReplicas: DescribeReplicasHandler
   readonly deleteRecords: DeleteRecordsHandler
   describeConfigs(request: RequestOf<typeof describeConfigs>): ResponseOf<typeof describeConfigs>
-  /** Returns the shared connection to a broker, possibly this one. */
-  readonly connect: (brokerId: NodeId) => Promise<Connection>
+  readonly peers: Peers
   /** Forwards a request to the active controller. The request must be within the limits of its schema. */
   forward<A extends AnyApi>(api: A, request: RequestOf<A>): Promise<ResponseOf<A>>
 }

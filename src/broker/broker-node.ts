@@ -9,11 +9,10 @@ import type { SecurityServices } from '../guard/guard.ts'
 import { type ClusterImage, isBrokerUnfenced } from '../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { MetadataOffset, NodeId } from '../model/ids.ts'
+import type { MetadataOffset } from '../model/ids.ts'
 import type { MemoryUse } from '../model/memory-budgets.ts'
 import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
-import type { Connection } from '../net/connection.ts'
 import type { Router } from '../net/router.ts'
 import { describeQuorum } from '../protocol/quorum-admin.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
@@ -26,6 +25,7 @@ import { FollowerNotifier } from './cluster/follower-notifier.ts'
 import { MetadataFollower } from './cluster/metadata-follower.ts'
 import { MetadataNotifier } from './cluster/metadata-notifier.ts'
 import { PeerProber } from './cluster/peer-prober.ts'
+import { Peers } from './cluster/peers.ts'
 import { BrokerCounters } from './common/broker-counters.ts'
 import type {
   BrokerEnvironment,
@@ -124,8 +124,9 @@ export class BrokerNode {
     const { nodeId } = identity
     const { counters } = this
     const brokerEpoch = (): number | null => this.#lifecycle.brokerEpoch
-    const connect = (peerId: NodeId): Promise<Connection> =>
-      connectPeer(peerId, metadataFollower.image.brokers.get(peerId)?.url ?? null)
+    const newestImage = (): ClusterImage => metadataFollower.image
+    const peers = new Peers({ clock, connectPeer, newestImage })
+    const { connect } = peers
     const whenApplied = (offset: MetadataOffset, timeoutMs: number): Promise<void> =>
       this.#whenMetadataApplied(offset, timeoutMs)
     this.#options = options
@@ -162,8 +163,8 @@ export class BrokerNode {
     this.#peerProber = new PeerProber({
       clock,
       log,
-      connect,
-      peers: () =>
+      peers,
+      brokerIds: () =>
         [...this.image.brokers.values()]
           .filter((broker) => isBrokerUnfenced(broker) && broker.brokerId !== nodeId)
           .map(({ brokerId }) => brokerId),
@@ -178,7 +179,6 @@ export class BrokerNode {
     this.#followerLiveness = followerLiveness
     const hostedPartitions = (): Iterable<Partition> => registry.hostedPartitions
     this.#lagCheck = new LagCheck(clock, hostedPartitions, () => this.#checkPeersAndDisk())
-    const newestImage = (): ClusterImage => metadataFollower.image
     const remoteReaders = createRemoteReaders(
       { environment, settings, newestImage },
       directory.readBuffers,
@@ -217,7 +217,7 @@ export class BrokerNode {
     const budget = new ResponseMemoryBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
     this.responseBudget = budget
     const fetchOptions = { environment, registry, counters, budget }
-    this.lagMeter = new LagMeter({ environment, registry, connectPeer })
+    this.lagMeter = new LagMeter({ environment, registry, peers })
     this.#followerFetchHandler = new FollowerFetch({
       ...fetchOptions,
       throttle: this.#leaderThrottle,
@@ -227,6 +227,7 @@ export class BrokerNode {
     this.#maintenance = new LogMaintenance({
       ...options,
       registry,
+      peers,
       remoteReads,
       requestTieredRetention: (partition) => this.remote.tiering.requestRetention(partition),
     })
@@ -244,13 +245,13 @@ export class BrokerNode {
       },
     })
     this.#metadataFollower = metadataFollower
-    const verifier = new TransactionVerifier({ newestImage, connect })
+    const verifier = new TransactionVerifier(peers)
     const { clockCheck } = this.#maintenance
     const coordinatorOptions = { environment, registry, controllerChannel, clockCheck, whenApplied, verifier }
     this.groups = new GroupCoordinator({
       ...coordinatorOptions,
       settings: settings.groups,
-      connectPeer,
+      peers,
       lagMeter: this.lagMeter,
     })
     this.lagTrends = new LagTrends({
@@ -284,7 +285,7 @@ export class BrokerNode {
       ...coordinatorOptions,
       settings: settings.transactions,
       newestImage,
-      connect,
+      peers,
       brokerEpoch,
       producerIds,
     })
@@ -294,7 +295,7 @@ export class BrokerNode {
       ...coordinatorOptions,
       settings,
       newestImage,
-      connect,
+      peers,
       transactions: this.transactions,
       voterClockReader: this.#maintenance.voterClockReader,
     })
@@ -305,7 +306,7 @@ export class BrokerNode {
       nodeId,
       settings,
       brokerEpoch,
-      connect,
+      peers,
       newestImage,
       image: () => registry.appliedImage,
       transactions: this.transactions,
@@ -325,14 +326,14 @@ export class BrokerNode {
       get newestImage() {
         return metadataFollower.image
       },
-      connect,
+      peers,
       groups: this.groups,
       transactions: this.transactions,
       shares: new ShareManager({
         ...fetchOptions,
         settings: settings.groups,
         newestImage,
-        connect,
+        peers,
         listOffsets,
       }),
       timers,
@@ -491,6 +492,7 @@ export class BrokerNode {
     this.#heartbeatSleeper.stop()
     this.#isrProposerSleeper.stop()
     this.#controllerChannel.close()
+    this.services.peers.close()
     this.#metadataOffsetWaiters.close()
     this.fetchers.stop()
     this.#leaderThrottle.stop()

@@ -1,6 +1,6 @@
 // The expected bytes and partitions come from the classes of Kafka 4.4.0 (org.apache.kafka.coordinator.group.generated).
 import { expect, it } from 'vitest'
-import { partitionForCoordinatorKey } from '../../src/broker/coordinator-runtime/coordinator-topic.ts'
+import { partitionForCoordinatorKey } from '../../src/broker/cluster/coordinator-topic.ts'
 import type { GroupRecord } from '../../src/groups/group-records.ts'
 import { decodeRecord, encodeRecord, type RecordBytes } from '../../src/groups/record-format.ts'
 import { PROFILE } from './test-group.ts'

@@ -1,11 +1,10 @@
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId } from '../../model/ids.ts'
 import {
   BACKUP_PROBLEM_MAX_CHARACTERS,
   type BackupChange,
   backupIdOf,
 } from '../../model/tiering/backup-state.ts'
-import type { Api } from '../../protocol/api.ts'
+import type { RequestOptions } from '../../net/connection.ts'
 import { changeBackup, MARKER_LEASE_MAX_MS } from '../../protocol/tiering/backup-peer-apis.ts'
 import { BackupCatalog } from '../../remote/backups/backup-catalog.ts'
 import type { ObjectStore } from '../../remote/store/object-store.ts'
@@ -14,21 +13,9 @@ import type { RemoteContext } from '../tiering/remote-context.ts'
 import type { StoreProbe } from '../tiering/store-probe.ts'
 
 /** No request waits longer at its broker than a hold lasts. */
-const PEER_TIMEOUT_MS = MARKER_LEASE_MAX_MS + 1_000
+export const PEER_TIMEOUT: RequestOptions = { timeoutMs: MARKER_LEASE_MAX_MS + 1_000 }
 
-export interface BackupContext
-  extends Pick<
-    RemoteContext,
-    | 'nodeId'
-    | 'environment'
-    | 'settings'
-    | 'registry'
-    | 'controllerChannel'
-    | 'connect'
-    | 'image'
-    | 'freshImage'
-    | 'whenApplied'
-  > {
+export interface BackupContext extends RemoteContext {
   readonly stores: ObjectStores
   readonly probe: Pick<StoreProbe, 'requireReady' | 'hasFailed'>
 }
@@ -41,15 +28,6 @@ export async function readyStore({ probe, stores }: BackupContext): Promise<Obje
 
 export async function readyCatalog(context: BackupContext): Promise<BackupCatalog> {
   return new BackupCatalog(await readyStore(context), context.environment.cpu)
-}
-
-export async function requestPeer<Request, Response>(
-  { connect }: BackupContext,
-  brokerId: NodeId,
-  api: Api<Request, Response>,
-  request: NoInfer<Request>,
-): Promise<Response> {
-  return (await (await connect(brokerId)).request(api, request, { timeoutMs: PEER_TIMEOUT_MS })).body
 }
 
 /** Resolves, to the id in the controller's response, once this broker's image has the outcome. */

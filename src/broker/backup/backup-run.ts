@@ -15,9 +15,9 @@ import { contentsOf, loadPrefixes, manifestOf, type UploadedPartition } from './
 import {
   type BackupContext,
   commitBackupChange,
+  PEER_TIMEOUT,
   problemText,
   readyCatalog,
-  requestPeer,
 } from './backup-context.ts'
 import {
   type ClusterCut,
@@ -172,16 +172,17 @@ export class BackupRun {
     }
     for (;;) {
       this.#throwIfStopped()
-      const current = partitionOf(this.#context.image(), target)
-      if (current === null) return null
-      const { leader, leaderEpoch } = current
-      if (leader === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
+      const { peers, newestImage } = this.#context
+      const leaderEpoch = partitionOf(newestImage(), target)?.leaderEpoch
+      if (leaderEpoch === undefined) return null
       try {
-        const { result } = await requestPeer(this.#context, leader, backUpPartition, {
-          ...request,
-          leaderEpoch,
-        })
-        if (result !== null) return { ...result, leaderEpoch }
+        const { body } = await peers.toLeader(
+          target,
+          backUpPartition,
+          { ...request, leaderEpoch },
+          PEER_TIMEOUT,
+        )
+        if (body.result !== null) return { ...body.result, leaderEpoch }
       } catch (error) {
         if (
           error instanceof VltavaError &&

@@ -19,7 +19,7 @@ import {
   MARKER_LEASE_MAX_MS,
   releaseMarkers,
 } from '../../protocol/tiering/backup-peer-apis.ts'
-import { type BackupContext, requestPeer } from './backup-context.ts'
+import { type BackupContext, PEER_TIMEOUT } from './backup-context.ts'
 
 /** Short, in case this broker dies during the hold. It doubles whenever a cut turns out to need more. */
 const FIRST_LEASE_MS = 1_000
@@ -95,11 +95,11 @@ export class ClusterCutter {
     const leaseMs = this.#leaseMs
     const startedMs = clock.monotonicMs()
     const holds = brokers.map(([brokerId, partitions]) =>
-      requestPeer(context, brokerId, holdMarkers, { holdId, leaseMs, partitions }),
+      context.peers.toBroker(brokerId, holdMarkers, { holdId, leaseMs, partitions }, PEER_TIMEOUT),
     )
     const [outcome] = await Promise.allSettled([Promise.all(holds).then(work)])
     const releases = await Promise.allSettled(
-      brokers.map(([brokerId]) => requestPeer(context, brokerId, releaseMarkers, { holdId })),
+      brokers.map(([brokerId]) => context.peers.toBroker(brokerId, releaseMarkers, { holdId }, PEER_TIMEOUT)),
     )
     const heldMs = brokers.length === 0 ? 0 : Math.min(leaseMs, clock.monotonicMs() - startedMs)
     this.#nextHoldAtMs = clock.monotonicMs() + PAUSE_PER_HOLD * heldMs
@@ -107,7 +107,7 @@ export class ClusterCutter {
     if (outcome.status === 'rejected') throw outcome.reason
     for (const release of releases) {
       if (release.status === 'rejected') throw release.reason
-      if (!release.value.wasHeld)
+      if (!release.value.body.wasHeld)
         throw new VltavaError(
           'REQUEST_TIMED_OUT',
           `The cut took longer than the ${leaseMs} ms for which transactions wait.`,
@@ -124,10 +124,9 @@ export class ClusterCutter {
       const noted: CutPartition[] = []
       while (noted.length < led.length) {
         const partitions = led.slice(noted.length, noted.length + PARTITIONS_PER_REQUEST_MAX)
-        const { cuts } = await requestPeer(this.#context, brokerId, cutPartitions, {
-          metadataOffset,
-          partitions,
-        })
+        const request = { metadataOffset, partitions }
+        const { cuts } = (await this.#context.peers.toBroker(brokerId, cutPartitions, request, PEER_TIMEOUT))
+          .body
         for (const [i, partition] of partitions.entries()) noted.push({ ...partition, cut: cuts[i]! })
       }
       return noted

@@ -1,12 +1,11 @@
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
+import type { Peers } from './peers.ts'
 
 /** The time limit of a probe: connect, handshake and response together. */
 const PROBE_TIMEOUT_MS = 1_000
@@ -22,9 +21,9 @@ const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([
 export interface PeerProberOptions {
   readonly clock: Clock
   readonly log: Log
-  readonly connect: (nodeId: NodeId) => Promise<Connection>
+  readonly peers: Pick<Peers, 'toBroker'>
   /** The other unfenced brokers. */
-  readonly peers: () => readonly NodeId[]
+  readonly brokerIds: () => readonly NodeId[]
   readonly onReachabilityChanged: () => void
   readonly onError: (error: unknown) => void
 }
@@ -60,7 +59,7 @@ export class PeerProber {
 
   async #run(): Promise<void> {
     do {
-      const peers = this.#options.peers()
+      const peers = this.#options.brokerIds()
       this.#forgetFormerPeers(peers)
       await Promise.all(
         peers.map(async (nodeId) => this.#recordReachability(nodeId, await this.#probe(nodeId))),
@@ -91,27 +90,12 @@ export class PeerProber {
   }
 
   async #probe(nodeId: NodeId): Promise<boolean> {
-    let hasResponded = false
-    let isConnected = false
-    const deadlineMs = this.#options.clock.monotonicMs() + PROBE_TIMEOUT_MS
-    const request = this.#options
-      .connect(nodeId)
-      .then((connection) => {
-        isConnected = true
-        const timeoutMs = Math.max(1, deadlineMs - this.#options.clock.monotonicMs())
-        return connection.request(describeReplicas, { partitions: [] }, { timeoutMs })
-      })
-      .then(
-        () => {
-          hasResponded = true
-        },
-        (thrown: unknown) => {
-          hasResponded = !NO_RESPONSE_ERRORS.has(toVltavaError(thrown).code)
-        },
-      )
-    await settledWithin(this.#options.clock, [request], PROBE_TIMEOUT_MS)
-    // The probe request has its own timeout, which is extended while a slow network delays its response behind other data.
-    if (isConnected) await request
-    return hasResponded
+    const timeout = { timeoutMs: PROBE_TIMEOUT_MS }
+    try {
+      await this.#options.peers.toBroker(nodeId, describeReplicas, { partitions: [] }, timeout)
+      return true
+    } catch (thrown) {
+      return !NO_RESPONSE_ERRORS.has(toVltavaError(thrown).code)
+    }
   }
 }

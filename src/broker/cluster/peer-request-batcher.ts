@@ -1,47 +1,48 @@
 // Combines small requests to one broker, and bounds how many are in flight: they share a connection with replication.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { PEER_REQUEST_ITEMS_MAX, PEER_REQUESTS_IN_FLIGHT_MAX } from '../../model/limits.ts'
-import { fromWireError, type WireError, wireError } from '../../protocol/error-schema.ts'
 
-/** Resolves to the error of each item, in their order. */
-type SendItems<Item> = (brokerId: NodeId, items: readonly Item[]) => Promise<readonly (WireError | null)[]>
-
-/** For items of very different sizes. A request has at least one item. */
-interface SizeLimit<Item> {
-  readonly sizeOf: (item: Item) => number
-  readonly maxBytes: number
+export interface PeerRequestBatcherOptions<Item, Result, Peer> {
+  /** Resolves to the result of each item, in their order. */
+  readonly send: (peer: Peer, items: readonly Item[]) => Promise<readonly Result[]>
+  /** For each peer. Default: PEER_REQUESTS_IN_FLIGHT_MAX. */
+  readonly inFlightMax?: number
+  /** In one request. Default: PEER_REQUEST_ITEMS_MAX. */
+  readonly itemsMax?: number
+  /** For items of very different sizes. A request has at least one item. */
+  readonly sizeLimit?: { readonly sizeOf: (item: Item) => number; readonly maxBytes: number }
 }
 
-interface PeerQueue<Item> {
-  readonly waiting: { readonly item: Item; readonly result: Deferred<void> }[]
+interface PeerQueue<Item, Result> {
+  readonly waiting: { readonly item: Item; readonly result: Deferred<Result> }[]
   inFlightCount: number
 }
 
-export class PeerRequestBatcher<Item> {
-  readonly #sendItems: SendItems<Item>
-  readonly #sizeLimit: SizeLimit<Item> | null
-  readonly #queues = new Map<NodeId, PeerQueue<Item>>()
+export class PeerRequestBatcher<Item, Result, Peer = NodeId> {
+  readonly #options: PeerRequestBatcherOptions<Item, Result, Peer>
+  readonly #queues = new Map<Peer, PeerQueue<Item, Result>>()
 
-  constructor(sendItems: SendItems<Item>, sizeLimit: SizeLimit<Item> | null = null) {
-    this.#sizeLimit = sizeLimit
-    this.#sendItems = sendItems
+  constructor(options: PeerRequestBatcherOptions<Item, Result, Peer>) {
+    this.#options = options
   }
 
-  /** Rejects with the error of the item, or of its request. */
-  send(brokerId: NodeId, item: Item): Promise<void> {
-    const queue = this.#queues.get(brokerId) ?? { waiting: [], inFlightCount: 0 }
-    this.#queues.set(brokerId, queue)
-    const result = deferred<void>()
-    if (queue.waiting.push({ item, result }) === 1) queueMicrotask(() => this.#drain(brokerId, queue))
+  /** Rejects if the item's request fails as a whole. */
+  send(peer: Peer, item: Item): Promise<Result> {
+    const queue = this.#queues.get(peer) ?? { waiting: [], inFlightCount: 0 }
+    this.#queues.set(peer, queue)
+    const result = deferred<Result>()
+    if (queue.waiting.push({ item, result }) === 1) queueMicrotask(() => this.#drain(peer, queue))
     return result.promise
   }
 
-  #countToSend({ waiting }: PeerQueue<Item>): number {
-    const countMax = Math.min(waiting.length, PEER_REQUEST_ITEMS_MAX)
-    if (this.#sizeLimit === null) return countMax
-    const { sizeOf, maxBytes } = this.#sizeLimit
+  #countToSend({ waiting }: PeerQueue<Item, Result>): number {
+    const { itemsMax = PEER_REQUEST_ITEMS_MAX, sizeLimit } = this.#options
+    const countMax = Math.min(waiting.length, itemsMax)
+    if (sizeLimit === undefined) return countMax
+    const { sizeOf, maxBytes } = sizeLimit
     let sizeBytes = 0
     for (let count = 0; count < countMax; count++) {
       sizeBytes += sizeOf(waiting[count]!.item)
@@ -50,24 +51,22 @@ export class PeerRequestBatcher<Item> {
     return countMax
   }
 
-  #drain(brokerId: NodeId, queue: PeerQueue<Item>): void {
-    while (queue.waiting.length > 0 && queue.inFlightCount < PEER_REQUESTS_IN_FLIGHT_MAX) {
+  #drain(peer: Peer, queue: PeerQueue<Item, Result>): void {
+    const { send, inFlightMax = PEER_REQUESTS_IN_FLIGHT_MAX } = this.#options
+    while (queue.waiting.length > 0 && queue.inFlightCount < inFlightMax) {
       const sent = queue.waiting.splice(0, this.#countToSend(queue))
       queue.inFlightCount++
-      this.#sendItems(
-        brokerId,
+      send(
+        peer,
         sent.map(({ item }) => item),
       )
-        .then((errors) => {
-          for (const [index, { result }] of sent.entries()) {
-            const error = errors[index]
-            if (error === null) result.resolve()
-            else result.reject(fromWireError(error ?? wireError('PROTOCOL_VIOLATION')))
-          }
+        .then((results) => {
+          if (results.length < sent.length) throw new VltavaError('PROTOCOL_VIOLATION')
+          for (const [index, { result }] of sent.entries()) result.resolve(results[index]!)
         })
         .finally(() => {
           queue.inFlightCount--
-          this.#drain(brokerId, queue)
+          this.#drain(peer, queue)
         })
         .catch((error: unknown) => {
           for (const { result } of sent) result.reject(error)

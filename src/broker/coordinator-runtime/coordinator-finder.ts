@@ -2,14 +2,16 @@
 
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, MetadataOffset, NodeId, TopicPartition } from '../../model/ids.ts'
+import type { MetadataOffset, TopicPartition } from '../../model/ids.ts'
 import type { ControllerChannel } from '../cluster/controller-channel.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import {
   type CoordinatorTopic,
+  coordinatorIn,
+  type FoundCoordinator,
   findCoordinatorTopic,
   partitionForCoordinatorKey,
-} from './coordinator-topic.ts'
+} from '../cluster/coordinator-topic.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
 /** The timeout for creating the topic, and again for seeing it in the local metadata. */
 const CREATE_TOPIC_TIMEOUT_MS = 2_000
@@ -19,11 +21,6 @@ export interface CoordinatorFinderOptions {
   readonly registry: Pick<PartitionRegistry, 'appliedImage' | 'areStartupLogsOpen'>
   readonly controllerChannel: Pick<ControllerChannel, 'request'>
   readonly whenApplied: (metadataOffset: MetadataOffset, timeoutMs: number) => Promise<void>
-}
-
-export interface FoundCoordinator extends TopicPartition {
-  readonly brokerId: NodeId
-  readonly leaderEpoch: LeaderEpoch
 }
 
 export class CoordinatorFinder {
@@ -37,14 +34,8 @@ export class CoordinatorFinder {
   }
 
   async find(key: string, { create }: { readonly create: boolean }): Promise<FoundCoordinator> {
-    const { topicId, name, partitions } = await this.#requireTopic(key, create)
-    const { partition, leader, leaderEpoch, replicas } =
-      partitions[partitionForCoordinatorKey(key, partitions.length)]!
-    if (leader !== null) return { brokerId: leader, topicId, partition, leaderEpoch }
-    throw new VltavaError(
-      'COORDINATOR_NOT_AVAILABLE',
-      `Partition ${partition} of ${name} stores ${this.#topic.keyNoun} ${key} and has no leader. Start its brokers: ${replicas.join(', ')}.`,
-    )
+    await this.#requireTopic(key, create)
+    return coordinatorIn(this.#options.registry.appliedImage, this.#topic, key)
   }
 
   /** The partition that stores the key, whether or not it has a leader. Creates the topic if needed. */

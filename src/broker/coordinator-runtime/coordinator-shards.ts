@@ -5,14 +5,14 @@ import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, partitionKey } from '../../model/ids.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { LeaderRole } from '../partition/leader-role.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import {
   type CoordinatorTopic,
   findCoordinatorTopic,
   partitionForCoordinatorKey,
-} from './coordinator-topic.ts'
+} from '../cluster/coordinator-topic.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { LeaderRole } from '../partition/leader-role.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { ShardLoader } from './shard-loader.ts'
 
 export interface Shard {

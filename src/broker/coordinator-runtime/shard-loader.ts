@@ -6,9 +6,9 @@ import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { nextOffsetOf } from '../../record/batch-format.ts'
 import { forEachBatch } from '../../record/batch-reader.ts'
 import { validateBatch } from '../../record/batch-validation.ts'
+import type { CoordinatorTopic } from '../cluster/coordinator-topic.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { CoordinatorTopic } from './coordinator-topic.ts'
 import { whenOffsetCommitted } from './shard-writer.ts'
 
 /** Loading is retried, because a corrupt log may be repaired meanwhile. */

@@ -15,9 +15,9 @@ import type {
 import { type AssignedBatchHeaderFields, BatchBuilder } from '../../record/batch-builder.ts'
 import { writeBaseOffsetAndEpoch } from '../../record/batch-format.ts'
 import type { AppendResult } from '../../storage/append/append-queue.ts'
+import type { CoordinatorTopic } from '../cluster/coordinator-topic.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { CoordinatorTopic } from './coordinator-topic.ts'
 
 const APPEND_RETRY_MS = 100
 /** How long a lazy write waits for an append that it can share. */

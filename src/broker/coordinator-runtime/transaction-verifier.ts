@@ -1,25 +1,21 @@
 // A leader's question to the transaction coordinator before a transaction's first write to a partition (KIP-890).
 
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import type { TopicPartition } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import {
   checkTransactionalId,
   type TransactionalProducerIdentity,
   type TransactionVersion,
 } from '../../model/transactions/transaction.ts'
-import type { RequestChannel } from '../../net/connection.ts'
 import type { RequestOf } from '../../protocol/api.ts'
+import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
 import { verifyTransactions } from '../../protocol/transactions/peer-apis.ts'
+import { type FoundCoordinator, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
+import type { Peers } from '../cluster/peers.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
-import {
-  findCoordinatorTopic,
-  partitionForCoordinatorKey,
-  TRANSACTION_COORDINATOR_TOPIC,
-} from './coordinator-topic.ts'
 
 /** Longer than the coordinator holds a request. A retry waits for the same write, so a slow disk still makes progress. */
 const VERIFY_TIMEOUT_MS = 3_000
@@ -35,25 +31,16 @@ const COORDINATOR_VERDICTS: ReadonlySet<ErrorName> = new Set([
 
 export type VerifyRequest = RequestOf<typeof verifyTransactions>['partitions'][number]
 
-export interface TransactionVerifierOptions {
-  readonly newestImage: () => ClusterImage
-  readonly connect: (brokerId: NodeId) => Promise<RequestChannel>
-}
-
 export class TransactionVerifier implements TransactionVerification {
-  readonly #newestImage: () => ClusterImage
-  readonly #batcher: PeerRequestBatcher<VerifyRequest>
+  readonly #peers: Peers
+  readonly #batcher: PeerRequestBatcher<VerifyRequest, WireError | null>
 
-  constructor({ newestImage, connect }: TransactionVerifierOptions) {
-    this.#newestImage = newestImage
-    this.#batcher = new PeerRequestBatcher(async (brokerId, partitions) => {
-      const connection = await connect(brokerId)
-      const { body } = await connection.request(
-        verifyTransactions,
-        { partitions },
-        { timeoutMs: VERIFY_TIMEOUT_MS },
-      )
-      return body.errors
+  constructor(peers: Peers) {
+    const timeout = { timeoutMs: VERIFY_TIMEOUT_MS }
+    this.#peers = peers
+    this.#batcher = new PeerRequestBatcher({
+      send: async (brokerId, partitions) =>
+        (await peers.toBroker(brokerId, verifyTransactions, { partitions }, timeout)).body.errors,
     })
   }
 
@@ -70,25 +57,27 @@ export class TransactionVerifier implements TransactionVerification {
         'INVALID_PRODUCER_ID_MAPPING',
         'A transactional write needs the producer id and epoch of its transactional id.',
       )
-    const partitions =
-      findCoordinatorTopic(this.#newestImage(), TRANSACTION_COORDINATOR_TOPIC)?.partitions ?? []
-    const coordinator = partitions[partitionForCoordinatorKey(transactionalId, partitions.length)]
-    if (coordinator === undefined || coordinator.leader === null)
-      throw unavailableError(transactionalId, `Its partition of ${TRANSACTIONS_TOPIC} has no leader.`)
-    const { leader, leaderEpoch: coordinatorEpoch } = coordinator
+    let coordinator: FoundCoordinator | null = null
     try {
-      await this.#batcher.send(leader, {
+      coordinator = this.#peers.coordinatorOf(TRANSACTION_COORDINATOR_TOPIC, transactionalId)
+      const error = await this.#batcher.send(coordinator.brokerId, {
         transactionalId,
         producerId,
         producerEpoch,
         topicId,
         partition,
         version,
-        coordinatorEpoch,
+        coordinatorEpoch: coordinator.leaderEpoch,
       })
+      if (error !== null) throw fromWireError(error)
     } catch (error) {
       if (!(error instanceof VltavaError) || COORDINATOR_VERDICTS.has(error.code)) throw error
-      throw unavailableError(transactionalId, `Broker ${leader}: ${error.code}.`)
+      throw unavailableError(
+        transactionalId,
+        coordinator === null
+          ? `Its partition of ${TRANSACTIONS_TOPIC} has no leader.`
+          : `Broker ${coordinator.brokerId}: ${error.code}.`,
+      )
     }
   }
 }

@@ -7,18 +7,18 @@ import { throwIfDenied } from '../../guard/acl/native-policy.ts'
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import { newDeadLetterTopic } from '../../metadata/settings/share-group-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId, TopicName } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
+import type { TopicName } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { alterConfigs } from '../../protocol/configs.ts'
 import { listShareTopics } from '../../protocol/queues/share-group-peer-apis.ts'
+import type { Peers } from '../cluster/peers.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 
 const LIST_TOPICS_TIMEOUT_MS = 5_000
 
 interface Services {
   readonly groups: GroupCoordinator
-  readonly connect: (brokerId: NodeId) => Promise<Connection>
+  readonly peers: Peers
 }
 
 /** @param permissions undefined if ACLs do not apply to the caller */
@@ -41,12 +41,11 @@ export async function checkDeadLetterConfig(
   if (topics.includes(deadLetterTopic)) throw deadLetterCycleError(groupId, deadLetterTopic)
 }
 
-async function topicsOfGroup({ groups, connect }: Services, groupId: string): Promise<readonly TopicName[]> {
+async function topicsOfGroup({ groups, peers }: Services, groupId: string): Promise<readonly TopicName[]> {
   try {
     const { brokerId } = await groups.find(groupId, { create: false })
-    const connection = await connect(brokerId)
     const timeout = { timeoutMs: LIST_TOPICS_TIMEOUT_MS }
-    return (await connection.request(listShareTopics, { groupId }, timeout)).body.topics
+    return (await peers.toBroker(brokerId, listShareTopics, { groupId }, timeout)).body.topics
   } catch (error) {
     if (!(error instanceof VltavaError) || error.code === 'INVALID_GROUP_ID') throw error
     // There is no offsets topic yet, or the coordinator's release has no share groups.

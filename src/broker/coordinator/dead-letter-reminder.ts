@@ -2,7 +2,6 @@
 // retention has deleted their records. Only the coordinator knows of them, so it asks the leaders to load those partitions.
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { ShareGroupView } from '../../groups/share/share-views.ts'
-import { partitionOf } from '../../metadata/cluster-image.ts'
 import { resumeDeadLetters } from '../../protocol/queues/share-peer-apis.ts'
 import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 
@@ -31,19 +30,13 @@ export class DeadLetterReminder {
   }
 
   #remind(): void {
-    const { registry, connectPeer } = this.#options
-    const image = registry.appliedImage
+    const { peers } = this.#options
     for (const { groupId, topics } of this.#groups())
       for (const { topicId, partitions } of topics)
         for (const { partition, summary } of partitions) {
           if (summary === null || summary.archivingCount === 0) continue
-          const leaderId = partitionOf(image, { topicId, partition })?.leader ?? null
-          if (leaderId === null) continue
           // A reminder that is lost is repeated with the next ones.
-          connectPeer(leaderId, image.brokers.get(leaderId)?.url ?? null).then(
-            (connection) => connection.notify(resumeDeadLetters, { groupId, topicId, partition }),
-            () => {},
-          )
+          peers.notifyLeader({ topicId, partition }, resumeDeadLetters, { groupId, topicId, partition })
         }
     this.start()
   }

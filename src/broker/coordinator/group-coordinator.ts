@@ -26,14 +26,13 @@ import type {
   TransactionMarker,
   TransactionVersion,
 } from '../../model/transactions/transaction.ts'
+import { type FoundCoordinator, GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import {
   CoordinatorFinder,
   type CoordinatorFinderOptions,
-  type FoundCoordinator,
 } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
-import { GROUP_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinator-topic.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import type { LagMeter, LeaderQueryOptions } from '../requests/lag-meter.ts'

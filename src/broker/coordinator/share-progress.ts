@@ -52,7 +52,7 @@ function partitionsOf({ topics }: Group): { readonly topicId: TopicId; readonly 
 }
 
 async function addLiveStatus(groups: readonly Group[], options: ShareProgressOptions): Promise<void> {
-  const { environment, registry, connectPeer } = options
+  const { environment, registry, peers } = options
   const image = registry.appliedImage
   const groupsByLeader = new Map<NodeId, Set<Group>>()
   for (const group of groups)
@@ -63,10 +63,9 @@ async function addLiveStatus(groups: readonly Group[], options: ShareProgressOpt
     }
   let isOverdue = false
   const query = async (leaderId: NodeId, waiting: Group[]): Promise<void> => {
-    const connection = await connectPeer(leaderId, image.brokers.get(leaderId)?.url ?? null)
     for (let group = waiting.pop(); group !== undefined; group = waiting.pop()) {
       const request = { groupId: group.groupId }
-      const { body } = await connection.request(describeSharePartitions, request, {
+      const { body } = await peers.toBroker(leaderId, describeSharePartitions, request, {
         timeoutMs: STATUS_TIMEOUT_MS,
       })
       if (isOverdue) return

@@ -4,7 +4,8 @@ import { partitionOf } from '../../metadata/cluster-image.ts'
 import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
-import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { mayHideOffsetsFrom } from '../partition/hidden-offsets.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { blockingTransaction, isOnlyRemote } from '../partition/replica-read.ts'
@@ -29,7 +30,7 @@ export type Lag = NonNullable<ResponseOf<typeof measureLag>['lags'][number]>
 export interface LeaderQueryOptions {
   readonly environment: BrokerEnvironment
   readonly registry: Pick<PartitionRegistry, 'find' | 'appliedImage'>
-  readonly connectPeer: ConnectPeer
+  readonly peers: Peers
 }
 
 interface LagMeasurement extends HiddenLagLookup {
@@ -55,7 +56,7 @@ export class LagMeter {
 
   /** Returns the consumer lag at each requested offset; null where unknown. Never rejects. */
   async measure({ positions, relay, skipsAges }: Request): Promise<readonly (Lag | null)[]> {
-    const { environment, registry } = this.#options
+    const { environment, registry, peers } = this.#options
     const local = positions.map((position) => this.#measureLocally(position))
     const lags: (Lag | null)[] = local.map((entry) => entry?.result ?? null)
     const byLeader = new Map<NodeId, number[]>()
@@ -66,9 +67,11 @@ export class LagMeter {
       byLeader.get(leaderId)!.push(i)
     }
     const relays = [...byLeader].map(async ([leaderId, indexes]) => {
-      const relayed = indexes.map((i) => positions[i]!)
-      const results = await this.#measureAtLeader(leaderId, { relay: false, positions: relayed, skipsAges })
-      for (const [at, i] of indexes.entries()) lags[i] = results[at] ?? null
+      const request = { relay: false, positions: indexes.map((i) => positions[i]!), skipsAges }
+      const { body } = await peers.toBroker(leaderId, measureLag, request, {
+        timeoutMs: MEASUREMENT_TIMEOUT_MS,
+      })
+      for (const [at, i] of indexes.entries()) lags[i] = body.lags[at] ?? null
     })
     await settledWithin(
       environment.clock,
@@ -170,12 +173,5 @@ export class LagMeter {
       await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
       sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS
     }
-  }
-
-  async #measureAtLeader(leaderId: NodeId, request: Request): Promise<readonly (Lag | null)[]> {
-    const { connectPeer, registry } = this.#options
-    const connection = await connectPeer(leaderId, registry.appliedImage.brokers.get(leaderId)?.url ?? null)
-    const { body } = await connection.request(measureLag, request, { timeoutMs: MEASUREMENT_TIMEOUT_MS })
-    return body.lags
   }
 }

@@ -11,18 +11,7 @@ import type { StoreProbe } from '../tiering/store-probe.ts'
 
 const CHANGE_TIMEOUT_MS = 30_000
 
-export interface RestoreContext
-  extends Pick<
-    RemoteContext,
-    | 'nodeId'
-    | 'environment'
-    | 'registry'
-    | 'controllerChannel'
-    | 'connect'
-    | 'image'
-    | 'freshImage'
-    | 'whenApplied'
-  > {
+export interface RestoreContext extends RemoteContext {
   readonly stores: Pick<ObjectStores, 'own' | 'open'>
   readonly probe: Pick<StoreProbe, 'requireReady'>
   readonly uploader: Pick<LogUploader, 'throttle'>

@@ -77,16 +77,14 @@ export class RestoreManager {
   }
 
   async #list(): Promise<ResponseOf<typeof listRestores>> {
-    const { freshImage, connect, environment } = this.#context
+    const { freshImage, peers, environment } = this.#context
     const image = await freshImage()
     const restores = [...image.restores.values()]
     const reports: BrokerReports[] = []
     const requests = (restores.some(isRestoreRunning) ? activeBrokerIds(image) : []).map(
       async (brokerId, i) => {
-        const connection = await connect(brokerId)
-        reports[i] = (
-          await connection.request(reportRestores, {}, { timeoutMs: OPTIONAL_WAIT_MS })
-        ).body.restores
+        const { body } = await peers.toBroker(brokerId, reportRestores, {}, { timeoutMs: OPTIONAL_WAIT_MS })
+        reports[i] = body.restores
       },
     )
     await settledWithin(environment.clock, requests, OPTIONAL_WAIT_MS)

@@ -178,9 +178,8 @@ async function checkBrokers(
   const haveStores = await Promise.all(
     activeBrokerIds(image).map(async (brokerId) => {
       try {
-        const connection = await context.connect(brokerId)
-        return (await connection.request(checkRestoreSource, source, { timeoutMs: SOURCE_CHECK_TIMEOUT_MS }))
-          .body.hasStore
+        const timeout = { timeoutMs: SOURCE_CHECK_TIMEOUT_MS }
+        return (await context.peers.toBroker(brokerId, checkRestoreSource, source, timeout)).body.hasStore
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
         const problem = `Broker ${brokerId} cannot read the backup: ${error.message}`

@@ -6,16 +6,15 @@ import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId, Offset } from '../../model/ids.ts'
+import type { Offset } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { Connection } from '../../net/connection.ts'
-import { DETAIL_MAX_CHARACTERS, fromWireError } from '../../protocol/error-schema.ts'
-import { produce } from '../../protocol/produce.ts'
+import { DETAIL_MAX_CHARACTERS } from '../../protocol/error-schema.ts'
 import { type RecordView, readRecords } from '../../record/batch-reader.ts'
 import { DeadLetterBatch } from '../../share/dead-letter-batch.ts'
 import type { OffsetRange } from '../../share/read-batch.ts'
 import type { RecordRange } from '../../share/record-ranges.ts'
 import type { SharePartition } from '../../share/share-partition.ts'
+import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { ShareLogReader } from './share-log-reader.ts'
@@ -32,7 +31,7 @@ export interface DeadLetterWriterOptions {
   readonly environment: BrokerEnvironment
   readonly warnings: RateLimitedLog
   readonly newestImage: () => ClusterImage
-  readonly connect: (brokerId: NodeId) => Promise<Connection>
+  readonly peers: Peers
   readonly id: SharePartitionId
   readonly role: LeaderRole
   readonly core: SharePartition
@@ -169,31 +168,15 @@ export class DeadLetterWriter {
   }
 
   async #produce({ topicId, name, partitions }: TopicImage, batch: Uint8Array): Promise<void> {
-    const { connect, id } = this.#options
-    const { partition, leader, leaderEpoch } = partitions[id.partition % partitions.length]!
-    try {
-      if (this.#retrySleeper.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
-      if (leader === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
-      const target = {
-        topicId,
-        partition,
-        currentLeaderEpoch: leaderEpoch,
-        batchesBytes: batch.length,
-        pipelined: false,
-      }
-      const { body } = await (await connect(leader)).request(
-        produce,
-        { acks: -1, timeoutMs: PRODUCE_TIMEOUT_MS, partitions: [target], transactionalId: null },
-        { payload: [batch], timeoutMs: PRODUCE_TIMEOUT_MS + RETRY_MAX_MS },
-      )
-      const { error } = body.partitions[0]!
-      if (error !== null) throw fromWireError(error)
-    } catch (error) {
-      if (!(error instanceof VltavaError)) throw error
+    const { peers, id } = this.#options
+    if (this.#retrySleeper.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+    const partition = id.partition % partitions.length
+    const options = { timeoutMs: PRODUCE_TIMEOUT_MS, transactionalId: null }
+    const [error] = await peers.produce([{ topicId, partition, batch }], options)
+    if (error)
       throw new VltavaError(
         error.code,
         `Partition ${partition} of the dead-letter topic ${name}: ${error.message}`,
       )
-    }
   }
 }

@@ -16,7 +16,7 @@ import type { LoadedSharePartition, ShareCounts, ShareMember, ShareSessions } fr
 import { type SharePartitionId, ShareStateClient } from './share-state-client.ts'
 
 export interface ShareManagerOptions
-  extends Pick<ShareContext, 'environment' | 'newestImage' | 'connect' | 'listOffsets'> {
+  extends Pick<ShareContext, 'environment' | 'newestImage' | 'peers' | 'listOffsets'> {
   readonly settings: GroupSettings
   readonly registry: PartitionRegistry
   readonly budget: ResponseMemoryBudget
@@ -43,16 +43,16 @@ export class ShareManager implements ShareSessions {
   #isStopped = false
 
   constructor(options: ShareManagerOptions) {
-    const { environment, newestImage, connect, listOffsets, settings } = options
+    const { environment, newestImage, peers, listOffsets, settings } = options
     const { memoryMaxBytes } = environment.process
     this.#options = options
     this.#context = {
       environment,
       newestImage,
-      connect,
+      peers,
       listOffsets,
       warnings: new RateLimitedLog(environment),
-      stateClient: new ShareStateClient({ newestImage, connect, commitTimeoutMs: settings.commitTimeoutMs }),
+      stateClient: new ShareStateClient(peers, settings.commitTimeoutMs),
       readBudget: new ShareReadBudget(budgetBytes('share_reads', memoryMaxBytes)),
       counts: this.counts,
       memory: { usedBytes: 0, limitBytes: budgetBytes('share_partitions', memoryMaxBytes) },

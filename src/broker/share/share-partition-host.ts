@@ -33,7 +33,7 @@ const RANGES_MAX_UNDER_PRESSURE = 100
 
 /** What all share partitions of a broker have in common. */
 export interface ShareContext
-  extends Pick<DeadLetterWriterOptions, 'environment' | 'warnings' | 'newestImage' | 'connect'> {
+  extends Pick<DeadLetterWriterOptions, 'environment' | 'warnings' | 'newestImage' | 'peers'> {
   readonly stateClient: ShareStateClient
   readonly readBudget: ShareReadBudget
   readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>

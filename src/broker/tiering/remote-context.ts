@@ -1,7 +1,7 @@
 import { type ClusterImage, isBrokerActive } from '../../metadata/cluster-image.ts'
 import type { BrokerEpoch, MetadataOffset, NodeId } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
 import type { ControllerChannel } from '../cluster/controller-channel.ts'
+import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
@@ -15,8 +15,7 @@ export interface RemoteContext {
   readonly controllerChannel: Pick<ControllerChannel, 'request'>
   readonly clockCheck: Pick<ClockCheck, 'now'>
   readonly brokerEpoch: () => BrokerEpoch | null
-  /** Returns the shared connection to a broker, possibly this one. */
-  readonly connect: (brokerId: NodeId) => Promise<Connection>
+  readonly peers: Peers
   /** The image that the partitions have applied. */
   readonly image: () => ClusterImage
   /** Briefly ahead of `image` while partitions change their roles. */

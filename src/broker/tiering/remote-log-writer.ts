@@ -26,7 +26,7 @@ export interface RemoteLogServices
   readonly reader: RemoteLogReader
   readonly uploader: LogUploader
   readonly probe: { readonly problem: string | null }
-  readonly committer: RemoteLogCommitter
+  readonly commit: RemoteLogCommitter
 }
 
 /** The finished steps of an append, which a retry skips. They are valid only while the version stays. */
@@ -163,7 +163,7 @@ export class RemoteLogWriter {
     this.#requireVersion(previousVersion)
     const { topicId, partition, leaderEpoch } = this.#role
     const commit = { topicId, partition, leaderEpoch, previousVersion, range, appendedFrom }
-    const { error, version } = await this.#services.committer.commit(commit)
+    const { error, version } = await this.#services.commit(commit)
     this.#reportedVersion = Math.max(this.#reportedVersion, version)
     if (error !== null) throw fromWireError(error)
   }

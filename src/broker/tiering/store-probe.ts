@@ -36,7 +36,7 @@ const LIST_PAGES_MAX = 100
 export interface StoreProbeOptions
   extends Pick<
     RemoteContext,
-    'nodeId' | 'environment' | 'controllerChannel' | 'brokerEpoch' | 'connect' | 'image' | 'whenApplied'
+    'nodeId' | 'environment' | 'controllerChannel' | 'brokerEpoch' | 'peers' | 'image' | 'whenApplied'
   > {
   readonly stores: Pick<ObjectStores, 'own'>
 }
@@ -217,8 +217,8 @@ export class StoreProbe {
     if (metadataVersion < TIERING_METADATA_VERSION)
       return `broker ${brokerId} runs a release without object storage. Upgrade it.`
     try {
-      const connection = await this.#options.connect(brokerId)
-      const { body } = await connection.request(probeObjectStore, { key }, { timeoutMs: REQUEST_TIMEOUT_MS })
+      const timeout = { timeoutMs: REQUEST_TIMEOUT_MS }
+      const { body } = await this.#options.peers.toBroker(brokerId, probeObjectStore, { key }, timeout)
       if (body.problem !== null) return `broker ${brokerId} does not see it. ${body.problem}`
       this.#confirmedPeers.set(brokerId, brokerEpoch)
       return null

@@ -9,7 +9,7 @@ import type { Offset } from '../../model/ids.ts'
 import { SegmentRemovedError } from '../../storage/segment/pooled-file.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { RemoteContext } from './remote-context.ts'
-import { type CommitterOptions, RemoteLogCommitter } from './remote-log-committer.ts'
+import { type CommitterOptions, createRemoteLogCommitter } from './remote-log-committer.ts'
 import type { RemoteLogServices } from './remote-log-writer.ts'
 import {
   TieredLeader,
@@ -19,7 +19,7 @@ import {
 } from './tiered-leader.ts'
 import { planLocalRetention } from './tiered-retention.ts'
 
-export type TieringManagerOptions = Omit<RemoteLogServices, 'committer'> &
+export type TieringManagerOptions = Omit<RemoteLogServices, 'commit'> &
   CommitterOptions &
   Pick<RemoteContext, 'registry'>
 
@@ -47,7 +47,7 @@ export class TieringManager {
     this.#sleeper = new InterruptibleSleep(options.environment.clock)
     this.#services = {
       ...options,
-      committer: new RemoteLogCommitter(options),
+      commit: createRemoteLogCommitter(options),
       counters: { uploadedBytes: 0, uploadedObjects: 0, failures: 0 },
       warnings: new RateLimitedLog(options.environment),
     }

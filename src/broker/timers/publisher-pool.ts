@@ -4,12 +4,14 @@
 // No id needs to be fenced for safety: a deposed leader cannot commit its tombstones, and so never writes to a target.
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId, PartitionIndex } from '../../model/ids.ts'
+import type { PartitionIndex } from '../../model/ids.ts'
 import { TIMER_PUBLISHERS_MAX } from '../../model/limits.ts'
 import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
-import type { Connection } from '../../net/connection.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { endTransaction, initTransactions } from '../../protocol/transactions/transactions.ts'
+import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
+import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { TransactionCoordinator } from '../transactions/transaction-coordinator.ts'
 
@@ -27,7 +29,7 @@ const RETRY_MAX_MS = 1_000
 export interface PublisherPoolOptions {
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
-  readonly connect: (brokerId: NodeId) => Promise<Connection>
+  readonly peers: Peers
   readonly transactions: Pick<TransactionCoordinator, 'find'>
 }
 
@@ -83,9 +85,12 @@ export class PublisherPool {
     const { clock } = this.#options.environment
     const { transactionalId, producerId, producerEpoch, number } = publisher
     const startedAtMs = clock.monotonicMs()
-    const coordinator = await this.#connectToCoordinator(transactionalId)
-    const request = { transactionalId, producerId, producerEpoch, commit: true }
-    const { body } = await coordinator.request(endTransaction, request, { timeoutMs: REQUEST_TIMEOUT_MS })
+    const body = await this.#request(endTransaction, {
+      transactionalId,
+      producerId,
+      producerEpoch,
+      commit: true,
+    })
     if (clock.monotonicMs() - startedAtMs >= SLOW_COMMIT_MS) this.reset(number)
     else this.release({ ...publisher, ...body })
   }
@@ -126,11 +131,9 @@ export class PublisherPool {
       retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)
     ) {
       try {
-        const coordinator = await this.#connectToCoordinator(transactionalId)
+        await this.#options.transactions.find(transactionalId, { create: true })
         if (this.#retrySleeper.isStopped) return
-        const { body } = await coordinator.request(initTransactions, request, {
-          timeoutMs: REQUEST_TIMEOUT_MS,
-        })
+        const body = await this.#request(initTransactions, request)
         this.lastError = null
         this.#initializing.delete(number)
         this.#grownAtMs = Number.NEGATIVE_INFINITY
@@ -144,8 +147,12 @@ export class PublisherPool {
     }
   }
 
-  async #connectToCoordinator(transactionalId: string): Promise<Connection> {
-    const { transactions, connect } = this.#options
-    return await connect((await transactions.find(transactionalId, { create: true })).brokerId)
+  async #request<A extends typeof initTransactions | typeof endTransaction>(
+    api: A,
+    body: RequestOf<A> & { readonly transactionalId: string },
+  ): Promise<ResponseOf<A>> {
+    const target = { topic: TRANSACTION_COORDINATOR_TOPIC, key: body.transactionalId }
+    return (await this.#options.peers.toCoordinator(target, api, body, { timeoutMs: REQUEST_TIMEOUT_MS }))
+      .body
   }
 }

@@ -7,13 +7,13 @@ import type { TransactionMarker } from '../../model/transactions/transaction.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { countTimers, listTimers, prepareTimers } from '../../protocol/timers/timers.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
+import { TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 import {
   CoordinatorFinder,
   type CoordinatorFinderOptions,
 } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
-import { TIMER_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinator-topic.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { TimerAppend, TimerAppends } from '../requests/timer-append.ts'

@@ -1,24 +1,19 @@
 // Publishes due timers in one transaction. Their tombstones are committed in the timer topic before any target is written, which
 // proves that this broker still leads it. The marker then ends the timers, or releases them: the index needs no other outcome.
-import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
-import { VltavaError } from '../../model/errors.ts'
-import type { NodeId } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
-import { fromWireError } from '../../protocol/error-schema.ts'
-import { produce } from '../../protocol/produce.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { VltavaError } from '../../model/errors.ts'
 import { fillBatch, type PartitionWrite } from '../../timers/publication.ts'
 import { buildTombstones } from '../../timers/stored-timer.ts'
+import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import type { Publisher } from './publisher-pool.ts'
 import type { TimerLog } from './timer-log.ts'
 
-const RESPONSE_GRACE_MS = 500
-
 export interface TimerTransactionOptions {
   readonly environment: BrokerEnvironment
   readonly newestImage: () => ClusterImage
-  readonly connect: (brokerId: NodeId) => Promise<Connection>
+  readonly peers: Peers
   readonly verifier: TransactionVerification
 }
 
@@ -63,45 +58,6 @@ export async function writeTransaction(
   if (built.length === 0) return []
   const storedKeys = built.flatMap(({ timers }) => timers.map(({ timer }) => timer.storedKey))
   await log.commit([buildTombstones(storedKeys, timestampMs, cpu, publisher)])
-  const byLeader = new Map<NodeId | null, BuiltWrite[]>()
-  for (const write of built) {
-    const leader = partitionOf(options.newestImage(), write)?.leader ?? null
-    if (!byLeader.has(leader)) byLeader.set(leader, [])
-    byLeader.get(leader)!.push(write)
-  }
-  const sends = [...byLeader].map(([leader, each]) =>
-    send(options, leader, each, { transactionalId, timeoutMs }),
-  )
-  return (await Promise.all(sends)).flat()
-}
-
-async function send(
-  { connect, newestImage }: TimerTransactionOptions,
-  leader: NodeId | null,
-  writes: readonly BuiltWrite[],
-  { transactionalId, timeoutMs }: { readonly transactionalId: string; readonly timeoutMs: number },
-): Promise<WriteResult[]> {
-  const partitions = writes.map(({ topicId, partition, batch }) => ({
-    topicId,
-    partition,
-    currentLeaderEpoch: partitionOf(newestImage(), { topicId, partition })?.leaderEpoch ?? -1,
-    batchesBytes: batch.length,
-    pipelined: false,
-  }))
-  try {
-    if (leader === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
-    const connection = await connect(leader)
-    const { body } = await connection.request(
-      produce,
-      { acks: -1, timeoutMs, partitions, transactionalId },
-      { timeoutMs: timeoutMs + RESPONSE_GRACE_MS, payload: writes.map(({ batch }) => batch) },
-    )
-    return writes.map((write, i) => {
-      const { error } = body.partitions[i]!
-      return { ...write, error: error && fromWireError(error) }
-    })
-  } catch (error) {
-    if (!(error instanceof VltavaError)) throw error
-    return writes.map((write) => ({ ...write, error }))
-  }
+  const errors = await options.peers.produce(built, { transactionalId, timeoutMs })
+  return built.map((write, i) => ({ ...write, error: errors[i]! }))
 }

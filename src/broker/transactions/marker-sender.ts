@@ -4,11 +4,12 @@ import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
-import type { RequestChannel } from '../../net/connection.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
 import { writeMarkers } from '../../protocol/transactions/peer-apis.ts'
 import type { TransactionMetadata, TransactionPartition } from '../../transactions/transaction-metadata.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
+import { type Peers, RESPONSE_GRACE_MS } from '../cluster/peers.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import type { MarkerRequest } from './marker-writer.ts'
@@ -18,7 +19,6 @@ const RETRY_MAX_MS = 1_000
 /** Short, so that a hung leader is left soon. It doubles after each timeout, or a slow partition would never be fast enough. */
 const TIMEOUT_MIN_MS = 1_000
 const TIMEOUT_MAX_MS = 16_000
-const RESPONSE_GRACE_MS = 500
 /** Longer than an ordinary failover. */
 const WARN_AFTER_MS = 10_000
 
@@ -26,7 +26,7 @@ export interface MarkerSenderOptions {
   readonly environment: BrokerEnvironment
   /** It includes the coordinator's election, and so the creation of every topic in its transactions. */
   readonly newestImage: () => ClusterImage
-  readonly connect: (brokerId: NodeId) => Promise<RequestChannel>
+  readonly peers: Peers
   readonly brokerEpoch: () => BrokerEpoch | null
 }
 
@@ -38,9 +38,9 @@ interface MarkerAttempt extends MarkerRequest {
 
 export class MarkerSender {
   readonly #options: MarkerSenderOptions
-  readonly #batcher = new PeerRequestBatcher<MarkerAttempt>((brokerId, markers) =>
-    this.#request(brokerId, markers),
-  )
+  readonly #batcher = new PeerRequestBatcher<MarkerAttempt, WireError | null>({
+    send: (brokerId, markers) => this.#request(brokerId, markers),
+  })
   readonly #retrySleeper: InterruptibleSleep
   readonly #warnings: RateLimitedLog
   #nextSequence = 0
@@ -81,7 +81,7 @@ export class MarkerSender {
       const { leader, leaderEpoch } = current
       try {
         if (leader === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
-        return await this.#batcher.send(leader, {
+        const error = await this.#batcher.send(leader, {
           topicId,
           partition,
           leaderEpoch,
@@ -93,6 +93,8 @@ export class MarkerSender {
           coordinatorEpoch,
           timeoutMs,
         })
+        if (error !== null) throw fromWireError(error)
+        return
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
         // The partition is already in a later transaction of this producer, so this one has ended there.
@@ -115,12 +117,11 @@ export class MarkerSender {
     brokerId: NodeId,
     markers: readonly MarkerAttempt[],
   ): Promise<readonly (WireError | null)[]> {
-    const connection = await this.#options.connect(brokerId)
     const brokerEpoch = this.#options.brokerEpoch()
     if (brokerEpoch === null) throw new VltavaError('BROKER_FENCED')
     const timeoutMs = Math.max(...markers.map((marker) => marker.timeoutMs))
     const request = { brokerEpoch, sequence: this.#nextSequence++, timeoutMs, markers }
-    return (await connection.request(writeMarkers, request, { timeoutMs: timeoutMs + RESPONSE_GRACE_MS }))
-      .body.errors
+    const timeout = { timeoutMs: timeoutMs + RESPONSE_GRACE_MS }
+    return (await this.#options.peers.toBroker(brokerId, writeMarkers, request, timeout)).body.errors
   }
 }

@@ -14,13 +14,10 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { type WireError, wireError } from '../../protocol/error-schema.ts'
 import type { writeMarkers } from '../../protocol/transactions/peer-apis.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
+import { findCoordinatorTopic, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
-import {
-  findCoordinatorTopic,
-  TRANSACTION_COORDINATOR_TOPIC,
-} from '../coordinator-runtime/coordinator-topic.ts'
 import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'

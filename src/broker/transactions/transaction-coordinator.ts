@@ -21,14 +21,13 @@ import {
   type InitRequest,
   initProducer,
 } from '../../transactions/transitions.ts'
+import { type FoundCoordinator, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { TransactionSettings } from '../common/broker-environment.ts'
 import {
   CoordinatorFinder,
   type CoordinatorFinderOptions,
-  type FoundCoordinator,
 } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
-import { TRANSACTION_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinator-topic.ts'
 import type { VerifyRequest } from '../coordinator-runtime/transaction-verifier.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ProducerIdAllocator } from '../requests/producer-id-flow.ts'

@@ -4,14 +4,11 @@ import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.
 import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, partitionKey } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
-import type { Connection } from '../../net/connection.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { identifyTransactions } from '../../protocol/transactions/transaction-admin.ts'
+import { findCoordinatorTopic, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
+import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import {
-  findCoordinatorTopic,
-  TRANSACTION_COORDINATOR_TOPIC,
-} from '../coordinator-runtime/coordinator-topic.ts'
 import type { TransactionCoordinator } from './transaction-coordinator.ts'
 
 const LOOKUP_TIMEOUT_MS = 2_000
@@ -24,7 +21,7 @@ export interface LookupOptions {
   readonly environment: BrokerEnvironment
   readonly image: ClusterImage
   readonly newestImage: ClusterImage
-  readonly connect: (brokerId: NodeId) => Promise<Connection>
+  readonly peers: Peers
   readonly transactions: Pick<TransactionCoordinator, 'loadedPartitions' | 'openTransactions'>
 }
 
@@ -71,24 +68,18 @@ export async function identifyInCluster(
   const responses: (readonly (string | null)[])[] = []
   const queries = [...byLeader].map(async ([leader, statePartitions]) => {
     if (leader === options.nodeId) responses.push(identifyLocally(options, transactions, statePartitions))
-    else if (leader !== null)
-      responses.push(await askPeer(options, leader, { transactions, statePartitions }))
+    else if (leader !== null) {
+      const request = { transactions, statePartitions }
+      const timeout = { timeoutMs: LOOKUP_TIMEOUT_MS }
+      const { body } = await options.peers.toBroker(leader, identifyTransactions, request, timeout)
+      responses.push(body.transactionalIds)
+    }
   })
   await settledWithin(options.environment.clock, queries, LOOKUP_TIMEOUT_MS)
   return {
     transactionalIds: transactions.map((_, i) => responses.find((ids) => ids[i] !== null)?.[i] ?? null),
     isComplete: byLeader.size > 0 && responses.length === byLeader.size,
   }
-}
-
-async function askPeer(
-  { connect }: LookupOptions,
-  brokerId: NodeId,
-  request: Request,
-): Promise<readonly (string | null)[]> {
-  const connection = await connect(brokerId)
-  const { body } = await connection.request(identifyTransactions, request, { timeoutMs: LOOKUP_TIMEOUT_MS })
-  return body.transactionalIds
 }
 
 function lookupKey({ topicId, partition, producerId }: Request['transactions'][number]): string {

@@ -17,8 +17,8 @@ import {
   type Transition,
   type TransitionContext,
 } from '../../transactions/transitions.ts'
+import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerEnvironment, TransactionSettings } from '../common/broker-environment.ts'
-import { TRANSACTION_COORDINATOR_TOPIC } from '../coordinator-runtime/coordinator-topic.ts'
 import { LatestValueReplay } from '../coordinator-runtime/latest-value-replay.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import { ShardWriter } from '../coordinator-runtime/shard-writer.ts'

@@ -13,7 +13,8 @@ import {
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { compactionProgress } from '../../protocol/replica-fetch.ts'
-import type { BrokerEnvironment, BrokerIdentity, ConnectPeer } from '../common/broker-environment.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { BrokerEnvironment, BrokerIdentity } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
@@ -24,7 +25,7 @@ type Request = RequestOf<typeof compactionProgress>
 interface CompactionPeersOptions {
   readonly environment: Pick<BrokerEnvironment, 'log'>
   readonly identity: Pick<BrokerIdentity, 'nodeId'>
-  readonly connectPeer: ConnectPeer
+  readonly peers: Peers
   readonly registry: Pick<PartitionRegistry, 'hostedPartitions' | 'appliedImage' | 'find'>
 }
 
@@ -124,15 +125,15 @@ export class CompactionPeers {
   }
 
   async #requestProgress(brokerId: NodeId, polls: readonly PartitionPoll[]): Promise<readonly Offset[]> {
-    const { registry, connectPeer } = this.#options
+    const { registry, peers } = this.#options
     const broker = registry.appliedImage.brokers.get(brokerId)
     if (broker === undefined || !isBrokerUnfenced(broker))
       throw new VltavaError('BROKER_FENCED', `Broker ${brokerId} is down.`)
-    const connection = await connectPeer(brokerId, broker.url)
     let offsets: readonly Offset[] = []
     for (let start = 0; start < polls.length; start += PARTITIONS_PER_REQUEST_MAX) {
       const partitions = polls.slice(start, start + PARTITIONS_PER_REQUEST_MAX).map(({ request }) => request)
-      const { body } = await connection.request(
+      const { body } = await peers.toBroker(
+        brokerId,
         compactionProgress,
         { partitions },
         { timeoutMs: REQUEST_TIMEOUT_MS },

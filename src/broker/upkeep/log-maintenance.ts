@@ -3,7 +3,7 @@ import type { MemoryUse } from '../../model/memory-budgets.ts'
 import { LogScrub } from '../../storage/upkeep/log-scrub.ts'
 import { type ControllerAddress, knownControllers } from '../cluster/controller-channel.ts'
 import { VoterClockReader } from '../cluster/voter-clock-reader.ts'
-import type { BrokerSettings } from '../common/broker-environment.ts'
+import type { BrokerSettings, ConnectPeer } from '../common/broker-environment.ts'
 import { ClockCheck } from './clock-check.ts'
 import { CompactionPeers } from './compaction-peers.ts'
 import { LogCleaner } from './log-cleaner.ts'
@@ -14,6 +14,7 @@ export interface LogMaintenanceOptions
   extends ReplicaRepairerOptions,
     Pick<RetentionCheckOptions, 'requestTieredRetention'> {
   readonly settings: BrokerSettings
+  readonly connectPeer: ConnectPeer
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
 }
 

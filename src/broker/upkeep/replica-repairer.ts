@@ -11,7 +11,8 @@ import { replicaRead } from '../../protocol/replica-read.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
 import type { CorruptRange } from '../../storage/upkeep/corrupt-ranges.ts'
 import type { FetchRepairBatches, RepairBatches } from '../../storage/upkeep/log-repair.ts'
-import type { BrokerEnvironment, BrokerIdentity, ConnectPeer } from '../common/broker-environment.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { BrokerEnvironment, BrokerIdentity } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { RemoteReads } from '../remote/remote-reads.ts'
@@ -24,7 +25,7 @@ const BACKOFF_MAX_MS = 30_000
 export interface ReplicaRepairerOptions {
   readonly environment: BrokerEnvironment
   readonly identity: BrokerIdentity
-  readonly connectPeer: ConnectPeer
+  readonly peers: Peers
   readonly registry: PartitionRegistry
   readonly remoteReads?: RemoteReads | undefined
 }
@@ -80,8 +81,8 @@ export class ReplicaRepairer {
     const { offset, endOffset } = range
     const request = { topicId, partition: index, endOffset, maxBytes: READ_MAX_BYTES }
     const sources = new Map<NodeId | 'object-store', FetchRepairBatches>()
-    for (const [brokerId, url] of this.#repairSources(partition))
-      sources.set(brokerId, (offset) => this.#readFromReplica(brokerId, url, { ...request, offset }))
+    for (const brokerId of this.#repairSources(partition))
+      sources.set(brokerId, (offset) => this.#readFromReplica(brokerId, { ...request, offset }))
     if (remoteReads !== undefined && endOffset <= (partition.log.remoteRange?.endOffset ?? -1))
       sources.set('object-store', (offset) => readFromStore(remoteReads, partition, { offset, endOffset }))
     for (const [from, source] of sources) {
@@ -101,7 +102,7 @@ export class ReplicaRepairer {
   }
 
   /** The other replicas on active brokers: first the leader, then the ISR, then the rest. */
-  #repairSources(partition: Partition): readonly (readonly [NodeId, string])[] {
+  #repairSources(partition: Partition): readonly NodeId[] {
     const { identity, registry } = this.#options
     const { brokers } = registry.appliedImage
     const partitionImage = partitionOf(registry.appliedImage, partition)
@@ -109,18 +110,12 @@ export class ReplicaRepairer {
     const order = new Set([partitionImage.leader, ...partitionImage.isr, ...partitionImage.replicas])
     return [...order].flatMap((id) => {
       const broker = id === null || id === identity.nodeId ? undefined : brokers.get(id)
-      return broker !== undefined && isBrokerActive(broker) ? [[broker.brokerId, broker.url] as const] : []
+      return broker !== undefined && isBrokerActive(broker) ? [broker.brokerId] : []
     })
   }
 
-  async #readFromReplica(
-    brokerId: NodeId,
-    url: string,
-    request: RequestOf<typeof replicaRead>,
-  ): Promise<RepairBatches> {
-    if (this.#sleeper.isStopped) throw new VltavaError('CLOSED', 'The broker stops.')
-    const connection = await this.#options.connectPeer(brokerId, url)
-    const { body, payload } = await connection.request(replicaRead, request, {
+  async #readFromReplica(brokerId: NodeId, request: RequestOf<typeof replicaRead>): Promise<RepairBatches> {
+    const { body, payload } = await this.#options.peers.toBroker(brokerId, replicaRead, request, {
       timeoutMs: REQUEST_TIMEOUT_MS,
     })
     if (body.error !== null) throw fromWireError(body.error)

@@ -1,6 +1,8 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { PeerProber } from '../../../src/broker/cluster/peer-prober.ts'
+import { Peers } from '../../../src/broker/cluster/peers.ts'
+import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { Connection } from '../../../src/net/connection.ts'
@@ -18,9 +20,13 @@ function survey() {
   const asked = new PeerProber({
     clock,
     log,
-    connect: (nodeId) =>
-      dead.has(nodeId) ? Promise.reject(new VltavaError('CONNECTION_FAILED')) : Promise.resolve(answering),
-    peers: () => peers,
+    peers: new Peers({
+      clock,
+      newestImage: () => EMPTY_IMAGE,
+      connectPeer: (nodeId) =>
+        dead.has(nodeId) ? Promise.reject(new VltavaError('CONNECTION_FAILED')) : Promise.resolve(answering),
+    }),
+    brokerIds: () => peers,
     onReachabilityChanged: () => changes++,
     onError: (error) => {
       throw error

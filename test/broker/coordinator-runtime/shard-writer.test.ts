@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { GROUP_COORDINATOR_TOPIC } from '../../../src/broker/coordinator-runtime/coordinator-topic.ts'
+import { GROUP_COORDINATOR_TOPIC } from '../../../src/broker/cluster/coordinator-topic.ts'
 import { ShardWriter } from '../../../src/broker/coordinator-runtime/shard-writer.ts'
 import { forEachBatch, visitRecords } from '../../../src/record/batch-reader.ts'
 import { expectRefusal, WiredGroup } from '../coordinator/wired-group.ts'

@@ -2,8 +2,9 @@
 
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
-import type { PartitionIndex, TopicName } from '../../model/ids.ts'
+import type { LeaderEpoch, NodeId, PartitionIndex, TopicName, TopicPartition } from '../../model/ids.ts'
 import { TIMERS_TOPIC, TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { checkTransactionalId } from '../../model/transactions/transaction.ts'
 import { createOffsetsTopic } from '../../protocol/groups/group-admin.ts'
@@ -62,6 +63,25 @@ export function findCoordinatorTopic(
   { name }: CoordinatorTopic,
 ): TopicImage | null {
   return topics.get(topicIds.get(name) ?? '') ?? null
+}
+
+export interface FoundCoordinator extends TopicPartition {
+  readonly brokerId: NodeId
+  readonly leaderEpoch: LeaderEpoch
+}
+
+/** @throws VltavaError COORDINATOR_NOT_AVAILABLE */
+export function coordinatorIn(image: ClusterImage, topic: CoordinatorTopic, key: string): FoundCoordinator {
+  const found = findCoordinatorTopic(image, topic)
+  if (found === null) throw new VltavaError('COORDINATOR_NOT_AVAILABLE', `${topic.name} does not exist yet.`)
+  const { topicId, partitions } = found
+  const { partition, leader, leaderEpoch, replicas } =
+    partitions[partitionForCoordinatorKey(key, partitions.length)]!
+  if (leader !== null) return { brokerId: leader, topicId, partition, leaderEpoch }
+  throw new VltavaError(
+    'COORDINATOR_NOT_AVAILABLE',
+    `Partition ${partition} of ${topic.name} stores ${topic.keyNoun} ${key} and has no leader. Start its brokers: ${replicas.join(', ')}.`,
+  )
 }
 
 /** As in Kafka: abs(key.hashCode()) % partitions, where abs(Integer.MIN_VALUE) is 0. */

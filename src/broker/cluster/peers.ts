@@ -1,0 +1,171 @@
+// The way to send a request to a broker, which may be this one. Each call makes one attempt. The caller decides whether to retry,
+// because markers and share states carry epochs and sequence numbers that a retry must renew.
+import { queueMicrotask } from '../../base/async/microtask.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import type { Connection, ReceivedMessage, RequestOptions } from '../../net/connection.ts'
+import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import { produce } from '../../protocol/produce.ts'
+import type { ConnectPeer } from '../common/broker-environment.ts'
+import { type CoordinatorTopic, coordinatorIn, type FoundCoordinator } from './coordinator-topic.ts'
+
+/** Added to a timeout that the other broker enforces, so that its error, which names the cause, arrives first. */
+export const RESPONSE_GRACE_MS = 500
+
+export interface PeersOptions {
+  readonly clock: Clock
+  readonly connectPeer: ConnectPeer
+  /** The source of all addresses and leaders. */
+  readonly newestImage: () => ClusterImage
+}
+
+export interface PeerWrite extends TopicPartition {
+  readonly batch: Uint8Array
+}
+
+type Received<A extends AnyApi> = Promise<ReceivedMessage<ResponseOf<A>>>
+
+export class Peers {
+  readonly #options: PeersOptions
+  readonly #inFlight = new Set<(error: unknown) => void>()
+  #isClosed = false
+
+  constructor(options: PeersOptions) {
+    this.#options = options
+  }
+
+  /** The shared connection itself, for replication, whose sessions and notifications belong to one connection. */
+  readonly connect = (brokerId: NodeId): Promise<Connection> =>
+    this.#options.connectPeer(brokerId, this.#options.newestImage().brokers.get(brokerId)?.url ?? null)
+
+  /** The timeouts include connecting. A request that timed out before it was sent is never sent. */
+  toBroker<A extends AnyApi>(
+    brokerId: NodeId,
+    api: A,
+    body: RequestOf<A>,
+    options: RequestOptions,
+  ): Received<A> {
+    if (this.#isClosed) return Promise.reject(new VltavaError('SHUTTING_DOWN', 'The broker is stopping.'))
+    const { clock } = this.#options
+    const { timeoutMs, limitMs = Number.POSITIVE_INFINITY } = options
+    const startedAtMs = clock.monotonicMs()
+    return new Promise((resolve, reject) => {
+      let connectTimer: Timer | null = null
+      let isConnecting = true
+      const endConnecting = (): void => {
+        isConnecting = false
+        connectTimer?.cancel()
+      }
+      const fail = (error: unknown): void => {
+        endConnecting()
+        this.#inFlight.delete(fail)
+        reject(error)
+      }
+      this.#inFlight.add(fail)
+      this.connect(brokerId).then((connection) => {
+        if (!isConnecting) return
+        endConnecting()
+        const spentMs = Math.min(Math.floor(clock.monotonicMs() - startedAtMs), timeoutMs - 1)
+        const remaining = { ...options, timeoutMs: timeoutMs - spentMs, limitMs: limitMs - spentMs }
+        connection.request(api, body, remaining).then((response) => {
+          this.#inFlight.delete(fail)
+          resolve(response)
+        }, fail)
+      }, fail)
+      // An open connection has taken the request by then, which saves the timer.
+      queueMicrotask(() => {
+        if (!isConnecting) return
+        const detail = `Broker ${brokerId} did not accept a connection within ${timeoutMs} ms.`
+        connectTimer = clock.setTimer(timeoutMs, () => fail(new VltavaError('CONNECTION_FAILED', detail)))
+      })
+    })
+  }
+
+  async toLeader<A extends AnyApi>(
+    target: TopicPartition,
+    api: A,
+    body: RequestOf<A>,
+    options: RequestOptions,
+  ): Received<A> {
+    const leader = this.#leaderOf(target)
+    if (leader === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
+    return await this.toBroker(leader, api, body, options)
+  }
+
+  async toCoordinator<A extends AnyApi>(
+    { topic, key }: { readonly topic: CoordinatorTopic; readonly key: string },
+    api: A,
+    body: RequestOf<A>,
+    options: RequestOptions,
+  ): Received<A> {
+    return await this.toBroker(this.coordinatorOf(topic, key).brokerId, api, body, options)
+  }
+
+  /** @throws VltavaError COORDINATOR_NOT_AVAILABLE */
+  coordinatorOf(topic: CoordinatorTopic, key: string): FoundCoordinator {
+    return coordinatorIn(this.#options.newestImage(), topic, key)
+  }
+
+  /** Sends a one-way message, which may be lost. */
+  notifyLeader<A extends AnyApi>(target: TopicPartition, api: A, body: RequestOf<A>): void {
+    const leader = this.#leaderOf(target)
+    if (leader === null || this.#isClosed) return
+    this.connect(leader).then(
+      (connection) => connection.notify(api, body),
+      () => {},
+    )
+  }
+
+  /** Writes with acks=all, in one request for each leader. Resolves to the error of each write, in their order. */
+  async produce(
+    writes: readonly PeerWrite[],
+    { timeoutMs, transactionalId }: Pick<RequestOf<typeof produce>, 'timeoutMs' | 'transactionalId'>,
+  ): Promise<readonly (VltavaError | null)[]> {
+    const errors = new Map<PeerWrite, VltavaError | null>()
+    const send = async (leader: NodeId | null): Promise<void> => {
+      const led = writes.filter((write) => this.#leaderOf(write) === leader)
+      const partitions = led.map(({ batch, topicId, partition }) => ({
+        topicId,
+        partition,
+        currentLeaderEpoch:
+          partitionOf(this.#options.newestImage(), { topicId, partition })?.leaderEpoch ?? -1,
+        batchesBytes: batch.length,
+        pipelined: false,
+      }))
+      const options = { timeoutMs: timeoutMs + RESPONSE_GRACE_MS, payload: led.map(({ batch }) => batch) }
+      try {
+        const { body } = await this.toLeader(
+          led[0]!,
+          produce,
+          { acks: -1, timeoutMs, partitions, transactionalId },
+          options,
+        )
+        for (const [i, write] of led.entries()) {
+          const { error } = body.partitions[i]!
+          errors.set(write, error && fromWireError(error))
+        }
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        for (const write of led) errors.set(write, error)
+      }
+    }
+    await Promise.all([...new Set(writes.map((write) => this.#leaderOf(write)))].map(send))
+    return writes.map((write) => errors.get(write)!)
+  }
+
+  /** Fails the requests in flight and all later ones. The connections stay open, because a controller on this node shares them. */
+  close(): void {
+    this.#isClosed = true
+    for (const fail of this.#inFlight)
+      fail(
+        new VltavaError('CONNECTION_LOST', 'The broker is stopping; its request may still be carried out.'),
+      )
+  }
+
+  #leaderOf(target: TopicPartition): NodeId | null {
+    return partitionOf(this.#options.newestImage(), target)?.leader ?? null
+  }
+}
