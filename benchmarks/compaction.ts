@@ -1,6 +1,7 @@
 // Measures event loop delay with and without log compaction. A 1 GiB log on disk is compacted while another log in the same
 // process receives a steady load of batches, each validated, written and fsynced.
 import { monitorEventLoopDelay } from 'node:perf_hooks'
+import { TaskScope } from '../dist/base/async/task-scope.js'
 import { LogCleaner } from '../dist/broker/upkeep/log-cleaner.js'
 import { createNodeClock } from '../dist/platform/node/node-clock.js'
 import { createNodeCpu } from '../dist/platform/node/node-cpu.js'
@@ -162,6 +163,7 @@ async function compactUnderLoad(logs: {
         error: (_event: string, fields: unknown) => reject(new Error(JSON.stringify(fields))),
       }
       const cleaner = new LogCleaner({
+        tasks: new TaskScope({ clock, process: createNodeProcess() }),
         environment: { clock, cpu, log, random: createNodeRandom(), process: createNodeProcess() },
         settings: {
           backoffMs: 1_000,

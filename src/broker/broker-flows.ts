@@ -19,6 +19,7 @@ import type { ShareManager } from './share/share-manager.ts'
 import type { TimerCoordinator } from './timers/timer-coordinator.ts'
 import type { MarkerWriter } from './transactions/marker-writer.ts'
 import type { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
+import type { TransactionsFeature } from './transactions/transactions-feature.ts'
 
 /** The broker's request handlers and state, independent of the wire protocol. The native and Kafka listeners share them. */
 export interface BrokerServices {
@@ -44,6 +45,7 @@ export interface BrokerServices {
   readonly listOffsets: ListOffsetsHandler
   readonly describeReplicas: DescribeReplicasHandler
   readonly deleteRecords: DeleteRecordsHandler
+  readonly abortHangingTransaction: TransactionsFeature['abortHangingTransaction']
   describeConfigs(request: RequestOf<typeof describeConfigs>): ResponseOf<typeof describeConfigs>
   readonly peers: Peers
   /** Forwards a request to the active controller. The request must be within the limits of its schema. */

@@ -1,16 +1,15 @@
 // The broker role of a node: constructs, connects, starts and stops its components. `requests/` and `fetch/` serve
 // clients and followers, `partition/` hosts the replicas, `following/` fetches from leaders, `cluster/` talks to the controller
-// and other brokers, `upkeep/` maintains the logs, `coordinator/` serves groups, `transactions/` transactions, and
-// `share/` hands out the records of share groups. remote-storage.ts wires `remote/`, `tiering/`, `backup/` and `restore/`.
+// and other brokers. Everything else is a feature (feature/broker-feature.ts), which the constructor adds to one list.
 
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
+import { TaskScope } from '../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import type { SecurityServices } from '../guard/guard.ts'
 import { type ClusterImage, isBrokerUnfenced } from '../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset } from '../model/ids.ts'
-import type { MemoryUse } from '../model/memory-budgets.ts'
 import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import type { Router } from '../net/router.ts'
@@ -33,9 +32,11 @@ import type {
   BrokerSettings,
   ConnectPeer,
 } from './common/broker-environment.ts'
-import { GroupCoordinator } from './coordinator/group-coordinator.ts'
-import { LagTrends } from './coordinator/lag-trends.ts'
+import type { GroupCoordinator } from './coordinator/group-coordinator.ts'
+import { groupsFeature } from './coordinator/groups-feature.ts'
+import type { LagTrends } from './coordinator/lag-trends.ts'
 import { TransactionVerifier } from './coordinator-runtime/transaction-verifier.ts'
+import type { BrokerContext, BrokerFeature, FeatureMemory, FeatureProblem } from './feature/broker-feature.ts'
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
 import { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
@@ -56,11 +57,12 @@ import { LagMeter } from './requests/lag-meter.ts'
 import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
 import { ProduceHandler } from './requests/produce-flow.ts'
 import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
-import { ShareManager } from './share/share-manager.ts'
-import { TimerCoordinator } from './timers/timer-coordinator.ts'
-import { MarkerWriter } from './transactions/marker-writer.ts'
-import { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
-import { Checkpointer } from './upkeep/checkpointer.ts'
+import { queuesFeature } from './share/queues-feature.ts'
+import type { TimerCoordinator } from './timers/timer-coordinator.ts'
+import { timersFeature } from './timers/timers-feature.ts'
+import type { MarkerWriterOptions } from './transactions/marker-writer.ts'
+import type { TransactionCoordinator } from './transactions/transaction-coordinator.ts'
+import { transactionsFeature } from './transactions/transactions-feature.ts'
 import type { RemovalBlocker } from './upkeep/compaction-peers.ts'
 import { LogMaintenance } from './upkeep/log-maintenance.ts'
 
@@ -84,6 +86,7 @@ export interface BrokerNodeOptions {
 }
 
 export class BrokerNode {
+  readonly tasks: TaskScope
   readonly registry: PartitionRegistry
   readonly fetchers: ReplicaFetchers
   readonly lagMeter: LagMeter
@@ -96,8 +99,7 @@ export class BrokerNode {
   readonly remote: RemoteStorage
   readonly services: BrokerServices
   readonly #options: BrokerNodeOptions
-  readonly #heartbeatSleeper: InterruptibleSleep
-  /** The ISR proposer's own sleeper, so that waking the heartbeat loop does not cut its backoff short. */
+  readonly #features: BrokerFeature[] = []
   readonly #isrProposerSleeper: InterruptibleSleep
   readonly #controllerChannel: ControllerChannel
   readonly #lifecycle: BrokerLifecycle
@@ -109,13 +111,10 @@ export class BrokerNode {
   readonly #metadataNotifier: MetadataNotifier
   readonly #metadataOffsetWaiters: ThresholdWaiters
   readonly #wasCleanShutdown: boolean
-  readonly #backgroundLoops: Promise<void>[] = []
   readonly #lagCheck: LagCheck
   readonly #followerLiveness: FollowerLivenessTracker
   readonly #peerProber: PeerProber
-  readonly #checkpointer: Checkpointer
   #wasDiskFull = false
-  #stopped = false
 
   constructor(options: BrokerNodeOptions) {
     const { environment, settings, identity, directory, currentSettings, guard, connectPeer, connectVia } =
@@ -129,11 +128,12 @@ export class BrokerNode {
     const { connect } = peers
     const whenApplied = (offset: MetadataOffset, timeoutMs: number): Promise<void> =>
       this.#whenMetadataApplied(offset, timeoutMs)
+    const tasks = new TaskScope(environment)
+    this.tasks = tasks
     this.#options = options
     this.#wasCleanShutdown =
       directory.lastBrokerEpoch !== null && directory.cleanShutdownBrokerEpoch === directory.lastBrokerEpoch
     this.#metadataNotifier = new MetadataNotifier(guard.authorizer)
-    this.#heartbeatSleeper = new InterruptibleSleep(clock)
     this.#isrProposerSleeper = new InterruptibleSleep(clock)
     this.#metadataOffsetWaiters = new ThresholdWaiters(clock)
     const voters = (): readonly ControllerAddress[] =>
@@ -161,7 +161,7 @@ export class BrokerNode {
       isDiskFull: () => this.#isDiskFull,
     })
     this.#peerProber = new PeerProber({
-      clock,
+      tasks,
       log,
       peers,
       brokerIds: () =>
@@ -169,7 +169,6 @@ export class BrokerNode {
           .filter((broker) => isBrokerUnfenced(broker) && broker.brokerId !== nodeId)
           .map(({ brokerId }) => brokerId),
       onReachabilityChanged: () => this.#lifecycle.heartbeatNow(),
-      onError: (error) => environment.process.fail('asking the other brokers stopped', error),
     })
     const followerLiveness = new FollowerLivenessTracker({
       clock,
@@ -180,7 +179,7 @@ export class BrokerNode {
     const hostedPartitions = (): Iterable<Partition> => registry.hostedPartitions
     this.#lagCheck = new LagCheck(clock, hostedPartitions, () => this.#checkPeersAndDisk())
     const remoteReaders = createRemoteReaders(
-      { environment, settings, newestImage },
+      { environment, tasks, settings, newestImage },
       directory.readBuffers,
       (key): void => registry.find(key)?.highWatermarkWaiters.wakeAll(),
     )
@@ -212,7 +211,6 @@ export class BrokerNode {
       },
     })
     this.registry = registry
-    this.#checkpointer = new Checkpointer({ ...options, registry })
 
     const budget = new ResponseMemoryBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
     this.responseBudget = budget
@@ -229,11 +227,13 @@ export class BrokerNode {
       registry,
       peers,
       remoteReads,
+      tasks: tasks.child(),
       requestTieredRetention: (partition) => this.remote.tiering.requestRetention(partition),
     })
     const metadataFollower = new MetadataFollower({
       environment,
       controllerChannel,
+      tasks: tasks.child(),
       onImage: ({ after, deletedTopics }) => {
         directory.raiseMetadataVersion(after.metadataVersion)
         if (after.metadataVersion >= JOURNAL_METADATA_VERSION) directory.enableJournal().catch(() => {})
@@ -245,21 +245,6 @@ export class BrokerNode {
       },
     })
     this.#metadataFollower = metadataFollower
-    const verifier = new TransactionVerifier(peers)
-    const { clockCheck } = this.#maintenance
-    const coordinatorOptions = { environment, registry, controllerChannel, clockCheck, whenApplied, verifier }
-    this.groups = new GroupCoordinator({
-      ...coordinatorOptions,
-      settings: settings.groups,
-      peers,
-      lagMeter: this.lagMeter,
-    })
-    this.lagTrends = new LagTrends({
-      environment,
-      registry,
-      lagMeter: this.lagMeter,
-      groups: () => this.groups.groupViews({ withMembersOnly: true }),
-    })
     this.#lifecycle = new BrokerLifecycle({
       environment,
       settings,
@@ -267,7 +252,7 @@ export class BrokerNode {
       controllerChannel,
       directory,
       registry,
-      sleeper: this.#heartbeatSleeper,
+      tasks: tasks.child(),
       prober: this.#peerProber,
       previousRun: {
         directoryId: directory.directoryId,
@@ -281,37 +266,40 @@ export class BrokerNode {
       settings,
       blockBase: () => newestImage().producerIdBase,
     })
-    this.transactions = new TransactionCoordinator({
-      ...coordinatorOptions,
-      settings: settings.transactions,
-      newestImage,
+    const verifier = new TransactionVerifier(peers)
+    const listOffsets = new ListOffsetsHandler({ registry })
+    const { clockCheck, voterClockReader } = this.#maintenance
+    const context = (): BrokerContext => ({
+      nodeId,
+      environment,
+      settings,
+      tasks: tasks.child(),
       peers,
+      registry,
+      controllerChannel,
+      clockCheck,
       brokerEpoch,
-      producerIds,
+      image: () => registry.appliedImage,
+      newestImage,
+      freshImage: () => this.#freshImage(),
+      whenApplied,
     })
 
-    const listOffsets = new ListOffsetsHandler({ registry })
-    const timers = new TimerCoordinator({
-      ...coordinatorOptions,
-      settings,
-      newestImage,
-      peers,
-      transactions: this.transactions,
-      voterClockReader: this.#maintenance.voterClockReader,
-    })
+    // Features are started, notified and stopped in this order.
+    this.#add(this.#maintenance)
+    const { groups, lagTrends } = this.#add(groupsFeature(context(), { verifier, lagMeter: this.lagMeter }))
+    const onAppended: MarkerWriterOptions['onAppended'] = (...marker) => timers.onMarker(...marker)
+    const { transactions, markers, abortHangingTransaction } = this.#add(
+      transactionsFeature(context(), { producerIds, groups, onAppended }),
+    )
+    const { shares } = this.#add(queuesFeature(context(), { groups, budget, listOffsets }))
+    const { timers } = this.#add(timersFeature(context(), { transactions, verifier, voterClockReader }))
+    this.remote = this.#add(new RemoteStorage({ ...context(), ...remoteReaders, transactions }))
+
+    this.groups = groups
+    this.lagTrends = lagTrends
+    this.transactions = transactions
     this.timers = timers
-    this.remote = new RemoteStorage({
-      ...coordinatorOptions,
-      ...remoteReaders,
-      nodeId,
-      settings,
-      brokerEpoch,
-      peers,
-      newestImage,
-      image: () => registry.appliedImage,
-      transactions: this.transactions,
-      freshImage: () => this.#freshImage(),
-    })
 
     this.services = {
       nodeId,
@@ -327,28 +315,17 @@ export class BrokerNode {
         return metadataFollower.image
       },
       peers,
-      groups: this.groups,
-      transactions: this.transactions,
-      shares: new ShareManager({
-        ...fetchOptions,
-        settings: settings.groups,
-        newestImage,
-        peers,
-        listOffsets,
-      }),
+      groups,
+      transactions,
+      shares,
       timers,
-      markers: new MarkerWriter({
-        environment,
-        registry,
-        newestImage,
-        groups: this.groups,
-        onAppended: (role, marker, appended) => timers.onMarker(role, marker, appended),
-      }),
+      markers,
+      abortHangingTransaction,
       metadataDelay: new FailoverMetadataDelay({
         clock,
         disconnectedLeaders: () => this.fetchers.connectionLostAtMsByLeader,
         images: () => ({ applied: registry.appliedImage, newest: metadataFollower.image }),
-        isStopped: () => this.#stopped,
+        isStopped: () => this.tasks.isStopped,
         waitForNextImage: (timeoutMs) =>
           this.#metadataOffsetWaiters.waitUntilReached(this.image.metadataOffset + 1, timeoutMs),
       }),
@@ -400,8 +377,13 @@ export class BrokerNode {
     return this.#controllerChannel.isRelayed
   }
 
-  get compactionMemory(): MemoryUse {
-    return this.#maintenance.compactionMemory
+  get featureMemory(): FeatureMemory {
+    return Object.assign({}, ...this.#features.map((feature) => feature.memory()))
+  }
+
+  /** What the features report. `tasks.monitor` has the background tasks that are failing. */
+  get featureProblems(): readonly FeatureProblem[] {
+    return this.#features.flatMap((feature) => [...(feature.problems?.() ?? [])])
   }
 
   get compactionBlockers(): readonly RemovalBlocker[] {
@@ -417,7 +399,7 @@ export class BrokerNode {
 
   /** Whether this broker is registered, caught up with the metadata and, as far as it knows, unfenced. */
   get isReady(): boolean {
-    return !this.#stopped && !this.#lifecycle.isFenced && this.#isUnfencedInImage()
+    return !this.tasks.isStopped && !this.#lifecycle.isFenced && this.#isUnfencedInImage()
   }
 
   get isMetadataStale(): boolean {
@@ -425,7 +407,7 @@ export class BrokerNode {
   }
 
   get isStopped(): boolean {
-    return this.#stopped
+    return this.tasks.isStopped
   }
 
   get readiness(): { readonly registered: boolean; readonly caughtUp: boolean; readonly unfenced: boolean } {
@@ -446,26 +428,20 @@ export class BrokerNode {
 
   /** Starts the background tasks. The broker serves once `isReady` is true. */
   start(): void {
-    const { environment } = this.#options
-    const onFatal = (task: string) => (error: unknown) => environment.process.fail(`${task} stopped`, error)
-    this.#backgroundLoops.push(this.#lifecycle.run().catch(onFatal('the broker session')))
-    this.#backgroundLoops.push(this.#maintenance.run().catch(onFatal('the care for damaged logs')))
-    this.#backgroundLoops.push(this.#metadataFollower.run().catch(onFatal('following the metadata')))
+    this.#lifecycle.start()
+    this.#metadataFollower.start()
     this.#lagCheck.start()
-    this.lagTrends.start()
-    this.remote.start()
-    this.#checkpointer.start()
+    for (const feature of this.#features) feature.start?.()
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
-    this.remote.addHandlers(router)
+    for (const feature of this.#features) feature.addHandlers?.(router)
     addNativeHandlers(router, {
       services: this.services,
       identity: this.#options.identity,
       counters: this.counters,
       responseBudget: this.responseBudget,
       lagMeter: this.lagMeter,
-      lagTrends: this.lagTrends,
       followerFetch: this.#followerFetchHandler,
       compactionPeers: this.#maintenance.compactionPeers,
       metadataNotifier: this.#metadataNotifier,
@@ -476,35 +452,28 @@ export class BrokerNode {
 
   /** Performs a controlled shutdown, as far as time allows, and then closes all logs. */
   async stop(): Promise<void> {
-    if (this.#stopped) return
+    if (this.tasks.isStopped) return
     await this.#lifecycle.controlledShutdown()
-    this.#stopped = true
-    this.services.shares.stop()
-    this.groups.stop()
-    this.transactions.stop()
-    this.timers.stop()
-    const remoteStopped = this.remote.stop()
+    this.tasks.cancel()
+    for (const feature of this.#features) feature.stop?.()
     this.#lagCheck.stop()
-    this.lagTrends.stop()
-    this.#peerProber.stop()
-    const checkpointsStopped = this.#checkpointer.stop()
-    this.#metadataFollower.stop()
-    this.#heartbeatSleeper.stop()
     this.#isrProposerSleeper.stop()
     this.#controllerChannel.close()
     this.services.peers.close()
     this.#metadataOffsetWaiters.close()
     this.fetchers.stop()
     this.#leaderThrottle.stop()
-    const maintenanceStopped = this.#maintenance.stop()
     await this.registry.stop()
-    await Promise.all(this.#backgroundLoops)
-    await maintenanceStopped
-    await remoteStopped
-    await checkpointsStopped
     // Checkpoint before the logs close, so that the clean-shutdown marker never comes with stale high watermarks.
-    await this.#checkpointer.checkpoint()
+    await this.#maintenance.writeLastCheckpoint()
     await this.registry.close()
+    // Last, because a task that waits for a commit ends only with its leadership.
+    await this.tasks.stop()
+  }
+
+  #add<F extends BrokerFeature>(feature: F): F {
+    this.#features.push(feature)
+    return feature
   }
 
   get #isDiskFull(): boolean {
@@ -532,12 +501,7 @@ export class BrokerNode {
   }
 
   #onPartitionRolesChanged(): void {
-    this.groups.onMetadataImageApplied()
-    this.transactions.onMetadataImageApplied()
-    this.timers.onMetadataImageApplied()
-    this.remote.onImage()
-    if (this.registry.damagedLogs.length > 0) this.#maintenance.startRepair()
-    this.#maintenance.partitionsChanged()
+    for (const feature of this.#features) feature.onImage?.()
     if (!this.isReady) this.#lifecycle.heartbeatNow()
   }
 

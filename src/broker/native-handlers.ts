@@ -29,9 +29,6 @@ import type { MetadataNotifier } from './cluster/metadata-notifier.ts'
 import type { BrokerCounters } from './common/broker-counters.ts'
 import type { BrokerIdentity } from './common/broker-environment.ts'
 import { checkDeadLetterConfig } from './coordinator/dead-letter-config.ts'
-import type { LagTrends } from './coordinator/lag-trends.ts'
-import { addGroupHandlers } from './coordinator/native-groups.ts'
-import { addQueueHandlers } from './coordinator/native-queues.ts'
 import type { FollowerFetch } from './fetch/follower-fetch.ts'
 import { PointRead } from './fetch/point-read.ts'
 import { handleRepairRead } from './fetch/repair-read.ts'
@@ -39,10 +36,6 @@ import type { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
 import { ClientAddresses } from './requests/client-addresses.ts'
 import { describeCluster } from './requests/describe-cluster.ts'
 import type { LagMeter } from './requests/lag-meter.ts'
-import { addShareHandlers } from './share/native-shares.ts'
-import { addTimerHandlers } from './timers/native-timers.ts'
-import { addTransactionAdminHandlers } from './transactions/admin-handlers.ts'
-import { addTransactionHandlers } from './transactions/native-transactions.ts'
 import type { CompactionPeers } from './upkeep/compaction-peers.ts'
 
 export interface NativeHandlerOptions {
@@ -51,7 +44,6 @@ export interface NativeHandlerOptions {
   readonly counters: BrokerCounters
   readonly responseBudget: ResponseMemoryBudget
   readonly lagMeter: LagMeter
-  readonly lagTrends: LagTrends
   readonly followerFetch: FollowerFetch
   readonly compactionPeers: CompactionPeers
   readonly metadataNotifier: MetadataNotifier
@@ -62,16 +54,9 @@ export interface NativeHandlerOptions {
 }
 
 export function addNativeHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {
-  const { services, lagTrends } = options
   addClusterHandlers(router, options)
   addRecordHandlers(router, options)
   addReplicationHandlers(router, options)
-  addGroupHandlers(router, services.groups, lagTrends)
-  addQueueHandlers(router, services.groups)
-  addShareHandlers(router, services.shares)
-  addTransactionHandlers(router, services.transactions, services.markers)
-  addTransactionAdminHandlers(router, services)
-  addTimerHandlers(router, services.timers)
 }
 
 function addClusterHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {

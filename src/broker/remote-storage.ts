@@ -1,11 +1,11 @@
 // Constructs, starts and stops a broker's components that use object stores. A broker without a store has them too, because it
 // can restore from one; they then set no timers and send nothing.
 import type { PartitionKey } from '../model/ids.ts'
-import type { MemoryUse } from '../model/memory-budgets.ts'
 import type { Router } from '../net/router.ts'
 import { RemoteLogReader } from '../remote/log/remote-log-reader.ts'
 import type { ReadBuffers } from '../storage/segment/read-buffers.ts'
 import { Backups, type BackupsOptions } from './backup/backups.ts'
+import type { BrokerContext, BrokerFeature, FeatureMemory, FeatureProblem } from './feature/broker-feature.ts'
 import { ObjectStores } from './remote/object-stores.ts'
 import { partitionObjectsOf } from './remote/partition-objects-of.ts'
 import { RemoteHistory } from './remote/remote-history.ts'
@@ -13,7 +13,6 @@ import { RemoteReads } from './remote/remote-reads.ts'
 import { RestoreManager } from './restore/restore-manager.ts'
 import { LogUploader } from './tiering/log-uploader.ts'
 import { ObjectCollector } from './tiering/object-collector.ts'
-import type { RemoteContext } from './tiering/remote-context.ts'
 import { StoreProbe } from './tiering/store-probe.ts'
 import { TieringManager } from './tiering/tiering-manager.ts'
 
@@ -26,7 +25,12 @@ export interface RemoteReaders {
 }
 
 export function createRemoteReaders(
-  { environment, settings, newestImage }: Pick<RemoteContext, 'environment' | 'settings' | 'newestImage'>,
+  {
+    environment,
+    tasks,
+    settings,
+    newestImage,
+  }: Pick<BrokerContext, 'environment' | 'tasks' | 'settings' | 'newestImage'>,
   buffers: ReadBuffers,
   onLoaded: (key: PartitionKey) => void,
 ): RemoteReaders {
@@ -35,6 +39,7 @@ export function createRemoteReaders(
   const remoteReads = new RemoteReads({
     environment,
     reader,
+    tasks,
     objectsOf: ({ topicId, partition }) => partitionObjectsOf(stores, newestImage(), topicId, partition),
     onLoaded,
   })
@@ -42,17 +47,16 @@ export function createRemoteReaders(
 }
 
 export interface RemoteStorageOptions
-  extends RemoteContext,
+  extends BrokerContext,
     RemoteReaders,
     Pick<BackupsOptions, 'transactions'> {}
 
-export class RemoteStorage {
+export class RemoteStorage implements BrokerFeature {
   readonly readers: RemoteReaders
   readonly probe: StoreProbe
   readonly collector: ObjectCollector
   readonly tiering: TieringManager
   readonly restores: RestoreManager
-  readonly #uploader: LogUploader
   readonly #backups: Backups
   readonly #cacheLimitBytes: number
 
@@ -60,16 +64,25 @@ export class RemoteStorage {
     this.readers = options
     this.#cacheLimitBytes = options.settings.remote.cacheBytes
     this.probe = new StoreProbe(options)
-    this.#uploader = new LogUploader(options, options.reader.buffers)
-    const context = { ...options, probe: this.probe, uploader: this.#uploader }
+    const uploader = new LogUploader(options, options.reader.buffers)
+    const context = { ...options, probe: this.probe, uploader }
     this.tiering = new TieringManager(context)
     this.#backups = new Backups(context)
     this.restores = new RestoreManager(context)
     this.collector = new ObjectCollector(context)
   }
 
-  get cacheMemory(): MemoryUse {
-    return { usedBytes: this.readers.reader.stats.cachedBytes, limitBytes: this.#cacheLimitBytes }
+  memory(): FeatureMemory {
+    return {
+      remote_reads: { usedBytes: this.readers.reader.stats.cachedBytes, limitBytes: this.#cacheLimitBytes },
+    }
+  }
+
+  *problems(): Iterable<FeatureProblem> {
+    if (this.probe.hasFailed) yield { code: 'object-store-unusable', message: this.probe.problem! }
+    yield* this.tiering.problems()
+    for (const { problem } of this.restores.localProgress)
+      if (problem !== null) yield { code: 'restore-stalled', message: problem }
   }
 
   start(): void {
@@ -89,16 +102,8 @@ export class RemoteStorage {
     this.restores.addHandlers(router)
   }
 
-  async stop(): Promise<void> {
-    const tieringStopped = this.tiering.stop()
-    this.#backups.stop()
-    this.restores.stop()
-    this.#uploader.stop()
-    this.probe.stop()
-    this.collector.stop()
-    this.readers.remoteReads.stop()
+  stop(): void {
     // Rejects the requests in flight, so that a slow store cannot delay the shutdown.
     this.readers.stores.close()
-    await tieringStopped
   }
 }

@@ -122,6 +122,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'requests',
       'upkeep',
       'fetch',
+      'feature',
       'coordinator-runtime',
       'coordinator',
       'transactions',

@@ -1,6 +1,6 @@
-// On the active broker with the lowest id: starts scheduled backups, runs them, writes their manifests, and deletes backups. Each
-// chore follows from the metadata and can be repeated, so another broker takes over at any point.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
+import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { hasKnownBackup } from '../../metadata/remote-storage-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -13,32 +13,34 @@ import {
 import { DELETION_MARK_NAME, isPublished, MANIFEST_NAME } from '../../remote/backups/backup-catalog.ts'
 import { MANIFEST_FILE } from '../../remote/backups/backup-format.ts'
 import { expiredBackups, msUntilScheduledBackup } from '../../tiering/backup-schedule.ts'
-import { isChoreBroker } from '../tiering/remote-context.ts'
+import { isChoreBroker } from '../tiering/chore-broker.ts'
 import { type BackupContext, beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
 import { BackupRun } from './backup-run.ts'
 
 const RETRY_MS = 2_000
 /** A write that failed can land later, and a pin goes without a notification. So the store is checked again, ever less often. */
-const RECHECK_MIN_MS = 5_000
-const RECHECK_MAX_MS = 10 * 60_000
+const RECHECK: Backoff = { baseMs: 5_000, maxMs: 10 * 60_000 }
 
 export class BackupChores {
   readonly #context: BackupContext
-  readonly #sleeper: InterruptibleSleep
+  readonly #loop: TaskLoop
   readonly #warnings: RateLimitedLog
   #run: BackupRun | null = null
-  #isLooping = false
+  #roundsSinceChange = 0
   /** The part of the metadata and the settings that the chores depend on. Progress reports do not change it. */
   #inputs = ''
 
   constructor(context: BackupContext) {
     this.#context = context
-    this.#sleeper = new InterruptibleSleep(context.environment.clock)
+    this.#loop = context.tasks.whenWoken(
+      { name: 'backup-chores', onError: { retry: VltavaError, backoff: RETRY_MS } },
+      (run) => this.#doChores(run),
+    )
     this.#warnings = new RateLimitedLog(context.environment)
   }
 
   onImage(): void {
-    const { environment, settings, image } = this.#context
+    const { settings, image } = this.#context
     const isOnDuty = this.#isOnDuty
     if (this.#run !== null && !(isOnDuty && isUploading(image().backups.get(this.#run.backupId)))) {
       this.#run.stop()
@@ -53,14 +55,8 @@ export class BackupChores {
       : ''
     if (inputs === this.#inputs) return
     this.#inputs = inputs
-    if (this.#isLooping) this.#sleeper.wake()
-    else
-      this.#loop().catch((error: unknown) => environment.process.fail('the chores of backups stopped', error))
-  }
-
-  stop(): void {
-    this.#sleeper.stop()
-    this.#run?.stop()
+    this.#roundsSinceChange = 0
+    this.#loop.runNow()
   }
 
   /** A backup that is running when the store's URL is removed must still fail, or it would pause compaction for ever. */
@@ -68,7 +64,10 @@ export class BackupChores {
     const { stores, settings, registry, image, nodeId } = this.#context
     const hasWork = stores.own !== null || settings.backup.intervalMs > 0 || this.#backups.some(isUploading)
     return (
-      hasWork && !this.#sleeper.isStopped && registry.areStartupLogsOpen && isChoreBroker(image(), nodeId)
+      hasWork &&
+      !this.#context.tasks.isStopped &&
+      registry.areStartupLogsOpen &&
+      isChoreBroker(image(), nodeId)
     )
   }
 
@@ -76,22 +75,9 @@ export class BackupChores {
     return [...this.#context.image().backups.values()]
   }
 
-  async #loop(): Promise<void> {
-    this.#isLooping = true
-    let recheckMs = RECHECK_MIN_MS
-    while (this.#isOnDuty) {
-      const inputs = this.#inputs
-      const hasSucceeded = await this.#doChores()
-      if (inputs === this.#inputs)
-        await this.#sleeper.sleep(
-          hasSucceeded ? Math.ceil(Math.min(recheckMs, this.#msUntilScheduled())) : RETRY_MS,
-        )
-      recheckMs = inputs === this.#inputs ? Math.min(2 * recheckMs, RECHECK_MAX_MS) : RECHECK_MIN_MS
-    }
-    this.#isLooping = false
-  }
-
-  async #doChores(): Promise<boolean> {
+  async #doChores(task: TaskRun): Promise<number> {
+    if (!this.#isOnDuty) return NEVER
+    const recheckMs = backoffDelayMs(RECHECK, ++this.#roundsSinceChange)
     const context = this.#context
     const backups = this.#backups
     const running = backups.find(({ status }) => status === 'running')
@@ -111,15 +97,11 @@ export class BackupChores {
         }),
       )
     chores.push(() => this.#deleteUnusedFiles())
-    let hasSucceeded = true
     for (const chore of chores) {
       if (!this.#isOnDuty) break
-      await chore().catch((error: unknown) => {
-        hasSucceeded = false
-        this.#onFailure(error)
-      })
+      await chore().catch((error: unknown) => this.#onFailure(error, task))
     }
-    return hasSucceeded
+    return Math.ceil(Math.min(recheckMs, this.#msUntilScheduled()))
   }
 
   #msUntilScheduled(): number {
@@ -130,18 +112,17 @@ export class BackupChores {
   }
 
   #startRun(backup: BackupState): void {
-    const { log, process } = this.#context.environment
+    const { log } = this.#context.environment
     const run = new BackupRun(this.#context, backup)
     this.#run = run
     log.info('backup-running', { backupId: backup.backupId })
-    run
-      .run()
-      .catch((error: unknown) => {
-        this.#onFailure(error)
+    this.#context.tasks.spawn({ name: 'backup', onError: 'fatal' }, (task) =>
+      run.run(task).catch((error: unknown) => {
+        this.#onFailure(error, task)
         if (this.#run === run) this.#run = null
-        this.#sleeper.wake()
-      })
-      .catch((error: unknown) => process.fail('a backup stopped', error))
+        this.#loop.runNow()
+      }),
+    )
   }
 
   /** The metadata has fixed the manifest, so every broker writes the same bytes. */
@@ -197,8 +178,9 @@ export class BackupChores {
     }
   }
 
-  #onFailure(error: unknown): void {
+  #onFailure(error: unknown, task: TaskRun): void {
     if (!(error instanceof VltavaError)) throw error
+    task.recordFailure(error)
     if (this.#isOnDuty) this.#warnings.warn('backup-chore-failed', { reason: error.message })
   }
 }

@@ -8,14 +8,14 @@ import type { RequestOptions } from '../../net/connection.ts'
 import { changeBackup, MARKER_LEASE_MAX_MS } from '../../protocol/tiering/backup-peer-apis.ts'
 import { BackupCatalog } from '../../remote/backups/backup-catalog.ts'
 import type { ObjectStore } from '../../remote/store/object-store.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { ObjectStores } from '../remote/object-stores.ts'
-import type { RemoteContext } from '../tiering/remote-context.ts'
 import type { StoreProbe } from '../tiering/store-probe.ts'
 
 /** No request waits longer at its broker than a hold lasts. */
 export const PEER_TIMEOUT: RequestOptions = { timeoutMs: MARKER_LEASE_MAX_MS + 1_000 }
 
-export interface BackupContext extends RemoteContext {
+export interface BackupContext extends BrokerContext {
   readonly stores: ObjectStores
   readonly probe: Pick<StoreProbe, 'requireReady' | 'hasFailed'>
 }

@@ -1,7 +1,9 @@
 // Runs one backup: takes a cut, has the leaders upload their partitions up to it, and writes the contents. If a log has lost what
 // the cut needs, it takes another cut and keeps the uploads. A successor resumes in the same way, from the last checkpoint.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
+import type { Backoff } from '../../base/backoff.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
 import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -30,8 +32,7 @@ import {
 export const UPLOADS_PER_LEADER = 4
 /** Each cut leaves less to upload than the one before. A log that outruns this many will do so for ever. */
 const CUTS_MAX = 10
-const RETRY_MIN_MS = 50
-const RETRY_MAX_MS = 2_000
+const BACKOFF: Backoff = { baseMs: 50, maxMs: 2_000 }
 /** Each report is a metadata record, so a long backup reports less often. */
 const REPORT_MIN_MS = 500
 const REPORT_MAX_MS = 10_000
@@ -41,7 +42,7 @@ export class BackupRun {
   readonly #context: BackupContext
   readonly #backup: BackupState
   readonly #ref: BackupRef
-  readonly #sleeper: InterruptibleSleep
+  readonly #tasks: TaskScope
   readonly #progress: { -readonly [Field in keyof BackupProgress]: BackupProgress[Field] }
   /** The partitions that outdated an earlier cut. */
   readonly #shortLived = new Set<PartitionKey>()
@@ -54,7 +55,7 @@ export class BackupRun {
     this.#context = context
     this.#backup = backup
     this.#ref = { clusterId: context.image().clusterId!, backupId: backup.backupId }
-    this.#sleeper = new InterruptibleSleep(context.environment.clock)
+    this.#tasks = context.tasks.child()
     this.#progress = { ...backup.progress }
     this.#progressedAtMs = this.#nowMs()
   }
@@ -64,14 +65,15 @@ export class BackupRun {
   }
 
   /** Resolves when the backup is sealed or has failed, or after `stop`. Rejects if its failure cannot be recorded. */
-  async run(): Promise<void> {
-    const { log, process } = this.#context.environment
-    this.#reportPeriodically().catch((error: unknown) => process.fail('reporting on a backup stopped', error))
+  async run(task: TaskRun): Promise<void> {
+    const { log } = this.#context.environment
+    this.#startReports()
     try {
       await this.#cutAndUpload()
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
-      if (this.#sleeper.isStopped) return
+      if (this.#tasks.isStopped) return task.skip()
+      task.recordFailure(error)
       log.warn('backup-failed', { backupId: this.backupId, reason: error.message })
       const progress = { ...this.#progress, problem: problemText(error.message) }
       await commitBackupChange(this.#context, this.backupId, { type: 'fail', progress })
@@ -81,11 +83,11 @@ export class BackupRun {
   }
 
   stop(): void {
-    this.#sleeper.stop()
+    this.#tasks.cancel()
   }
 
   async #cutAndUpload(): Promise<void> {
-    const cutter = new ClusterCutter(this.#context, (delayMs) => this.#sleeper.sleep(delayMs))
+    const cutter = new ClusterCutter(this.#context, (delayMs) => this.#tasks.sleep(delayMs))
     this.#prefixes = await this.#retry(() => loadPrefixes(this.#context, this.#backup))
     for (let cutCount = 1; ; cutCount++) {
       this.#progress.pausesCompaction = true
@@ -213,45 +215,44 @@ export class BackupRun {
 
   /** Repeats a step until it succeeds, or until no step of the backup has succeeded for the stall timeout. */
   async #retry<T>(step: () => Promise<T>, subject = ''): Promise<T> {
-    for (let pauseMs = RETRY_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, RETRY_MAX_MS)) {
-      this.#throwIfStopped()
-      try {
-        const result = await step()
-        this.#progressedAtMs = this.#nowMs()
-        this.#progress.problem = null
-        return result
-      } catch (error) {
-        if (!(error instanceof VltavaError)) throw error
-        const { stallTimeoutMs } = this.#context.settings.backup
-        const problem = subject + error.message
-        this.#progress.problem = problemText(problem)
-        if (this.#nowMs() - this.#progressedAtMs >= stallTimeoutMs)
-          throw new VltavaError(
-            'BACKUP_FAILED',
-            `No progress for ${stallTimeoutMs} ms (backup.stall.timeout.ms). ${problem}`,
-          )
-      }
-      await this.#sleeper.sleep(pauseMs)
+    const onFailure = (error: VltavaError): void => {
+      const { stallTimeoutMs } = this.#context.settings.backup
+      const problem = subject + error.message
+      this.#progress.problem = problemText(problem)
+      if (this.#nowMs() - this.#progressedAtMs >= stallTimeoutMs)
+        throw new VltavaError(
+          'BACKUP_FAILED',
+          `No progress for ${stallTimeoutMs} ms (backup.stall.timeout.ms). ${problem}`,
+        )
     }
+    const done = await this.#tasks.retry(
+      { name: 'backup-step', onError: { retry: VltavaError, backoff: BACKOFF, onFailure } },
+      async () => ({ result: await step() }),
+    )
+    if (done === null) throw stoppedError()
+    this.#progressedAtMs = this.#nowMs()
+    this.#progress.problem = null
+    return done.result
   }
 
-  async #reportPeriodically(): Promise<void> {
+  #startReports(): void {
     let checkpointed = { atMs: this.#nowMs(), bytes: this.#progress.uploadedBytes }
-    for (let pauseMs = REPORT_MIN_MS; ; pauseMs = Math.min(Math.ceil(1.1 * pauseMs), REPORT_MAX_MS)) {
-      await this.#sleeper.sleep(pauseMs)
-      if (this.#sleeper.isStopped) return
+    let intervalMs = REPORT_MIN_MS
+    const report = async (run: TaskRun): Promise<void> => {
+      intervalMs = Math.min(Math.ceil(1.1 * intervalMs), REPORT_MAX_MS)
       try {
         await this.#report()
         const now = { atMs: this.#nowMs(), bytes: this.#progress.uploadedBytes }
-        if (now.bytes === checkpointed.bytes || now.atMs < checkpointed.atMs + CHECKPOINT_INTERVAL_MS)
-          continue
+        if (now.bytes === checkpointed.bytes || now.atMs < checkpointed.atMs + CHECKPOINT_INTERVAL_MS) return
         await this.#checkpoint()
         checkpointed = now
       } catch (error) {
         // The next round tries again, and the steps of the backup meet and report the same failure.
         if (!(error instanceof VltavaError)) throw error
+        run.recordFailure(error)
       }
     }
+    this.#tasks.every({ name: 'backup-report', onError: 'fatal' }, () => intervalMs, report)
   }
 
   async #checkpoint(): Promise<void> {
@@ -273,10 +274,14 @@ export class BackupRun {
   }
 
   #throwIfStopped(): void {
-    if (this.#sleeper.isStopped) throw new VltavaError('ABORTED', 'This broker no longer runs the backup.')
+    if (this.#tasks.isStopped) throw stoppedError()
   }
 
   #nowMs(): number {
     return this.#context.environment.clock.monotonicMs()
   }
+}
+
+function stoppedError(): VltavaError {
+  return new VltavaError('ABORTED', 'This broker no longer runs the backup.')
 }

@@ -59,10 +59,6 @@ export class Backups {
     this.#chores.onImage()
   }
 
-  stop(): void {
-    this.#chores.stop()
-  }
-
   addHandlers(router: Pick<Router, 'handle'>): void {
     this.#addClientHandlers(router)
     this.#addPeerHandlers(router)
@@ -70,8 +66,8 @@ export class Backups {
 
   #addClientHandlers(router: Pick<Router, 'handle'>): void {
     const context = this.#options
-    const listings = new PolledCalls<StoredBackups>(context.environment, CLIENT_CALLS_MAX)
-    const verifications = new PolledCalls<VerifyStep>(context.environment, CLIENT_CALLS_MAX)
+    const listings = new PolledCalls<StoredBackups>(context, 'backup-listing', CLIENT_CALLS_MAX)
+    const verifications = new PolledCalls<VerifyStep>(context, 'backup-verification', CLIENT_CALLS_MAX)
     const verifier = new BackupVerifier(context)
     router.handle(createBackup, async ({ body }) => {
       const backupId = await beginBackup(context, { ...body, isScheduled: false })
@@ -96,7 +92,7 @@ export class Backups {
 
   #addPeerHandlers(router: Pick<Router, 'handle'>): void {
     const context = this.#options
-    const uploads = new PolledCalls<UploadStep>(context.environment, UPLOADS_MAX)
+    const uploads = new PolledCalls<UploadStep>(context, 'backup-upload', UPLOADS_MAX)
     router.handle(holdMarkers, async ({ body }) => {
       await context.transactions.holdMarkers(body.holdId, body.leaseMs, body.partitions)
       return { body: {} }

@@ -1,9 +1,6 @@
-// Work that can take longer than a request may. The caller repeats its request until the result is there, so it notices a dead
-// broker as quickly as with any other request, and a timeout wastes no work.
-import { AssertionError } from '../../base/assert.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 
 const POLL_WAIT_MS = 1_000
 
@@ -13,12 +10,14 @@ interface Call<Result> {
 }
 
 export class PolledCalls<Result> {
-  readonly #environment: Pick<BrokerEnvironment, 'clock' | 'process'>
+  readonly #context: BrokerContext
+  readonly #taskName: string
   readonly #callsMax: number
   readonly #calls = new Map<string, Call<Result>>()
 
-  constructor(environment: Pick<BrokerEnvironment, 'clock' | 'process'>, callsMax: number) {
-    this.#environment = environment
+  constructor(context: BrokerContext, taskName: string, callsMax: number) {
+    this.#context = context
+    this.#taskName = taskName
     this.#callsMax = callsMax
   }
 
@@ -26,13 +25,15 @@ export class PolledCalls<Result> {
   async poll(request: object, work: () => Promise<Result>): Promise<Result | null> {
     const key = JSON.stringify(request)
     const call = this.#calls.get(key) ?? this.#start(key, work)
-    await settledWithin(this.#environment.clock, [call.result], POLL_WAIT_MS)
+    await settledWithin(this.#context.environment.clock, [call.result], POLL_WAIT_MS)
     if (!call.isSettled) return null
     if (this.#calls.get(key) === call) this.#calls.delete(key)
     return await call.result
   }
 
   #start(key: string, work: () => Promise<Result>): Call<Result> {
+    const { tasks } = this.#context
+    if (tasks.isStopped) throw new VltavaError('SHUTTING_DOWN', 'The broker is stopping.')
     if (this.#calls.size >= this.#callsMax) {
       const unclaimed = [...this.#calls].find(([, { isSettled }]) => isSettled)
       if (unclaimed === undefined)
@@ -46,9 +47,9 @@ export class PolledCalls<Result> {
       call.isSettled = true
     })
     // The caller may never return for it.
-    result.catch((error: unknown) => {
-      if (error instanceof AssertionError) this.#environment.process.fail('work on a backup stopped', error)
-    })
+    tasks.spawn({ name: this.#taskName, onError: 'fatal' }, (run) =>
+      result.catch((error: unknown) => run.recordFailure(error)),
+    )
     const call: Call<Result> = { result, isSettled: false }
     this.#calls.set(key, call)
     return call

@@ -1,4 +1,5 @@
-import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
@@ -55,7 +56,7 @@ export interface BrokerLifecycleOptions {
   readonly settings: BrokerSettings
   readonly identity: BrokerIdentity
   readonly controllerChannel: ControllerChannel
-  readonly sleeper: InterruptibleSleep
+  readonly tasks: TaskScope
   readonly previousRun: PreviousRun
   readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason' | 'wantsJournal'>
   readonly registry: LogStatusSource
@@ -85,18 +86,22 @@ export class BrokerLifecycle {
     return this.#isFenced
   }
 
-  /** Registers the broker, retrying indefinitely, then sends heartbeats until `options.sleeper` is stopped. */
-  async run(): Promise<void> {
-    const { environment, settings, sleeper } = this.#options
-    await this.#register()
-    while (!sleeper.isStopped) {
+  /** Registers the broker, retrying indefinitely, then sends heartbeats until its scope is stopped. */
+  start(): void {
+    this.#options.tasks.spawn({ name: 'broker-heartbeat', onError: 'fatal' }, (run) => this.#run(run))
+  }
+
+  async #run(run: TaskRun): Promise<void> {
+    const { environment, settings, tasks } = this.#options
+    await this.#register(run)
+    while (!tasks.isStopped) {
       this.#isHeartbeatDue = false
       const sentAtMs = environment.clock.monotonicMs()
-      await this.#heartbeat()
+      await this.#heartbeat(run)
       // Time spent on a failed heartbeat counts toward the interval, so that the retry comes within the session timeout.
       const waitedMs =
         this.#lastHeartbeatResponseAtMs < sentAtMs ? environment.clock.monotonicMs() - sentAtMs : 0
-      if (!this.#isHeartbeatDue) await sleeper.sleep(Math.max(0, settings.heartbeatIntervalMs - waitedMs))
+      if (!this.#isHeartbeatDue) await tasks.sleep(Math.max(0, settings.heartbeatIntervalMs - waitedMs))
     }
   }
 
@@ -135,13 +140,13 @@ export class BrokerLifecycle {
   /** Sends the next heartbeat at once. Call it when anything that heartbeats report has changed. */
   heartbeatNow(): void {
     this.#isHeartbeatDue = true
-    this.#options.sleeper.wake()
+    this.#options.tasks.wake()
   }
 
-  async #register(): Promise<void> {
-    const { environment, settings, identity, controllerChannel, sleeper, previousRun, directory, registry } =
+  async #register(run: TaskRun): Promise<void> {
+    const { environment, settings, identity, controllerChannel, tasks, previousRun, directory, registry } =
       this.#options
-    while (!sleeper.isStopped) {
+    while (!tasks.isStopped) {
       try {
         const { brokerEpoch } = await controllerChannel.request(
           registerBroker,
@@ -163,16 +168,17 @@ export class BrokerLifecycle {
         registry.applyDeferredImage()
         return
       } catch (thrown) {
-        if (sleeper.isStopped) return
+        run.recordFailure(thrown)
+        if (tasks.isStopped) return
         const { code, message } = toVltavaError(thrown)
         environment.log.warn('registration-failed', { code, reason: message })
-        await sleeper.sleep(REGISTER_RETRY_BACKOFF_MS)
+        await tasks.sleep(REGISTER_RETRY_BACKOFF_MS)
       }
     }
   }
 
-  async #heartbeat(): Promise<void> {
-    const { environment, settings, controllerChannel, sleeper, directory, registry, prober } = this.#options
+  async #heartbeat(run: TaskRun): Promise<void> {
+    const { environment, settings, controllerChannel, tasks, directory, registry, prober } = this.#options
     const brokerEpoch = this.#brokerEpoch
     if (brokerEpoch === null) return
     const timeoutMaxMs = this.#wantsShutdown ? SHUTDOWN_HEARTBEAT_TIMEOUT_MS : Number.POSITIVE_INFINITY
@@ -208,8 +214,10 @@ export class BrokerLifecycle {
       this.#lastHeartbeatResponseAtMs = environment.clock.monotonicMs()
       this.#isFenced = response.fenced
       this.#mayShutDown = response.mayShutDown
+      run.recordSuccess()
     } catch (thrown) {
-      if (sleeper.isStopped) return
+      run.recordFailure(thrown)
+      if (tasks.isStopped) return
       const error = toVltavaError(thrown)
       const reason = FATAL_ERRORS[error.code]
       if (reason !== undefined) {

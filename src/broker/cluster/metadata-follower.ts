@@ -1,3 +1,5 @@
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import { applyBatch } from '../../metadata/image-apply.ts'
@@ -19,6 +21,7 @@ const METADATA_STALE_AFTER_MS = 3 * FETCH_WAIT_MS
 
 export interface MetadataFollowerOptions {
   readonly environment: BrokerEnvironment
+  readonly tasks: TaskScope
   readonly controllerChannel: ControllerChannel
   readonly onImage: (change: ImageChange) => void
 }
@@ -38,7 +41,6 @@ export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
   #imageConfirmedAtMs: number
-  #stopped = false
 
   constructor(options: MetadataFollowerOptions) {
     this.#options = options
@@ -54,19 +56,24 @@ export class MetadataFollower {
     return this.#options.environment.clock.monotonicMs() - this.#imageConfirmedAtMs > METADATA_STALE_AFTER_MS
   }
 
-  /** Runs until `stop`. Without a controller it retries forever and keeps the current image. */
-  async run(): Promise<void> {
-    const { controllerChannel } = this.#options
-    while (!this.#stopped) {
-      const fetched = await this.#fetch(this.#image.metadataOffset + 1)
-      if (fetched === null) await controllerChannel.sleepUnlessClosed(RETRY_PAUSE_MS)
-      else if (this.#stopped) return
+  /** Without a controller it retries forever and keeps the current image. */
+  start(): void {
+    this.#options.tasks.spawn({ name: 'metadata-fetch', onError: 'fatal' }, (run) => this.#run(run))
+  }
+
+  async #run(run: TaskRun): Promise<void> {
+    const { tasks } = this.#options
+    while (!tasks.isStopped) {
+      const fetched = await this.#fetch(this.#image.metadataOffset + 1, run)
+      if (fetched !== null) run.recordSuccess()
+      if (fetched === null) await tasks.sleep(RETRY_PAUSE_MS)
+      else if (tasks.isStopped) return
       else if (fetched.kind === 'snapshot') this.#restore(fetched.image)
       else if (fetched.entries.length > 0) this.#apply(fetched.entries)
     }
   }
 
-  async #fetch(fromOffset: MetadataOffset): Promise<FetchedMetadata | null> {
+  async #fetch(fromOffset: MetadataOffset, run: TaskRun): Promise<FetchedMetadata | null> {
     const { controllerChannel, environment } = this.#options
     try {
       const request = { fromOffset, maxWaitMs: FETCH_WAIT_MS, maxBytes: FETCH_MAX_BYTES }
@@ -79,6 +86,7 @@ export class MetadataFollower {
       const image = await downloadSnapshot(controllerChannel, environment.cpu, response.snapshot)
       return { kind: 'snapshot', image }
     } catch (thrown) {
+      run.recordFailure(thrown)
       const error = toVltavaError(thrown)
       environment.log.debug('metadata-fetch-failed', {
         fromOffset,
@@ -87,10 +95,6 @@ export class MetadataFollower {
       })
       return null
     }
-  }
-
-  stop(): void {
-    this.#stopped = true
   }
 
   /** Replaces the image with a snapshot, because the controller no longer has the log before it. */
@@ -119,7 +123,7 @@ export class MetadataFollower {
         for (const record of batch) if (record.type === 'topic-deleted') deletedTopics.push(record.topicId)
       }
     } catch (thrown) {
-      this.stop()
+      this.#options.tasks.cancel()
       this.#options.environment.process.fail('the metadata log cannot be applied', thrown)
       return
     }

@@ -1,5 +1,4 @@
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import type { Clock } from '../../base/clock.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Log } from '../../base/log.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -19,13 +18,12 @@ const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([
 ])
 
 export interface PeerProberOptions {
-  readonly clock: Clock
+  readonly tasks: TaskScope
   readonly log: Log
   readonly peers: Pick<Peers, 'toBroker'>
   /** The other unfenced brokers. */
   readonly brokerIds: () => readonly NodeId[]
   readonly onReachabilityChanged: () => void
-  readonly onError: (error: unknown) => void
 }
 
 /**
@@ -34,13 +32,11 @@ export interface PeerProberOptions {
  */
 export class PeerProber {
   readonly #options: PeerProberOptions
-  readonly #sleeper: InterruptibleSleep
   readonly #unreachablePeers = new Set<NodeId>()
   #isRunning = false
 
   constructor(options: PeerProberOptions) {
     this.#options = options
-    this.#sleeper = new InterruptibleSleep(options.clock)
   }
 
   get unreachablePeers(): ReadonlySet<NodeId> {
@@ -48,13 +44,9 @@ export class PeerProber {
   }
 
   start(): void {
-    if (this.#isRunning || this.#sleeper.isStopped) return
+    if (this.#isRunning) return
     this.#isRunning = true
-    this.#run().catch(this.#options.onError)
-  }
-
-  stop(): void {
-    this.#sleeper.stop()
+    this.#options.tasks.spawn({ name: 'peer-probe', onError: 'fatal' }, () => this.#run())
   }
 
   async #run(): Promise<void> {
@@ -64,8 +56,8 @@ export class PeerProber {
       await Promise.all(
         peers.map(async (nodeId) => this.#recordReachability(nodeId, await this.#probe(nodeId))),
       )
-      await this.#sleeper.sleep(PROBE_PAUSE_MS)
-    } while (this.#unreachablePeers.size > 0 && !this.#sleeper.isStopped)
+      await this.#options.tasks.sleep(PROBE_PAUSE_MS)
+    } while (this.#unreachablePeers.size > 0 && !this.#options.tasks.isStopped)
     this.#isRunning = false
   }
 
@@ -77,7 +69,7 @@ export class PeerProber {
   }
 
   #recordReachability(nodeId: NodeId, isReachable: boolean): void {
-    if (isReachable === !this.#unreachablePeers.has(nodeId) || this.#sleeper.isStopped) return
+    if (isReachable === !this.#unreachablePeers.has(nodeId) || this.#options.tasks.isStopped) return
     const { log, onReachabilityChanged } = this.#options
     if (isReachable) {
       this.#unreachablePeers.delete(nodeId)

@@ -1,7 +1,7 @@
 // Keeps one shard for each partition of a coordinator's topic that this broker leads, and routes keys to them. A shard lives for
 // one leader epoch; the next epoch gets a new shard, loaded from the log.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, partitionKey } from '../../model/ids.ts'
@@ -18,11 +18,13 @@ import { ShardLoader } from './shard-loader.ts'
 export interface Shard {
   /** Called once. Must call `load` of the shard's loader. */
   load(): Promise<void>
-  stop(): void
+  /** Called when the loader's scope stops. */
+  stop?(): void
 }
 
 export interface CoordinatorShardsOptions<S extends Shard> {
   readonly environment: BrokerEnvironment
+  readonly tasks: TaskScope
   readonly registry: PartitionRegistry
   readonly topic: CoordinatorTopic
   readonly createShard: (loader: ShardLoader) => S
@@ -32,11 +34,11 @@ export interface CoordinatorShardsOptions<S extends Shard> {
 export class CoordinatorShards<S extends Shard> {
   readonly #options: CoordinatorShardsOptions<S>
   readonly #byPartition = new Map<PartitionIndex, { readonly shard: S; readonly loader: ShardLoader }>()
-  readonly #loadWaiters: InterruptibleSleep
+  readonly #loadWaiters: TaskScope
 
   constructor(options: CoordinatorShardsOptions<S>) {
     this.#options = options
-    this.#loadWaiters = new InterruptibleSleep(options.environment.clock)
+    this.#loadWaiters = options.tasks.child()
   }
 
   get size(): number {
@@ -50,7 +52,7 @@ export class CoordinatorShards<S extends Shard> {
     for (const { partition } of topic.partitions) {
       const role = this.#options.registry.find(partitionKey(topic.topicId, partition))?.leader ?? null
       if (this.#byPartition.get(partition)?.loader.role === role) continue
-      this.#stopShard(partition)
+      this.#byPartition.get(partition)?.loader.tasks.cancel()
       if (role !== null) this.#startShard(role)
     }
     this.#loadWaiters.wake()
@@ -59,13 +61,8 @@ export class CoordinatorShards<S extends Shard> {
   /** Replaces a shard by one that is loaded from the log again. Does nothing if the shard has ended. */
   reload(loader: ShardLoader): void {
     if (loader.hasEnded) return
-    this.#stopShard(loader.role.partition)
+    loader.tasks.cancel()
     this.#startShard(loader.role)
-  }
-
-  stop(): void {
-    this.#loadWaiters.stop()
-    for (const partition of this.#byPartition.keys()) this.#stopShard(partition)
   }
 
   /** The shards whose leadership lasts, including those that are still loading. */
@@ -142,7 +139,9 @@ export class CoordinatorShards<S extends Shard> {
 
   #startShard(role: LeaderRole): void {
     const { environment, topic, createShard } = this.#options
+    const tasks = this.#options.tasks.child()
     const loader = new ShardLoader({
+      tasks,
       environment,
       topic,
       role,
@@ -150,16 +149,13 @@ export class CoordinatorShards<S extends Shard> {
     })
     const shard = createShard(loader)
     this.#byPartition.set(role.partition, { shard, loader })
-    shard
-      .load()
-      .catch((error: unknown) => environment.process.fail(`loading ${topic.contents} stopped`, error))
-  }
-
-  #stopShard(partition: PartitionIndex): void {
-    const found = this.#byPartition.get(partition)
-    found?.loader.stop()
-    found?.shard.stop()
-    this.#byPartition.delete(partition)
+    tasks.own({
+      cancel: () => {
+        shard.stop?.()
+        this.#byPartition.delete(role.partition)
+      },
+    })
+    tasks.spawn({ name: `${topic.contents}-load`, onError: 'fatal' }, () => shard.load())
   }
 
   /** Whether a partition that has no shard will get one: this leader is creating its log, or has just done so. */

@@ -1,6 +1,6 @@
 // Replays one partition of a coordinator's topic at the start of a leader epoch.
 
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { nextOffsetOf } from '../../record/batch-format.ts'
@@ -26,6 +26,7 @@ export interface Replay {
 
 export interface ShardLoaderOptions {
   readonly environment: BrokerEnvironment
+  readonly tasks: TaskScope
   readonly topic: CoordinatorTopic
   readonly role: LeaderRole
   readonly onAttemptEnded: () => void
@@ -33,15 +34,16 @@ export interface ShardLoaderOptions {
 
 export class ShardLoader {
   readonly role: LeaderRole
+  /** The scope of this leadership. */
+  readonly tasks: TaskScope
   readonly #options: ShardLoaderOptions
-  readonly #retrySleeper: InterruptibleSleep
   #isLoaded = false
   #loadError: VltavaError | null = null
 
   constructor(options: ShardLoaderOptions) {
     this.role = options.role
     this.#options = options
-    this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
+    this.tasks = options.tasks
   }
 
   /** Whether the first attempt is in progress. */
@@ -50,7 +52,7 @@ export class ShardLoader {
   }
 
   get isStopped(): boolean {
-    return this.#retrySleeper.isStopped
+    return this.tasks.isStopped
   }
 
   /** Whether the shard's leadership has ended. Check this after every `await`. */
@@ -82,26 +84,19 @@ export class ShardLoader {
     throw new VltavaError('COORDINATOR_LOAD_IN_PROGRESS', `The coordinator is loading ${location}; ${state}.`)
   }
 
-  stop(): void {
-    this.#retrySleeper.stop()
-  }
-
-  async #replayWithRetry<R extends Replay>(newReplay: () => R): Promise<R | null> {
+  #replayWithRetry<R extends Replay>(newReplay: () => R): Promise<R | null> {
     const { environment, topic, role, onAttemptEnded } = this.#options
-    while (!this.hasEnded) {
-      try {
-        const replay = newReplay()
-        return (await this.#replayLog(replay)) ? replay : null
-      } catch (error) {
-        if (!(error instanceof VltavaError)) throw error
-        if (this.#loadError === null && !this.hasEnded)
-          environment.log.warn(`${topic.contents}-not-loaded`, { partition: role.partition, error })
-        this.#loadError = error
-        onAttemptEnded()
-        await this.#retrySleeper.sleep(LOAD_RETRY_MS)
-      }
+    const onFailure = (error: VltavaError): void => {
+      if (this.#loadError === null && !this.hasEnded)
+        environment.log.warn(`${topic.contents}-not-loaded`, { partition: role.partition, error })
+      this.#loadError = error
+      onAttemptEnded()
     }
-    return null
+    const onError = { retry: VltavaError, backoff: LOAD_RETRY_MS, onFailure }
+    return this.tasks.retry({ name: `${topic.contents}-replay`, onError }, async () => {
+      const replay = newReplay()
+      return (await this.#replayLog(replay)) ? replay : null
+    })
   }
 
   /**

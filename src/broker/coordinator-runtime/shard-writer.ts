@@ -2,7 +2,7 @@
 // leader never truncates, and rejected appends are retried in order. Responses wait for `whenStored`, so no client sees state
 // that a failover could lose.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -49,6 +49,7 @@ interface BufferedWrite<R> {
 
 export interface ShardWriterOptions<R> {
   readonly environment: BrokerEnvironment
+  readonly tasks: TaskScope
   readonly topic: CoordinatorTopic
   readonly role: LeaderRole
   readonly commitTimeoutMs: number
@@ -58,22 +59,22 @@ export interface ShardWriterOptions<R> {
 
 export class ShardWriter<R> {
   readonly #options: ShardWriterOptions<R>
-  readonly #retrySleeper: InterruptibleSleep
   readonly #writeTimeoutTimer: WakeTimer
   readonly #lazyWriteTimer: WakeTimer
   /** For each key with uncommitted records, the last write that includes some. */
   readonly #lastWriteByKey = new Map<WriteKey, BufferedWrite<R>>()
   /** Empty while there is a pending write. */
   #lazyRecords: R[] = []
+  #isStopped = false
   #pendingWrite: BufferedWrite<R> | null = null
   #inFlightWrite: BufferedWrite<R> | null = null
   #writesBlockedReason: string | null = null
 
   constructor(options: ShardWriterOptions<R>) {
     this.#options = options
-    this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
     this.#writeTimeoutTimer = new WakeTimer(options.environment.clock, () => this.#failOverdueWrites())
     this.#lazyWriteTimer = new WakeTimer(options.environment.clock, () => this.#newBufferedWrite())
+    options.tasks.own({ cancel: () => this.stop() })
   }
 
   /** Throws NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE if new records could not be committed now. */
@@ -161,7 +162,7 @@ export class ShardWriter<R> {
 
   stop(): void {
     this.#lazyWriteTimer.cancel()
-    this.#retrySleeper.stop()
+    this.#isStopped = true
     this.#writeTimeoutTimer.cancel()
     const error = replacedError()
     for (const write of [this.#inFlightWrite, this.#pendingWrite]) {
@@ -171,7 +172,7 @@ export class ShardWriter<R> {
   }
 
   get #hasEnded(): boolean {
-    return this.#options.role.hasEnded || this.#retrySleeper.isStopped
+    return this.#options.role.hasEnded || this.#isStopped
   }
 
   #beginBatch(keys: readonly WriteKey[]): BufferedWrite<R> {
@@ -204,11 +205,11 @@ export class ShardWriter<R> {
 
   /** Appends the buffered records after pending I/O, so that requests already received share the append. */
   #scheduleAppend(): void {
-    const { clock, process } = this.#options.environment
-    clock.afterPendingIo(() => {
-      this.#commitPendingWrite().catch((error: unknown) =>
-        process.fail(`storing ${this.#options.topic.contents} stopped`, error),
-      )
+    const { environment, tasks, topic } = this.#options
+    environment.clock.afterPendingIo(() => {
+      if (tasks.isStopped) this.stop()
+      else
+        tasks.spawn({ name: `${topic.contents}-commit`, onError: 'fatal' }, () => this.#commitPendingWrite())
     })
   }
 
@@ -248,28 +249,27 @@ export class ShardWriter<R> {
    * it, so a retry keeps the order.
    * @returns the end offset of the last batch, or null once the leadership has ended
    */
-  async #appendAll(appends: readonly Append[]): Promise<Offset | null> {
+  #appendAll(appends: readonly Append[]): Promise<Offset | null> {
     let writtenCount = 0
-    while (!this.#hasEnded) {
+    const { tasks, topic } = this.#options
+    const onFailure = ({ message }: VltavaError): void => {
+      this.#writesBlockedReason = message
+    }
+    const onError = { retry: VltavaError, backoff: APPEND_RETRY_MS, onFailure }
+    return tasks.retry({ name: `${topic.contents}-append`, onError }, async () => {
+      if (this.#hasEnded) return null
       const queued: AppendResult[] = []
       try {
-        try {
-          for (const append of appends.slice(writtenCount)) queued.push(append())
-        } finally {
-          // On a full disk a write is rolled back, and the high watermark would never reach its end offset.
-          for (const { written } of queued) {
-            await written
-            writtenCount++
-          }
+        for (const append of appends.slice(writtenCount)) queued.push(append())
+      } finally {
+        // On a full disk a write is rolled back, and the high watermark would never reach its end offset.
+        for (const { written } of queued) {
+          await written
+          writtenCount++
         }
-        return queued.at(-1)!.endOffset
-      } catch (error) {
-        if (!(error instanceof VltavaError)) throw error
-        this.#writesBlockedReason = error.message
-        await this.#retrySleeper.sleep(APPEND_RETRY_MS)
       }
-    }
-    return null
+      return queued.at(-1)!.endOffset
+    })
   }
 
   #failOverdueWrites(): void {

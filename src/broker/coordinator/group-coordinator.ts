@@ -1,7 +1,8 @@
 // The group coordinator (docs/adr/0031-groups-live-in-a-compacted-topic.md). It has one shard per partition of the offsets topic
 // that this broker leads. It is protocol-neutral: native-groups.ts and kafka/groups translate requests.
 
-import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER, type PeriodicTask, type TaskScope } from '../../base/async/task-scope.ts'
 import type {
   JoinRequest,
   JoinResult,
@@ -50,6 +51,7 @@ const STABLE_OFFSETS_WAIT_MS = 500
 
 export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LeaderQueryOptions {
   readonly settings: GroupSettings
+  readonly tasks: TaskScope
   readonly registry: PartitionRegistry
   readonly verifier: TransactionVerification
   readonly lagMeter: Pick<LagMeter, 'measure'>
@@ -67,17 +69,15 @@ export class GroupCoordinator {
   readonly #logEndLookup: LogEndLookup
   /** Each member's last commit that is waiting for a log end lookup. Later commits queue behind it. */
   readonly #lastWaitingCommitByMember = new Map<string, Promise<unknown>>()
-  readonly #offsetRetentionTimer: WakeTimer
+  readonly #offsetExpiry: PeriodicTask
   #catalog: ImageCatalog
 
   constructor(options: GroupCoordinatorOptions) {
     const { environment, registry, settings, verifier } = options
-    const { clock, process } = environment
     this.#options = options
     this.#finder = new CoordinatorFinder(GROUP_COORDINATOR_TOPIC, options)
     this.#shards = new CoordinatorShards({
-      environment,
-      registry,
+      ...options,
       topic: GROUP_COORDINATOR_TOPIC,
       createShard: (loader) =>
         new GroupShard({
@@ -100,9 +100,11 @@ export class GroupCoordinator {
     })
     this.#logEndLookup = new LogEndLookup(options)
     this.#catalog = new ImageCatalog(registry.appliedImage)
-    this.#offsetRetentionTimer = new WakeTimer(clock, () => {
-      this.#expireOffsets().catch((error: unknown) => process.fail('the expiry of groups stopped', error))
-    })
+    this.#offsetExpiry = options.tasks.every(
+      { name: 'offset-expiry', onError: 'fatal' },
+      () => (this.#shards.size > 0 ? settings.retentionCheckIntervalMs : NEVER),
+      (run) => this.#expireOffsets(run),
+    )
   }
 
   /** Call after the local partitions have taken their roles from a new metadata image. */
@@ -112,14 +114,8 @@ export class GroupCoordinator {
     this.#shards.onMetadataImageApplied()
     if (this.#shards.size > 0 && this.#catalog.differsFrom(before))
       for (const shard of this.#shards.active()) shard.forEachGroup((group, ctx) => group.topicsChanged(ctx))
-    this.#scheduleOffsetExpiry()
+    this.#offsetExpiry.reschedule()
     this.shareGroups.onMetadataImageApplied()
-  }
-
-  stop(): void {
-    this.shareGroups.stop()
-    this.#offsetRetentionTimer.cancel()
-    this.#shards.stop()
   }
 
   find(groupId: string, options: { readonly create: boolean }): Promise<FoundCoordinator> {
@@ -363,18 +359,11 @@ export class GroupCoordinator {
     this.#shards.forKey(groupId)
   }
 
-  #scheduleOffsetExpiry(): void {
-    const { environment, settings } = this.#options
-    if (this.#shards.size > 0)
-      this.#offsetRetentionTimer.arm(environment.clock.monotonicMs() + settings.retentionCheckIntervalMs)
-  }
-
   /** Deletes expired committed offsets, unless the wall clock is untrusted and may have jumped forward. */
-  async #expireOffsets(): Promise<void> {
+  async #expireOffsets(run: TaskRun): Promise<void> {
     const { clockCheck, settings } = this.#options
     const { wallMs, isTrusted } = await clockCheck.now()
-    this.#scheduleOffsetExpiry()
-    if (!isTrusted) return
+    if (!isTrusted) return run.skip()
     for (const shard of this.#shards.active())
       shard.forEachGroup((group, ctx) => group.expireOffsets(wallMs - settings.retentionMs, ctx))
   }

@@ -88,6 +88,7 @@ export class GroupShard {
     this.#writer = new ShardWriter({
       environment,
       topic: GROUP_COORDINATOR_TOPIC,
+      tasks: loader.tasks,
       role: loader.role,
       commitTimeoutMs: settings.commitTimeoutMs,
       encode: encodeRecord,
@@ -238,7 +239,6 @@ export class GroupShard {
 
   stop(): void {
     this.#expiryTimer.cancel()
-    this.#writer.stop()
     this.#stabilityWaiters.stop()
     this.#memberConnections.detachAll()
     this.#waitingRequests.rejectAll()

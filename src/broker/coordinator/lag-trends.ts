@@ -1,5 +1,4 @@
-// Samples the lag of active groups periodically, so that a single describe request can report a trend.
-import type { Timer } from '../../base/clock.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import {
   type GroupOffset,
@@ -22,6 +21,7 @@ import type { LagMeter } from '../requests/lag-meter.ts'
 
 export interface LagTrendsOptions {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
+  readonly tasks: TaskScope
   readonly registry: Pick<PartitionRegistry, 'appliedImage'>
   readonly lagMeter: Pick<LagMeter, 'measure'>
   readonly groups: () => Iterable<GroupView>
@@ -41,23 +41,19 @@ export class LagTrends {
   readonly #options: LagTrendsOptions
   /** Lag samples by group id, for lagging partitions only. Rebuilt at each sample to bound its size. */
   #lagHistoriesByGroup = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
-  #timer: Timer | null = null
 
   constructor(options: LagTrendsOptions) {
     this.#options = options
   }
 
-  /** Samples periodically. A measurement times out within the interval, so two never overlap. */
   start(): void {
-    const { clock, log } = this.#options.environment
-    this.#timer = clock.setTimer(LAG_SAMPLE_INTERVAL_MS, () => {
-      this.start()
-      this.#sample().catch((error: unknown) => log.error('lag-not-measured', { error }))
-    })
-  }
-
-  stop(): void {
-    this.#timer?.cancel()
+    const { environment, tasks } = this.#options
+    const onFailure = (error: Error): void => environment.log.error('lag-not-measured', { error })
+    tasks.every(
+      { name: 'lag-sampling', onError: { retry: Error, backoff: LAG_SAMPLE_INTERVAL_MS, onFailure } },
+      () => LAG_SAMPLE_INTERVAL_MS,
+      () => this.#sample(),
+    )
   }
 
   /** The lag trends of the group's partitions that have lagged for at least two samples. */

@@ -1,5 +1,6 @@
 // The group coordinator's requests for share groups. It is protocol-neutral: native-queues.ts and kafka/share translate them.
 
+import { NEVER, type PeriodicTask, type TaskScope } from '../../base/async/task-scope.ts'
 import type { TopicCatalog } from '../../groups/context.ts'
 import type { ShareGroupView } from '../../groups/share/share-views.ts'
 import type { LoadedShareState, QueueHeartbeat, ShareHeartbeat } from '../../groups/share-group.ts'
@@ -14,7 +15,7 @@ import type { QueueConfig, QueueProtocol } from '../../model/queues/queue-config
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
-import { DeadLetterReminder } from './dead-letter-reminder.ts'
+import { DEAD_LETTER_REMINDER_INTERVAL_MS, remindOfDeadLetters } from './dead-letter-reminder.ts'
 import type { GroupShard } from './group-shard.ts'
 import { heartbeatDelayMs } from './heartbeat-delay.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
@@ -32,6 +33,7 @@ const LOAD_WAIT_MS = 3_000
 
 export interface ShareGroupCoordinatorOptions extends ShareGroupGateOptions, ShareProgressOptions {
   readonly registry: ShareProgressOptions['registry']
+  readonly tasks: TaskScope
   readonly shards: CoordinatorShards<GroupShard>
   readonly catalog: () => TopicCatalog
   readonly settingsFor: (groupId: string) => GroupSettings
@@ -47,21 +49,21 @@ export class ShareGroupCoordinator {
   readonly #options: ShareGroupCoordinatorOptions
   readonly #shards: CoordinatorShards<GroupShard>
   readonly #gate: ShareGroupGate
-  readonly #deadLetterReminder: DeadLetterReminder
+  readonly #deadLetterReminder: PeriodicTask
 
   constructor(options: ShareGroupCoordinatorOptions) {
     this.#options = options
     this.#shards = options.shards
     this.#gate = new ShareGroupGate(options)
-    this.#deadLetterReminder = new DeadLetterReminder(options, () => this.views())
+    this.#deadLetterReminder = options.tasks.every(
+      { name: 'dead-letter-reminder', onError: 'fatal' },
+      () => (this.#gate.isOpen ? DEAD_LETTER_REMINDER_INTERVAL_MS : NEVER),
+      () => remindOfDeadLetters(options.peers, this.views()),
+    )
   }
 
   onMetadataImageApplied(): void {
-    if (this.#gate.isOpen) this.#deadLetterReminder.start()
-  }
-
-  stop(): void {
-    this.#deadLetterReminder.stop()
+    this.#deadLetterReminder.reschedule()
   }
 
   /** The loaded share groups, for metrics, including changes that are not replicated yet. */

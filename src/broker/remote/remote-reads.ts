@@ -3,6 +3,8 @@
 // A fetch spans many partitions and holds response memory, so it never waits for the store. `readCached` starts a load and throws,
 // the fetch parks as if the partition had no records, and the end of the load wakes it (OBJ-14).
 import { settledWithin } from '../../base/async/settled-within.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { AbortedTransaction } from '../../log/aborted-index.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -31,7 +33,8 @@ const FAILURE_KEEP_MS = 10_000
 const OUTCOME_OVERHEAD_BYTES = 1_024
 
 export interface RemoteReadsOptions {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>
+  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
+  readonly tasks: TaskScope
   readonly reader: RemoteLogReader
   readonly objectsOf: (target: TopicPartition) => PartitionObjects
   /** Wakes the partition's parked fetches. */
@@ -78,7 +81,6 @@ export class RemoteReads {
   readonly #backoffs: LoadOutcomes<VltavaError>
   #waitCount = 0
   #waitingBytes = 0
-  #isStopped = false
 
   constructor(options: RemoteReadsOptions) {
     const { clock } = options.environment
@@ -87,6 +89,8 @@ export class RemoteReads {
     this.#loaded = new LoadOutcomes(clock, { keepMs: LOADED_KEEP_MS, maxWeight: REMOTE_LOADED_MAX_BYTES })
     this.#failures = new LoadOutcomes(clock, { keepMs: FAILURE_KEEP_MS, maxWeight: REMOTE_FAILURES_MAX })
     this.#backoffs = new LoadOutcomes(clock, { keepMs: RETRY_BACKOFF_MS, maxWeight: REMOTE_FAILURES_MAX })
+    for (const outcomes of [this.#loaded, this.#failures, this.#backoffs])
+      options.tasks.own({ cancel: () => outcomes.clear() })
   }
 
   /** @throws VltavaError `wouldWait`, or the error of the last load of this offset until another has succeeded */
@@ -97,7 +101,7 @@ export class RemoteReads {
     if (loaded !== undefined)
       return withinLimits(loaded, request, (part) => this.#options.reader.buffers.copy(part))
     const failure = this.#loads.get(key) ?? this.#failures.get(key)
-    const mayLoad = this.#loads.size < REMOTE_LOADING_POSITIONS_MAX && !this.#isStopped
+    const mayLoad = this.#loads.size < REMOTE_LOADING_POSITIONS_MAX && !this.#options.tasks.isStopped
     if (mayLoad && !this.#loads.has(key) && this.#backoffs.get(key) === undefined) {
       const read = this.#startRead(log, request)
       if (!(read instanceof Promise)) {
@@ -105,8 +109,8 @@ export class RemoteReads {
         return withinLimits(read, request, (part) => part)
       }
       this.#loads.set(key, failure)
-      this.#finishLoad(log, key, read).catch((error: unknown) =>
-        this.#options.environment.process.fail('reading from the object store stopped', error),
+      this.#options.tasks.spawn({ name: 'object-load', onError: 'fatal' }, (run) =>
+        this.#finishLoad(log, key, read, run),
       )
     }
     throw failure ?? this.wouldWait
@@ -156,11 +160,6 @@ export class RemoteReads {
     )
   }
 
-  stop(): void {
-    this.#isStopped = true
-    for (const outcomes of [this.#loaded, this.#failures, this.#backoffs]) outcomes.clear()
-  }
-
   /** The result of a load has at least one batch, so that it is of use to every fetch of this offset, whatever its limits. */
   #startRead(
     log: TieredLog,
@@ -178,13 +177,14 @@ export class RemoteReads {
     }
   }
 
-  async #finishLoad(log: TieredLog, key: string, read: Promise<RemoteBatches>): Promise<void> {
+  async #finishLoad(log: TieredLog, key: string, read: Promise<RemoteBatches>, run: TaskRun): Promise<void> {
     const range = log.remoteRange
     const wake = (): void => this.#options.onLoaded(partitionKey(log.topicId, log.partition))
     const outcome = await read.catch((thrown: unknown) => this.#explain(thrown, log, range))
     this.#loads.delete(key)
-    if (this.#isStopped) return
+    if (this.#options.tasks.isStopped) return
     if (outcome instanceof VltavaError) {
+      run.recordFailure(outcome)
       this.#failures.set(key, outcome)
       this.#backoffs.set(key, outcome, { onExpired: wake })
     } else {
@@ -229,7 +229,7 @@ export class RemoteReads {
       return new VltavaError('OFFSET_NOT_AVAILABLE', 'The objects changed during the read; try again.')
     const { topicId, partition } = log
     const { code, message } = thrown
-    if (!this.#isStopped)
+    if (!this.#options.tasks.isStopped)
       this.#warnings.warn('remote-read-failed', { topicId, partition, code, reason: message }, code)
     // Any other code, such as that of a broker without a store, could make a consumer give up or reset its position.
     return code === 'REMOTE_OBJECT_DAMAGED' ? thrown : new VltavaError('REMOTE_STORAGE_UNAVAILABLE', message)

@@ -4,14 +4,14 @@ import type { RestoreChange } from '../../model/tiering/restore-change.ts'
 import type { RestoreState } from '../../model/tiering/restore-state.ts'
 import { changeRestore } from '../../protocol/tiering/restore-apis.ts'
 import { BackupCatalog } from '../../remote/backups/backup-catalog.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { ObjectStores } from '../remote/object-stores.ts'
 import type { LogUploader } from '../tiering/log-uploader.ts'
-import type { RemoteContext } from '../tiering/remote-context.ts'
 import type { StoreProbe } from '../tiering/store-probe.ts'
 
 const CHANGE_TIMEOUT_MS = 30_000
 
-export interface RestoreContext extends RemoteContext {
+export interface RestoreContext extends BrokerContext {
   readonly stores: Pick<ObjectStores, 'own' | 'open'>
   readonly probe: Pick<StoreProbe, 'requireReady'>
   readonly uploader: Pick<LogUploader, 'throttle'>

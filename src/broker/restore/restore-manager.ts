@@ -49,13 +49,9 @@ export class RestoreManager {
     this.#runner.onImage()
   }
 
-  stop(): void {
-    this.#runner.stop()
-  }
-
   addHandlers(router: Pick<Router, 'handle'>): void {
     const context = this.#context
-    const starts = new PolledCalls<string>(context.environment, CONCURRENT_STARTS_MAX)
+    const starts = new PolledCalls<string>(context, 'restore-start', CONCURRENT_STARTS_MAX)
     router.handle(startRestore, async ({ body }) => ({
       body: { result: await starts.poll(body, () => beginRestore(context, body)) },
     }))

@@ -1,6 +1,6 @@
-// Carries out this broker's share of the running restores. One broker creates the metadata, and removes the pin at the end. In
-// between, each leader copies or downloads its partitions. All work follows from the metadata, so it resumes after any failure.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
+import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import {
@@ -15,12 +15,12 @@ import { isRestoreRunning, type RestoreState } from '../../model/tiering/restore
 import { copyRange } from '../../remote/log/range-files.ts'
 import type { Partition } from '../partition/partition.ts'
 import { partitionObjectsOf } from '../remote/partition-objects-of.ts'
-import { isChoreBroker } from '../tiering/remote-context.ts'
+import { isChoreBroker } from '../tiering/chore-broker.ts'
 import { catalogAt, commitRestoreChange, type RestoreContext, removePins } from './restore-context.ts'
 import { planRestore } from './restore-plan.ts'
 
 const CHECK_INTERVAL_MS = 250
-const RETRY_MAX_MS = 30_000
+const BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 30_000 }
 /** Each copies four objects at a time, with one chunk of each in memory. */
 const CONCURRENT_COPIES = 2
 
@@ -43,7 +43,7 @@ export interface LocalRestoreProgress {
 
 export class RestoreRunner {
   readonly #context: RestoreContext
-  readonly #sleeper: InterruptibleSleep
+  readonly #loop: TaskLoop
   readonly #log: RateLimitedLog
   readonly #tasks = new Map<string, Task>()
   #waitingCopies: { readonly task: Task; readonly restoring: RestoringPartition }[] = []
@@ -52,18 +52,17 @@ export class RestoreRunner {
 
   constructor(context: RestoreContext) {
     this.#context = context
-    this.#sleeper = new InterruptibleSleep(context.environment.clock)
+    this.#loop = context.tasks.whenWoken({ name: 'restore-check', onError: 'fatal' }, () => {
+      // The last check finds nothing to do, and so drops the tasks.
+      this.#check()
+      this.#isChecking = this.#hasWork
+      return this.#isChecking ? CHECK_INTERVAL_MS : NEVER
+    })
     this.#log = new RateLimitedLog(context.environment)
   }
 
   onImage(): void {
-    if (this.#isChecking || !this.#hasWork) return
-    this.#isChecking = true
-    this.#checkWhileRunning().catch(this.#failProcess)
-  }
-
-  stop(): void {
-    this.#sleeper.stop()
+    if (!this.#isChecking && this.#hasWork) this.#loop.wake()
   }
 
   progress(restoreId: string): LocalRestoreProgress {
@@ -85,13 +84,7 @@ export class RestoreRunner {
 
   get #hasWork(): boolean {
     const { restores } = this.#context.image()
-    return !this.#sleeper.isStopped && restores.size > 0 && [...restores.values()].some(isRestoreRunning)
-  }
-
-  async #checkWhileRunning(): Promise<void> {
-    // The last check finds nothing to do, and so drops the tasks.
-    for (this.#check(); this.#hasWork; this.#check()) await this.#sleeper.sleep(CHECK_INTERVAL_MS)
-    this.#isChecking = false
+    return restores.size > 0 && [...restores.values()].some(isRestoreRunning)
   }
 
   #check(): void {
@@ -99,7 +92,7 @@ export class RestoreRunner {
     for (const task of this.#tasks.values()) task.isWanted = false
     this.#waitingCopies = []
     for (const restore of image.restores.values()) {
-      if (!isRestoreRunning(restore) || this.#sleeper.isStopped) continue
+      if (!isRestoreRunning(restore)) continue
       const { restoreId, status } = restore
       this.#checkPartitions(image, restoreId)
       if (!isChoreBroker(image, this.#context.nodeId)) continue
@@ -185,7 +178,7 @@ export class RestoreRunner {
   async #create(restore: RestoreState): Promise<void> {
     const catalog = catalogAt(this.#context, restore.url)
     const steps = planRestore(await catalog.readContents(await catalog.readManifest(restore)), restore)
-    for (let index = restore.stepCount; index < steps.length && !this.#sleeper.isStopped; index++) {
+    for (let index = restore.stepCount; index < steps.length && !this.#context.tasks.isStopped; index++) {
       const isLast = index === steps.length - 1
       await commitRestoreChange(this.#context, restore.restoreId, {
         type: 'step',
@@ -229,10 +222,13 @@ export class RestoreRunner {
   }
 
   #run(task: Task, label: string, work: () => Promise<void>): void {
-    if (this.#isDue(task)) this.#attempt(task, label, work).catch(this.#failProcess)
+    if (this.#isDue(task))
+      this.#context.tasks.spawn({ name: 'restore-step', onError: 'fatal' }, (run) =>
+        this.#attempt(task, label, work, run),
+      )
   }
 
-  async #attempt(task: Task, label: string, work: () => Promise<void>): Promise<void> {
+  async #attempt(task: Task, label: string, work: () => Promise<void>, run: TaskRun): Promise<void> {
     task.isRunning = true
     try {
       await work()
@@ -240,11 +236,12 @@ export class RestoreRunner {
       task.failureCount = 0
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
-      const pauseMs = Math.min(RETRY_MAX_MS, CHECK_INTERVAL_MS * 2 ** task.failureCount++)
+      const pauseMs = backoffDelayMs(BACKOFF, ++task.failureCount)
       task.retryAtMs = this.#context.environment.clock.monotonicMs() + pauseMs
       task.problem = `${label}: ${error.message}`
-      if (task.isWanted)
-        this.#log.warn('restore-stalled', { restoreId: task.restoreId, reason: task.problem })
+      if (!task.isWanted || this.#context.tasks.isStopped) return run.skip()
+      run.recordFailure(error)
+      this.#log.warn('restore-stalled', { restoreId: task.restoreId, reason: task.problem })
     } finally {
       task.isRunning = false
     }
@@ -258,10 +255,6 @@ export class RestoreRunner {
 
   #replicaOf({ topic, partition }: RestoringPartition): Partition | null {
     return this.#context.registry.find(partitionKey(topic.topicId, partition.partition))
-  }
-
-  readonly #failProcess = (error: unknown): void => {
-    this.#context.environment.process.fail('work on a restore stopped', error)
   }
 }
 

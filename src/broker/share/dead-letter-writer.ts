@@ -1,7 +1,5 @@
-// Writes the dead letters of one share partition, with the broker's own rights (KIP-1191). The order is: store the records as
-// archiving, write their letters, store them as finished. So a failover can repeat a letter, but not lose one. Unlike Kafka, the
-// writer never gives up (Q-21).
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
+import type { Backoff } from '../../base/backoff.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
@@ -22,8 +20,8 @@ import type { SharePartitionId } from './share-state-client.ts'
 import type { ShareStateWriter } from './share-state-writer.ts'
 
 const PRODUCE_TIMEOUT_MS = 10_000
-const RETRY_MIN_MS = 100
-const RETRY_MAX_MS = 2_000
+const BACKOFF: Backoff = { baseMs: 100, maxMs: 2_000 }
+const READ_POLL_MS = 100
 /** Records are decoded this many at a time, since a range can be longer than a batch of letters. */
 const RECORDS_PER_READ_MAX = 256
 
@@ -32,6 +30,7 @@ export interface DeadLetterWriterOptions {
   readonly warnings: RateLimitedLog
   readonly newestImage: () => ClusterImage
   readonly peers: Peers
+  readonly tasks: TaskScope
   readonly id: SharePartitionId
   readonly role: LeaderRole
   readonly core: SharePartition
@@ -44,48 +43,31 @@ export class DeadLetterWriter {
   /** Why the last attempt failed; null if it succeeded. */
   lastError: string | null = null
   readonly #options: DeadLetterWriterOptions
-  readonly #retrySleeper: InterruptibleSleep
-  readonly #readSleeper: InterruptibleSleep
-  #isRunning = false
+  readonly #tasks: TaskScope
+  readonly #loop: TaskLoop
 
   constructor(options: DeadLetterWriterOptions) {
+    const { core, id, warnings } = options
     this.#options = options
-    this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
-    this.#readSleeper = new InterruptibleSleep(options.environment.clock)
-  }
-
-  /** Call after every change of the share partition, and after every read. */
-  wake(): void {
-    const { core, environment } = this.#options
-    if (this.#isRunning) this.#readSleeper.wake()
-    else if (core.hasDeadLetters)
-      this.#run().catch((error: unknown) => environment.process.fail('writing dead letters stopped', error))
-  }
-
-  stop(): void {
-    this.#retrySleeper.stop()
-    this.#readSleeper.stop()
-  }
-
-  async #run(): Promise<void> {
-    const { core, id, warnings } = this.#options
-    this.#isRunning = true
-    let retryMs = RETRY_MIN_MS
-    while (core.hasDeadLetters && !this.#retrySleeper.isStopped) {
-      try {
-        await this.#writeBatch()
-        this.lastError = null
-        retryMs = RETRY_MIN_MS
-      } catch (error) {
-        if (!(error instanceof VltavaError)) throw error
-        if (this.#retrySleeper.isStopped) break
-        this.lastError = error.message.slice(0, DETAIL_MAX_CHARACTERS)
-        warnings.warn('dead-letters-not-written', { ...id, error })
-        await this.#retrySleeper.sleep(retryMs)
-        retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)
-      }
+    // A scope of its own, because waking the partition's would end the wait for the lease of the previous leader.
+    this.#tasks = options.tasks.child()
+    const onFailure = (error: VltavaError): void => {
+      this.lastError = error.message.slice(0, DETAIL_MAX_CHARACTERS)
+      warnings.warn('dead-letters-not-written', { ...id, error })
     }
-    this.#isRunning = false
+    const task = { name: 'dead-letter-write', onError: { retry: VltavaError, backoff: BACKOFF, onFailure } }
+    this.#loop = this.#tasks.whenWoken(task, async () => {
+      if (core.hasDeadLetters) await this.#writeBatch()
+      this.lastError = null
+      return NEVER
+    })
+  }
+
+  /** Call after every change of the share partition, including `onWritten`, and after every read. */
+  wake(): void {
+    if (!this.#options.core.hasDeadLetters) return
+    this.#tasks.wake()
+    this.#loop.wake()
   }
 
   async #writeBatch(): Promise<void> {
@@ -131,11 +113,11 @@ export class DeadLetterWriter {
   /** Resolves to at least one of the consecutive records from the offset on; null stands for one that the log has lost. */
   async #read(offset: Offset, maxRecords: number): Promise<readonly (RecordView | null)[]> {
     const { environment, role, reader, core } = this.#options
-    while (!this.#readSleeper.isStopped) {
+    while (!this.#tasks.isStopped) {
       if (offset < role.log.logStartOffset) return [null]
       const batch = reader.batchAt(offset, core.policy.isolation)
       if (batch === null) {
-        await this.#readSleeper.sleep(RETRY_MIN_MS)
+        await this.#tasks.sleep(READ_POLL_MS)
         continue
       }
       const { lastOffset, hasRecords } = batch.runAt(offset, maxRecords)
@@ -169,7 +151,7 @@ export class DeadLetterWriter {
 
   async #produce({ topicId, name, partitions }: TopicImage, batch: Uint8Array): Promise<void> {
     const { peers, id } = this.#options
-    if (this.#retrySleeper.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+    if (this.#tasks.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     const partition = id.partition % partitions.length
     const options = { timeoutMs: PRODUCE_TIMEOUT_MS, transactionalId: null }
     const [error] = await peers.produce([{ topicId, partition, batch }], options)

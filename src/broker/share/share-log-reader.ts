@@ -1,5 +1,7 @@
 // Reads a log for one share partition, and keeps the last reads. Members take a few records each, so without them a large batch
 // would be read and decompressed again for every fetch. Acquiring is synchronous; a read from a file only fills this cache.
+
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
@@ -77,6 +79,7 @@ export class ShareReadBudget {
 
 export interface ShareLogReaderOptions {
   readonly environment: BrokerEnvironment
+  readonly tasks: TaskScope
   readonly role: LeaderRole
   readonly budget: ShareReadBudget
   /** Called when `batchAt` may have a new result. */
@@ -139,25 +142,27 @@ export class ShareLogReader {
   }
 
   #awaitFileRead(read: Promise<ReadResult>, offset: Offset, isolation: IsolationLevel): void {
-    const { environment, budget, onRead } = this.#options
-    this.#isReading = true
-    budget.onFileReadStarted()
-    read
-      .then((result) => {
+    const { tasks, budget, onRead } = this.#options
+    tasks.spawn({ name: 'queue-read', onError: 'fatal' }, async (run) => {
+      this.#isReading = true
+      budget.onFileReadStarted()
+      try {
+        const result = await read
         if (result.batches.length === 0)
           throw new VltavaError('STORAGE_ERROR', `The log has no batch at offset ${offset}.`)
         this.#keep(result, isolation)
-      })
-      .catch((error: unknown) => {
+      } catch (error) {
         if (!(error instanceof VltavaError)) throw error
-        if (!isReadableLater(error)) this.#failure = { offset, error }
-      })
-      .then(() => {
-        this.#isReading = false
-        onRead()
-        budget.onFileReadEnded()
-      })
-      .catch((error: unknown) => environment.process.fail('reading for a share group stopped', error))
+        if (isReadableLater(error)) run.skip()
+        else {
+          this.#failure = { offset, error }
+          run.recordFailure(error)
+        }
+      }
+      this.#isReading = false
+      onRead()
+      budget.onFileReadEnded()
+    })
   }
 
   #keep(result: ReadResult, isolation: IsolationLevel): void {

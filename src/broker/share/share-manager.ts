@@ -16,7 +16,7 @@ import type { LoadedSharePartition, ShareCounts, ShareMember, ShareSessions } fr
 import { type SharePartitionId, ShareStateClient } from './share-state-client.ts'
 
 export interface ShareManagerOptions
-  extends Pick<ShareContext, 'environment' | 'newestImage' | 'peers' | 'listOffsets'> {
+  extends Pick<ShareContext, 'environment' | 'newestImage' | 'peers' | 'listOffsets' | 'tasks'> {
   readonly settings: GroupSettings
   readonly registry: PartitionRegistry
   readonly budget: ResponseMemoryBudget
@@ -40,7 +40,6 @@ export class ShareManager implements ShareSessions {
   readonly #sessions = new Map<string, MemberSession>()
   readonly #hosts = new Map<string, SharePartitionHost>()
   #lockCount = 0
-  #isStopped = false
 
   constructor(options: ShareManagerOptions) {
     const { environment, newestImage, peers, listOffsets, settings } = options
@@ -51,6 +50,7 @@ export class ShareManager implements ShareSessions {
       newestImage,
       peers,
       listOffsets,
+      tasks: options.tasks,
       warnings: new RateLimitedLog(environment),
       stateClient: new ShareStateClient(peers, settings.commitTimeoutMs),
       readBudget: new ShareReadBudget(budgetBytes('share_reads', memoryMaxBytes)),
@@ -114,16 +114,15 @@ export class ShareManager implements ShareSessions {
   /** Does nothing unless this broker leads the partition. Without sessions, it is unloaded once its dead letters are written. */
   load({ groupId, topicId, partition }: SharePartitionId): void {
     const leader = this.#options.registry.find(partitionKey(topicId, partition))?.leader ?? null
-    if (leader !== null && !this.#isStopped) this.#hostOf(groupId, { topicId, partition })
+    if (leader !== null && !this.#options.tasks.isStopped) this.#hostOf(groupId, { topicId, partition })
   }
 
   stop(): void {
-    this.#isStopped = true
     for (const host of this.#hosts.values()) host.end(stoppingError())
   }
 
   #hostOf(groupId: string, { topicId, partition }: TopicPartition): SharePartitionHost {
-    if (this.#isStopped) throw stoppingError()
+    if (this.#options.tasks.isStopped) throw stoppingError()
     const hosted = this.#options.registry.require(partitionKey(topicId, partition))
     const role = hosted.requireLeader()
     const key = memberKey(groupId, hosted.key)

@@ -1,7 +1,7 @@
 // A share partition at its leader, from its load until the leadership ends, it is fenced, or nobody has used it for a while. It passes
 // each event to the pure `SharePartition`, and then stores the changes, writes dead letters and wakes fetches.
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -33,7 +33,7 @@ const RANGES_MAX_UNDER_PRESSURE = 100
 
 /** What all share partitions of a broker have in common. */
 export interface ShareContext
-  extends Pick<DeadLetterWriterOptions, 'environment' | 'warnings' | 'newestImage' | 'peers'> {
+  extends Pick<DeadLetterWriterOptions, 'environment' | 'warnings' | 'newestImage' | 'peers' | 'tasks'> {
   readonly stateClient: ShareStateClient
   readonly readBudget: ShareReadBudget
   readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>
@@ -65,7 +65,7 @@ export class SharePartitionHost implements PartitionWatcher {
   readonly #context: ShareContext
   readonly #options: SharePartitionHostOptions
   readonly #reader: ShareLogReader
-  readonly #sleeper: InterruptibleSleep
+  readonly #tasks: TaskScope
   readonly #dueTimer: WakeTimer
   readonly #unloadTimer: WakeTimer
   readonly #afterChange = new CoalescedTask(() => this.#applyEffects())
@@ -76,12 +76,14 @@ export class SharePartitionHost implements PartitionWatcher {
 
   constructor(context: ShareContext, options: SharePartitionHostOptions) {
     const { environment, readBudget: budget } = context
-    const { clock, process } = environment
+    const { clock } = environment
+    this.#tasks = context.tasks.child()
     this.id = options.id
     this.#context = context
     this.#options = options
     this.#reader = new ShareLogReader({
       environment,
+      tasks: this.#tasks,
       role: options.role,
       budget,
       onRead: () => this.onChange(),
@@ -90,14 +92,17 @@ export class SharePartitionHost implements PartitionWatcher {
       clock,
       () => this.#loaded?.core.deliverableCount(this.#readableEndOffset) ?? 0,
     )
-    this.#sleeper = new InterruptibleSleep(clock)
     // Process pending I/O first: after an event loop stall, renewals are still unread.
     this.#dueTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#onDue()))
     this.#unloadTimer = new WakeTimer(clock, () => this.#unloadIfUnused())
     this.#setMemoryBytes(MEMORY_BYTES_PER_ITEM.sharePartition)
     this.#armUnloadTimer()
     options.highWatermarkWaiters.watch(this)
-    this.#load().catch((error: unknown) => process.fail('loading a share partition stopped', error))
+    const onFailure = (error: VltavaError): void => this.#onLoadFailed(error)
+    this.#tasks.spawn(
+      { name: 'queue-state-load', onError: { retry: VltavaError, backoff: LOAD_RETRY_MS, onFailure } },
+      () => this.#load(),
+    )
   }
 
   /** null until the state is loaded. */
@@ -205,7 +210,7 @@ export class SharePartitionHost implements PartitionWatcher {
     this.onChange()
     const storeError = await stateWriter.whenStored()
     await predecessorStopped
-    return storeError ?? (this.#sleeper.isStopped ? this.endError : null)
+    return storeError ?? (this.#tasks.isStopped ? this.endError : null)
   }
 
   onChange(): void {
@@ -220,12 +225,11 @@ export class SharePartitionHost implements PartitionWatcher {
     if (this.endError !== null) return
     this.endError = error
     this.#options.highWatermarkWaiters.unwatch(this)
-    this.#sleeper.stop()
+    this.#tasks.cancel()
     this.#dueTimer.cancel()
     this.#unloadTimer.cancel()
     this.#reader.close()
     this.#loaded?.stateWriter.stop(error)
-    this.#loaded?.deadLetters.stop()
     this.#setMemoryBytes(0)
     this.#options.onEnded()
     this.turns.end()
@@ -246,23 +250,18 @@ export class SharePartitionHost implements PartitionWatcher {
 
   async #load(): Promise<void> {
     const { role } = this.#options
-    while (this.endError === null) {
-      try {
-        const { stateEpoch, state, start, policy } = await this.#context.stateClient.load(
-          this.id,
-          role.leaderEpoch,
-        )
-        const initial = state ?? shareStateAt(await this.#findStartOffset(start, policy))
-        if (this.endError === null) this.#install(stateEpoch, initial, policy)
-        return
-      } catch (error) {
-        if (!(error instanceof VltavaError)) throw error
-        this.#loadError = error
-        if (error.code === 'FENCED_LEADER_EPOCH') this.#endLeadership()
-        else if (!error.retriable) this.end(toConsumerError(error))
-        await this.#sleeper.sleep(LOAD_RETRY_MS)
-      }
-    }
+    const { stateEpoch, state, start, policy } = await this.#context.stateClient.load(
+      this.id,
+      role.leaderEpoch,
+    )
+    const initial = state ?? shareStateAt(await this.#findStartOffset(start, policy))
+    if (this.endError === null) this.#install(stateEpoch, initial, policy)
+  }
+
+  #onLoadFailed(error: VltavaError): void {
+    this.#loadError = error
+    if (error.code === 'FENCED_LEADER_EPOCH') this.#endLeadership()
+    else if (!error.retriable) this.end(toConsumerError(error))
   }
 
   async #findStartOffset(start: QueueStart, { isolation }: QueuePolicy): Promise<Offset> {
@@ -292,6 +291,7 @@ export class SharePartitionHost implements PartitionWatcher {
     const core = new SharePartition(state, policy, counts)
     const stateWriter = new ShareStateWriter({
       environment,
+      tasks: this.#tasks,
       revision: () => core.revision,
       snapshot: () =>
         encodeShareState({ ...core.state, leaderEpoch, epochs: log.epochs.entries }, this.#snapshotContext),
@@ -309,8 +309,8 @@ export class SharePartitionHost implements PartitionWatcher {
       stateEpoch,
       core,
       stateWriter,
-      deadLetters: new DeadLetterWriter({ ...this.#context, ...parts }),
-      predecessorStopped: hadOtherLeader ? this.#sleeper.sleep(PREDECESSOR_LEASE_MS) : Promise.resolve(),
+      deadLetters: new DeadLetterWriter({ ...this.#context, ...parts, tasks: this.#tasks }),
+      predecessorStopped: hadOtherLeader ? this.#tasks.sleep(PREDECESSOR_LEASE_MS) : Promise.resolve(),
     }
     this.#armUnloadTimer()
     this.onChange()

@@ -5,7 +5,8 @@
 // acknowledgement until the last lease of its predecessor has run out.
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { NEVER, type TaskScope } from '../../base/async/task-scope.ts'
+import type { Backoff } from '../../base/backoff.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
@@ -19,8 +20,7 @@ export const PREDECESSOR_LEASE_MS = 1_250
 const SLOW_WRITE_GRACE_MS = 250
 /** Without records to deliver, a fetch causes a write this often. It reveals a reset, and brings the current policy. */
 const IDLE_CONFIRMATION_INTERVAL_MS = 10_000
-const RETRY_MIN_MS = 20
-const RETRY_MAX_MS = 500
+const BACKOFF: Backoff = { baseMs: 20, maxMs: 500 }
 /** After this long, a failed write ends the wait of its acknowledgements. They may still be stored. */
 const CONFIRMATION_TIMEOUT_MS = 5_000
 /** Writes are spaced to stay below this rate, since a partition with many unfinished ranges has a large snapshot. */
@@ -28,6 +28,7 @@ const WRITE_BYTES_PER_MS = 2_000
 
 export interface ShareStateWriterOptions {
   readonly environment: BrokerEnvironment
+  readonly tasks: TaskScope
   readonly revision: () => number
   readonly snapshot: () => ShareState
   readonly send: (sequence: number, state: ShareState | null) => Promise<QueuePolicy>
@@ -44,12 +45,10 @@ export class ShareStateWriter {
   /** Why the last write failed; null if it succeeded. */
   lastError: VltavaError | null = null
   readonly #options: ShareStateWriterOptions
-  readonly #sleeper: InterruptibleSleep
   readonly #start: CoalescedTask
   /** The waiters of the next write, and those of the write in flight and of failed ones before it. */
   #next: Waiters | null = null
   #inFlight: Waiters[] = []
-  #isRunning = false
   #sequence = 0
   #sentRevision = -1
   /** -1 makes the first write a whole state, which fixes the start offset and names this leader. */
@@ -58,12 +57,16 @@ export class ShareStateWriter {
   #stopError: VltavaError | null = null
 
   constructor(options: ShareStateWriterOptions) {
-    const { clock, process } = options.environment
     this.#options = options
-    this.#sleeper = new InterruptibleSleep(clock)
-    this.#start = new CoalescedTask(() => {
-      this.#run().catch((error: unknown) => process.fail('storing a share partition stopped', error))
-    })
+    const onFailure = (error: VltavaError): void => this.#onWriteFailed(error)
+    const loop = options.tasks.whenWoken(
+      { name: 'queue-state-write', onError: { retry: VltavaError, backoff: BACKOFF, onFailure } },
+      async () => {
+        if (!this.isIdle) await this.#write()
+        return NEVER
+      },
+    )
+    this.#start = new CoalescedTask(() => loop.wake())
   }
 
   /** The number of the first write that begins after now. */
@@ -72,7 +75,7 @@ export class ShareStateWriter {
   }
 
   get isIdle(): boolean {
-    return !this.#isRunning && this.#next === null
+    return this.#next === null && this.#inFlight.length === 0 && this.lastError === null
   }
 
   /** Whether the write with this number, or a later one, is confirmed. */
@@ -116,7 +119,7 @@ export class ShareStateWriter {
   /** Starts a write, now or after the one in flight, even if nothing has changed. */
   requestWrite(): void {
     this.#next ??= { sinceMs: this.#options.environment.clock.monotonicMs(), result: deferred() }
-    if (!this.#isRunning) this.#start.schedule()
+    this.#start.schedule()
   }
 
   /** A failed write is repeated anyway, so only changes that no write has taken need a new one. */
@@ -126,45 +129,27 @@ export class ShareStateWriter {
 
   stop(error: VltavaError): void {
     this.#stopError = error
-    this.#sleeper.stop()
     for (const waiters of [...this.#inFlight, this.#next]) waiters?.result.resolve(error)
   }
 
-  async #run(): Promise<void> {
-    const { clock } = this.#options.environment
-    this.#isRunning = true
-    let retryMs = RETRY_MIN_MS
-    while (this.#stopError === null && (this.#next !== null || this.lastError !== null)) {
-      const notBeforeMs = await this.#write()
-      const waitMs = this.lastError === null ? notBeforeMs - clock.monotonicMs() : retryMs
-      retryMs = this.lastError === null ? RETRY_MIN_MS : Math.min(2 * retryMs, RETRY_MAX_MS)
-      if (waitMs >= 1) await this.#sleeper.sleep(waitMs)
-    }
-    this.#isRunning = false
-  }
-
-  /** Resolves to the earliest time for the next write. */
-  async #write(): Promise<number> {
-    const { environment, revision, snapshot, send, onConfirmed } = this.#options
+  async #write(): Promise<void> {
+    const { environment, tasks, revision, snapshot, send, onConfirmed } = this.#options
     const startedAtMs = environment.clock.monotonicMs()
     this.#inFlight.push(this.#next ?? { sinceMs: startedAtMs, result: deferred() })
     this.#next = null
     const sequence = ++this.#sequence
     this.#sentRevision = revision()
     const state = this.#sentRevision === this.#storedRevision ? null : snapshot()
-    try {
-      const policy = await send(sequence, state)
-      if (this.#stopError !== null) return 0
-      this.lastError = null
-      this.#storedRevision = this.#sentRevision
-      this.#confirmed = { sequence, startedAtMs, atMs: environment.clock.monotonicMs() }
-      for (const { result } of this.#inFlight.splice(0)) result.resolve(null)
-      onConfirmed(policy)
-    } catch (error) {
-      if (!(error instanceof VltavaError)) throw error
-      if (this.#stopError === null) this.#onWriteFailed(error)
-    }
-    return startedAtMs + (state?.snapshot.length ?? 0) / WRITE_BYTES_PER_MS
+    const policy = await send(sequence, state)
+    if (this.#stopError !== null) return
+    this.lastError = null
+    this.#storedRevision = this.#sentRevision
+    this.#confirmed = { sequence, startedAtMs, atMs: environment.clock.monotonicMs() }
+    for (const { result } of this.#inFlight.splice(0)) result.resolve(null)
+    onConfirmed(policy)
+    const notBeforeMs = startedAtMs + (state?.snapshot.length ?? 0) / WRITE_BYTES_PER_MS
+    const waitMs = notBeforeMs - environment.clock.monotonicMs()
+    if (waitMs >= 1) await tasks.sleep(waitMs)
   }
 
   #onWriteFailed(error: VltavaError): void {

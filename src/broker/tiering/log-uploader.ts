@@ -1,5 +1,3 @@
-// Copies a range of a replica's log into one object, for tiering and for backups. All uploads of a broker share one rate limit.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { AbortedTransaction } from '../../log/aborted-index.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -13,10 +11,10 @@ import {
 } from '../../remote/log/object-writer.ts'
 import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import { UploadPacer } from '../../tiering/upload-pacer.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { Replica } from '../partition/replica-read.ts'
-import type { RemoteContext } from './remote-context.ts'
 
-export type LogUploaderOptions = Pick<RemoteContext, 'environment' | 'settings'>
+export type LogUploaderOptions = Pick<BrokerContext, 'environment' | 'settings' | 'tasks'>
 
 /** Without its own `read` and `abortedIn`, an upload must end at or below the last stable offset. */
 export interface Upload
@@ -34,12 +32,10 @@ export class LogUploader {
   readonly #options: LogUploaderOptions
   readonly #buffers: ReadBuffers
   readonly #pacer = new UploadPacer()
-  readonly #sleeper: InterruptibleSleep
 
   constructor(options: LogUploaderOptions, buffers: ReadBuffers) {
     this.#buffers = buffers
     this.#options = options
-    this.#sleeper = new InterruptibleSleep(options.environment.clock)
   }
 
   /**
@@ -59,7 +55,8 @@ export class LogUploader {
         release: (batches) => this.#buffers.recycle(batches),
         throttle: async (bytes, pass) => {
           await pace(bytes, pass)
-          if (replica.hasEnded || this.#sleeper.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+          if (replica.hasEnded || this.#options.tasks.isStopped)
+            throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
           upload.checkCancelled?.()
         },
       },
@@ -71,11 +68,7 @@ export class LogUploader {
     const { environment, settings } = this.#options
     const nowMs = environment.clock.monotonicMs()
     const waitMs = this.#pacer.reserve(bytes, settings.remote.copyMaxBytesPerSecond, nowMs)
-    if (waitMs > 0) await this.#sleeper.sleep(Math.min(waitMs, waitMaxMs))
-  }
-
-  stop(): void {
-    this.#sleeper.stop()
+    if (waitMs > 0) await this.#options.tasks.sleep(Math.min(waitMs, waitMaxMs))
   }
 
   /** Every pass takes CPU time, so each is charged a share of the bytes. Not every store asks for the checksum pass. */

@@ -7,7 +7,7 @@
 // 3. Find the garbage (tiering/garbage.ts).
 // 4. Wait for readers that began with older metadata (OBJ-12), and delete.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId } from '../../model/ids.ts'
@@ -15,8 +15,9 @@ import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../model/tiering
 import type { ObjectPage, ObjectStore } from '../../remote/store/object-store.ts'
 import { logsDirectory } from '../../tiering/object-names.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
+import { isChoreBroker } from './chore-broker.ts'
 import { findGarbage, type Garbage, mayBeRestored } from './garbage-search.ts'
-import { isChoreBroker, type RemoteContext } from './remote-context.ts'
 
 /** How soon the collector notices a changed setting, a new role or the end of a backup. */
 const POLL_MAX_MS = 30_000
@@ -25,8 +26,9 @@ const IDLE_INTERVAL_FACTOR = 24
 /** A pass survives a few objects that cannot be deleted, but gives up on a store that is down. */
 const CONSECUTIVE_FAILURES_MAX = 100
 
-export interface ObjectCollectorOptions extends Pick<RemoteContext, 'nodeId' | 'image' | 'freshImage'> {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'cpu' | 'log' | 'process'>
+export interface ObjectCollectorOptions
+  extends Pick<BrokerContext, 'nodeId' | 'image' | 'freshImage' | 'tasks'> {
+  readonly environment: Pick<BrokerEnvironment, 'clock' | 'cpu' | 'log'>
   readonly settings: {
     readonly remote: Pick<BrokerSettings['remote'], 'cleanupIntervalMs' | 'deleteDelayMs'>
   }
@@ -46,7 +48,6 @@ interface Pass {
 
 export class ObjectCollector {
   readonly #options: ObjectCollectorOptions
-  readonly #sleep: InterruptibleSleep
   #lastPassAtMs = Number.NEGATIVE_INFINITY
   /** The metadata at the start of the last pass; null if that pass did not finish. */
   #collected: Pick<ClusterImage, 'topics' | 'backups'> | null = null
@@ -55,7 +56,6 @@ export class ObjectCollector {
 
   constructor(options: ObjectCollectorOptions) {
     this.#options = options
-    this.#sleep = new InterruptibleSleep(options.environment.clock)
   }
 
   get deletedObjects(): number {
@@ -67,38 +67,36 @@ export class ObjectCollector {
   }
 
   start(): void {
-    const { stores, environment } = this.#options
-    if (stores.own === null) return
-    this.#run(stores.own).catch((error: unknown) =>
-      environment.process.fail('the object collector stopped', error),
+    const { own } = this.#options.stores
+    if (own === null) return
+    this.#options.tasks.every(
+      { name: 'object-cleanup', onError: 'fatal' },
+      () => this.#pollMs,
+      (run) => this.#collectIfDue(own, run),
     )
-  }
-
-  /** Does not wait for requests in flight, which end when the store is closed. */
-  stop(): void {
-    this.#sleep.stop()
   }
 
   get #mayCollect(): boolean {
     const { probe, image, nodeId } = this.#options
-    return !this.#sleep.isStopped && probe.problem === null && isChoreBroker(image(), nodeId)
+    return !this.#options.tasks.isStopped && probe.problem === null && isChoreBroker(image(), nodeId)
   }
 
-  async #run(store: ObjectStore): Promise<void> {
-    const { environment, settings, image } = this.#options
-    while (!this.#sleep.isStopped) {
-      await this.#pause()
-      const { clusterId, topics, backups } = image()
-      const isIdle = this.#collected?.topics === topics && this.#collected.backups === backups
-      const dueAtMs =
-        this.#lastPassAtMs + settings.remote.cleanupIntervalMs * (isIdle ? IDLE_INTERVAL_FACTOR : 1)
-      if (clusterId === null || !this.#mayCollect || environment.clock.monotonicMs() < dueAtMs) continue
-      const pass: Pass = { store, clusterId, deletedObjects: 0, error: null }
-      const isComplete = await this.#collect(pass).catch((error: unknown) => noteFailure(pass, error))
-      this.#collected = isComplete && pass.error === null ? { topics, backups } : null
-      this.#lastPassAtMs = environment.clock.monotonicMs()
-      if (!this.#sleep.isStopped) this.#report(pass)
-    }
+  async #collectIfDue(store: ObjectStore, run: TaskRun): Promise<void> {
+    const { environment, settings, image, nodeId } = this.#options
+    if (!isChoreBroker(image(), nodeId)) return
+    run.skip()
+    const { clusterId, topics, backups } = image()
+    const isIdle = this.#collected?.topics === topics && this.#collected.backups === backups
+    const dueAtMs =
+      this.#lastPassAtMs + settings.remote.cleanupIntervalMs * (isIdle ? IDLE_INTERVAL_FACTOR : 1)
+    if (clusterId === null || !this.#mayCollect || environment.clock.monotonicMs() < dueAtMs) return
+    const pass: Pass = { store, clusterId, deletedObjects: 0, error: null }
+    const isComplete = await this.#collect(pass).catch((error: unknown) => noteFailure(pass, error))
+    this.#collected = isComplete && pass.error === null ? { topics, backups } : null
+    this.#lastPassAtMs = environment.clock.monotonicMs()
+    if (!this.#options.tasks.isStopped) this.#report(pass)
+    if (pass.error !== null) run.recordFailure(pass.error)
+    else if (isComplete) run.recordSuccess()
   }
 
   /** Resolves to false if it was interrupted. */
@@ -124,14 +122,14 @@ export class ObjectCollector {
     while (this.#mayCollect) {
       const image = await this.#options.freshImage()
       if (![...image.backups.values()].some(({ status }) => status === 'running')) return image
-      await this.#pause()
+      await this.#options.tasks.sleep(this.#pollMs)
     }
     return null
   }
 
   async #deleteAfterDelay(pass: Pass, garbage: readonly Garbage[]): Promise<boolean> {
     const { settings, image } = this.#options
-    await this.#sleep.sleep(settings.remote.deleteDelayMs)
+    await this.#options.tasks.sleep(settings.remote.deleteDelayMs)
     let isComplete = true
     let failures = 0
     await forEachConcurrently(garbage, COLLECTOR_CONCURRENCY, async (object) => {
@@ -150,8 +148,8 @@ export class ObjectCollector {
     return isComplete
   }
 
-  #pause(): Promise<void> {
-    return this.#sleep.sleep(Math.min(this.#options.settings.remote.cleanupIntervalMs, POLL_MAX_MS))
+  get #pollMs(): number {
+    return Math.min(this.#options.settings.remote.cleanupIntervalMs, POLL_MAX_MS)
   }
 
   #report({ deletedObjects, error }: Pass): void {

@@ -3,9 +3,9 @@ import { REMOTE_LOG_COMMITS_MAX } from '../../model/tiering/upload-limits.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { commitRemoteLog } from '../../protocol/tiering/commit-remote-log.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
-import type { RemoteContext } from './remote-context.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 
-export type CommitterOptions = Pick<RemoteContext, 'controllerChannel' | 'whenApplied'>
+export type CommitterOptions = Pick<BrokerContext, 'controllerChannel' | 'whenApplied'>
 
 type CommitResult = ResponseOf<typeof commitRemoteLog>['partitions'][number]
 

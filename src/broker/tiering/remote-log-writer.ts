@@ -12,16 +12,16 @@ import { ProducerTracker } from '../../remote/log/producer-tracker.ts'
 import type { RemoteLogReader } from '../../remote/log/remote-log-reader.ts'
 import { partitionDirectory } from '../../tiering/object-names.ts'
 import { uploadTimeOf } from '../../tiering/remote-retention.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ObjectStores } from '../remote/object-stores.ts'
 import { partitionObjectsOf } from '../remote/partition-objects-of.ts'
 import type { LogUploader } from './log-uploader.ts'
-import type { RemoteContext } from './remote-context.ts'
 import type { RemoteLogCommitter } from './remote-log-committer.ts'
 
 export interface RemoteLogServices
-  extends Pick<RemoteContext, 'environment' | 'settings' | 'clockCheck' | 'newestImage'> {
+  extends Pick<BrokerContext, 'environment' | 'settings' | 'clockCheck' | 'newestImage'> {
   readonly stores: ObjectStores
   readonly reader: RemoteLogReader
   readonly uploader: LogUploader

@@ -3,8 +3,11 @@
 // 2. Every active broker sees an object that this one has just written. Equal URLs prove nothing: think of file:// on two machines.
 // 3. The store has the marker that the metadata names. A changed URL or an unmounted directory lacks it, and a full copy has it.
 
+import { AssertionError } from '../../base/assert.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
-import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
+import type { Backoff } from '../../base/backoff.ts'
 import { equalBytes, toBase64Url } from '../../base/bytes.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { type BrokerImage, type ClusterImage, isBrokerActive } from '../../metadata/cluster-image.ts'
@@ -20,30 +23,25 @@ import {
 } from '../../protocol/tiering/object-store.ts'
 import type { ObjectStore } from '../../remote/store/object-store.ts'
 import { unavailableError } from '../../remote/store/store-checks.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { ObjectStores } from '../remote/object-stores.ts'
-import type { RemoteContext } from './remote-context.ts'
 
 /** While all is well, a check costs one request. */
 const CHECK_INTERVAL_MS = 30_000
-const RETRY_MIN_MS = 250
-const RETRY_MAX_MS = 10_000
+const BACKOFF: Backoff = { baseMs: 250, maxMs: 10_000 }
 const REQUEST_TIMEOUT_MS = 20_000
 /** Below the timeouts of clients, so that they get the reason. */
 const READY_WAIT_MS = 5_000
 const PROBE_BYTES = 16
 const LIST_PAGES_MAX = 100
 
-export interface StoreProbeOptions
-  extends Pick<
-    RemoteContext,
-    'nodeId' | 'environment' | 'controllerChannel' | 'brokerEpoch' | 'peers' | 'image' | 'whenApplied'
-  > {
+export interface StoreProbeOptions extends BrokerContext {
   readonly stores: Pick<ObjectStores, 'own'>
 }
 
 export class StoreProbe {
   readonly #options: StoreProbeOptions
-  readonly #timer: WakeTimer
+  readonly #loop: TaskLoop
   #problem: string | null
   #hasPermissions = false
   #undeletedKey: string | null = null
@@ -53,14 +51,14 @@ export class StoreProbe {
   #proposedStoreId: string | null = null
   #seen: Pick<ClusterImage, 'brokers' | 'objectStoreId'> | null = null
   #round: Promise<void> | null = null
-  #isRoundStale = false
-  #failedRounds = 0
-  #lacksUrl = false
-  #isStopped = false
+  #hasFailed = false
 
   constructor(options: StoreProbeOptions) {
     this.#options = options
-    this.#timer = new WakeTimer(options.environment.clock, () => this.#startRound())
+    this.#loop = options.tasks.whenWoken(
+      { name: 'object-store-check', onError: { retry: Error, backoff: BACKOFF } },
+      (run) => this.#runRound(run),
+    )
     const { own } = options.stores
     this.#problem =
       own === null
@@ -75,15 +73,15 @@ export class StoreProbe {
 
   /** Whether a check has found the problem. False in a cluster that needs no store, and until the first check ends. */
   get hasFailed(): boolean {
-    return this.#failedRounds > 0 || this.#lacksUrl
+    return this.#hasFailed
   }
 
   /** Checks again if there is a problem. @throws VltavaError INVALID_CONFIG without a store; REMOTE_STORAGE_UNAVAILABLE */
   async requireReady(): Promise<void> {
     const { stores, environment } = this.#options
     if (this.#problem === null) return
-    this.#startRound()
-    if (this.#round !== null && !this.#isStopped)
+    if (this.#round === null) this.#loop.runNow()
+    if (this.#round !== null && !this.#options.tasks.isStopped)
       await settledWithin(environment.clock, [this.#round], READY_WAIT_MS)
     if (this.#problem !== null)
       throw new VltavaError(
@@ -101,13 +99,7 @@ export class StoreProbe {
     const { brokers, objectStoreId } = this.#options.image()
     if (brokers === this.#seen?.brokers && objectStoreId === this.#seen.objectStoreId) return
     this.#seen = { brokers, objectStoreId }
-    if (this.#round === null) this.#startRound()
-    else this.#isRoundStale = true
-  }
-
-  stop(): void {
-    this.#isStopped = true
-    this.#timer.cancel()
+    this.#loop.runNow()
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
@@ -120,9 +112,9 @@ export class StoreProbe {
   /** If every broker has lost the setting, no other broker can report it. */
   #checkMissingUrl(): void {
     const lacksUrl = isStorePinned(this.#options.image())
-    if (lacksUrl && !this.#lacksUrl)
+    if (lacksUrl && !this.#hasFailed)
       this.#options.environment.log.warn('object-store-unusable', { reason: this.#problem })
-    this.#lacksUrl = lacksUrl
+    this.#hasFailed = lacksUrl
   }
 
   async #lookFor(key: string): Promise<string | null> {
@@ -132,34 +124,36 @@ export class StoreProbe {
     return `Its ${own.url} is a different store. Give every broker the same bucket and prefix, or a directory that all of them share.`
   }
 
-  /** Starts a round of checks, unless one is in progress. */
-  #startRound(): void {
+  async #runRound(run: TaskRun): Promise<number> {
     const { stores, image, nodeId, brokerEpoch } = this.#options
     const self = image().brokers.get(nodeId)
     // Before that, the broker may still be replaying old metadata.
     const isActive = isBrokerActive(self) && self?.brokerEpoch === brokerEpoch()
-    if (this.#isStopped || stores.own === null || !isActive) return
-    this.#round ??= this.#check(stores.own).then(
+    if (stores.own === null || !isActive) {
+      run.skip()
+      return NEVER
+    }
+    this.#round = this.#check(stores.own).then(
       () => this.#finishRound(null),
-      (error: unknown) => this.#finishRound(messageWithCauses(error)),
+      (error: unknown) => {
+        this.#finishRound(messageWithCauses(error))
+        throw error
+      },
     )
+    await this.#round
+    return CHECK_INTERVAL_MS
   }
 
   #finishRound(problem: string | null): void {
     this.#round = null
-    if (this.#isStopped) return
-    const { log, clock } = this.#options.environment
+    if (this.#options.tasks.isStopped) return
+    const { log } = this.#options.environment
     if (problem !== this.#problem) {
       if (problem === null) log.info('object-store-ready', { url: this.#options.stores.own?.url })
       else log.warn('object-store-unusable', { reason: problem })
     }
     this.#problem = problem
-    const retryMs = Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** this.#failedRounds)
-    const delayMs = problem === null ? CHECK_INTERVAL_MS : retryMs
-    this.#failedRounds = problem === null ? 0 : this.#failedRounds + 1
-    this.#timer.cancel()
-    this.#timer.arm(clock.monotonicMs() + (this.#isRoundStale ? 0 : delayMs))
-    this.#isRoundStale = false
+    this.#hasFailed = problem !== null
   }
 
   async #check(store: ObjectStore): Promise<void> {
@@ -204,6 +198,7 @@ export class StoreProbe {
       const problem = problems.find((one) => one !== null)
       if (problem !== undefined) throw unavailableError(store.url, problem)
     } catch (error) {
+      if (error instanceof AssertionError) throw error
       // Without the random name, a lasting problem keeps its text, and is logged once.
       const text = messageWithCauses(error).replaceAll(
         new RegExp(`${directory}[\\w-]+`, 'g'),
@@ -223,6 +218,7 @@ export class StoreProbe {
       this.#confirmedPeers.set(brokerId, brokerEpoch)
       return null
     } catch (error) {
+      if (error instanceof AssertionError) throw error
       return `broker ${brokerId} has not confirmed that it sees this store. ${messageWithCauses(error)}`
     }
   }
@@ -241,7 +237,7 @@ export class StoreProbe {
     // Another id has replaced the previous one, so not even a delayed request can bind this marker.
     if (bound.storeId !== storeId && bound.storeId !== previousStoreId)
       await store.delete(this.#markerKey(storeId))
-    if (!this.#isStopped) await whenApplied(bound.metadataOffset, REQUEST_TIMEOUT_MS)
+    if (!this.#options.tasks.isStopped) await whenApplied(bound.metadataOffset, REQUEST_TIMEOUT_MS)
   }
 
   async #hasMarker(store: ObjectStore, storeId: string): Promise<boolean> {

@@ -1,6 +1,8 @@
 // Decides what the leader of a partition does next with its remote log: retention, an upload or a requested deletion. It keeps no
 // durable state, so a successor goes on from the metadata alone.
 import { AssertionError } from '../../base/assert.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { type ConfigMap, isTiered, isUploadEnabled } from '../../metadata/settings/topic-configs.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -37,8 +39,7 @@ export interface UploadLag {
   readonly problem: string | null
 }
 
-const RETRY_BACKOFF_MS = 500
-const RETRY_BACKOFF_MAX_MS = 30_000
+const BACKOFF: Backoff = { baseMs: 500, maxMs: 30_000 }
 const DELETION_ATTEMPTS = 3
 
 export class TieredLeader {
@@ -54,7 +55,7 @@ export class TieredLeader {
   #requestedStartOffset: Offset = 0
   /** Whether the last step was wasted, because another change was committed first. */
   #wasOvertaken = false
-  #failure: { readonly problem: string; readonly backoffMs: number; readonly atMs: number } | null = null
+  #failure: { readonly problem: string; readonly count: number; readonly atMs: number } | null = null
 
   constructor(partition: Partition, role: LeaderRole, services: TieredLeaderServices) {
     this.role = role
@@ -74,7 +75,8 @@ export class TieredLeader {
     const writer = this.#writer
     if (this.role.hasEnded || this.#step !== null || this.#deletion !== null) return false
     if (writer.isStale || this.#isDownloading) return false
-    if (this.#failure !== null) return this.#nowMs >= this.#failure.atMs + this.#failure.backoffMs
+    if (this.#failure !== null)
+      return this.#nowMs >= this.#failure.atMs + backoffDelayMs(BACKOFF, this.#failure.count)
     return this.#isRetentionDue || this.#isUploadDue || this.role.log.hasGap || writer.hasUncommittedObjects
   }
 
@@ -89,8 +91,8 @@ export class TieredLeader {
   }
 
   /** Uploads at most one object, so that partitions take turns. Rejects only after a bug. */
-  step(): Promise<void> {
-    this.#step = this.#runStep().finally(() => {
+  step(run: TaskRun): Promise<void> {
+    this.#step = this.#runStep(run).finally(() => {
       this.#step = null
     })
     return this.#step
@@ -124,13 +126,13 @@ export class TieredLeader {
     }
   }
 
-  async #runStep(): Promise<void> {
+  async #runStep(run: TaskRun): Promise<void> {
     const writer = this.#writer
     const { version } = writer.current
     try {
       // A failure of retention must not stop the uploads. Its next check retries.
       if (this.#isRetentionDue)
-        await this.#applyRetention().catch((error: unknown) => this.#report('retention-failed', error))
+        await this.#applyRetention().catch((error: unknown) => this.#report('retention-failed', error, run))
       await this.#measureBacklog()
       if (writer.isStale) return
       if (this.role.log.hasGap) throw gapError(writer.nextOffset, this.role.log.localLogStartOffset)
@@ -140,16 +142,14 @@ export class TieredLeader {
       this.#wasOvertaken = false
     } catch (error) {
       if (error instanceof AssertionError) throw error
+      run.skip()
       // An upload can also notice a deletion by losing its records.
       const hasChanged = writer.isStale || writer.current.version !== version
       this.#wasOvertaken = hasChanged
       if (hasChanged) return
-      this.#report('remote-upload-failed', error)
-      const backoffMs = Math.min(
-        RETRY_BACKOFF_MAX_MS,
-        Math.max(RETRY_BACKOFF_MS, 2 * (this.#failure?.backoffMs ?? 0)),
-      )
-      this.#failure = { problem: toVltavaError(error).message, backoffMs, atMs: this.#nowMs }
+      this.#report('remote-upload-failed', error, run)
+      const count = (this.#failure?.count ?? 0) + 1
+      this.#failure = { problem: toVltavaError(error).message, count, atMs: this.#nowMs }
     }
   }
 
@@ -210,12 +210,13 @@ export class TieredLeader {
     this.#isRetentionDue ||= plan.objects === RETENTION_OBJECTS_MAX
   }
 
-  #report(event: 'retention-failed' | 'remote-upload-failed', error: unknown): void {
+  #report(event: 'retention-failed' | 'remote-upload-failed', error: unknown, run: TaskRun): void {
     if (error instanceof AssertionError) throw error
     if (this.role.hasEnded || isConflict(error) || error instanceof SegmentRemovedError) return
     const { topicId, partition } = this.role
     const { code, message } = toVltavaError(error)
     this.#services.counters.failures++
+    run.recordFailure(error)
     const fields = { topicId, partition, code, reason: message, waitingBytes: this.#backlog.sizeBytes }
     this.#services.warnings.warn(event, fields, `${event} ${code}`)
   }

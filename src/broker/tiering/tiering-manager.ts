@@ -1,27 +1,23 @@
 // Runs the uploads and the retention of a broker's tiered partitions (Kafka: RemoteLogManager). The periodic check never waits for
 // the store: it only queues the partitions that have work, and a limited number of them run at once.
 import { AssertionError } from '../../base/assert.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { RetentionClockReading } from '../../log/retention-plan.ts'
 import { type ConfigMap, isTiered, localRetentionOf } from '../../metadata/settings/topic-configs.ts'
 import type { Offset } from '../../model/ids.ts'
 import { SegmentRemovedError } from '../../storage/segment/pooled-file.ts'
+import type { BrokerContext, FeatureProblem } from '../feature/broker-feature.ts'
 import type { Partition } from '../partition/partition.ts'
-import type { RemoteContext } from './remote-context.ts'
 import { type CommitterOptions, createRemoteLogCommitter } from './remote-log-committer.ts'
 import type { RemoteLogServices } from './remote-log-writer.ts'
-import {
-  TieredLeader,
-  type TieredLeaderServices,
-  type UploadCounters,
-  type UploadLag,
-} from './tiered-leader.ts'
+import { TieredLeader, type TieredLeaderServices, type UploadCounters } from './tiered-leader.ts'
 import { planLocalRetention } from './tiered-retention.ts'
 
 export type TieringManagerOptions = Omit<RemoteLogServices, 'commit'> &
   CommitterOptions &
-  Pick<RemoteContext, 'registry'>
+  Pick<BrokerContext, 'registry' | 'tasks'>
 
 /** The sum of the bytes, and the highest of the times, of the partitions that this broker leads. */
 export interface TieringStats extends Readonly<UploadCounters> {
@@ -35,16 +31,18 @@ const PARTITIONS_PER_TURN = 100
 export class TieringManager {
   readonly #options: TieringManagerOptions
   readonly #services: TieredLeaderServices
-  readonly #sleeper: InterruptibleSleep
+  readonly #checks: PeriodicTask
   readonly #leaders = new Map<Partition, TieredLeader>()
   readonly #queue = new Set<TieredLeader>()
   #runningSteps = 0
-  #checks: Promise<void> | null = null
-  #intervalMs = 0
 
   constructor(options: TieringManagerOptions) {
     this.#options = options
-    this.#sleeper = new InterruptibleSleep(options.environment.clock)
+    this.#checks = options.tasks.every(
+      { name: 'tiering-check', onError: 'fatal' },
+      () => this.#checkIntervalMs,
+      (run) => this.#checkPartitions(run),
+    )
     this.#services = {
       ...options,
       commit: createRemoteLogCommitter(options),
@@ -64,24 +62,14 @@ export class TieringManager {
     return stats
   }
 
-  /** null unless this broker leads the partition and tiers it. */
-  lagOf(partition: Partition): UploadLag | null {
-    const leader = this.#leaders.get(partition)
-    return leader === undefined || leader.role.hasEnded ? null : leader.lag
+  *problems(): Iterable<FeatureProblem> {
+    for (const { role, lag } of this.#leaders.values())
+      if (!role.hasEnded && lag.problem !== null)
+        yield { code: 'uploads-failing', topic: role.limits.topicName, message: lag.problem }
   }
 
-  /** A broker sets no timer until its cluster has a store. */
   onImage(): void {
-    const { newestImage, settings } = this.#options
-    if (newestImage().objectStoreId !== null) this.#startChecks()
-    if (settings.remote.taskIntervalMs !== this.#intervalMs) this.#sleeper.wake()
-  }
-
-  /** Does not wait for the store. An upload in flight ends with its leadership. */
-  async stop(): Promise<void> {
-    this.#sleeper.stop()
-    this.#queue.clear()
-    await this.#checks
+    this.#checks.reschedule()
   }
 
   /** Applies retention in the background. Returns false, and does nothing, for a log that is only local. */
@@ -108,7 +96,7 @@ export class TieringManager {
     if (!remoteLog?.range.manifest && this.#tieredConfigsOf(partition) === null) return null
     const leader = new TieredLeader(partition, role, this.#services)
     this.#leaders.set(partition, leader)
-    this.#startChecks()
+    this.#checks.reschedule()
     return leader
   }
 
@@ -117,25 +105,21 @@ export class TieringManager {
     return configs !== undefined && isTiered(configs) ? configs : null
   }
 
-  #startChecks(): void {
-    this.#checks ??= this.#runChecks().catch(this.#failProcess)
+  /** A broker sets no timer until its cluster has a store, or it leads a tiered partition. */
+  get #checkIntervalMs(): number {
+    const { newestImage, settings } = this.#options
+    return newestImage().objectStoreId !== null || this.#leaders.size > 0
+      ? settings.remote.taskIntervalMs
+      : NEVER
   }
 
-  async #runChecks(): Promise<void> {
-    while (!this.#sleeper.isStopped) {
-      this.#intervalMs = this.#options.settings.remote.taskIntervalMs
-      await this.#sleeper.sleep(this.#intervalMs)
-      for (const [partition, { role }] of this.#leaders) if (role.hasEnded) this.#leaders.delete(partition)
-      await this.#checkPartitions()
-    }
-  }
-
-  async #checkPartitions(): Promise<void> {
+  async #checkPartitions(run: TaskRun): Promise<void> {
+    for (const [partition, { role }] of this.#leaders) if (role.hasEnded) this.#leaders.delete(partition)
     const { registry, clockCheck, probe } = this.#options
     let time: RetentionClockReading | null = null
     let checkedCount = 0
     for (const partition of [...registry.hostedPartitions]) {
-      if (this.#sleeper.isStopped) return
+      if (this.#options.tasks.isStopped) return
       const leader = this.#leaderOf(partition)
       const hasCopies =
         probe.problem === null && partition.localDeletableBelow > partition.log.localLogStartOffset
@@ -147,11 +131,11 @@ export class TieringManager {
           await this.#applyLocalRetention(partition, time)
         }
       } catch (error) {
-        this.#report(partition, error)
+        this.#report(partition, error, run)
       }
       if (leader !== null) this.#schedule(leader)
       // Most checks need no I/O, so thousands of them would block the event loop.
-      if (++checkedCount % PARTITIONS_PER_TURN === 0) await this.#sleeper.sleep(0)
+      if (++checkedCount % PARTITIONS_PER_TURN === 0) await this.#options.tasks.sleep(0)
     }
   }
 
@@ -167,31 +151,32 @@ export class TieringManager {
     this.#options.environment.log.info('local-retention', { topicId, partition: index, localLogStartOffset })
   }
 
-  #report({ topicId, partition, isClosed }: Partition, error: unknown): void {
+  #report({ topicId, partition, isClosed }: Partition, error: unknown, run: TaskRun): void {
     if (error instanceof AssertionError) throw error
     if (isClosed || error instanceof SegmentRemovedError) return
+    run.recordFailure(error)
     this.#services.warnings.warn('retention-failed', { topicId, partition, error })
   }
 
   #schedule(leader: TieredLeader): void {
-    if (this.#sleeper.isStopped) return
+    if (this.#options.tasks.isStopped) return
     if (leader.hasWork) this.#queue.add(leader)
     for (const next of this.#queue) {
       if (this.#runningSteps >= this.#options.settings.remote.uploadConcurrency) return
       this.#queue.delete(next)
-      if (next.hasWork) this.#run(next).catch(this.#failProcess)
+      if (next.hasWork)
+        this.#options.tasks.spawn({ name: 'tiering-upload', onError: 'fatal' }, (run) =>
+          this.#step(next, run),
+        )
     }
   }
 
-  async #run(leader: TieredLeader): Promise<void> {
+  async #step(leader: TieredLeader, run: TaskRun): Promise<void> {
     this.#runningSteps++
-    await leader.step()
+    await leader.step(run)
     // A step may need no I/O either.
-    await this.#sleeper.sleep(0)
+    await this.#options.tasks.sleep(0)
     this.#runningSteps--
     this.#schedule(leader)
   }
-
-  readonly #failProcess = (error: unknown): void =>
-    this.#options.environment.process.fail('tiering stopped', error)
 }

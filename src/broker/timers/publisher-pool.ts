@@ -1,8 +1,5 @@
-// The transactional ids with which one partition of the timer topic publishes. There are several, because an id cannot begin a
-// transaction until every partition of its last one has the marker, and one unavailable target must not stop the others.
-//
-// No id needs to be fenced for safety: a deposed leader cannot commit its tombstones, and so never writes to a target.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
+import type { Backoff } from '../../base/backoff.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { TIMER_PUBLISHERS_MAX } from '../../model/limits.ts'
@@ -23,13 +20,13 @@ const REQUEST_TIMEOUT_MS = 8_000
 const SLOW_COMMIT_MS = 1_500
 /** After this long, another id is initialized as well. It probably has another coordinator. */
 const INIT_PATIENCE_MS = 500
-const RETRY_MIN_MS = 50
-const RETRY_MAX_MS = 1_000
+const BACKOFF: Backoff = { baseMs: 50, maxMs: 1_000 }
 
 export interface PublisherPoolOptions {
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
   readonly peers: Peers
+  readonly tasks: TaskScope
   readonly transactions: Pick<TransactionCoordinator, 'find'>
 }
 
@@ -47,14 +44,14 @@ export class PublisherPool {
   /** The numbers that are idle, in use or being initialized. */
   readonly #known = new Set<number>()
   readonly #initializing = new Set<number>()
-  readonly #retrySleeper: InterruptibleSleep
+  readonly #tasks: TaskScope
   #grownAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: PublisherPoolOptions, partition: PartitionIndex, onIdle: () => void) {
     this.#options = options
     this.#partition = partition
     this.#onIdle = onIdle
-    this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
+    this.#tasks = options.tasks.child()
   }
 
   /** Whether `take` returns a publisher. If not, another id is initialized, as far as the limit allows. */
@@ -97,11 +94,14 @@ export class PublisherPool {
 
   /** Aborts the id's transaction unless it has committed. The id becomes idle once all markers are written. */
   reset(number: number): void {
-    const { process } = this.#options.environment
     this.#known.add(number)
     this.#initializing.add(number)
-    this.#initialize(number).catch((error: unknown) =>
-      process.fail('the publishing of timers stopped', error),
+    const onFailure = (error: VltavaError): void => {
+      this.lastError = error
+    }
+    this.#tasks.spawn(
+      { name: 'timer-publisher-init', onError: { retry: VltavaError, backoff: BACKOFF, onFailure } },
+      () => this.#initialize(number),
     )
   }
 
@@ -111,11 +111,7 @@ export class PublisherPool {
 
   /** Call when a coordinator may have changed. */
   retryNow(): void {
-    this.#retrySleeper.wake()
-  }
-
-  stop(): void {
-    this.#retrySleeper.stop()
+    this.#tasks.wake()
   }
 
   async #initialize(number: number): Promise<void> {
@@ -125,26 +121,13 @@ export class PublisherPool {
       this.#options.settings.transactions.timeoutMaxMs,
     )
     const request = { transactionalId, transactionTimeoutMs, current: null, automatic: false }
-    for (
-      let retryMs = RETRY_MIN_MS;
-      !this.#retrySleeper.isStopped;
-      retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)
-    ) {
-      try {
-        await this.#options.transactions.find(transactionalId, { create: true })
-        if (this.#retrySleeper.isStopped) return
-        const body = await this.#request(initTransactions, request)
-        this.lastError = null
-        this.#initializing.delete(number)
-        this.#grownAtMs = Number.NEGATIVE_INFINITY
-        this.release({ transactionalId, number, ...body })
-        return
-      } catch (error) {
-        if (!(error instanceof VltavaError)) throw error
-        this.lastError = error
-      }
-      await this.#retrySleeper.sleep(retryMs)
-    }
+    await this.#options.transactions.find(transactionalId, { create: true })
+    if (this.#tasks.isStopped) return
+    const body = await this.#request(initTransactions, request)
+    this.lastError = null
+    this.#initializing.delete(number)
+    this.#grownAtMs = Number.NEGATIVE_INFINITY
+    this.release({ transactionalId, number, ...body })
   }
 
   async #request<A extends typeof initTransactions | typeof endTransaction>(

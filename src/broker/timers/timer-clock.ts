@@ -1,5 +1,8 @@
 // The time by which timers become due. It is the earlier of this broker's clock and that of most controllers, and there is none while
 // the clock is in doubt: a timer may be late, but never early. The controllers are asked only when a timer needs the time.
+
+import type { TaskScope } from '../../base/async/task-scope.ts'
+import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import type { VoterWallClockReply } from '../../log/wall-clock-validator.ts'
 import { quorumTimeBounds, type TimeBounds } from '../../timers/quorum-time.ts'
 import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
@@ -8,14 +11,15 @@ import type { ClockCheck } from '../upkeep/clock-check.ts'
 
 const REFRESH_INTERVAL_MS = 1_000
 /** A broker without records distrusts its clock, which ends with the first timer. */
-const RETRY_MIN_MS = 10
+const BACKOFF: Backoff = { baseMs: 20, maxMs: REFRESH_INTERVAL_MS }
 /** The best of the readings of this period counts, so that one slow response makes no timer late. */
 const READING_LIFETIME_MS = 5_000
 /** If the wall clock and the monotonic clock part by more, the wall clock was set or the machine was suspended. */
 const JUMP_MIN_MS = 1_000
 
 export interface TimerClockOptions {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'process'>
+  readonly environment: Pick<BrokerEnvironment, 'clock'>
+  readonly tasks: TaskScope
   readonly clockCheck: Pick<ClockCheck, 'now'>
   readonly voterClockReader: Pick<VoterClockReader, 'query' | 'isStopped'>
 }
@@ -67,18 +71,20 @@ export class TimerClock {
 
   /** Verifies the time, unless that was just done. Returns the verification that is in progress, if any. */
   refresh(): Promise<void> | null {
-    const { clock, process } = this.#options.environment
+    const { clock } = this.#options.environment
     const hasJumped = this.#readings.length > 0 && !this.hasReading
     if (this.#refreshing !== null || (!hasJumped && clock.monotonicMs() < this.#nextRefreshAtMs))
       return this.#refreshing
-    this.#refreshing = this.#read()
-      .catch((error: unknown) => process.fail('the clock of the timers stopped', error))
-      .finally(() => {
+    this.#options.tasks.spawn({ name: 'timer-clock', onError: 'fatal' }, (run) => {
+      this.#refreshing = this.#read().finally(() => {
+        if (!this.#isTrusted) run.skip()
         this.#doubtsCount = this.#isTrusted ? 0 : this.#doubtsCount + 1
-        const retryMs = Math.min(RETRY_MIN_MS * 2 ** this.#doubtsCount, REFRESH_INTERVAL_MS)
-        this.#nextRefreshAtMs = clock.monotonicMs() + (this.#isTrusted ? REFRESH_INTERVAL_MS : retryMs)
+        const delayMs = this.#isTrusted ? REFRESH_INTERVAL_MS : backoffDelayMs(BACKOFF, this.#doubtsCount)
+        this.#nextRefreshAtMs = clock.monotonicMs() + delayMs
         this.#refreshing = null
       })
+      return this.#refreshing
+    })
     return this.#refreshing
   }
 

@@ -35,7 +35,7 @@ export class TimerCoordinator implements TimerAppends {
   readonly #shards: CoordinatorShards<TimerShard>
 
   constructor(options: TimerCoordinatorOptions) {
-    const { environment, registry, settings } = options
+    const { settings } = options
     const shardOptions = {
       ...options,
       timerClock: new TimerClock(options),
@@ -45,10 +45,10 @@ export class TimerCoordinator implements TimerAppends {
     this.#options = options
     this.#finder = new CoordinatorFinder(TIMER_COORDINATOR_TOPIC, { ...options, settings: settings.timers })
     this.#shards = new CoordinatorShards({
-      environment,
-      registry,
+      ...options,
       topic: TIMER_COORDINATOR_TOPIC,
-      createShard: (loader) => new TimerShard(shardOptions, loader, () => this.#shards.reload(loader)),
+      createShard: (loader) =>
+        new TimerShard({ ...shardOptions, tasks: loader.tasks }, loader, () => this.#shards.reload(loader)),
     })
   }
 
@@ -62,10 +62,6 @@ export class TimerCoordinator implements TimerAppends {
   onMetadataImageApplied(): void {
     this.#shards.onMetadataImageApplied()
     for (const shard of this.#shards.active()) shard.onMetadataChanged()
-  }
-
-  stop(): void {
-    this.#shards.stop()
   }
 
   /** Creates the timer topic unless it exists. */

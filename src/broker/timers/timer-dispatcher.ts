@@ -1,5 +1,8 @@
 // Publishes the due timers of one partition of the timer topic, in rounds of one transaction each. A target is in one round at a
 // time, so its timers keep their order. Timers that their target does not take are set aside, and tried again later.
+
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
@@ -27,7 +30,6 @@ const CLOCK_LEAD_MS = 2_000
 const SLEEP_MAX_MS = 5_000
 const STALLED_RETRY_MS = 250
 const STALLED_WARN_AFTER_MS = 10_000
-const NEVER = Number.POSITIVE_INFINITY
 
 export interface TimerCounts {
   published: number
@@ -67,7 +69,7 @@ export class TimerDispatcher {
     this.#options = options
     this.#log = log
     this.#pool = new PublisherPool(options, log.role.partition, () => this.wake())
-    this.#wakeTimer = new WakeTimer(environment.clock, () => this.#dispatch())
+    this.#wakeTimer = options.tasks.own(new WakeTimer(environment.clock, () => this.#dispatch()))
     this.#warnings = new RateLimitedLog(environment)
   }
 
@@ -91,11 +93,6 @@ export class TimerDispatcher {
 
   blockedReason(topicId: TopicId): string | null {
     return this.#troubled.get(topicId)?.backoff.reason ?? null
-  }
-
-  stop(): void {
-    this.#pool.stop()
-    this.#wakeTimer.cancel()
   }
 
   #wakeAfter(delayMs: number): void {
@@ -156,18 +153,21 @@ export class TimerDispatcher {
     const inFlight = this.#inFlight
     inFlight.rounds++
     if (isSuspect) inFlight.suspectRounds++
-    this.#runRound(publisher, topicIds, nowMs)
-      .finally(() => {
-        inFlight.rounds--
-        if (isSuspect) inFlight.suspectRounds--
-        this.wake()
-      })
-      .catch((error: unknown) =>
-        this.#options.environment.process.fail('the publishing of timers stopped', error),
-      )
+    this.#options.tasks.spawn({ name: 'timer-publication', onError: 'fatal' }, async (run) => {
+      await this.#runRound(publisher, topicIds, nowMs, run)
+      inFlight.rounds--
+      if (isSuspect) inFlight.suspectRounds--
+      this.wake()
+    })
   }
 
-  async #runRound(publisher: Publisher, topicIds: readonly TopicId[], nowMs: number): Promise<void> {
+  async #runRound(
+    publisher: Publisher,
+    topicIds: readonly TopicId[],
+    nowMs: number,
+    run: TaskRun,
+  ): Promise<void> {
+    run.skip()
     const { counts, timerClock } = this.#options
     try {
       for (const topicId of topicIds) this.#busy.add(topicId)
@@ -176,8 +176,13 @@ export class TimerDispatcher {
         this.wake()
       })
       if (results === null) return this.#pool.release(publisher)
-      if (results.some(({ error }) => error !== null)) return this.#pool.reset(publisher.number)
+      const failed = results.find(({ error }) => error !== null)
+      if (failed !== undefined) {
+        run.recordFailure(failed.error)
+        return this.#pool.reset(publisher.number)
+      }
       await this.#pool.commit(publisher)
+      run.recordSuccess()
       this.#stalledSinceMs = null
       const publishedAtMs = timerClock.nowMs() ?? nowMs
       for (const { timers } of results) {
@@ -189,6 +194,7 @@ export class TimerDispatcher {
       if (this.#log.hasEnded) return
       this.#pool.reset(publisher.number)
       this.#notBeforeMs = this.#options.environment.clock.monotonicMs() + STALLED_RETRY_MS
+      run.recordFailure(error)
       this.#stall(error.message)
     }
   }

@@ -61,7 +61,7 @@ export class TimerShard implements Shard {
     // The shard before a reload may have left appends in the queue. If the disk has failed, the load reports that.
     await this.role.log.flush().catch(() => {})
     await this.#loader.load(newReplay, ({ index }) => this.#install(index))
-    await this.#loaded?.upkeep.run()
+    this.#loaded?.upkeep.wake()
   }
 
   onMarker(marker: TransactionMarker, { endOffset, written }: LeaderAppendResult): void {
@@ -73,12 +73,6 @@ export class TimerShard implements Shard {
     this.writer.onMetadataChanged()
     this.#loaded?.dispatcher.onMetadataChanged()
     this.#loaded?.upkeep.wake()
-  }
-
-  stop(): void {
-    this.writer.stop()
-    this.#loaded?.dispatcher.stop()
-    this.#loaded?.upkeep.stop()
   }
 
   /** Empty while the shard is loading. Leaves out deleted targets. */

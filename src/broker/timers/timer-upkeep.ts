@@ -1,6 +1,4 @@
-// The background writes to one partition of the timer topic, one small step at a time. None of them changes a pending timer of an
-// existing target.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -26,48 +24,37 @@ export interface TimerUpkeepOptions {
   /** It includes the election of this leader, and so the creation of every target in its log. */
   readonly newestImage: () => ClusterImage
   readonly timerClock: TimerClock
+  readonly tasks: TaskScope
   readonly counts: TimerCounts
 }
 
 export class TimerUpkeep {
   readonly #options: TimerUpkeepOptions
   readonly #log: TimerLog
-  readonly #sleeper: InterruptibleSleep
-  readonly #warnings: RateLimitedLog
+  readonly #loop: TaskLoop
   /** The deleted targets whose timers are being dropped. */
   readonly #reportedTargets = new Set<TopicId>()
-  #isIdle = false
+  #isIdle = true
 
   constructor(options: TimerUpkeepOptions, log: TimerLog) {
     this.#options = options
     this.#log = log
-    this.#sleeper = new InterruptibleSleep(options.environment.clock)
-    this.#warnings = new RateLimitedLog(options.environment)
-  }
-
-  async run(): Promise<void> {
-    while (!this.#log.hasEnded) {
-      const pauseMs = await this.#step().catch((error: unknown) => {
-        if (!(error instanceof VltavaError)) throw error
-        if (!this.#log.hasEnded)
-          this.#warnings.warn('timer-upkeep-failed', {
-            partition: this.#log.role.partition,
-            reason: error.message,
-          })
-        return RETRY_MS
-      })
-      this.#isIdle = pauseMs === IDLE_MS
-      await this.#sleeper.sleep(pauseMs)
+    const warnings = new RateLimitedLog(options.environment)
+    const onFailure = ({ message }: VltavaError): void => {
+      if (!log.hasEnded)
+        warnings.warn('timer-upkeep-failed', { partition: log.role.partition, reason: message })
     }
+    const task = { name: 'timer-upkeep', onError: { retry: VltavaError, backoff: RETRY_MS, onFailure } }
+    this.#loop = options.tasks.whenWoken(task, async () => {
+      const pauseMs = log.hasEnded ? NEVER : await this.#step()
+      this.#isIdle = pauseMs === IDLE_MS
+      return pauseMs
+    })
   }
 
-  /** Call when a target may have been deleted, or a scattered batch was appended. */
+  /** Call after the load, when a target may have been deleted, and when a scattered batch was appended. */
   wake(): void {
-    if (this.#isIdle) this.#sleeper.wake()
-  }
-
-  stop(): void {
-    this.#sleeper.stop()
+    if (this.#isIdle) this.#loop.wake()
   }
 
   /** @returns the pause before the next step. */

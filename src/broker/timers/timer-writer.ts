@@ -1,7 +1,5 @@
-// Appends what clients produce to one partition of the timer topic, in the order of arrival. A batch may wait briefly: for the
-// index to load, for the time from which delays count, or for the metadata of a target that was created a moment ago.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
@@ -36,7 +34,7 @@ export interface TimerWriterOptions {
 export class TimerWriter {
   readonly #options: TimerWriterOptions
   readonly #loader: ShardLoader
-  readonly #sleeper: InterruptibleSleep
+  readonly #waits: TaskScope
   readonly #warnings: RateLimitedLog
   #log: TimerLog | null = null
   /** Settles after the last batch that is waiting; null if none is. */
@@ -45,21 +43,17 @@ export class TimerWriter {
   constructor(options: TimerWriterOptions, loader: ShardLoader) {
     this.#options = options
     this.#loader = loader
-    this.#sleeper = new InterruptibleSleep(options.environment.clock)
+    this.#waits = loader.tasks.child()
     this.#warnings = new RateLimitedLog(options.environment)
   }
 
   start(log: TimerLog): void {
     this.#log = log
-    this.#sleeper.wake()
+    this.#waits.wake()
   }
 
   onMetadataChanged(): void {
-    this.#sleeper.wake()
-  }
-
-  stop(): void {
-    this.#sleeper.stop()
+    this.#waits.wake()
   }
 
   append(append: TimerAppend): LeaderAppendResult | Promise<LeaderAppendResult> {
@@ -97,8 +91,8 @@ export class TimerWriter {
 
   async #waitUntil(isDone: () => boolean, deadlineMs: number): Promise<void> {
     const { clock } = this.#options.environment
-    while (!isDone() && !this.#sleeper.isStopped && clock.monotonicMs() < deadlineMs)
-      await this.#sleeper.sleep(Math.ceil(deadlineMs - clock.monotonicMs()))
+    while (!isDone() && !this.#waits.isStopped && clock.monotonicMs() < deadlineMs)
+      await this.#waits.sleep(Math.ceil(deadlineMs - clock.monotonicMs()))
   }
 
   /** @returns if `mayWait`, possibly the name of a target that is missing, instead of refusing the batch for it. */

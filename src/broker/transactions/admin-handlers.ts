@@ -71,7 +71,7 @@ async function listLocalTransactions(
   const { transactions } = options
   const { clock } = options.environment
   const statePartitions = transactions.loadedPartitions()
-  const statePartitionCount = statePartitionsIn(options.image).length
+  const statePartitionCount = statePartitionsIn(options.image()).length
   const compare = (a: TransactionView, b: TransactionView): number =>
     (all ? 0 : a.startedAtMs - b.startedAtMs) || (a.transactionalId < b.transactionalId ? -1 : 1)
   const kept: TransactionView[] = []

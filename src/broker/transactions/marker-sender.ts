@@ -1,5 +1,5 @@
-// Carries out stored decisions: sends a marker to each partition's current leader until that has committed it.
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { Task, TaskScope } from '../../base/async/task-scope.ts'
+import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -14,11 +14,12 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
 import type { MarkerRequest } from './marker-writer.ts'
 
-const RETRY_MIN_MS = 10
-const RETRY_MAX_MS = 1_000
+const TASK: Task<VltavaError> = {
+  name: 'transaction-marker',
+  onError: { retry: VltavaError, backoff: { baseMs: 10, maxMs: 1_000 } },
+}
 /** Short, so that a hung leader is left soon. It doubles after each timeout, or a slow partition would never be fast enough. */
-const TIMEOUT_MIN_MS = 1_000
-const TIMEOUT_MAX_MS = 16_000
+const TIMEOUT: Backoff = { baseMs: 1_000, maxMs: 16_000 }
 /** Longer than an ordinary failover. */
 const WARN_AFTER_MS = 10_000
 
@@ -27,6 +28,7 @@ export interface MarkerSenderOptions {
   /** It includes the coordinator's election, and so the creation of every topic in its transactions. */
   readonly newestImage: () => ClusterImage
   readonly peers: Peers
+  readonly tasks: TaskScope
   readonly brokerEpoch: () => BrokerEpoch | null
 }
 
@@ -41,13 +43,13 @@ export class MarkerSender {
   readonly #batcher = new PeerRequestBatcher<MarkerAttempt, WireError | null>({
     send: (brokerId, markers) => this.#request(brokerId, markers),
   })
-  readonly #retrySleeper: InterruptibleSleep
+  readonly #tasks: TaskScope
   readonly #warnings: RateLimitedLog
   #nextSequence = 0
 
   constructor(options: MarkerSenderOptions) {
     this.#options = options
-    this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
+    this.#tasks = options.tasks.child()
     this.#warnings = new RateLimitedLog(options.environment)
   }
 
@@ -60,7 +62,7 @@ export class MarkerSender {
 
   /** Call when leaders may have changed, or a coordinator's leadership has ended. */
   retryNow(): void {
-    this.#retrySleeper.wake()
+    this.#tasks.wake()
   }
 
   async #sendUntilCommitted(
@@ -73,8 +75,9 @@ export class MarkerSender {
     const { partition: coordinatorPartition, leaderEpoch: coordinatorEpoch } = leadership.role
     const commit = state === 'prepare-commit'
     const warnAtMs = environment.clock.monotonicMs() + WARN_AFTER_MS
-    let timeoutMs = TIMEOUT_MIN_MS
-    for (let retryMs = RETRY_MIN_MS; !leadership.hasEnded; retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)) {
+    let timeoutCount = 0
+    await this.#tasks.retry(TASK, async (run) => {
+      if (leadership.hasEnded) return run.skip()
       const current = partitionOf(newestImage(), target)
       // The topic was deleted. A new topic with its name has another id (TX-27).
       if (!current) return
@@ -91,14 +94,13 @@ export class MarkerSender {
           version,
           coordinatorPartition,
           coordinatorEpoch,
-          timeoutMs,
+          timeoutMs: backoffDelayMs(TIMEOUT, timeoutCount + 1),
         })
         if (error !== null) throw fromWireError(error)
-        return
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
         // The partition is already in a later transaction of this producer, so this one has ended there.
-        if (error.code === 'INVALID_PRODUCER_EPOCH' || leadership.hasEnded) return
+        if (error.code === 'INVALID_PRODUCER_EPOCH' || leadership.hasEnded) return run.skip()
         if (environment.clock.monotonicMs() >= warnAtMs)
           this.#warnings.warn('transaction-marker-delayed', {
             transactionalId,
@@ -106,11 +108,11 @@ export class MarkerSender {
             partition,
             reason: error.message,
           })
-        if (partitionOf(newestImage(), target)?.leaderEpoch !== leaderEpoch) retryMs = RETRY_MIN_MS
-        else if (error.code === 'REQUEST_TIMED_OUT') timeoutMs = Math.min(2 * timeoutMs, TIMEOUT_MAX_MS)
+        if (partitionOf(newestImage(), target)?.leaderEpoch !== leaderEpoch) run.failureCount = 0
+        else if (error.code === 'REQUEST_TIMED_OUT') timeoutCount++
+        throw error
       }
-      await this.#retrySleeper.sleep(retryMs)
-    }
+    })
   }
 
   async #request(

@@ -1,6 +1,5 @@
-// The transaction coordinator (docs/adr/0056-the-stored-decision-ends-a-transaction.md). It has one shard per partition of
-// __transaction_state that this broker leads. It is protocol-neutral: native-transactions.ts and kafka/transactions translate.
-import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, PartitionIndex, TopicPartition } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
@@ -58,18 +57,17 @@ export class TransactionCoordinator {
   readonly #shards: CoordinatorShards<TransactionShard>
   readonly #markers: MarkerSender
   readonly #gate: MarkerGate
-  readonly #expiryTimer: WakeTimer
+  readonly #expiry: PeriodicTask
 
   constructor(options: TransactionCoordinatorOptions) {
-    const { environment, registry, settings } = options
+    const { environment, tasks, settings } = options
     this.#options = options
     this.memory = new TransactionMemory(environment)
     this.#finder = new CoordinatorFinder(TRANSACTION_COORDINATOR_TOPIC, options)
     this.#markers = new MarkerSender(options)
     this.#gate = new MarkerGate(environment.clock)
     this.#shards = new CoordinatorShards({
-      environment,
-      registry,
+      ...options,
       topic: TRANSACTION_COORDINATOR_TOPIC,
       createShard: (loader) =>
         new TransactionShard({
@@ -83,11 +81,11 @@ export class TransactionCoordinator {
           allocateProducerId: () => this.#allocateProducerId(),
         }),
     })
-    this.#expiryTimer = new WakeTimer(environment.clock, () => {
-      this.#expireIds().catch((error: unknown) =>
-        environment.process.fail('the expiry of transactional ids stopped', error),
-      )
-    })
+    this.#expiry = tasks.every(
+      { name: 'transactional-id-expiry', onError: 'fatal' },
+      () => (this.#shards.size > 0 ? settings.expirationCheckIntervalMs : NEVER),
+      (run) => this.#expireIds(run),
+    )
   }
 
   get idCount(): number {
@@ -98,14 +96,11 @@ export class TransactionCoordinator {
   onMetadataImageApplied(): void {
     this.#shards.onMetadataImageApplied()
     this.#markers.retryNow()
-    this.#scheduleExpiry()
+    this.#expiry.reschedule()
   }
 
   stop(): void {
-    this.#shards.stop()
-    this.#markers.retryNow()
     this.#gate.stop()
-    this.#expiryTimer.cancel()
   }
 
   find(transactionalId: string, options: { readonly create: boolean }): Promise<FoundCoordinator> {
@@ -258,17 +253,11 @@ export class TransactionCoordinator {
     }
   }
 
-  #scheduleExpiry(): void {
-    const { environment, settings } = this.#options
-    if (this.#shards.size > 0)
-      this.#expiryTimer.arm(environment.clock.monotonicMs() + settings.expirationCheckIntervalMs)
-  }
-
   /** Deletes idle ids, unless the wall clock is untrusted and may have jumped forward. */
-  async #expireIds(): Promise<void> {
+  async #expireIds(run: TaskRun): Promise<void> {
     const { wallMs, isTrusted } = await this.#options.clockCheck.now()
-    this.#scheduleExpiry()
-    if (isTrusted) await Promise.all([...this.#shards.active()].map((shard) => shard.expireIds(wallMs)))
+    if (!isTrusted) return run.skip()
+    await Promise.all([...this.#shards.active()].map((shard) => shard.expireIds(wallMs)))
   }
 }
 

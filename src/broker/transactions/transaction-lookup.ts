@@ -19,8 +19,8 @@ type StatePartitions = NonNullable<Request['statePartitions']>
 export interface LookupOptions {
   readonly nodeId: NodeId
   readonly environment: BrokerEnvironment
-  readonly image: ClusterImage
-  readonly newestImage: ClusterImage
+  readonly image: () => ClusterImage
+  readonly newestImage: () => ClusterImage
   readonly peers: Peers
   readonly transactions: Pick<TransactionCoordinator, 'loadedPartitions' | 'openTransactions'>
 }
@@ -37,7 +37,7 @@ export function identifyLocally(
 ): readonly (string | null)[] {
   const { nodeId, transactions } = options
   const loaded = new Set(transactions.loadedPartitions())
-  const known = statePartitionsIn(options.image)
+  const known = statePartitionsIn(options.image())
   for (const { partition, leaderEpoch } of statePartitions) {
     if (loaded.has(partition) && (known[partition]?.leaderEpoch ?? -1) >= leaderEpoch) continue
     const detail = `Broker ${nodeId} has not loaded partition ${partition} of ${TRANSACTIONS_TOPIC}.`
@@ -61,7 +61,7 @@ export async function identifyInCluster(
   transactions: Request['transactions'],
 ): Promise<{ readonly transactionalIds: readonly (string | null)[]; readonly isComplete: boolean }> {
   const byLeader = new Map<NodeId | null, StatePartitions[number][]>()
-  for (const { leader, partition, leaderEpoch } of statePartitionsIn(options.newestImage)) {
+  for (const { leader, partition, leaderEpoch } of statePartitionsIn(options.newestImage())) {
     if (!byLeader.has(leader)) byLeader.set(leader, [])
     byLeader.get(leader)!.push({ partition, leaderEpoch })
   }

@@ -73,6 +73,7 @@ export class TransactionShard {
     this.#writer = new ShardWriter({
       environment,
       topic: TRANSACTION_COORDINATOR_TOPIC,
+      tasks: loader.tasks,
       role: loader.role,
       commitTimeoutMs: settings.commitTimeoutMs,
       encode: encodeTransactionRecord,
@@ -111,7 +112,6 @@ export class TransactionShard {
 
   stop(): void {
     this.#timeoutTimer.cancel()
-    this.#writer.stop()
     for (const waiters of this.#markerWaiters.values()) waiters.stop()
     for (const metadata of this.#transactions.values()) this.#options.memory.replace(metadata, undefined)
   }
@@ -202,11 +202,11 @@ export class TransactionShard {
   }
 
   #carryOutIfPrepared(metadata: TransactionMetadata): void {
-    const { clock, process } = this.#options.environment
+    const { clock } = this.#options.environment
     if (!isPrepared(metadata) || this.#markerWaiters.has(metadata.transactionalId)) return
     this.#markerWaiters.set(metadata.transactionalId, new InterruptibleSleep(clock))
-    this.#carryOut(metadata).catch((error: unknown) =>
-      process.fail('completing a transaction stopped', error),
+    this.#options.loader.tasks.spawn({ name: 'transaction-completion', onError: 'fatal' }, () =>
+      this.#carryOut(metadata),
     )
   }
 

@@ -1,7 +1,5 @@
-// Compacts the logs of compacted topics one at a time, the largest dirty ratio first. Each replica compacts independently, below
-// its own last stable offset. The work is done in small steps that yield to the rest of the broker.
-import { AssertionError } from '../../base/assert.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -20,6 +18,7 @@ type CompactablePartition = Pick<Partition, 'key' | 'log' | 'highWatermark'>
 export interface LogCleanerOptions {
   readonly environment: Omit<BrokerEnvironment, 'hashing'>
   readonly settings: CleanerSettings
+  readonly tasks: TaskScope
   readonly registry: {
     readonly hostedPartitions: Iterable<CompactablePartition>
     readonly appliedImage?: Pick<ClusterImage, 'backups'>
@@ -37,16 +36,21 @@ interface DueCompaction {
 
 export class LogCleaner {
   readonly #options: LogCleanerOptions
-  readonly #sleeper: InterruptibleSleep
+  readonly #tasks: TaskScope
+  readonly #loop: TaskLoop
   readonly #backoffUntilMsByPartition = new Map<PartitionKey, number>()
-  #cleanerLoopPromise: Promise<void> | null = null
+  #isActive = false
+  #polledAtMs = Number.NEGATIVE_INFINITY
   /** How long the cleaner must sleep to get back to the rate that `ioMaxBytesPerSecond` allows. */
   #throttleDebtMs = 0
   #keyMapBytes = 0
 
   constructor(options: LogCleanerOptions) {
     this.#options = options
-    this.#sleeper = new InterruptibleSleep(options.environment.clock)
+    this.#tasks = options.tasks.child()
+    this.#loop = this.#tasks.whenWoken({ name: 'log-compaction', onError: 'fatal' }, (run) =>
+      this.#cleanNext(run),
+    )
   }
 
   /** The cleaner's memory use. During a compaction the whole dedupe buffer counts as used, although it is allocated lazily. */
@@ -56,22 +60,12 @@ export class LogCleaner {
 
   /** Starts the cleaner loop if any hosted topic has compaction enabled. */
   partitionsChanged(): void {
-    if (this.#cleanerLoopPromise !== null || this.#sleeper.isStopped) return
-    if (this.#compactedPartitions().length === 0) return
-    this.#cleanerLoopPromise = this.#run()
-      .catch((error: unknown) => this.#options.environment.process.fail('the log cleaner stopped', error))
-      .finally(() => {
-        this.#cleanerLoopPromise = null
-      })
+    if (!this.#isActive && this.#compactedPartitions().length > 0) this.#loop.wake()
   }
 
   settingsChanged(): void {
-    this.#sleeper.wake()
-  }
-
-  async stop(): Promise<void> {
-    this.#sleeper.stop()
-    await this.#cleanerLoopPromise
+    this.#tasks.wake()
+    if (this.#isActive) this.#loop.wake()
   }
 
   #compactedPartitions(): CompactablePartition[] {
@@ -84,30 +78,35 @@ export class LogCleaner {
     return [...backups].some(({ progress }) => progress.pausesCompaction)
   }
 
-  async #run(): Promise<void> {
+  async #cleanNext(run: TaskRun): Promise<number> {
     const { settings, environment, peers } = this.#options
-    let polledAtMs = Number.NEGATIVE_INFINITY
-    while (!this.#sleeper.isStopped && this.#compactedPartitions().length > 0) {
-      const time = await this.#options.clockCheck.now()
-      if (environment.clock.monotonicMs() - polledAtMs >= settings.backoffMs && !this.#sleeper.isStopped) {
-        await peers?.poll(time.isTrusted ? time.wallMs : null)
-        polledAtMs = environment.clock.monotonicMs()
-      }
-      const next = await this.#findDirtiestPartition(time)
-      if (next === null || this.#isPausedForBackup) await this.#sleeper.sleep(settings.backoffMs)
-      else await this.#compact(next, time)
+    this.#isActive = this.#compactedPartitions().length > 0
+    if (!this.#isActive) {
+      peers?.clear()
+      return NEVER
     }
-    peers?.clear()
+    const time = await this.#options.clockCheck.now()
+    if (environment.clock.monotonicMs() - this.#polledAtMs >= settings.backoffMs && !this.#tasks.isStopped) {
+      await peers?.poll(time.isTrusted ? time.wallMs : null)
+      this.#polledAtMs = environment.clock.monotonicMs()
+    }
+    const next = await this.#findDirtiestPartition(time, run)
+    if (this.#backoffUntilMsByPartition.size > 0) run.skip()
+    if (next !== null && !this.#isPausedForBackup) {
+      await this.#compact(next, time, run)
+      this.#loop.wake()
+    }
+    return settings.backoffMs
   }
 
-  async #findDirtiestPartition(time: RetentionClockReading): Promise<DueCompaction | null> {
+  async #findDirtiestPartition(time: RetentionClockReading, run: TaskRun): Promise<DueCompaction | null> {
     const { clock } = this.#options.environment
     let dirtiest: DueCompaction | null = null
     // Remove all expired backoffs here, not only those of hosted partitions, so that entries of deleted topics do not leak.
     for (const [key, notBeforeMs] of this.#backoffUntilMsByPartition)
       if (notBeforeMs <= clock.monotonicMs()) this.#backoffUntilMsByPartition.delete(key)
     for (const partition of this.#compactedPartitions()) {
-      if (this.#sleeper.isStopped) return null
+      if (this.#tasks.isStopped) return null
       if (this.#backoffUntilMsByPartition.has(partition.key)) continue
       const { log, highWatermark } = partition
       try {
@@ -119,13 +118,17 @@ export class LogCleaner {
         if (isDue && dirtyRatio > (dirtiest?.dirtyRatio ?? -1))
           dirtiest = { partition, dirtyRatio, dirtyEndOffset }
       } catch (error) {
-        this.#onCompactionFailed(partition, error)
+        this.#onCompactionFailed(partition, error, run)
       }
     }
     return dirtiest
   }
 
-  async #compact({ partition, dirtyEndOffset }: DueCompaction, time: RetentionClockReading): Promise<void> {
+  async #compact(
+    { partition, dirtyEndOffset }: DueCompaction,
+    time: RetentionClockReading,
+    run: TaskRun,
+  ): Promise<void> {
     const { environment, settings } = this.#options
     const { clock, log, random } = environment
     const { topicId, partition: index } = partition.log
@@ -141,24 +144,28 @@ export class LogCleaner {
         keyMapBytes: this.#keyMapBytes,
         seed: [random.below(2 ** 32) | 0, random.below(2 ** 32) | 0],
         pause: (bytes) => this.#yieldAndThrottle(bytes),
-        isStopped: () => this.#sleeper.isStopped,
+        isStopped: () => this.#tasks.isStopped,
       })
       this.#keyMapBytes = 0
       if (outcome === null) {
         // The log was truncated or closed during the compaction. Back off in case that repeats.
-        await this.#sleeper.sleep(settings.backoffMs)
+        await this.#tasks.sleep(settings.backoffMs)
         return
       }
       const tookMs = Math.round(clock.monotonicMs() - startedMs)
       log.info('log-compacted', { topicId, partition: index, ...outcome, tookMs })
     } catch (error) {
       this.#keyMapBytes = 0
-      this.#onCompactionFailed(partition, error)
+      this.#onCompactionFailed(partition, error, run)
     }
   }
 
-  #onCompactionFailed({ key, log: { topicId, partition } }: CompactablePartition, error: unknown): void {
-    if (error instanceof AssertionError) throw error
+  #onCompactionFailed(
+    { key, log: { topicId, partition } }: CompactablePartition,
+    error: unknown,
+    run: TaskRun,
+  ): void {
+    run.recordFailure(error)
     const { log, clock } = this.#options.environment
     this.#backoffUntilMsByPartition.set(key, clock.monotonicMs() + FAILED_COMPACTION_BACKOFF_MS)
     const fields = { topicId, partition, error, triedAgainAfterMs: FAILED_COMPACTION_BACKOFF_MS }
@@ -173,7 +180,7 @@ export class LogCleaner {
     if (ioMaxBytesPerSecond !== null) this.#throttleDebtMs += (bytes / ioMaxBytesPerSecond) * 1_000
     const pauseMs = Math.floor(this.#throttleDebtMs)
     this.#throttleDebtMs -= pauseMs
-    if (pauseMs >= 1) await this.#sleeper.sleep(pauseMs)
+    if (pauseMs >= 1) await this.#tasks.sleep(pauseMs)
     else await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
   }
 }

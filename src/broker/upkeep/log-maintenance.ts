@@ -1,9 +1,11 @@
-// Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention and compaction.
+// Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction and checkpoints.
 import type { MemoryUse } from '../../model/memory-budgets.ts'
+import type { LogDirectory } from '../../storage/log-directory.ts'
 import { LogScrub } from '../../storage/upkeep/log-scrub.ts'
 import { type ControllerAddress, knownControllers } from '../cluster/controller-channel.ts'
 import { VoterClockReader } from '../cluster/voter-clock-reader.ts'
 import type { BrokerSettings, ConnectPeer } from '../common/broker-environment.ts'
+import { checkpointLogs, startCheckpoints } from './checkpointer.ts'
 import { ClockCheck } from './clock-check.ts'
 import { CompactionPeers } from './compaction-peers.ts'
 import { LogCleaner } from './log-cleaner.ts'
@@ -15,6 +17,7 @@ export interface LogMaintenanceOptions
     Pick<RetentionCheckOptions, 'requestTieredRetention'> {
   readonly settings: BrokerSettings
   readonly connectPeer: ConnectPeer
+  readonly directory: LogDirectory
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
 }
 
@@ -22,6 +25,7 @@ export class LogMaintenance {
   readonly clockCheck: ClockCheck
   readonly voterClockReader: VoterClockReader
   readonly compactionPeers: CompactionPeers
+  readonly #options: LogMaintenanceOptions
   readonly #repairer: ReplicaRepairer
   readonly #scrub: LogScrub
   readonly #retention: RetentionCheck
@@ -29,6 +33,7 @@ export class LogMaintenance {
 
   constructor(options: LogMaintenanceOptions) {
     const { environment, settings, registry, voters } = options
+    this.#options = options
     this.#repairer = new ReplicaRepairer(options)
     this.#scrub = new LogScrub({
       ...environment,
@@ -45,16 +50,23 @@ export class LogMaintenance {
     this.#retention = new RetentionCheck({ ...options, clockCheck })
     const peers = new CompactionPeers(options)
     this.compactionPeers = peers
-    this.#cleaner = new LogCleaner({ environment, settings: settings.cleaner, registry, clockCheck, peers })
+    this.#cleaner = new LogCleaner({ ...options, settings: settings.cleaner, clockCheck, peers })
   }
 
-  get compactionMemory(): MemoryUse {
-    return this.#cleaner.memory
+  memory(): { readonly compaction: MemoryUse } {
+    return { compaction: this.#cleaner.memory }
   }
 
-  async run(): Promise<void> {
+  start(): void {
+    const { tasks } = this.#options
     this.#retention.start()
-    await Promise.all([this.#repairer.run(), this.#scrub.run()])
+    this.#repairer.wake()
+    startCheckpoints(tasks, this.#options)
+    tasks.spawn({ name: 'log-scrub', onError: 'fatal' }, (run) => {
+      // The scrubber logs the outcome of each pass itself.
+      run.skip()
+      return this.#scrub.run()
+    })
   }
 
   /** Call it when corruption was found, or may have become repairable. */
@@ -62,7 +74,8 @@ export class LogMaintenance {
     this.#repairer.wake()
   }
 
-  partitionsChanged(): void {
+  onImage(): void {
+    if (this.#options.registry.damagedLogs.length > 0) this.startRepair()
     this.#cleaner.partitionsChanged()
   }
 
@@ -71,11 +84,14 @@ export class LogMaintenance {
     this.#cleaner.settingsChanged()
   }
 
-  async stop(): Promise<void> {
-    this.#repairer.stop()
+  stop(): void {
     this.#scrub.stop()
     this.voterClockReader.stop()
-    await this.#retention.stop()
-    await this.#cleaner.stop()
+  }
+
+  /** Call after `stop`. Waits for the work in flight, so that no older checkpoint can overwrite this one. */
+  async writeLastCheckpoint(): Promise<void> {
+    await this.#options.tasks.stop()
+    await checkpointLogs(this.#options)
   }
 }

@@ -1,7 +1,9 @@
 // Repairs corrupt ranges of this broker's logs from other replicas. A batch with the same offset and leader epoch and a valid
 // checksum is identical to the lost one, so any replica can supply it, even one outside the ISR. So can the object store.
 import { AssertionError } from '../../base/assert.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
+import type { Backoff } from '../../base/backoff.ts'
 import { isBrokerActive, partitionOf } from '../../metadata/cluster-image.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
@@ -19,60 +21,47 @@ import type { RemoteReads } from '../remote/remote-reads.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 const READ_MAX_BYTES = 1024 * 1024
-const BACKOFF_MS = 200
-const BACKOFF_MAX_MS = 30_000
+const BACKOFF: Backoff = { baseMs: 400, maxMs: 30_000 }
 
 export interface ReplicaRepairerOptions {
   readonly environment: BrokerEnvironment
   readonly identity: BrokerIdentity
   readonly peers: Peers
+  readonly tasks: TaskScope
   readonly registry: PartitionRegistry
   readonly remoteReads?: RemoteReads | undefined
 }
 
 export class ReplicaRepairer {
   readonly #options: ReplicaRepairerOptions
-  readonly #sleeper: InterruptibleSleep
-  #isRescanRequested = false
-  #consecutiveFailures = 0
+  readonly #loop: TaskLoop
+  #resetsBackoff = false
 
   constructor(options: ReplicaRepairerOptions) {
     this.#options = options
-    this.#sleeper = new InterruptibleSleep(options.environment.clock)
+    this.#loop = options.tasks.whenWoken(
+      { name: 'log-repair', onError: { retry: VltavaError, backoff: BACKOFF } },
+      (run) => this.#repairAll(run),
+    )
   }
 
   wake(): void {
-    this.#isRescanRequested = true
-    this.#consecutiveFailures = 0
-    this.#sleeper.wake()
+    this.#resetsBackoff = true
+    this.#loop.runNow()
   }
 
-  stop(): void {
-    this.#sleeper.stop()
-  }
-
-  async run(): Promise<void> {
-    while (!this.#sleeper.isStopped) {
-      this.#isRescanRequested = false
-      const isIntact = await this.#repairAll()
-      if (isIntact) this.#consecutiveFailures = 0
-      else this.#consecutiveFailures++
-      if (this.#isRescanRequested) continue
-      const backoffMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MS * 2 ** Math.min(this.#consecutiveFailures, 16))
-      await this.#sleeper.sleep(isIntact ? BACKOFF_MAX_MS : backoffMs)
-    }
-  }
-
-  /** Resolves to whether no corruption is left. */
-  async #repairAll(): Promise<boolean> {
-    let isIntact = true
+  async #repairAll(run: TaskRun): Promise<number> {
+    if (this.#resetsBackoff) run.failureCount = 0
+    this.#resetsBackoff = false
     for (const partition of [...this.#options.registry.hostedPartitions]) {
       for (const range of partition.log.health.corruptRanges) {
-        if (this.#sleeper.isStopped) return true
-        if (!(await this.#repair(partition, range))) isIntact = false
+        if (this.#options.tasks.isStopped) return NEVER
+        if (await this.#repair(partition, range)) continue
+        const detail = `No replica has supplied offset ${range.offset} of partition ${partition.key}.`
+        run.recordFailure(new VltavaError('CORRUPT_MESSAGE', detail))
       }
     }
-    return isIntact
+    return BACKOFF.maxMs
   }
 
   async #repair(partition: Partition, range: CorruptRange): Promise<boolean> {

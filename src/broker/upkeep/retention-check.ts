@@ -1,8 +1,5 @@
-// Periodically rolls old active segments, and deletes records beyond retention.ms or retention.bytes from the logs that this
-// broker leads. Followers trim their logs to the leader's log start offset. So only the leader's clock decides, and a replica
-// without a leader deletes nothing.
-import { AssertionError } from '../../base/assert.ts'
-import type { Timer } from '../../base/clock.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
+import type { PeriodicTask, TaskScope } from '../../base/async/task-scope.ts'
 import { isExpired, planRetention, type RetentionClockReading } from '../../log/retention-plan.ts'
 import { SegmentRemovedError } from '../../storage/segment/pooled-file.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
@@ -12,6 +9,7 @@ import type { ClockCheck } from './clock-check.ts'
 
 export interface RetentionCheckOptions {
   readonly environment: BrokerEnvironment
+  readonly tasks: TaskScope
   readonly settings: Pick<BrokerSettings, 'retentionCheckIntervalMs'>
   readonly registry: Pick<PartitionRegistry, 'hostedPartitions'>
   readonly clockCheck: Pick<ClockCheck, 'now'>
@@ -21,48 +19,32 @@ export interface RetentionCheckOptions {
 
 export class RetentionCheck {
   readonly #options: RetentionCheckOptions
-  #timer: Timer | null = null
-  #intervalMs = 0
-  #runningCheck: Promise<void> = Promise.resolve()
-  #isStopped = false
+  #task: PeriodicTask | null = null
 
   constructor(options: RetentionCheckOptions) {
     this.#options = options
   }
 
   start(): void {
-    const { environment, settings } = this.#options
-    this.#intervalMs = settings.retentionCheckIntervalMs
-    this.#timer = environment.clock.setTimer(this.#intervalMs, () => {
-      this.#timer = null
-      this.#runningCheck = this.#check()
-        .catch((error: unknown) => environment.process.fail('the retention check stopped', error))
-        .then(() => {
-          if (!this.#isStopped) this.start()
-        })
-    })
+    const { tasks, settings } = this.#options
+    this.#task = tasks.every(
+      { name: 'log-retention', onError: 'fatal' },
+      () => settings.retentionCheckIntervalMs,
+      (run) => this.#check(run),
+    )
   }
 
   /** Applies a changed retention check interval: the timer restarts now, or when the check in progress ends. */
   settingsChanged(): void {
-    const isSame = this.#options.settings.retentionCheckIntervalMs === this.#intervalMs
-    if (this.#timer === null || this.#isStopped || isSame) return
-    this.#timer.cancel()
-    this.start()
+    this.#task?.reschedule()
   }
 
-  async stop(): Promise<void> {
-    this.#isStopped = true
-    this.#timer?.cancel()
-    await this.#runningCheck
-  }
-
-  async #check(): Promise<void> {
+  async #check(run: TaskRun): Promise<void> {
     const partitions = [...this.#options.registry.hostedPartitions]
     const time = await this.#options.clockCheck.now()
     for (const partition of partitions) {
-      if (this.#isStopped) return
-      await this.#runAndLogFailure(partition, async () => {
+      if (this.#options.tasks.isStopped) return
+      await this.#runAndLogFailure(partition, run, async () => {
         await partition.log.rollIfOld()
         await this.#applyRetention(partition, time)
       })
@@ -91,13 +73,13 @@ export class RetentionCheck {
   }
 
   /** A failure in one log, such as a corrupt file, must not stop retention for the others. */
-  async #runAndLogFailure(partition: Partition, work: () => Promise<void>): Promise<void> {
+  async #runAndLogFailure(partition: Partition, run: TaskRun, work: () => Promise<void>): Promise<void> {
     try {
       await work()
     } catch (error) {
-      if (error instanceof AssertionError) throw error
       // Segments were deleted in the meantime, or the log was closed. The next check handles the rest.
       if (error instanceof SegmentRemovedError) return
+      run.recordFailure(error)
       const { topicId, partition: index } = partition
       this.#options.environment.log.warn('retention-failed', { topicId, partition: index, error })
     }

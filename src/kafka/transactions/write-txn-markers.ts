@@ -2,7 +2,6 @@
 // only. So it is refused while a coordinator has the transaction, and could still commit it in the other partitions.
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { abortHangingTransaction } from '../../broker/transactions/hanging-transactions.ts'
 import type { writeTxnMarkersApi } from '../../kafka-wire/apis/transaction-admin.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -62,7 +61,7 @@ async function abortIfHanging(
       `The open transaction of producer ${producerId} has the epoch ${open.producerEpoch}, not ${producerEpoch}.`,
     )
   }
-  if (!(await abortHangingTransaction(broker, { topicId, partition, firstOffset: open.firstOffset })))
+  if (!(await broker.abortHangingTransaction({ topicId, partition, firstOffset: open.firstOffset })))
     throw new VltavaError(
       'INVALID_TXN_STATE',
       `The transaction of producer ${producerId} has just ended by itself.`,

@@ -11,7 +11,8 @@ import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 /** Reads the usage of one memory budget; undefined if this node lacks the component that uses it. */
 type MemoryReader = (node: MetricsSource) => MemoryUse | undefined
 
-const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
+/** The budgets that belong to no feature of the broker. */
+const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryReader>>> = {
   tail_cache: ({ broker }) => broker?.services.directory.memory.tailCache,
   journal: ({ broker }) => broker?.services.directory.memory.journal,
   segment_indexes: ({ broker }) => broker?.services.directory.memory.indexes,
@@ -24,7 +25,6 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
       limitBytes: guard.quotas.delayedRequestsMaxBytes,
     },
   output_buffers: ({ capacity }) => capacity?.outputBuffers.memory,
-  compaction: ({ broker }) => broker?.compactionMemory,
   metadata_log: ({ controller }) => controller?.logMemory,
   replicas: ({ broker }) =>
     broker === null
@@ -36,13 +36,6 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
             MEMORY_BYTES_PER_ITEM.replica,
         },
   connections: ({ capacity }) => capacity?.slots.memory,
-  groups: ({ broker }) => broker?.groups.memory.groupsMemoryUse,
-  transactions: ({ broker }) => broker?.transactions.memory,
-  timers: ({ broker }) => broker?.timers.memory,
-  group_members: ({ broker }) => broker?.groups.memory.membersMemoryUse,
-  share_partitions: ({ broker }) => broker?.services.shares.memory,
-  share_reads: ({ broker }) => broker?.services.shares.readMemory,
-  remote_reads: ({ broker }) => broker?.remote.cacheMemory,
   fetch_sessions: ({ broker }) => broker?.services.fetch.sessions.memory,
   waiting_fetches: ({ broker }) => broker?.services.fetch.waitingFetches.memory,
   traffic_history: ({ traffic }) => traffic?.memory,
@@ -55,8 +48,9 @@ function memoryBudgetMetric(name: string, help: string, field: keyof MemoryUse):
     type: 'gauge',
     labels: ['budget'],
     *samples(node) {
-      for (const [budget, read] of Object.entries(MEMORY_READERS)) {
-        const value = read(node)?.[field]
+      const uses = Object.entries(MEMORY_READERS).map(([budget, read]) => [budget, read(node)] as const)
+      for (const [budget, use] of [...uses, ...Object.entries(node.broker?.featureMemory ?? {})]) {
+        const value = use?.[field]
         // Skip infinite values: a node in a test process has no memory limit.
         if (value !== undefined && Number.isFinite(value)) yield { labels: { budget }, value }
       }

@@ -163,8 +163,13 @@ export class SimulatedNode {
       return
     this.#trace('is told to stop')
     currentIncarnation.isStopping = true
-    currentIncarnation.server.stop().then(
-      () => this.#onStopped(currentIncarnation),
+    const { server } = currentIncarnation
+    server.stop().then(
+      () => {
+        const taskCount = server.broker?.tasks.runningCount ?? 0
+        if (taskCount === 0) this.#onStopped(currentIncarnation)
+        else this.#onFailed(currentIncarnation, `${taskCount} background tasks outlived the node`, null)
+      },
       (error: unknown) => this.#onFailed(currentIncarnation, 'the node could not be stopped in order', error),
     )
   }

@@ -1,6 +1,5 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { InterruptibleSleep } from '../../../src/base/async/interruptible-sleep.ts'
 import { BrokerLifecycle } from '../../../src/broker/cluster/broker-lifecycle.ts'
 import { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../../src/broker/common/broker-environment.ts'
@@ -50,7 +49,7 @@ class Controllers {
 
 function lifecycleAt(
   controllers: Controllers,
-  { log, sleeper }: { readonly log: RecordingLog; readonly sleeper: InterruptibleSleep },
+  { log, tasks }: { readonly log: RecordingLog; readonly tasks: TaskScope },
 ): BrokerLifecycle {
   const { clock } = controllers
   const environment = { clock, log, process: new MemoryProcess() } as unknown as BrokerEnvironment
@@ -71,7 +70,7 @@ function lifecycleAt(
       connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
       knownControllers: () => [1, 2, 3].map((nodeId) => ({ nodeId, url: null, isVoter: true })),
     }),
-    sleeper,
+    tasks,
     previousRun: { directoryId: directory(4), brokerEpoch: null, cleanShutdown: true },
     directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null, wantsJournal: false },
     registry: {
@@ -88,9 +87,9 @@ function lifecycleAt(
 it('a broker stops, the active controller is silent, and heartbeats may wait long -> the next controller is found in time', async () => {
   const controllers = new Controllers()
   const log = new RecordingLog()
-  const sleeper = new InterruptibleSleep(controllers.clock)
-  const lifecycle = lifecycleAt(controllers, { log, sleeper })
-  const running = lifecycle.run()
+  const tasks = new TaskScope({ clock: controllers.clock, process: new MemoryProcess() })
+  const lifecycle = lifecycleAt(controllers, { log, tasks })
+  lifecycle.start()
   await controllers.pass(100)
   expect(lifecycle.isFenced).toBe(false)
   controllers.silent.add(1)
@@ -98,6 +97,6 @@ it('a broker stops, the active controller is silent, and heartbeats may wait lon
   const leaving = lifecycle.controlledShutdown()
   await controllers.pass(2_500)
   expect(log.named('controlled-shutdown').map(({ fields }) => fields)).toEqual([{ moved: true }])
-  sleeper.stop()
+  const running = tasks.stop()
   await Promise.all([leaving, running])
 })

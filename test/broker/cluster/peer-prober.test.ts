@@ -18,7 +18,7 @@ function survey() {
   let changes = 0
   const answering = { request: () => Promise.resolve({ body: {} }) } as unknown as Connection
   const asked = new PeerProber({
-    clock,
+    tasks: new TaskScope({ clock, process: new MemoryProcess() }),
     log,
     peers: new Peers({
       clock,
@@ -28,9 +28,6 @@ function survey() {
     }),
     brokerIds: () => peers,
     onReachabilityChanged: () => changes++,
-    onError: (error) => {
-      throw error
-    },
   })
   asked.start()
   return {

@@ -14,12 +14,16 @@ const clockCheck = { now: async () => ({ wallMs: 0, monotonicMs: 0, isTrusted: t
 
 function environment() {
   const clock = new ManualClock()
-  return { clock, environment: { clock, log: silentLog } as unknown as BrokerEnvironment }
+  return {
+    clock,
+    tasks: new TaskScope({ clock, process: new MemoryProcess() }),
+    environment: { clock, log: silentLog } as unknown as BrokerEnvironment,
+  }
 }
 
 describe('a setting changes while something waits by it', () => {
   it('log.retention.check.interval.ms -> the next check comes by the new interval, and one by the old does not', async () => {
-    const { clock, environment: of } = environment()
+    const { clock, tasks, environment: of } = environment()
     const settings = { retentionCheckIntervalMs: DAY_MS }
     let checks = 0
     const registry = {
@@ -28,7 +32,7 @@ describe('a setting changes while something waits by it', () => {
         return []
       },
     }
-    const retention = new RetentionCheck({ environment: of, settings, registry, clockCheck })
+    const retention = new RetentionCheck({ tasks, environment: of, settings, registry, clockCheck })
     retention.start()
     clock.advance(1_000)
     retention.settingsChanged()
@@ -44,7 +48,7 @@ describe('a setting changes while something waits by it', () => {
     clock.advance(500)
     await setImmediate()
     expect(checks).toBe(2)
-    await retention.stop()
+    await tasks.stop()
     retention.settingsChanged()
     settings.retentionCheckIntervalMs = 1
     retention.settingsChanged()
@@ -52,7 +56,7 @@ describe('a setting changes while something waits by it', () => {
   })
 
   it('log.cleaner.backoff.ms -> the cleaner looks at once, and sleeps by the new one', async () => {
-    const { clock, environment: of } = environment()
+    const { clock, tasks, environment: of } = environment()
     const settings = { backoffMs: DAY_MS, dedupeBufferBytes: 1, ioMaxBytesPerSecond: 1 }
     let looks = 0
     const compaction = {
@@ -64,6 +68,7 @@ describe('a setting changes while something waits by it', () => {
     }
     const partition = { key: 'k', highWatermark: 0, log: { compaction } } as unknown as Partition
     const cleaner = new LogCleaner({
+      tasks,
       environment: of,
       settings,
       registry: { hostedPartitions: [partition] },
@@ -79,6 +84,6 @@ describe('a setting changes while something waits by it', () => {
     clock.advance(100)
     await setImmediate()
     expect(looks).toBe(3)
-    await cleaner.stop()
+    await tasks.stop()
   })
 })

@@ -60,6 +60,7 @@ async function setUp(cacheBytes = 2 ** 20) {
   const remoteReads = new RemoteReads({
     environment: environment as unknown as RemoteReadsOptions['environment'],
     reader,
+    tasks: new TaskScope({ clock: environment.clock, process: new MemoryProcess() }),
     objectsOf: () => objects,
     onLoaded() {
       woken.resolve()

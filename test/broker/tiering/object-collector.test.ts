@@ -23,6 +23,7 @@ const LONG_MS = 60 * INTERVAL_MS
 class World {
   readonly log = new StoredLog()
   readonly bucket = this.log.bucket
+  readonly tasks = new TaskScope({ ...this.log.environment, process: new MemoryProcess() })
   readonly events = new RecordingLog()
   readonly probe: { problem: string | null } = { problem: null }
   image: ClusterImage = { ...withTopic(clusterOf([1, 2]), [{ replicas: [1] }]), clusterId: CLUSTER }
@@ -34,7 +35,8 @@ class World {
     const collector = new ObjectCollector({
       nodeId,
       batchKeys,
-      environment: { ...this.log.environment, log: this.events, process: new MemoryProcess() },
+      environment: { ...this.log.environment, log: this.events },
+      tasks: this.tasks,
       settings: { remote: { cleanupIntervalMs: INTERVAL_MS, deleteDelayMs: DELAY_MS } },
       stores: { own: hasStore ? this.log.store : null },
       probe: this.probe,
@@ -286,7 +288,7 @@ test('collector: stopped during the delay, or without a store -> no deletion and
   world.start({ hasStore: false })
   const collector = world.start()
   await world.log.pass(INTERVAL_MS + DELAY_MS / 2)
-  collector.stop()
+  world.tasks.cancel()
   await world.log.pass(100)
   expect(world.bucket.requests).toMatchObject({ list: 2, delete: 0 })
   expect(world.log.clock.pendingTimers).toBe(0)

@@ -58,7 +58,7 @@ it('OBJ-13: 50 consumers of 100 cold partitions, four times the cache -> all fin
         { timeoutMs: 5_000 },
       )
       expect(payload.length).toBeLessThanOrEqual(RESPONSE_BYTES)
-      expect(broker.remote.cacheMemory.usedBytes).toBeLessThanOrEqual(CACHE_BYTES)
+      expect(broker.remote.memory().remote_reads!.usedBytes).toBeLessThanOrEqual(CACHE_BYTES)
       let at = 0
       for (const [i, { error, batchesBytes }] of body.partitions.entries()) {
         expect(error).toBeNull()

@@ -67,10 +67,10 @@ describe('history in the object store', () => {
 
   it('uploads that nobody reads -> the replaced manifests do not pile up in the cache', async () => {
     const { remote } = kafka.leaderOf(0).server!.broker!
-    const before = remote.cacheMemory.usedBytes
+    const before = remote.memory().remote_reads!.usedBytes
     await world.write(lines('old', 30))
     await world.moveToStore()
-    expect(remote.cacheMemory.usedBytes - before).toBeLessThan(10_000)
+    expect(remote.memory().remote_reads!.usedBytes - before).toBeLessThan(10_000)
   })
 
   it('a fetch with a large minBytes -> what one object has, without waiting for more', async () => {

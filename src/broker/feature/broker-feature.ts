@@ -1,0 +1,57 @@
+// How a feature plugs into the broker: what it gets, and the calls that it can take part in.
+
+import type { TaskScope } from '../../base/async/task-scope.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { BrokerEpoch, MetadataOffset, NodeId } from '../../model/ids.ts'
+import type { MemoryBudgetName, MemoryUse } from '../../model/memory-budgets.ts'
+import type { Router } from '../../net/router.ts'
+import type { ControllerChannel } from '../cluster/controller-channel.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { ClockCheck } from '../upkeep/clock-check.ts'
+
+export interface BrokerContext {
+  readonly nodeId: NodeId
+  readonly environment: BrokerEnvironment
+  readonly settings: BrokerSettings
+  /** The feature's own scope. The broker stops it, and waits for its tasks. */
+  readonly tasks: TaskScope
+  readonly peers: Peers
+  readonly registry: PartitionRegistry
+  readonly controllerChannel: Pick<ControllerChannel, 'request'>
+  readonly clockCheck: Pick<ClockCheck, 'now'>
+  readonly brokerEpoch: () => BrokerEpoch | null
+  /** The image that the partitions have applied. */
+  readonly image: () => ClusterImage
+  /** Briefly ahead of `image` while partitions change their roles. */
+  readonly newestImage: () => ClusterImage
+  /** Resolves to an applied image with every change that was committed before the call. Rejects without a quorum. */
+  readonly freshImage: () => Promise<ClusterImage>
+  /** Resolves when `image` has reached the offset, or after the timeout. */
+  readonly whenApplied: (offset: MetadataOffset, timeoutMs: number) => Promise<void>
+}
+
+export type FeatureMemory = Readonly<Partial<Record<MemoryBudgetName, MemoryUse>>>
+
+/** Something that keeps a feature from doing its work on this broker now. */
+export interface FeatureProblem {
+  /** From a fixed set, in kebab-case. */
+  readonly code: string
+  /** The cause, and the remedy if one is known. */
+  readonly message: string
+  readonly topic?: string | null | undefined
+  readonly groupId?: string
+}
+
+export interface BrokerFeature {
+  addHandlers?(router: Pick<Router, 'handle'>): void
+  start?(): void
+  /** Called after the settings and the local partitions have followed a new image, and after a partition took its role late. */
+  onImage?(): void
+  /** Called right after the feature's scope was stopped. Must close whatever else its tasks may be waiting for. */
+  stop?(): void
+  memory(): FeatureMemory
+  /** Does no I/O. */
+  problems?(): Iterable<FeatureProblem>
+}

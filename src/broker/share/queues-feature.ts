@@ -1,0 +1,28 @@
+import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
+import { addQueueHandlers } from '../coordinator/native-queues.ts'
+import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import { addShareHandlers } from './native-shares.ts'
+import { ShareManager, type ShareManagerOptions } from './share-manager.ts'
+
+export function queuesFeature(
+  context: BrokerContext,
+  parts: Pick<ShareManagerOptions, 'budget' | 'listOffsets'> & { readonly groups: GroupCoordinator },
+): BrokerFeature & { readonly shares: ShareManager } {
+  const shares = new ShareManager({ ...context, ...parts, settings: context.settings.groups })
+  return {
+    shares,
+    addHandlers(router) {
+      addQueueHandlers(router, parts.groups)
+      addShareHandlers(router, shares)
+    },
+    stop: () => shares.stop(),
+    memory: () => ({ share_partitions: shares.memory, share_reads: shares.readMemory }),
+    *problems() {
+      for (const { groupId, topicId, status } of shares.loadedPartitions()) {
+        if (status.deadLetterError === null) continue
+        const topic = context.image().topics.get(topicId)?.name
+        yield { code: 'dead-letters-not-written', groupId, topic, message: status.deadLetterError }
+      }
+    },
+  }
+}

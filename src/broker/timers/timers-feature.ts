@@ -1,0 +1,28 @@
+import type { AuthorizedTimerListing } from '../../guard/acl/timer-policies.ts'
+import { countTimers, listTimers, prepareTimers } from '../../protocol/timers/timers.ts'
+import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import { TimerCoordinator, type TimerCoordinatorOptions } from './timer-coordinator.ts'
+
+export function timersFeature(
+  context: BrokerContext,
+  parts: Pick<TimerCoordinatorOptions, 'transactions' | 'verifier' | 'voterClockReader'>,
+): BrokerFeature & { readonly timers: TimerCoordinator } {
+  const timers = new TimerCoordinator({ ...context, ...parts })
+  return {
+    timers,
+    addHandlers(router) {
+      router.handle(prepareTimers, async () => ({ body: await timers.prepare() }))
+      router.handle(listTimers, async ({ body }) => {
+        const { mayRead = () => true } = body as AuthorizedTimerListing
+        return { body: await timers.list(body, mayRead) }
+      })
+      router.handle(countTimers, async ({ body }) => ({ body: await timers.count(body) }))
+    },
+    onImage: () => timers.onMetadataImageApplied(),
+    memory: () => ({ timers: timers.memory }),
+    *problems() {
+      for (const { topic, blockedReason } of timers.localCounts())
+        if (blockedReason !== null) yield { code: 'timers-blocked', topic, message: blockedReason }
+    },
+  }
+}
