@@ -5,6 +5,7 @@
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { TaskScope } from '../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
+import type { AuthorizingRouter } from '../guard/acl/native-authorization.ts'
 import type { SecurityServices } from '../guard/guard.ts'
 import { type ClusterImage, isBrokerUnfenced } from '../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
@@ -12,7 +13,6 @@ import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset } from '../model/ids.ts'
 import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
-import type { Router } from '../net/router.ts'
 import { describeQuorum } from '../protocol/quorum-admin.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerServices } from './broker-flows.ts'
@@ -434,7 +434,7 @@ export class BrokerNode {
     for (const feature of this.#features) feature.start?.()
   }
 
-  addHandlers(router: Pick<Router, 'handle'>): void {
+  addHandlers(router: AuthorizingRouter): void {
     for (const feature of this.#features) feature.addHandlers?.(router)
     addNativeHandlers(router, {
       services: this.services,

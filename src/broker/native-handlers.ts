@@ -1,10 +1,8 @@
-// Registers the broker's handler for each API of the native protocol.
+// Registers the broker's handler for each API of the native protocol that belongs to no feature.
 
-import { permissionsHandler } from '../guard/acl/native-authorization.ts'
-import type { AuthorizedQueueRequest } from '../guard/acl/queue-policies.ts'
+import { type AuthorizingRouter, permissionsHandler } from '../guard/acl/native-authorization.ts'
 import { type NodeId, partitionKey } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
-import type { Router } from '../net/router.ts'
 import type { AnyApi } from '../protocol/api.ts'
 import { clusterMetadata } from '../protocol/cluster-metadata.ts'
 import { alterConfigs, describeConfigs } from '../protocol/configs.ts'
@@ -53,13 +51,13 @@ export interface NativeHandlerOptions {
   readonly controllerId: () => NodeId | null
 }
 
-export function addNativeHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {
+export function addNativeHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
   addClusterHandlers(router, options)
   addRecordHandlers(router, options)
   addReplicationHandlers(router, options)
 }
 
-function addClusterHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {
+function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
   const { services, identity, metadataNotifier } = options
   const addressesFor = (connection: Connection): ClientAddresses =>
     new ClientAddresses(services.image, identity, connection)
@@ -68,10 +66,9 @@ function addClusterHandlers(router: Pick<Router, 'handle'>, options: NativeHandl
     if (api.servedBy !== 'controller through any broker' || apisWithOwnHandler.includes(api)) continue
     router.handle(api, async ({ body }) => ({ body: await services.forward(api, body) }))
   }
-  router.handle(alterConfigs, async ({ body }) => {
-    const { permissions, ...request }: typeof body & AuthorizedQueueRequest = body
-    await checkDeadLetterConfig(services, request, permissions)
-    return { body: await services.forward(alterConfigs, request) }
+  router.handle(alterConfigs, async ({ body }, permissions) => {
+    await checkDeadLetterConfig(services, body, permissions)
+    return { body: await services.forward(alterConfigs, body) }
   })
   router.handle(describeQuorum, async ({ body, connection }) => {
     const quorum = await services.forward(describeQuorum, body)
@@ -94,14 +91,16 @@ function addClusterHandlers(router: Pick<Router, 'handle'>, options: NativeHandl
   router.handle(describeConfigs, ({ body }) => ({ body: services.describeConfigs(body) }))
 }
 
-function addRecordHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {
+function addRecordHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
   const { services, counters, responseBudget, lagMeter } = options
   const { environment, registry } = services
-  router.handle(produce, async ({ body, payload }) => ({
-    body: await services.produce.handle(body, payload),
+  router.handle(produce, async ({ body, payload }, permissions) => ({
+    body: await services.produce.handle(body, payload, permissions),
   }))
   router.handle(initProducerId, async () => ({ body: await services.producerIds.handle() }))
-  router.handle(fetch, ({ body, connection, response }) => services.fetch.handle(body, connection, response))
+  router.handle(fetch, ({ body, connection, response }, permissions) =>
+    services.fetch.handle(body, permissions, connection, response),
+  )
   const pointRead = new PointRead({ environment, registry, counters, budget: responseBudget })
   router.handle(read, ({ body, connection, response }) => pointRead.handle(body, connection, response))
   router.handle(measureLag, async ({ body }) => ({ body: { lags: await lagMeter.measure(body) } }))
@@ -112,7 +111,7 @@ function addRecordHandlers(router: Pick<Router, 'handle'>, options: NativeHandle
   router.handle(deleteRecords, async ({ body }) => ({ body: await services.deleteRecords.handle(body) }))
 }
 
-function addReplicationHandlers(router: Pick<Router, 'handle'>, options: NativeHandlerOptions): void {
+function addReplicationHandlers(router: AuthorizingRouter, options: NativeHandlerOptions): void {
   const { followerFetch, responseBudget, compactionPeers } = options
   const { registry } = options.services
   router.handle(replicaFetch, (call) => followerFetch.handle(call.body, call.connection, call.response))

@@ -1,7 +1,8 @@
 // Constructs, starts and stops a broker's components that use object stores. A broker without a store has them too, because it
 // can restore from one; they then set no timers and send nothing.
+
+import type { AuthorizingRouter } from '../guard/acl/native-authorization.ts'
 import type { PartitionKey } from '../model/ids.ts'
-import type { Router } from '../net/router.ts'
 import { RemoteLogReader } from '../remote/log/remote-log-reader.ts'
 import type { ReadBuffers } from '../storage/segment/read-buffers.ts'
 import { Backups, type BackupsOptions } from './backup/backups.ts'
@@ -96,7 +97,7 @@ export class RemoteStorage implements BrokerFeature {
     this.restores.onImage()
   }
 
-  addHandlers(router: Pick<Router, 'handle'>): void {
+  addHandlers(router: AuthorizingRouter): void {
     this.probe.addHandlers(router)
     this.#backups.addHandlers(router)
     this.restores.addHandlers(router)

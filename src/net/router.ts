@@ -28,16 +28,19 @@ export type HandlerResult<A extends AnyApi> = OutgoingMessage<ResponseOf<A>> | n
  * Handles one API, synchronously or not. The result of a one-way call is dropped. A VltavaError is sent to the caller. Any other
  * error is logged and sent as UNKNOWN_SERVER_ERROR, except an AssertionError, which terminates the process.
  */
-export type Handler<A extends AnyApi> = (call: Call<A>) => HandlerResult<A> | Promise<HandlerResult<A>>
+export type Handler<A extends AnyApi, Permissions = void> = (
+  call: Call<A>,
+  permissions: Permissions,
+) => HandlerResult<A> | Promise<HandlerResult<A>>
 
 export interface HandlerOptions {
   /** Closes the connection with this code after an error response; for the steps of the handshake. */
   readonly closeAfterError?: SentCloseCodeName
 }
 
-/** Enforces ACLs. The router wraps every handler with it, so no handler can skip authorization. */
-export interface RouteAuthorizer {
-  wrap(api: AnyApi, handler: Handler<AnyApi>): Handler<AnyApi>
+/** Enforces ACLs. The router wraps every handler with it, so no handler can skip authorization or lack the caller's permissions. */
+export interface RouteAuthorizer<Permissions> {
+  wrap(api: AnyApi, handler: Handler<AnyApi, Permissions>): Handler<AnyApi>
   /** Called when a client attempts a peer-only API. */
   onPeerApiDenied(connection: Connection, api: AnyApi): void
 }
@@ -51,15 +54,15 @@ interface Route extends HandlerOptions {
   readonly handler: Handler<AnyApi>
 }
 
-export class Router implements Dispatcher {
+export class Router<Permissions = unknown> implements Dispatcher {
   readonly #log: Log
-  readonly #authorizer: RouteAuthorizer | null
+  readonly #authorizer: RouteAuthorizer<Permissions> | null
   readonly #routes = new Map<number, Route>()
   #quotas: QuotaEnforcer | null = null
   #rejectedCalls = 0
   #droppedCalls = 0
 
-  constructor(log: Log, authorizer: RouteAuthorizer | null = null) {
+  constructor(log: Log, authorizer: RouteAuthorizer<Permissions> | null = null) {
     this.#authorizer = authorizer
     this.#log = log
   }
@@ -74,11 +77,11 @@ export class Router implements Dispatcher {
     return this.#droppedCalls
   }
 
-  handle<A extends AnyApi>(api: A, handler: Handler<A>, options: HandlerOptions = {}): void {
+  handle<A extends AnyApi>(api: A, handler: Handler<A, Permissions>, options: HandlerOptions = {}): void {
     // Access checks look APIs up in API_BY_KEY, so an API missing from it would go unchecked.
     assert(API_BY_KEY.get(api.key) === api, `API ${api.name} is not in the table`)
     assert(!this.#routes.has(api.key), `API ${api.name} has a handler already`)
-    const anyHandler = handler as Handler<AnyApi>
+    const anyHandler = handler as Handler<AnyApi, unknown>
     this.#routes.set(api.key, {
       api,
       handler: this.#authorizer?.wrap(api, anyHandler) ?? anyHandler,

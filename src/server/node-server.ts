@@ -6,7 +6,8 @@ import type { Timer } from '../base/clock.ts'
 import { BrokerNode } from '../broker/broker-node.ts'
 import type { BrokerIdentity } from '../broker/common/broker-environment.ts'
 import { ControllerNode } from '../controller/controller-node.ts'
-import { nativeAuthorization } from '../guard/acl/native-authorization.ts'
+import { type AuthorizingRouter, nativeAuthorization } from '../guard/acl/native-authorization.ts'
+import type { Permissions } from '../guard/acl/permissions.ts'
 import { NativeAuthentication } from '../guard/authentication/native-authentication.ts'
 import type { SecurityServices } from '../guard/guard.ts'
 import { NativeQuotas } from '../guard/quotas/native-quotas.ts'
@@ -352,7 +353,7 @@ async function assembleNodeComponents(
     options.network?.start(guard.metadata)
     await roles.controller?.start()
     roles.broker?.start()
-    // No browser can reach an in-memory network, and the simulation's recorded seeds depend on its timers.
+    // No browser can reach an in-memory network.
     if (environment.frameListeners !== undefined) traffic?.start()
     if (roles.broker !== null) bootstrapAdmin?.start(roles.broker)
     const heapTuning = environment.tuneHeap?.()
@@ -457,25 +458,31 @@ function makeRoles(parts: {
 }
 
 /** If both roles handle an API, clients get the broker's handler, which forwards, and peers get the controller's. */
-function addHandlers(router: Pick<Router, 'handle'>, { broker, controller }: Roles): void {
+function addHandlers(router: AuthorizingRouter, { broker, controller }: Roles): void {
   const brokerHandlers = collectHandlers(broker)
   const controllerHandlers = collectHandlers(controller)
   for (const api of APIS) {
     const forClients = brokerHandlers.get(api) ?? controllerHandlers.get(api)
     if (forClients === undefined) continue
     const forPeers = controllerHandlers.get(api) ?? forClients
-    const handler: Handler<AnyApi> = (call) =>
-      call.connection.identity === null ? forClients(call) : forPeers(call)
+    const handler: Handler<AnyApi, Permissions> = (call, permissions) =>
+      call.connection.identity === null ? forClients(call, permissions) : forPeers(call, permissions)
     if (api === readMetadataLog) {
-      router.handle(readMetadataLog, async (call) => downConvert(call, (await handler(call))!))
+      router.handle(readMetadataLog, async (call, permissions) =>
+        downConvert(call, (await handler(call, permissions))!),
+      )
     } else {
       router.handle(api, forClients === forPeers ? forClients : handler)
     }
   }
 }
 
-function collectHandlers(role: BrokerNode | ControllerNode | null): ReadonlyMap<AnyApi, Handler<AnyApi>> {
-  const handlers = new Map<AnyApi, Handler<AnyApi>>()
-  role?.addHandlers({ handle: (api, handler) => void handlers.set(api, handler as Handler<AnyApi>) })
+function collectHandlers(
+  role: BrokerNode | ControllerNode | null,
+): ReadonlyMap<AnyApi, Handler<AnyApi, Permissions>> {
+  const handlers = new Map<AnyApi, Handler<AnyApi, Permissions>>()
+  role?.addHandlers({
+    handle: (api, handler) => void handlers.set(api, handler as Handler<AnyApi, Permissions>),
+  })
   return handlers
 }

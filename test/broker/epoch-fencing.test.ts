@@ -6,6 +6,7 @@ import { ConsumerFetch } from '../../src/broker/fetch/consumer-fetch.ts'
 import { DeleteRecordsHandler } from '../../src/broker/requests/delete-records-flow.ts'
 import { ListOffsetsHandler } from '../../src/broker/requests/list-offsets-flow.ts'
 import { ProduceHandler } from '../../src/broker/requests/produce-flow.ts'
+import { UNRESTRICTED } from '../../src/guard/acl/permissions.ts'
 import type { Connection } from '../../src/net/connection.ts'
 import { fromWireError, type WireError } from '../../src/protocol/error-schema.ts'
 import { NO_SESSION } from '../protocol/no-session.ts'
@@ -28,7 +29,7 @@ async function fetchFrom(hosted: HostedPartition, epoch: number, fromReplica: bo
     { ...target(epoch), fetchOffset: 0, maxBytes: 1_000, lastFetchedEpoch: -1, fromReplica },
   ]
   const request = { ...NO_SESSION, maxWaitMs: 0, minBytes: 1, maxBytes: 1_000, partitions }
-  return (await flow.handle(request, reader)).body
+  return (await flow.handle(request, UNRESTRICTED, reader)).body
 }
 
 /** The leader finds the log of its follower to be the beginning of its own. */
@@ -48,7 +49,11 @@ const REQUESTS: Readonly<Record<string, Ask>> = {
     const flow = new ProduceHandler({ verifier: NO_TRANSACTIONS, ...hosted, counters: new BrokerCounters() })
     const batch = batchOf({ text: 'new' })
     const partitions = [{ ...target(epoch), batchesBytes: batch.length, pipelined: false }]
-    const answer = flow.handle({ transactionalId: null, acks: 1, timeoutMs: 1_000, partitions }, batch)
+    const answer = flow.handle(
+      { transactionalId: null, acks: 1, timeoutMs: 1_000, partitions },
+      batch,
+      UNRESTRICTED,
+    )
     // One of a newer epoch waits for metadata, in vain.
     hosted.clock.advance(1_000)
     return await answer

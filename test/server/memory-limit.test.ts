@@ -198,9 +198,10 @@ describe('the memory of groups', () => {
   })
 
   it('the coordinator stops leading -> its groups count no more', async () => {
-    const { groups } = (await (await LimitedNode.start(2)).withGroups(1)).server.broker!
+    const { server } = await (await LimitedNode.start(2)).withGroups(1)
+    const { groups } = server.broker!
     expect(groups.memory.groupsMemoryUse.usedBytes).toBeGreaterThan(0)
-    groups.stop()
+    await server.stop()
     expect(groups.memory.groupsMemoryUse.usedBytes).toBe(0)
   })
 })

@@ -1,7 +1,8 @@
 // A broker's part in backups: it serves the requests of clients and of the broker that runs a backup, and may be that broker.
+
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BACKUPS_MAX, tokenOfBackupId } from '../../model/tiering/backup-state.ts'
-import type { Router } from '../../net/router.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import {
   createBackup,
@@ -59,12 +60,12 @@ export class Backups {
     this.#chores.onImage()
   }
 
-  addHandlers(router: Pick<Router, 'handle'>): void {
+  addHandlers(router: AuthorizingRouter): void {
     this.#addClientHandlers(router)
     this.#addPeerHandlers(router)
   }
 
-  #addClientHandlers(router: Pick<Router, 'handle'>): void {
+  #addClientHandlers(router: AuthorizingRouter): void {
     const context = this.#options
     const listings = new PolledCalls<StoredBackups>(context, 'backup-listing', CLIENT_CALLS_MAX)
     const verifications = new PolledCalls<VerifyStep>(context, 'backup-verification', CLIENT_CALLS_MAX)
@@ -90,7 +91,7 @@ export class Backups {
     })
   }
 
-  #addPeerHandlers(router: Pick<Router, 'handle'>): void {
+  #addPeerHandlers(router: AuthorizingRouter): void {
     const context = this.#options
     const uploads = new PolledCalls<UploadStep>(context, 'backup-upload', UPLOADS_MAX)
     router.handle(holdMarkers, async ({ body }) => {

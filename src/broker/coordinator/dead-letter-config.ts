@@ -21,19 +21,18 @@ interface Services {
   readonly peers: Peers
 }
 
-/** @param permissions undefined if ACLs do not apply to the caller */
 export async function checkDeadLetterConfig(
   services: Services,
   request: Pick<RequestOf<typeof alterConfigs>, 'resource' | 'name' | 'changes'>,
-  permissions: Permissions | undefined,
+  permissions: Permissions,
 ): Promise<void> {
   const deadLetterTopic = newDeadLetterTopic(request)
   if (deadLetterTopic === null) return
-  throwIfDenied(permissions?.check('write', 'topic', deadLetterTopic) ?? null)
+  throwIfDenied(permissions.check('write', 'topic', deadLetterTopic))
   const groupId = request.name
   const topics = await topicsOfGroup(services, groupId)
   // The message does not name the topic, which the caller may not be allowed to describe.
-  if (topics.some((topic) => permissions?.check('read', 'topic', topic)))
+  if (topics.some((topic) => permissions.check('read', 'topic', topic)))
     throw new VltavaError(
       'TOPIC_AUTHORIZATION_FAILED',
       `Dead letters are copies of records, so setting the dead-letter topic of group ${groupId} needs the right "read" on all of its topics. Ask an administrator for a rule (vltava acl add).`,

@@ -1,5 +1,5 @@
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { Connection } from '../../net/connection.ts'
-import type { Router } from '../../net/router.ts'
 import { wireErrorOrNone } from '../../protocol/error-schema.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
 import {
@@ -14,7 +14,7 @@ import type { LagTrends } from './lag-trends.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
 
 export function addGroupHandlers(
-  router: Pick<Router, 'handle'>,
+  router: AuthorizingRouter,
   groups: GroupCoordinator,
   lagTrends: LagTrends,
 ): void {

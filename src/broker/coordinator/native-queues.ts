@@ -1,7 +1,6 @@
-import type { AuthorizedQueueRequest } from '../../guard/acl/queue-policies.ts'
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
-import type { Router } from '../../net/router.ts'
 import { toWireError } from '../../protocol/error-schema.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../protocol/queues/queue-admin.ts'
 import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
@@ -10,21 +9,21 @@ import { loadShareState, writeShareState } from '../../protocol/queues/share-pee
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
 
-export function addQueueHandlers(router: Pick<Router, 'handle'>, groups: GroupCoordinator): void {
+export function addQueueHandlers(router: AuthorizingRouter, groups: GroupCoordinator): void {
   addMemberHandlers(router, groups)
   addAdminHandlers(router, groups)
   addPeerHandlers(router, groups)
 }
 
-function addMemberHandlers(router: Pick<Router, 'handle'>, { shareGroups }: GroupCoordinator): void {
+function addMemberHandlers(router: AuthorizingRouter, { shareGroups }: GroupCoordinator): void {
   const memberConnections = new WeakMap<Connection, MemberConnection>()
-  router.handle(queueHeartbeat, async ({ body, connection }) => {
+  router.handle(queueHeartbeat, async ({ body, connection }, permissions) => {
     if (!memberConnections.has(connection))
       memberConnections.set(connection, { onClose: (callback) => connection.onClose(callback) })
     const heartbeatIntervalMs = await shareGroups.queueHeartbeat(
       body.groupId,
       { ...body, host: connection.remoteAddress },
-      (body as AuthorizedQueueRequest).permissions,
+      permissions,
       memberConnections.get(connection)!,
     )
     return { body: { heartbeatIntervalMs } }
@@ -35,7 +34,7 @@ function addMemberHandlers(router: Pick<Router, 'handle'>, { shareGroups }: Grou
   })
 }
 
-function addAdminHandlers(router: Pick<Router, 'handle'>, groups: GroupCoordinator): void {
+function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): void {
   const { shareGroups } = groups
   router.handle(listQueues, async ({ body }) => ({
     body: { queues: await groups.listShareGroups(body.partition) },
@@ -44,8 +43,7 @@ function addAdminHandlers(router: Pick<Router, 'handle'>, groups: GroupCoordinat
     groups.refuseConsumerGroup(groupId)
     return { body: await shareGroups.describeProgress(groupId) }
   })
-  router.handle(resetQueue, async ({ body }) => {
-    const { permissions } = body as AuthorizedQueueRequest
+  router.handle(resetQueue, async ({ body }, permissions) => {
     groups.refuseConsumerGroup(body.groupId)
     await shareGroups.reset(body.groupId, body.partitions, { protocol: 'native', permissions })
     return { body: {} }
@@ -57,7 +55,7 @@ function addAdminHandlers(router: Pick<Router, 'handle'>, groups: GroupCoordinat
   })
 }
 
-function addPeerHandlers(router: Pick<Router, 'handle'>, { shareGroups }: GroupCoordinator): void {
+function addPeerHandlers(router: AuthorizingRouter, { shareGroups }: GroupCoordinator): void {
   router.handle(listShareTopics, async ({ body }) => ({
     body: { topics: await shareGroups.topicsOf(body.groupId) },
   }))

@@ -39,10 +39,9 @@ export interface ShareGroupCoordinatorOptions extends ShareGroupGateOptions, Sha
   readonly settingsFor: (groupId: string) => GroupSettings
 }
 
-/** `permissions` is undefined if ACLs do not apply to the caller. */
 interface Caller {
   readonly protocol: QueueProtocol
-  readonly permissions: Permissions | undefined
+  readonly permissions: Permissions
 }
 
 export class ShareGroupCoordinator {
@@ -83,7 +82,7 @@ export class ShareGroupCoordinator {
   async heartbeat(
     groupId: string,
     request: ShareHeartbeat,
-    permissions: Permissions | undefined,
+    permissions: Permissions,
   ): Promise<Omit<ShareHeartbeatResult, 'isAssignmentPending'> & { readonly heartbeatIntervalMs: number }> {
     if (!this.#gate.isOpen) await this.#openGate(groupId)
     const caller = this.#callerOf(groupId, { protocol: 'kafka', permissions })
@@ -100,7 +99,7 @@ export class ShareGroupCoordinator {
   async queueHeartbeat(
     groupId: string,
     request: QueueHeartbeat,
-    permissions: Permissions | undefined,
+    permissions: Permissions,
     connection: MemberConnection,
   ): Promise<number> {
     if (!this.#gate.isOpen) await this.#openGate(groupId)
@@ -169,8 +168,8 @@ export class ShareGroupCoordinator {
       config: this.#configOf(groupId),
       authorizeDeadLetters(topic, deadLetterTopic) {
         const denial =
-          permissions?.check('read', 'topic', topic) ?? permissions?.check('write', 'topic', deadLetterTopic)
-        throwIfDenied(denial ?? null)
+          permissions.check('read', 'topic', topic) ?? permissions.check('write', 'topic', deadLetterTopic)
+        throwIfDenied(denial)
       },
     }
   }

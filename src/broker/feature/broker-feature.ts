@@ -1,10 +1,10 @@
 // How a feature plugs into the broker: what it gets, and the calls that it can take part in.
 
 import type { TaskScope } from '../../base/async/task-scope.ts'
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { BrokerEpoch, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { MemoryBudgetName, MemoryUse } from '../../model/memory-budgets.ts'
-import type { Router } from '../../net/router.ts'
 import type { ControllerChannel } from '../cluster/controller-channel.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
@@ -45,7 +45,7 @@ export interface FeatureProblem {
 }
 
 export interface BrokerFeature {
-  addHandlers?(router: Pick<Router, 'handle'>): void
+  addHandlers?(router: AuthorizingRouter): void
   start?(): void
   /** Called after the settings and the local partitions have followed a new image, and after a partition took its role late. */
   onImage?(): void

@@ -1,4 +1,5 @@
-import type { AuthorizedPartition } from '../../guard/acl/native-policies.ts'
+import { ACTIONS } from '../../guard/acl/actions.ts'
+import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { hasTransactionalBatch } from '../../log/aborted-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
@@ -49,13 +50,14 @@ import { WaitingFetches } from './waiting-fetches.ts'
 
 type Request = RequestOf<typeof fetch> & Pick<FetchRequest, 'reportsAllPartitions' | 'reportsLogStartMoves'>
 
-export type ConsumerPosition = Request['partitions'][number] &
-  AuthorizedPartition & {
-    /** Whether an offset beyond the high watermark waits, as in Kafka, instead of failing with OFFSET_NOT_AVAILABLE. */
-    readonly awaitsCommit?: boolean
-    /** Whether the client drops markers and aborted batches itself and accepts offset gaps, as Kafka's do. No batch is rewritten. */
-    readonly isUnfiltered?: boolean
-  }
+export type ConsumerPosition = Request['partitions'][number] & {
+  /** Set by `ConsumerFetch.handle` for a restricted caller. They stay in the session, and are checked before each read (SEC-28). */
+  readonly permissions?: Permissions
+  /** Whether an offset beyond the high watermark waits, as in Kafka, instead of failing with OFFSET_NOT_AVAILABLE. */
+  readonly awaitsCommit?: boolean
+  /** Whether the client drops markers and aborted batches itself and accepts offset gaps, as Kafka's do. No batch is rewritten. */
+  readonly isUnfiltered?: boolean
+}
 
 export interface ConsumerFetchOptions {
   readonly environment: BrokerEnvironment
@@ -89,10 +91,15 @@ export class ConsumerFetch {
 
   handle(
     request: Request,
+    permissions: Permissions,
     connection: FetchConnection,
     response?: PendingResponse,
   ): FetchResult | Promise<FetchResult> {
-    const result = this.waitingFetches.serve(request, connection, (bounded) =>
+    const guarded =
+      permissions === UNRESTRICTED
+        ? request
+        : { ...request, partitions: request.partitions.map((entry) => ({ ...entry, permissions })) }
+    const result = this.waitingFetches.serve(guarded, connection, (bounded) =>
       this.#handler.handle(bounded, connection, response),
     )
     // Only a socket copies the bytes and reports when it is done; other channels may pass the views on.
@@ -146,7 +153,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     let replica: ReadableReplica | undefined
     const failed = (thrown: unknown): PartitionData => failedRead(thrown, replica, bounds)
     try {
-      const error = position.authorize?.() ?? null
+      const error = position.permissions ? ACTIONS.fetch.check(position.permissions, position) : null
       if (error !== null) return errorResult({ error })
       const partition = this.#registry.require(partitionKey(position.topicId, position.partition))
       replica = partition.readableReplica(position.fromReplica) ?? partition.requireLeader()

@@ -1,5 +1,6 @@
 import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
@@ -92,7 +93,7 @@ export class ProduceHandler {
     this.#context = { ...options, scheduler, recompressor: new BatchRecompressor(environment) }
   }
 
-  handle(request: Request, payload: Uint8Array): Promise<Response> {
+  handle(request: Request, payload: Uint8Array, permissions: Permissions): Promise<Response> {
     let length = 0
     for (const { batchesBytes } of request.partitions) length += batchesBytes
     if (length !== payload.length) {
@@ -109,7 +110,8 @@ export class ProduceHandler {
         return { topicId, partition, currentLeaderEpoch, pipelined, batches }
       },
     )
-    return this.append(appends, request)
+    const { acks, timeoutMs, transactionalId } = request
+    return this.append(appends, { acks, timeoutMs, transactionalId, permissions })
   }
 
   /** The results are in the order of `appends`. */
@@ -284,7 +286,7 @@ class ProduceOperation {
         acks: this.acks,
         isPipelined,
         transactionVersion: append.transaction?.version,
-        authorizeTarget: this.#request.authorizeTarget,
+        permissions: this.#request.permissions,
         requireWritable() {
           if (requireWritableLeader(append) !== role)
             throw new VltavaError('NOT_LEADER_OR_FOLLOWER', undefined, { definite: true })

@@ -1,10 +1,11 @@
-// What the produce path needs from the timers: a batch for the timer topic is checked and converted before it is appended.
-import type { AuthorizedProduce } from '../../guard/acl/timer-policies.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { TransactionVersion } from '../../model/transactions/transaction.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
-export interface TimerAppend extends AuthorizedProduce {
+export interface TimerAppend {
+  /** The targets of timers are named inside the batches, so the leader checks them. */
+  readonly permissions: Permissions
   readonly batches: Uint8Array
   readonly acks: -1 | 0 | 1
   readonly isPipelined: boolean

@@ -1,5 +1,4 @@
-// What a transactional batch needs before a leader appends it.
-import type { AuthorizedProduce } from '../../guard/acl/timer-policies.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TransactionVersion } from '../../model/transactions/transaction.ts'
 import {
@@ -13,7 +12,8 @@ import {
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { TransactionVerification, VerificationGuard } from '../partition/verification-guards.ts'
 
-export interface ProduceOptions extends AuthorizedProduce {
+export interface ProduceOptions {
+  readonly permissions: Permissions
   readonly acks: -1 | 0 | 1
   readonly timeoutMs: number
   /** The caller has checked that the client may write to this id. */

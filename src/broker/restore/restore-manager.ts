@@ -1,5 +1,6 @@
 // A broker's entry point for restores: the request handlers, and the runner that does the work.
 import { settledWithin } from '../../base/async/settled-within.ts'
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { minIsrOf } from '../../metadata/eligible-replicas.ts'
 import { restoringPartitions } from '../../metadata/tiering/decide-restore.ts'
@@ -8,7 +9,6 @@ import {
   RESTORE_MESSAGE_MAX_CHARACTERS,
   type RestoreState,
 } from '../../model/tiering/restore-state.ts'
-import type { Router } from '../../net/router.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import {
   cancelRestore,
@@ -49,11 +49,11 @@ export class RestoreManager {
     this.#runner.onImage()
   }
 
-  addHandlers(router: Pick<Router, 'handle'>): void {
+  addHandlers(router: AuthorizingRouter): void {
     const context = this.#context
     const starts = new PolledCalls<string>(context, 'restore-start', CONCURRENT_STARTS_MAX)
-    router.handle(startRestore, async ({ body }) => ({
-      body: { result: await starts.poll(body, () => beginRestore(context, body)) },
+    router.handle(startRestore, async ({ body }, permissions) => ({
+      body: { result: await starts.poll(body, () => beginRestore(context, body, permissions)) },
     }))
     router.handle(listRestores, async () => ({ body: await this.#list() }))
     router.handle(cancelRestore, async ({ body }) => ({ body: await this.#cancel(body.restoreId) }))

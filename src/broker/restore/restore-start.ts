@@ -1,5 +1,4 @@
-// Checks everything that could refuse a restore, pins the backup, and only then commits the restore.
-import type { AuthorizedRestore } from '../../guard/acl/restore-policies.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { newTopicId } from '../../metadata/decisions/decide-create-topic.ts'
 import {
@@ -44,11 +43,15 @@ const REFUSALS: readonly string[] = [
   'UNSUPPORTED_VERSION',
 ]
 
-type StartRequest = RequestOf<typeof startRestore> & AuthorizedRestore
+type StartRequest = RequestOf<typeof startRestore>
 type Begin = Extract<RestoreChange, { readonly type: 'begin' }>
 
 /** Resolves to the id of the new restore, or of an equal one that is running. */
-export async function beginRestore(context: RestoreContext, given: StartRequest): Promise<string> {
+export async function beginRestore(
+  context: RestoreContext,
+  given: StartRequest,
+  permissions: Permissions,
+): Promise<string> {
   const { stores, environment } = context
   const store = given.url === null ? stores.own : stores.open(given.url)
   if (store === null)
@@ -69,7 +72,7 @@ export async function beginRestore(context: RestoreContext, given: StartRequest)
   const contents = await catalog.readContents(manifest)
   const { clusterId, backupId, cutAtMs } = manifest
   const topic = request.topic && { ...request.topic, topicId: newTopicId(image, environment.random) }
-  if (topic === null) checkClusterRestore(image, contents, request)
+  if (topic === null) checkClusterRestore(image, contents, permissions)
   const hasStore = await checkBrokers(context, image, { url, clusterId, backupId })
   if (hasStore) await context.probe.requireReady()
 
@@ -154,7 +157,7 @@ async function findBackup(
 function checkClusterRestore(
   image: ClusterImage,
   { image: original }: BackupContents,
-  { mayAlterClusterWith }: AuthorizedRestore,
+  permissions: Permissions,
 ): void {
   if (original.clusterId === image.clusterId)
     throw new VltavaError(
@@ -162,7 +165,7 @@ function checkClusterRestore(
       'The backup is of this very cluster. Restore into a new cluster, or restore single topics with --topic.',
     )
   for (const topic of original.topics.values()) checkTopicIsNew(image, topic)
-  if (mayAlterClusterWith?.([...original.acls.values()]) === false)
+  if (!permissions.mayAlterClusterWith([...original.acls.values()]))
     throw new VltavaError(
       'RESTORE_REFUSED',
       "With the backup's ACLs, you could no longer alter this cluster. Restore as a user that is in super.users.",

@@ -1,20 +1,26 @@
-// The native protocol's handlers for the share partitions that this broker leads.
-import type { AuthorizedShareFetch } from '../../guard/acl/share-policies.ts'
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
+import { checkShareFetch } from '../../guard/acl/share-policies.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PARTITIONS_PER_REQUEST_MAX, SHARE_REASON_MAX_CHARACTERS } from '../../model/limits.ts'
-import type { Router } from '../../net/router.ts'
 import type { RequestOf } from '../../protocol/api.ts'
-import { toWireError } from '../../protocol/error-schema.ts'
+import { toWireError, type WireError } from '../../protocol/error-schema.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../../protocol/queues/share-fetch.ts'
 import { describeSharePartitions, resumeDeadLetters } from '../../protocol/queues/share-peer-apis.ts'
 import type { ShareManager } from './share-manager.ts'
 import { noLocksError } from './share-partition-host.ts'
 import type { ShareFetchPartition } from './share-sessions-api.ts'
 
-export function addShareHandlers(router: Pick<Router, 'handle'>, shares: ShareManager): void {
-  router.handle(shareFetch, async ({ body, connection, response }) => {
+export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager): void {
+  router.handle(shareFetch, async ({ body, connection, response }, permissions) => {
     const { maxRecords, maxBytes, maxWaitMs } = body
-    const request = { partitions: partitionsOf(body), maxRecords, maxBytes, maxWaitMs, mode: 'cut' as const }
+    const request = {
+      partitions: partitionsOf(body, permissions),
+      maxRecords,
+      maxBytes,
+      maxWaitMs,
+      mode: 'cut' as const,
+    }
     // A member that has reconnected has given up its locks, though the broker may not have seen its old connection close.
     const earlier = shares.find(body)
     if (earlier?.connection !== connection) earlier?.close('release')
@@ -54,10 +60,10 @@ export function addShareHandlers(router: Pick<Router, 'handle'>, shares: ShareMa
   }))
 }
 
-function partitionsOf({
-  topics,
-  authorize,
-}: RequestOf<typeof shareFetch> & AuthorizedShareFetch): ShareFetchPartition[] {
+function partitionsOf(
+  { groupId, topics }: RequestOf<typeof shareFetch>,
+  permissions: Permissions,
+): ShareFetchPartition[] {
   const count = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
   if (count > PARTITIONS_PER_REQUEST_MAX)
     throw new VltavaError(
@@ -65,7 +71,7 @@ function partitionsOf({
       `A fetch may name ${PARTITIONS_PER_REQUEST_MAX} partitions at most, got ${count}.`,
     )
   return topics.flatMap(({ topicId, partitions }) => {
-    const authorizeTopic = authorize && (() => authorize(topicId))
-    return partitions.map((partition) => ({ topicId, partition, authorize: authorizeTopic }))
+    const authorize = (): WireError | null => checkShareFetch(permissions, groupId, topicId)
+    return partitions.map((partition) => ({ topicId, partition, authorize }))
   })
 }

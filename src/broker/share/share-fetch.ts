@@ -87,7 +87,7 @@ export class ShareFetch implements ParkedShareFetch {
       if (host.endError !== null) this.#fail(target, toWireError(host.endError))
       else if (!host.isConfirmed(sessionWrite)) isPreparing = true
       else if (host.hasRecordsFor(memberId)) {
-        const denial = request.authorize?.() ?? null
+        const denial = request.authorize()
         if (denial !== null) this.#fail(target, denial)
         // A watching fetch checks the lease too, so that it is renewed by the time that its member acquires.
         else if (host.checkLease(fetchWrite) || this.isWatching) ready.push(target)

@@ -11,7 +11,7 @@ import type { FetchConnection } from '../fetch/response-memory-budget.ts'
 
 export interface ShareFetchPartition extends TopicPartition {
   /** Checked before records are acquired, because an ACL may be removed while the fetch is parked. */
-  readonly authorize?: (() => WireError | null) | undefined
+  readonly authorize: () => WireError | null
 }
 
 export interface ShareFetchRequest {

@@ -10,12 +10,12 @@ import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import { equalBytes, toBase64Url } from '../../base/bytes.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import { type BrokerImage, type ClusterImage, isBrokerActive } from '../../metadata/cluster-image.ts'
 import { isStorePinned } from '../../metadata/tiering/decide-bind-store.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
 import { TIERING_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import type { Router } from '../../net/router.ts'
 import {
   bindObjectStore,
   PROBE_PROBLEM_MAX_CHARACTERS,
@@ -102,7 +102,7 @@ export class StoreProbe {
     this.#loop.runNow()
   }
 
-  addHandlers(router: Pick<Router, 'handle'>): void {
+  addHandlers(router: AuthorizingRouter): void {
     router.handle(probeObjectStore, async ({ body }) => {
       const problem = await this.#lookFor(body.key).catch(messageWithCauses)
       return { body: { problem: problem?.slice(0, PROBE_PROBLEM_MAX_CHARACTERS) ?? null } }

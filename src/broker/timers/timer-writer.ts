@@ -1,6 +1,7 @@
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { ACTIONS } from '../../guard/acl/actions.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TIMER_TARGETS_PER_PARTITION_MAX, TIMER_UNCOMMITTED_MAX } from '../../model/limits.ts'
@@ -131,7 +132,7 @@ export class TimerWriter {
 
   #convert(
     { index, role }: TimerLog,
-    { batches, authorizeTarget }: TimerAppend,
+    { batches, permissions }: TimerAppend,
     decompressed: Uint8Array | undefined,
     missing: string[],
   ): Uint8Array {
@@ -153,7 +154,7 @@ export class TimerWriter {
       partition: role.partition,
       partitionsCount: topics.get(role.topicId)!.partitions.length,
       baseOffset: index.endOffset,
-      denialOf: (name) => authorizeTarget?.(name)?.detail ?? null,
+      denialOf: (name) => ACTIONS.produce.check(permissions, name)?.detail ?? null,
       findTarget(name) {
         const topic = topics.get(topicIds.get(name) ?? '')
         if (topic === undefined) missing.push(name)

@@ -1,4 +1,3 @@
-import type { AuthorizedTimerListing } from '../../guard/acl/timer-policies.ts'
 import { countTimers, listTimers, prepareTimers } from '../../protocol/timers/timers.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
 import { TimerCoordinator, type TimerCoordinatorOptions } from './timer-coordinator.ts'
@@ -12,10 +11,10 @@ export function timersFeature(
     timers,
     addHandlers(router) {
       router.handle(prepareTimers, async () => ({ body: await timers.prepare() }))
-      router.handle(listTimers, async ({ body }) => {
-        const { mayRead = () => true } = body as AuthorizedTimerListing
-        return { body: await timers.list(body, mayRead) }
-      })
+      // A page cannot be filtered afterwards, because its cursor would reveal the due time of a hidden timer.
+      router.handle(listTimers, async ({ body }, permissions) => ({
+        body: await timers.list(body, (topic) => permissions.may('read', 'topic', topic)),
+      }))
       router.handle(countTimers, async ({ body }) => ({ body: await timers.count(body) }))
     },
     onImage: () => timers.onMetadataImageApplied(),

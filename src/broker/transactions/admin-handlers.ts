@@ -1,6 +1,5 @@
-// The native APIs that list, describe and abort transactions.
-import type { AuthorizedListRequest } from '../../guard/acl/transaction-admin-policies.ts'
-import type { Router } from '../../net/router.ts'
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
+import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import {
   abortTransaction,
@@ -28,11 +27,13 @@ interface TransactionAdminOptions extends HangingOptions {
 type ListResponse = ResponseOf<typeof listTransactions>
 
 export function addTransactionAdminHandlers(
-  router: Pick<Router, 'handle'>,
+  router: AuthorizingRouter,
   options: TransactionAdminOptions,
 ): void {
   const { transactions, environment } = options
-  router.handle(listTransactions, async ({ body }) => ({ body: await listLocalTransactions(options, body) }))
+  router.handle(listTransactions, async ({ body }, permissions) => ({
+    body: await listLocalTransactions(options, body, permissions),
+  }))
   router.handle(describeTransaction, async ({ body }) => {
     const view = await transactions.describe(body.transactionalId)
     const transaction = summarize(view, environment.clock.wallMs())
@@ -45,10 +46,9 @@ export function addTransactionAdminHandlers(
         : await abortHangingTransaction(options, target)
     return { body: { aborted } }
   })
-  router.handle(listHangingTransactions, async ({ body }) => {
-    const { isVisible = () => true }: AuthorizedListRequest = body
-    return { body: await findHangingTransactions(options, isVisible) }
-  })
+  router.handle(listHangingTransactions, async (_call, permissions) => ({
+    body: await findHangingTransactions(options, (topic) => permissions.mayDescribe(topic)),
+  }))
   router.handle(identifyTransactions, async ({ body: { transactions: wanted, statePartitions } }) => ({
     body:
       statePartitions === null
@@ -60,14 +60,10 @@ export function addTransactionAdminHandlers(
 /** Keeps only the best candidates while it scans, so that its memory does not grow with the number of ids. */
 async function listLocalTransactions(
   options: TransactionAdminOptions,
-  {
-    all,
-    prefix,
-    after,
-    limit,
-    isVisible = () => true,
-  }: RequestOf<typeof listTransactions> & AuthorizedListRequest,
+  { all, prefix, after, limit }: RequestOf<typeof listTransactions>,
+  permissions: Permissions,
 ): Promise<ListResponse> {
+  const isVisible = (id: string): boolean => permissions.may('describe', 'transactional-id', id)
   const { transactions } = options
   const { clock } = options.environment
   const statePartitions = transactions.loadedPartitions()

@@ -1,4 +1,4 @@
-import type { Router } from '../../net/router.ts'
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 import { verifyTransactions, writeMarkers } from '../../protocol/transactions/peer-apis.ts'
 import {
@@ -12,7 +12,7 @@ import type { MarkerWriter } from './marker-writer.ts'
 import type { TransactionCoordinator } from './transaction-coordinator.ts'
 
 export function addTransactionHandlers(
-  router: Pick<Router, 'handle'>,
+  router: AuthorizingRouter,
   coordinator: TransactionCoordinator,
   markers: MarkerWriter,
 ): void {

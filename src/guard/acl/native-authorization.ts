@@ -1,21 +1,25 @@
-import type { Handler, RouteAuthorizer } from '../../net/router.ts'
+import type { Handler, RouteAuthorizer, Router } from '../../net/router.ts'
 import type { AnyApi } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
 import type { Authorizer } from './authorizer.ts'
 import { NATIVE_POLICIES } from './native-policies.ts'
 import type { HandlerResult } from './native-policy.ts'
+import { type Permissions, UNRESTRICTED } from './permissions.ts'
 
-export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
+/** Its handlers get the caller's permissions, for what only they can check, such as the topics that a request reaches indirectly. */
+export type AuthorizingRouter = Pick<Router<Permissions>, 'handle'>
+
+export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer<Permissions> {
   return {
     wrap(api, handler) {
       // Inter-node APIs need no ACL check: the router accepts them only from cluster nodes.
-      if (api.caller === 'peer') return handler
+      if (api.caller === 'peer') return (call) => handler(call, UNRESTRICTED)
       const policy = NATIVE_POLICIES.get(api)
       return (call) => {
         const { connection } = call
         if (connection.handshakeStage === 'peer' || !authorizer.needsAuthorization(connection.login))
-          return handler(call)
+          return handler(call, UNRESTRICTED)
         const permissions = authorizer.permissionsFor(connection, 'native', api.name)
         if (policy === undefined) throw fromWireError(permissions.denyApi())
         return policy.authorize({
@@ -24,7 +28,7 @@ export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
           check: (target) => policy.action.check(permissions, target),
           permissions,
           serve: (body = call.body, payload = call.payload) =>
-            handler({ ...call, body, payload }) as HandlerResult<AnyApi>,
+            handler({ ...call, body, payload }, permissions) as HandlerResult<AnyApi>,
         })
       }
     },
@@ -33,7 +37,7 @@ export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
   }
 }
 
-export function permissionsHandler(authorizer: Authorizer): Handler<typeof describePermissions> {
+export function permissionsHandler(authorizer: Authorizer): Handler<typeof describePermissions, unknown> {
   return ({ connection, body }) => {
     const permissions = authorizer.permissionsFor(connection, 'native', describePermissions.name)
     return {

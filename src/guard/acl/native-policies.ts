@@ -8,7 +8,6 @@ import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
 import { deleteRecords } from '../../protocol/delete-records.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
-import type { WireError } from '../../protocol/error-schema.ts'
 import { fetch, read } from '../../protocol/fetch.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
@@ -52,28 +51,18 @@ import {
   policy,
   throwIfDenied,
 } from './native-policy.ts'
-import { type AuthorizedQueueRequest, QUEUE_POLICIES } from './queue-policies.ts'
+import { QUEUE_POLICIES } from './queue-policies.ts'
 import { RESTORE_POLICIES } from './restore-policies.ts'
 import { SHARE_POLICIES } from './share-policies.ts'
-import { type AuthorizedProduce, TIMER_POLICIES } from './timer-policies.ts'
+import { TIMER_POLICIES } from './timer-policies.ts'
 import { TRANSACTION_ADMIN_POLICIES } from './transaction-admin-policies.ts'
-
-/** A partition stays in its fetch session across requests, so the broker re-authorizes it before each log read (SEC-28). */
-export interface AuthorizedPartition {
-  readonly authorize?: () => WireError | null
-}
-
-/** Consumer lag totals cannot be filtered afterwards, so the handler sums only groups and topics that the caller may describe. */
-export interface AuthorizedLagRequest {
-  readonly mayDescribe?: (resource: 'topic' | 'group', name: string) => boolean
-}
 
 const RECORD_POLICIES: readonly Policy[] = [
   policy(produce, ACTIONS.produce, async ({ body, payload, check, permissions, serve }) => {
     if (body.transactionalId !== null)
       throwIfDenied(ACTIONS.writeTransaction.check(permissions, body.transactionalId))
     const { denials, allowed, merge } = authorizeEntriesByTopic(check, body.partitions)
-    const request: typeof body & AuthorizedProduce = { ...body, partitions: allowed, authorizeTarget: check }
+    const request = { ...body, partitions: allowed }
     if (allowed.length === denials.length) return await serve(request)
     let end = 0
     const batches = body.partitions.flatMap(({ batchesBytes }, i) => {
@@ -94,14 +83,8 @@ const RECORD_POLICIES: readonly Policy[] = [
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   }),
   ...policiesWithoutTarget(ACTIONS.initProducerId, [initProducerId]),
-  policy(fetch, ACTIONS.fetch, ({ body, permissions, serve }) => {
-    const partitions = body.partitions.map((entry): typeof entry & AuthorizedPartition => ({
-      ...entry,
-      // Avoid the `check` closure here: it would keep the whole request in memory for the life of the fetch session.
-      authorize: () => ACTIONS.fetch.check(permissions, entry),
-    }))
-    return serve({ ...body, partitions })
-  }),
+  // A partition stays in its fetch session across requests, so the handler authorizes it before each log read (SEC-28).
+  policy(fetch, ACTIONS.fetch, ({ serve }) => serve()),
   policy(read, ACTIONS.pointRead, async ({ body, check, serve }) => {
     throwIfDenied(check(body))
     const served = await serve()
@@ -144,11 +127,7 @@ const TOPIC_POLICIES: readonly Policy[] = [
   authorizeRequest(deleteTopic, ACTIONS.deleteTopic, ({ name }) => name),
   authorizeRequest(createPartitions, ACTIONS.alterTopic, ({ topic }) => topic),
   authorizeRequest(describeConfigs, ACTIONS.describeConfigs, (request) => request),
-  policy(alterConfigs, ACTIONS.alterConfigs, ({ body, check, permissions, serve }) => {
-    throwIfDenied(check(body))
-    const caller: AuthorizedQueueRequest = { permissions }
-    return serve({ ...body, ...caller })
-  }),
+  authorizeRequest(alterConfigs, ACTIONS.alterConfigs, (request) => request),
 ]
 
 const GROUP_POLICIES: readonly Policy[] = [
@@ -247,10 +226,7 @@ const STATS_POLICIES: readonly Policy[] = [
   })),
   authorizeRequest(surveyTraffic, ACTIONS.describeTraffic, ({ topic }) => topic),
   policy(surveyLags, ACTIONS.anyone, async ({ permissions, serve }) => {
-    const survey: AuthorizedLagRequest = {
-      mayDescribe: (resource, name) => permissions.may('describe', resource, name),
-    }
-    const { body } = await serve(survey)
+    const { body } = await serve()
     // Filter the groups again: an ACL may have been removed while consumer lag was measured.
     const groups = body.groups
       .filter(({ groupId }) => permissions.may('describe', 'group', groupId))

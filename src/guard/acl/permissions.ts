@@ -6,11 +6,12 @@ import {
   operationBitsOfScopes,
 } from '../../access/operations.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import { type Acl, type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/acls.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import { ANONYMOUS_PRINCIPAL, type Login } from '../../model/login.ts'
+import { ANONYMOUS_PRINCIPAL, type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
 import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
 import { isCoordinatorTopic, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { type WireError, wireError } from '../../protocol/error-schema.ts'
@@ -25,12 +26,12 @@ const ERROR_BY_RESOURCE = {
 
 export interface AclSource {
   readonly image: ClusterImage
-  readonly audit: AuditLog
+  readonly audit: Pick<AuditLog, 'operationDenied'>
   aclsFor(principal: string): AclIndex | null
 }
 
 interface RequestToAuthorize {
-  readonly caller: { readonly login: Login }
+  readonly caller: { readonly login: Pick<Login, 'principal' | 'scopes'> }
   readonly host: string
   readonly protocol: AuditEvent['protocol']
   readonly api: string
@@ -140,6 +141,7 @@ export class Permissions {
 
   /** Authorizes by topic id. An unknown id is rejected, because the topic could appear before the request is served. */
   checkById(operation: Operation, topicId: TopicId): WireError | null {
+    if (this === UNRESTRICTED) return null
     const name = this.#source.image.topics.get(topicId)?.name
     if (name === undefined)
       return wireError('UNKNOWN_TOPIC_ID', `This node knows no topic with the id ${topicId}.`)
@@ -209,3 +211,14 @@ export class Permissions {
     this.#source.audit.operationDenied(event)
   }
 }
+
+/** The permissions of a caller to whom neither ACLs nor token scopes apply, such as another broker or a super user. */
+export const UNRESTRICTED: Permissions = new Permissions(
+  { image: EMPTY_IMAGE, audit: { operationDenied() {} }, aclsFor: () => null },
+  {
+    caller: { login: { principal: OPERATOR_PRINCIPAL, scopes: null } },
+    host: '',
+    protocol: 'native',
+    api: '',
+  },
+)

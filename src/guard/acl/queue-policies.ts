@@ -2,21 +2,15 @@ import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../protoc
 import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
 import { ACTIONS } from './actions.ts'
 import { authorizeRequest, type Policy, policy, throwIfDenied } from './native-policy.ts'
-import type { Permissions } from './permissions.ts'
 
 /** Only the handler knows which topics a request connects to a dead-letter topic, so it checks that itself. */
-export interface AuthorizedQueueRequest {
-  readonly permissions?: Permissions
-}
-
 export const QUEUE_POLICIES: readonly Policy[] = [
   policy(queueHeartbeat, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))
     for (const { topic } of body.topics) throwIfDenied(ACTIONS.readTopic.check(permissions, topic))
     const deadLetterTopic = body.options?.deadLetterTopic
     if (deadLetterTopic) throwIfDenied(ACTIONS.produce.check(permissions, deadLetterTopic))
-    const caller: AuthorizedQueueRequest = { permissions }
-    return serve({ ...body, ...caller })
+    return serve()
   }),
   authorizeRequest(leaveQueue, ACTIONS.consumeInGroup, ({ groupId }) => groupId),
   policy(listQueues, ACTIONS.anyone, async ({ permissions, serve }) => ({
@@ -37,8 +31,7 @@ export const QUEUE_POLICIES: readonly Policy[] = [
     throwIfDenied(check(body.groupId))
     for (const topicId of new Set(body.partitions.map((entry) => entry.topicId)))
       throwIfDenied(ACTIONS.readTopic.check(permissions, { topicId }))
-    const caller: AuthorizedQueueRequest = { permissions }
-    return serve({ ...body, ...caller })
+    return serve()
   }),
   policy(deleteQueue, ACTIONS.deleteGroup, ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))

@@ -11,19 +11,22 @@ import {
   policy,
   throwIfDenied,
 } from './native-policy.ts'
+import type { Permissions } from './permissions.ts'
 
 /** An ACL may be removed while a fetch is parked, so the broker checks again before it acquires records. */
-export interface AuthorizedShareFetch {
-  readonly authorize?: (topicId: TopicId) => WireError | null
+export function checkShareFetch(
+  permissions: Permissions,
+  groupId: string,
+  topicId: TopicId,
+): WireError | null {
+  return ACTIONS.consumeInGroup.check(permissions, groupId) ?? ACTIONS.fetch.check(permissions, { topicId })
 }
 
 export const SHARE_POLICIES: readonly Policy[] = [
   policy(shareFetch, ACTIONS.fetch, ({ body, check, permissions, serve }) => {
-    const checkGroup = (): WireError | null => ACTIONS.consumeInGroup.check(permissions, body.groupId)
-    throwIfDenied(checkGroup())
+    throwIfDenied(ACTIONS.consumeInGroup.check(permissions, body.groupId))
     for (const topic of body.topics) throwIfDenied(check(topic))
-    const authorized: AuthorizedShareFetch = { authorize: (topicId) => checkGroup() ?? check({ topicId }) }
-    return serve({ ...body, ...authorized })
+    return serve()
   }),
   policy(shareAcknowledge, ACTIONS.consumeInGroup, async ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))

@@ -6,20 +6,17 @@ import {
   listTransactions,
 } from '../../protocol/transactions/transaction-admin.ts'
 import { ACTIONS } from './actions.ts'
-import { authorizeEntriesByTopic, type Policy, policy, throwIfDenied } from './native-policy.ts'
-
-/** The handler filters a list before it applies the limit, or hidden entries would crowd out the others. */
-export interface AuthorizedListRequest {
-  readonly isVisible?: (name: string) => boolean
-}
+import {
+  authorizeEntriesByTopic,
+  type Policy,
+  policiesWithoutTarget,
+  policy,
+  throwIfDenied,
+} from './native-policy.ts'
 
 export const TRANSACTION_ADMIN_POLICIES: readonly Policy[] = [
-  policy(listTransactions, ACTIONS.anyone, ({ body, permissions, serve }) => {
-    const filter: AuthorizedListRequest = {
-      isVisible: (id) => permissions.may('describe', 'transactional-id', id),
-    }
-    return serve({ ...body, ...filter })
-  }),
+  // The handlers filter these lists before they apply the limit, or hidden entries would crowd out the others.
+  ...policiesWithoutTarget(ACTIONS.anyone, [listTransactions, listHangingTransactions]),
   policy(describeTransaction, ACTIONS.describeTransaction, async ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.transactionalId))
     const { transaction, partitions } = (await serve()).body
@@ -38,10 +35,6 @@ export const TRANSACTION_ADMIN_POLICIES: readonly Policy[] = [
       target.type === 'id' ? check(target.transactionalId) : ACTIONS.alterCluster.check(permissions),
     )
     return serve()
-  }),
-  policy(listHangingTransactions, ACTIONS.anyone, ({ permissions, serve }) => {
-    const filter: AuthorizedListRequest = { isVisible: (topic) => permissions.mayDescribe(topic) }
-    return serve(filter)
   }),
   policy(identifyTransactions, ACTIONS.describeTopic, async ({ body, check, permissions, serve }) => {
     const { allowed, merge } = authorizeEntriesByTopic(check, body.transactions)

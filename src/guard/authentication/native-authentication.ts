@@ -31,12 +31,13 @@ export class NativeAuthentication implements ClientAdmission {
   }
 
   /** Wraps the router so that a user who changes their own password still gets the response. */
-  wrap(router: Pick<Router, 'handle'>): Pick<Router, 'handle'> {
+  wrap<P>(router: Pick<Router<P>, 'handle'>): Pick<Router<P>, 'handle'> {
     return {
       handle: (api, handler, options) => {
-        const changing: typeof handler = (call) => {
+        const changing: typeof handler = (call, permissions) => {
           const session = this.#sessions.get(call.connection)
-          return session === undefined ? handler(call) : session.whileChangingUsers(handler(call))
+          const result = handler(call, permissions)
+          return session === undefined ? result : session.whileChangingUsers(result)
         }
         router.handle(api, api.key === alterUser.key ? changing : handler, options)
       },

@@ -3,6 +3,7 @@ import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
 import type { PartitionData } from '../../broker/fetch/partition-data.ts'
 import { ACTIONS } from '../../guard/acl/actions.ts'
+import { UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import type { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { PartitionImage } from '../../metadata/cluster-image.ts'
@@ -128,7 +129,7 @@ export class PartitionTranslator {
   /** Checks each topic once, so that a denial is audited once and not for each partition. */
   #denial(key: TopicKey, checked: Map<TopicKey, number | null>): number | null {
     const { permissions } = this.#call
-    if (permissions === undefined) return null
+    if (permissions === UNRESTRICTED) return null
     const known = checked.get(key)
     if (known !== undefined) return known
     const topic = usesTopicIds(this.#call) ? { topicId: key } : key

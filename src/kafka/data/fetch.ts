@@ -1,6 +1,7 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { FetchResult } from '../../broker/fetch/fetch-handler.ts'
 import type { FetchRequest } from '../../broker/fetch/fetch-strategy.ts'
+import { UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { FETCH_RESPONSE_MAX_BYTES, KAFKA_WAIT_MAX_MS } from '../../model/limits.ts'
@@ -44,6 +45,8 @@ async function fetchWithoutSession(broker: BrokerServices, call: FetchCall): Pro
   const reads = plans.filter((plan) => typeof plan !== 'number')
   const { data } = await broker.fetch.handle(
     { ...fetchLimits(call, plans.some(mustNotWait)), partitions: reads, session: null, forgotten: [] },
+    // The planner authorizes each partition, with Kafka's error codes.
+    UNRESTRICTED,
     connection,
     connection.currentResponse,
   )
@@ -79,7 +82,7 @@ async function fetchInSession(
   }
   let result: FetchResult
   try {
-    result = await broker.fetch.handle(request, connection, connection.currentResponse)
+    result = await broker.fetch.handle(request, UNRESTRICTED, connection, connection.currentResponse)
   } catch (thrown) {
     slot.close()
     // The broker ends a session that outgrows its limits. The client then starts again with a full fetch.
@@ -114,7 +117,7 @@ function planInputs(broker: BrokerServices, { request, connection, permissions }
   return [
     broker.newestImage.topicIds,
     connection.login,
-    permissions && broker.guard.authorizer.image.acls,
+    permissions !== UNRESTRICTED && broker.guard.authorizer.image.acls,
     request.isolationLevel,
     request.rackId,
     request.rackId !== '' && broker.newestImage.topics,

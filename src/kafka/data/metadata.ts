@@ -66,7 +66,7 @@ function createTimerTopic(
   name: string,
 ): Promise<number> | null {
   if (name !== TIMERS_TOPIC || broker.newestImage.topicIds.has(name)) return null
-  if (permissions?.may('write', 'topic', name) === false) return null
+  if (!permissions.may('write', 'topic', name)) return null
   return broker.timers.prepare().then(
     () => KAFKA_ERRORS.LEADER_NOT_AVAILABLE,
     (error: unknown) => {

@@ -1,6 +1,5 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { PartitionAppend } from '../../broker/requests/produce-flow.ts'
-import { ACTIONS } from '../../guard/acl/actions.ts'
 import { PRODUCE_TOPIC_IDS_VERSION, produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -70,9 +69,8 @@ async function produce(context: ProduceContext): Promise<Response | null> {
       return plan
     }),
   )
-  const { permissions } = call
   const results = await broker.produce.append(appends, {
-    authorizeTarget: permissions && ((topic) => ACTIONS.produce.check(permissions, topic)),
+    permissions: call.permissions,
     acks: acks as -1 | 0 | 1,
     timeoutMs: clamp(timeoutMs, 0, KAFKA_WAIT_MAX_MS),
     transactionalId: transactionalId || null,

@@ -90,7 +90,7 @@ export class ConsumerHeartbeats {
 
   #matchPattern({ permissions }: KafkaCall<Api>, pattern: string): PatternMatches {
     const topics = this.#topicPatterns.matching(pattern, this.#broker.image.topicIds)
-    const hidden = permissions === undefined ? [] : topics.filter((name) => !permissions.mayDescribe(name))
+    const hidden = topics.filter((name) => !permissions.mayDescribe(name))
     return { topics, hidden, isMatch: this.#topicPatterns.matcher(pattern) }
   }
 

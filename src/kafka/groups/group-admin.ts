@@ -50,7 +50,7 @@ export async function describeGroups(
   { request, version, permissions }: KafkaCall<typeof describeGroupsApi>,
 ): Promise<ResponseOf<typeof describeGroupsApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
-  const isVisible = (topic: string): boolean => permissions?.mayDescribe(topic) ?? true
+  const isVisible = (topic: string): boolean => permissions.mayDescribe(topic)
   const describe = (group: Group, catalog: TopicCatalog): ClassicGroupDescription => {
     const { classic } = group.requireExists()
     return {

@@ -4,16 +4,21 @@ import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
 import { decodeRequest, decodeRequestHeader, encodeResponse } from '../../kafka-wire/codec/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { KafkaAuthorization } from '../policies/kafka-authorization.ts'
-import type { KafkaClientConnection, KafkaHandler, KafkaRouter } from '../serving/call.ts'
+import type {
+  IncomingCallHandler,
+  KafkaClientConnection,
+  KafkaHandler,
+  KafkaRouter,
+} from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import type { KafkaThrottler } from './kafka-throttler.ts'
 
 export class Dispatcher implements KafkaRouter {
-  readonly #routes = new Map<number, { readonly api: KafkaApi; readonly handler: KafkaHandler<KafkaApi> }>()
+  readonly #routes = new Map<number, { readonly api: KafkaApi; readonly handler: IncomingCallHandler }>()
   readonly #authorization: KafkaAuthorization
   readonly #throttler: KafkaThrottler | undefined
 
-  constructor(authorization: KafkaAuthorization = (_api, handler) => handler, throttler?: KafkaThrottler) {
+  constructor(authorization: KafkaAuthorization, throttler?: KafkaThrottler) {
     this.#authorization = authorization
     this.#throttler = throttler
   }

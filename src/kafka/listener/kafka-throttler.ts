@@ -10,17 +10,17 @@ import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLE_QUEUE_MIN_BYTES } from '../../model/limits.ts'
 import { kafkaQuotaClass } from '../policies/kafka-authorization.ts'
-import type { KafkaCall, KafkaClientConnection, KafkaHandler } from '../serving/call.ts'
+import type { IncomingCall, IncomingCallHandler, KafkaClientConnection } from '../serving/call.ts'
 
 /** Fetch throttle times are short, because some clients also delay heartbeats that share the connection. */
 const FETCH_THROTTLE_MAX_MS = 2_000
 
-type Response = ReturnType<KafkaHandler<KafkaApi>>
+type Response = ReturnType<IncomingCallHandler>
 
 export interface ThrottledCall {
   readonly api: KafkaApi
-  readonly call: KafkaCall<KafkaApi>
-  readonly handler: KafkaHandler<KafkaApi>
+  readonly call: IncomingCall
+  readonly handler: IncomingCallHandler
   readonly sizeBytes: number
 }
 
@@ -86,7 +86,7 @@ export class KafkaThrottler {
   }
 
   /** Replaces the connection's quota account when its client id or principal changes, but keeps its delay queue. */
-  #clientState({ connection, clientId }: KafkaCall<KafkaApi>): ClientState {
+  #clientState({ connection, clientId }: IncomingCall): ClientState {
     const { principal } = connection.login
     const known = this.#clients.get(connection)
     if (known?.account.principal === principal && known.account.clientId === clientId) return known

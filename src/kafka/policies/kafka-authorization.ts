@@ -1,11 +1,12 @@
 // A Kafka API without an authorization policy is denied (SEC-29).
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { ACTIONS, type QuotaClass } from '../../guard/acl/actions.ts'
+import { UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { saslAuthenticateApi, saslHandshakeApi } from '../../kafka-wire/apis/sasl.ts'
 import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
-import type { KafkaHandler } from '../serving/call.ts'
+import type { IncomingCallHandler, KafkaHandler } from '../serving/call.ts'
 import { ADMIN_POLICIES } from './admin-policies.ts'
 import { DATA_POLICIES } from './data-policies.ts'
 import { GROUP_POLICIES } from './group-policies.ts'
@@ -30,7 +31,7 @@ export function kafkaQuotaClass(api: KafkaApi): QuotaClass {
   return KAFKA_POLICIES.get(api)?.action.quota ?? 'request'
 }
 
-export type KafkaAuthorization = (api: KafkaApi, handler: KafkaHandler<KafkaApi>) => KafkaHandler<KafkaApi>
+export type KafkaAuthorization = (api: KafkaApi, handler: KafkaHandler<KafkaApi>) => IncomingCallHandler
 
 export function kafkaAuthorization(broker: BrokerServices): KafkaAuthorization {
   const { authorizer } = broker.guard
@@ -38,7 +39,8 @@ export function kafkaAuthorization(broker: BrokerServices): KafkaAuthorization {
     const policy = KAFKA_POLICIES.get(api)
     return (call) => {
       const { request, version, connection } = call
-      if (!authorizer.needsAuthorization(connection.login)) return handler(call)
+      if (!authorizer.needsAuthorization(connection.login))
+        return handler({ ...call, permissions: UNRESTRICTED })
       const permissions = authorizer.permissionsFor(connection, 'kafka', api.name)
       if (policy === undefined) throw fromWireError(permissions.denyApi())
       const serve = (changes?: object): unknown =>

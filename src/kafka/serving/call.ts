@@ -45,8 +45,8 @@ export interface KafkaCall<A extends KafkaApi> {
   readonly version: number
   readonly clientId: string
   readonly connection: KafkaClientConnection
-  /** Authorizes resources that the request does not name, such as regex matches. Absent if the client is unrestricted. */
-  readonly permissions?: Permissions
+  /** Authorizes resources that the request does not name, such as regex matches. */
+  readonly permissions: Permissions
   /** Set for a fetch that is over its quota. Its response must list no partitions. */
   readonly isThrottled?: boolean
 }
@@ -55,6 +55,10 @@ export interface KafkaCall<A extends KafkaApi> {
 export type KafkaHandler<A extends KafkaApi> = (
   call: KafkaCall<A>,
 ) => ResponseOf<A> | null | Promise<ResponseOf<A> | null>
+
+/** A call before its authorization, which adds the permissions. */
+export type IncomingCall = Omit<KafkaCall<KafkaApi>, 'permissions'>
+export type IncomingCallHandler = (call: IncomingCall) => ReturnType<KafkaHandler<KafkaApi>>
 
 export interface KafkaRouter {
   handle<A extends KafkaApi>(api: A, handler: KafkaHandler<A>): void

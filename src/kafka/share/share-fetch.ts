@@ -7,7 +7,7 @@ import type {
   ShareFetchPartitionResult,
   ShareMember,
 } from '../../broker/share/share-sessions-api.ts'
-import { ACTIONS } from '../../guard/acl/actions.ts'
+import { checkShareFetch } from '../../guard/acl/share-policies.ts'
 import type { shareFetchApi } from '../../kafka-wire/apis/share-fetch.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -161,11 +161,7 @@ class ShareFetch {
 
   #withAuthorization(target: TopicPartition): ShareFetchPartition {
     const { permissions } = this.#call
-    if (permissions === undefined) return target
-    const authorize = (): WireError | null =>
-      ACTIONS.consumeInGroup.check(permissions, this.#member.groupId) ??
-      ACTIONS.fetch.check(permissions, target)
-    return { ...target, authorize }
+    return { ...target, authorize: () => checkShareFetch(permissions, this.#member.groupId, target.topicId) }
   }
 
   /** Records that waited for a write which then failed may belong to a new leader's members by now. They are returned uncounted. */

@@ -122,7 +122,6 @@ export class SharePartitions {
 
   #denial(topicId: TopicId): WireError | null {
     const { permissions } = this.#call
-    if (permissions === undefined) return null
     if (!this.#denials.has(topicId)) this.#denials.set(topicId, ACTIONS.fetch.check(permissions, { topicId }))
     return this.#denials.get(topicId) ?? null
   }

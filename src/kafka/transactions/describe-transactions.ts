@@ -43,7 +43,7 @@ export async function describeTransactions(
       producerId: view.producerId,
       producerEpoch: view.producerEpoch,
       topics: groupRowsByTopic(view.partitions)
-        .filter(({ name }) => permissions?.mayDescribe(name) ?? true)
+        .filter(({ name }) => permissions.mayDescribe(name))
         .map(({ name, partitions }) => ({
           topic: name,
           partitions: partitions.map(({ partition }) => partition),
@@ -97,8 +97,8 @@ async function matchingTransactions(
         (states.size === 0 || states.has(STATE_NAMES[state])) &&
         (producerIds.size === 0 || producerIds.has(producerId)) &&
         (durationFilter < 0 || (startedAtMs >= 0 && clock.wallMs() - startedAtMs > durationFilter)) &&
-        (permissions?.may('describe', 'transactional-id', transactionalId) ?? true) &&
-        (pattern?.testExact(transactionalId) ?? true)
+        permissions.may('describe', 'transactional-id', transactionalId) &&
+        pattern?.testExact(transactionalId)
       if (isMatch) matches.push({ transactionalId, producerId, transactionState: STATE_NAMES[state] })
       if (clock.monotonicMs() - sliceStartMs < LISTING_SLICE_MS) continue
       await new Promise<void>((resolve) => clock.afterPendingIo(resolve))

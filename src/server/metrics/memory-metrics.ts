@@ -12,7 +12,7 @@ import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 type MemoryReader = (node: MetricsSource) => MemoryUse | undefined
 
 /** The budgets that belong to no feature of the broker. */
-const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryReader>>> = {
+export const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryReader>>> = {
   tail_cache: ({ broker }) => broker?.services.directory.memory.tailCache,
   journal: ({ broker }) => broker?.services.directory.memory.journal,
   segment_indexes: ({ broker }) => broker?.services.directory.memory.indexes,

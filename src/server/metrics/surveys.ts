@@ -5,12 +5,12 @@ import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
-import type { AuthorizedLagRequest } from '../../guard/acl/native-policies.ts'
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
+import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { nonObserverReplicas, type TopicImage } from '../../metadata/cluster-image.ts'
 import { minIsrLookup } from '../../metadata/eligible-replicas.ts'
 import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
-import type { Router } from '../../net/router.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import {
   PARTITION_CONDITIONS,
@@ -38,7 +38,7 @@ type LogStatsRow = ResponseOf<typeof surveyLogs>['logs'][number]
 type GroupLagsResponse = ResponseOf<typeof surveyLags>
 
 /** @returns the sampler behind survey-traffic, which the caller starts and stops */
-export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSource): TrafficSampler {
+export function addStatsHandlers(router: AuthorizingRouter, node: StatsSource): TrafficSampler {
   const { broker } = node
   const traffic = new TrafficSampler(broker, node.environment)
   router.handle(surveyTraffic, ({ body }) => ({ body: traffic.survey(body.topic) }))
@@ -52,10 +52,10 @@ export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSour
   router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logStats(broker, body) } }))
   // Concurrent requests share one consumer lag measurement.
   let lags: Promise<GroupLagsResponse> | null = null
-  router.handle(surveyLags, async ({ body }) => {
-    const { mayDescribe }: AuthorizedLagRequest = body
-    if (mayDescribe !== undefined)
-      return { body: await groupLags(broker, visibleGroups(broker.groups.groupViews(), mayDescribe)) }
+  router.handle(surveyLags, async (_call, permissions) => {
+    // Totals cannot be filtered afterwards, so only what the caller may describe is summed.
+    if (permissions !== UNRESTRICTED)
+      return { body: await groupLags(broker, visibleGroups(broker.groups.groupViews(), permissions)) }
     lags ??= groupLags(broker, broker.groups.groupViews()).finally(() => {
       lags = null
     })
@@ -153,13 +153,10 @@ async function logStats(
 }
 
 /** Keeps the groups, and the topics in them, that the client may describe. */
-function* visibleGroups(
-  views: Iterable<GroupView>,
-  mayDescribe: (resource: 'topic' | 'group', name: string) => boolean,
-): Iterable<GroupView> {
-  const isVisible = (topic: string): boolean => mayDescribe('topic', topic)
+function* visibleGroups(views: Iterable<GroupView>, permissions: Permissions): Iterable<GroupView> {
+  const isVisible = (topic: string): boolean => permissions.mayDescribe(topic)
   for (const view of views) {
-    if (!mayDescribe('group', view.groupId)) continue
+    if (!permissions.may('describe', 'group', view.groupId)) continue
     const members = view.members.map((member) => ({
       ...member,
       topics: member.topics.filter(isVisible),

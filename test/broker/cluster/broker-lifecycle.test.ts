@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
+import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { BrokerLifecycle } from '../../../src/broker/cluster/broker-lifecycle.ts'
 import { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../../src/broker/common/broker-environment.ts'

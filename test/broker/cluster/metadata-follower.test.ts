@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import type { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
@@ -49,20 +50,23 @@ async function follow(
       const entry = encodeWire(metadataBatchSchema, [])
       return Promise.resolve({ entries: isGone ? [] : [entry], snapshot: isGone ? snapshot : null })
     },
-    sleepUnlessClosed(): Promise<void> {
-      if (++pauses > 5) follower.stop()
-      return Promise.resolve()
-    },
   }
-  const follower: MetadataFollower = new MetadataFollower({
+  const tasks = new TaskScope({ clock: new ManualClock(), process })
+  const stopped = new Promise<void>((cancel) => tasks.own({ cancel }))
+  tasks.sleep = async () => {
+    if (++pauses > 5) tasks.cancel()
+  }
+  const follower = new MetadataFollower({
+    tasks,
     environment: { clock: new ManualClock(), cpu, log: silentLog, process } as unknown as BrokerEnvironment,
     controllerChannel: link as unknown as ControllerChannel,
     onImage: (change) => {
       changes.push(change)
-      if (change.after.metadataOffset > image.metadataOffset) follower.stop()
+      if (change.after.metadataOffset > image.metadataOffset) tasks.cancel()
     },
   })
-  await follower.run()
+  follower.start()
+  await stopped
   return { changes, pauses, process }
 }
 

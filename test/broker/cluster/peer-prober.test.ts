@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
+import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { PeerProber } from '../../../src/broker/cluster/peer-prober.ts'
 import { Peers } from '../../../src/broker/cluster/peers.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
@@ -7,6 +8,7 @@ import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 
 /** A survey of brokers 2 and 3, which are both dead. */

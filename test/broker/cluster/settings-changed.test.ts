@@ -1,12 +1,14 @@
 // Waits that depend on a setting, when that setting changes.
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
+import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
 import type { Partition } from '../../../src/broker/partition/partition.ts'
 import { LogCleaner } from '../../../src/broker/upkeep/log-cleaner.ts'
 import { RetentionCheck } from '../../../src/broker/upkeep/retention-check.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 
 const DAY_MS = 86_400_000
 

@@ -71,7 +71,7 @@ class WiredQueue extends WiredGroup {
     api: A,
     request: RequestOf<A>,
   ): Promise<ResponseOf<A>> {
-    const connection = await this.virtual.done(node.server!.broker!.services.connect(node.id))
+    const connection = await this.virtual.done(node.server!.broker!.services.peers.connect(node.id))
     return (await this.virtual.done(connection.request(api, request, { timeoutMs: 20_000 }))).body
   }
 }

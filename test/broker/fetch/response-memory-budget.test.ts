@@ -12,6 +12,7 @@ import {
   ResponseMemoryBudget,
 } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { NO_SEND_PROGRESS_MAX_MS, RESPONSE_SEND_MAX_MS } from '../../../src/broker/fetch/slow-readers.ts'
+import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
 import { PendingResponse, type ResponseOutput, type SendQueue } from '../../../src/net/pending-response.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
 import type { fetch } from '../../../src/protocol/fetch.ts'
@@ -107,7 +108,12 @@ async function leading(source: string, { batches = 40, batchBytes = 100 * KIB } 
       response.finish()
     }
     Promise.resolve(
-      flow.handle({ ...limits, partitions, session: null, forgotten: [], ...request }, reader, response),
+      flow.handle(
+        { ...limits, partitions, session: null, forgotten: [], ...request },
+        UNRESTRICTED,
+        reader,
+        response,
+      ),
     ).then(
       ({ payload }: FetchResult) => finish(totalBytes(payload)),
       ({ code }: { readonly code: string }) => finish(code),

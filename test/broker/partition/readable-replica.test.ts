@@ -4,6 +4,7 @@ import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { ConsumerFetch } from '../../../src/broker/fetch/consumer-fetch.ts'
 import type { FetchResult } from '../../../src/broker/fetch/fetch-handler.ts'
 import type { FollowerRole, LeaderBatches } from '../../../src/broker/partition/follower-role.ts'
+import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
 import { fromWireError } from '../../../src/protocol/error-schema.ts'
@@ -66,7 +67,7 @@ async function following(
       const session = how === 'plain' ? null : { id: ++sessions, epoch: 0 }
       const bounds = { maxWaitMs: WAIT_MS, minBytes: 1, maxBytes: 10_000, forgotten: [] }
       const answer: { seen: unknown } = { seen: 'pending' }
-      const given = flow.handle({ ...bounds, partitions: [asked], session }, connection)
+      const given = flow.handle({ ...bounds, partitions: [asked], session }, UNRESTRICTED, connection)
       Promise.resolve(given).then(
         (got) => {
           answer.seen = seenIn(got)

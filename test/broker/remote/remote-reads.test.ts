@@ -1,6 +1,7 @@
 // The races and limits that whole clusters rarely reach. test/scenarios/history/ has the rest.
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
+import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { type Replica, readReplica } from '../../../src/broker/partition/replica-read.ts'
@@ -20,6 +21,7 @@ import { RemoteLogReader } from '../../../src/remote/log/remote-log-reader.ts'
 import { MemoryObjectStore } from '../../../src/remote/store/memory-store.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
+import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
 import { batchOf, cpu, record } from '../../record/batches.ts'
 
 const END = 20

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import type { TopicLimits } from '../../../src/broker/partition/topic-limits.ts'
 import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
+import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { LogObserver } from '../../../src/storage/append/log-settings.ts'
 import { GatedDisk, settled } from '../../storage/append/gated-disk.ts'
@@ -35,7 +36,11 @@ async function produceTwo(isr: readonly NodeId[], limits: Partial<TopicLimits>) 
   gated.hold(SYNC)
   for (const text of ['a', 'b']) {
     handler
-      .append([{ ...target, batches: batchOf({ text }) }], { acks: 1, timeoutMs: 0 })
+      .append([{ ...target, batches: batchOf({ text }) }], {
+        permissions: UNRESTRICTED,
+        acks: 1,
+        timeoutMs: 0,
+      })
       .then(({ partitions }) => acknowledged.push(partitions[0]!.error ?? partition.highWatermark))
       .catch((error: unknown) => acknowledged.push(error))
   }

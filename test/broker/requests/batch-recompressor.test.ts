@@ -8,6 +8,7 @@ import { seededRandom } from '../../../src/base/random.ts'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import type { TopicLimits } from '../../../src/broker/partition/topic-limits.ts'
 import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
+import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
 import { COMPRESSED_BATCHES_MAX, RECOMPRESSION_GROWTH_MAX_BYTES } from '../../../src/model/limits.ts'
 import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import { fromWireError } from '../../../src/protocol/error-schema.ts'
@@ -65,8 +66,9 @@ async function leading(configs: Partial<TopicLimits>) {
   /** Resolves with the base offset, or the code and message of the error. */
   const send = async (batches: Uint8Array): Promise<number | string> => {
     const target = { topicId: TOPIC_ID, partition: 0, currentLeaderEpoch: -1, pipelined: false, batches }
-    const { error, baseOffset } = (await handler.append([target], { acks: 1, timeoutMs: 10_000 }))
-      .partitions[0]!
+    const { error, baseOffset } = (
+      await handler.append([target], { permissions: UNRESTRICTED, acks: 1, timeoutMs: 10_000 })
+    ).partitions[0]!
     return error === null ? baseOffset : `${fromWireError(error).code}: ${error.detail}`
   }
   const stored = async () => (await batchesOf(role.log)).slice(5).map(({ bytes }) => bytes)

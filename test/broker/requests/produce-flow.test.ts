@@ -3,6 +3,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
+import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { fromWireError } from '../../../src/protocol/error-schema.ts'
@@ -35,7 +36,11 @@ async function serving(
       batchesBytes: payload.length,
       pipelined: false,
     }
-    return flow.handle({ transactionalId: null, acks, timeoutMs, partitions: [target] }, payload)
+    return flow.handle(
+      { transactionalId: null, acks, timeoutMs, partitions: [target] },
+      payload,
+      UNRESTRICTED,
+    )
   }
   return { ...hosted, clock, send, flow }
 }
@@ -115,7 +120,11 @@ describe('a request with several partitions', () => {
 
   it('one commits, one is refused and one times out -> each has its result, after one timer', async () => {
     const { flow, clock, partition } = await serving(1, { isr: [1, 2] })
-    const response = flow.append(appendsIn([3, 2, 3]), { acks: -1, timeoutMs: 100 })
+    const response = flow.append(appendsIn([3, 2, 3]), {
+      permissions: UNRESTRICTED,
+      acks: -1,
+      timeoutMs: 100,
+    })
     await partition.log.flush()
     partition.written(7)
     partition.flushed(7)
@@ -140,7 +149,7 @@ describe('a request with several partitions', () => {
         written: write.promise,
       }
       vi.spyOn(partition.log, 'appendAsLeader').mockReturnValue(appended)
-      const response = flow.append(appendsIn([3, 3]), { acks, timeoutMs: 100 })
+      const response = flow.append(appendsIn([3, 3]), { permissions: UNRESTRICTED, acks, timeoutMs: 100 })
       // The records may be readable before their write returns.
       partition.written(6)
       await settled()
@@ -152,7 +161,9 @@ describe('a request with several partitions', () => {
 
   it('it has none -> an empty response', async () => {
     const { flow } = await serving(1)
-    expect(await flow.append([], { acks: -1, timeoutMs: 100 })).toEqual({ partitions: [] })
+    expect(await flow.append([], { permissions: UNRESTRICTED, acks: -1, timeoutMs: 100 })).toEqual({
+      partitions: [],
+    })
   })
 })
 

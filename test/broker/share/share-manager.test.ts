@@ -227,7 +227,13 @@ describe('parked fetches', () => {
     const partitions = [{ topicId: queue.jobs.id, partition: 0 }]
     const session = queue.shares.find({ groupId, memberId: member.memberId })!
     const fetched = session.fetch(
-      { partitions, maxRecords: 9, maxBytes: 1e6, maxWaitMs: 5_000, mode: 'cut' },
+      {
+        partitions: partitions.map((target) => ({ ...target, authorize: () => null })),
+        maxRecords: 9,
+        maxBytes: 1e6,
+        maxWaitMs: 5_000,
+        mode: 'cut',
+      },
       null,
     )
     await queue.virtual.done(deleted)

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { ObjectCollector } from '../../../src/broker/tiering/object-collector.ts'
 import { type ClusterImage, EMPTY_IMAGE, type PartitionImage } from '../../../src/metadata/cluster-image.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -286,7 +287,7 @@ test('collector: nothing changes -> one listing of logs and one of backups in 24
 test('collector: stopped during the delay, or without a store -> no deletion and no timer', async () => {
   const world = await new World().tier(3, 3)
   world.start({ hasStore: false })
-  const collector = world.start()
+  world.start()
   await world.log.pass(INTERVAL_MS + DELAY_MS / 2)
   world.tasks.cancel()
   await world.log.pass(100)

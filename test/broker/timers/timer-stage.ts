@@ -3,6 +3,7 @@ import { expect, onTestFinished } from 'vitest'
 import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
 import type { ProduceOptions } from '../../../src/broker/requests/transactional-append.ts'
 import type { Client } from '../../../src/client/client.ts'
+import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
 import { errorNameForCode } from '../../../src/model/error-codes.ts'
 import { TIMERS_TOPIC } from '../../../src/model/topic-name.ts'
 import type { AssignedBatchHeaderFields } from '../../../src/record/batch-builder.ts'
@@ -88,6 +89,7 @@ export class TimerStage {
   async produce(batches: Uint8Array, options: Partial<ProduceOptions> = {}): Promise<string> {
     const target = { topicId: this.store.id, partition: 0, currentLeaderEpoch: -1, pipelined: false, batches }
     const { partitions } = await servicesOf(this.leader).produce.append([target], {
+      permissions: UNRESTRICTED,
       acks: -1,
       timeoutMs: 5_000,
       ...options,

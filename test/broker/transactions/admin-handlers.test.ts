@@ -1,17 +1,26 @@
 import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
+import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
+import { Peers } from '../../../src/broker/cluster/peers.ts'
 import {
   abortHangingTransaction,
   findHangingTransactions,
+  type HangingOptions,
 } from '../../../src/broker/transactions/hanging-transactions.ts'
 import { identifyLocally } from '../../../src/broker/transactions/transaction-lookup.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { withLostMarkers } from '../../client/admin/held-transaction.ts'
 import { servicesOf, transactionalId, WiredTransaction } from './wired-transaction.ts'
 
-const abort = (tx: WiredTransaction, leader = tx.leader) =>
+function optionsOf(services: BrokerServices, connectPeer = services.peers.connect): HangingOptions {
+  const newestImage = () => services.newestImage
+  const peers = new Peers({ clock: services.environment.clock, connectPeer, newestImage })
+  return { ...services, peers, newestImage, image: () => services.image }
+}
+
+const abort = (tx: WiredTransaction, leader = optionsOf(tx.leader)) =>
   abortHangingTransaction(leader, { ...tx.target, firstOffset: 0 })
-const find = async (tx: WiredTransaction, leader = tx.leader) =>
+const find = async (tx: WiredTransaction, leader = optionsOf(tx.leader)) =>
   (await findHangingTransactions(leader, () => true)).transactions
 
 async function begun(version: 1 | 2): Promise<WiredTransaction> {
@@ -47,10 +56,10 @@ describe.each([1, 2] as const)('hanging transactions of version %d', (version) =
     const tx = await begun(version)
     await withLostMarkers(tx.leader, () => commit(tx))
     const denial = deferred<unknown>()
-    const aborting = abort(tx, {
-      ...tx.leader,
-      connect: async () => ({ request: () => denial.promise }) as never,
-    })
+    const aborting = abort(
+      tx,
+      optionsOf(tx.leader, async () => ({ request: () => denial.promise }) as never),
+    )
     await tx.begin('b', version === 1 ? 1 : 0)
     denial.resolve({ body: { transactionalIds: [null] } })
     await expect(aborting).rejects.toMatchObject({ code: 'INVALID_TXN_STATE' })
@@ -61,7 +70,7 @@ describe('the check for hanging transactions', () => {
   it('the transaction ends while the coordinator is being asked -> neither listed nor aborted', async () => {
     const tx = await begun(2)
     const released = deferred<void>()
-    const slow = { ...tx.leader, connect: (id: number) => released.promise.then(() => tx.leader.connect(id)) }
+    const slow = optionsOf(tx.leader, (id) => released.promise.then(() => tx.leader.peers.connect(id)))
     const results = Promise.all([find(tx, slow), abort(tx, slow)])
     await commit(tx)
     released.resolve()
@@ -74,7 +83,9 @@ describe('the check for hanging transactions', () => {
   it('the coordinator is outdated or dead -> an error instead of a verdict', async () => {
     const tx = await begun(2)
     const newer = [{ partition: 0, leaderEpoch: tx.store.image.leaderEpoch + 1 }]
-    expect(() => identifyLocally(servicesOf(tx.coordinatorNode), [], newer)).toThrow('has not loaded')
+    expect(() => identifyLocally(optionsOf(servicesOf(tx.coordinatorNode)), [], newer)).toThrow(
+      'has not loaded',
+    )
     tx.coordinatorNode.kill()
     const refused = { reason: { code: 'COORDINATOR_NOT_AVAILABLE' } }
     expect(await tx.virtual.done(Promise.allSettled([find(tx), abort(tx)]))).toMatchObject([refused, refused])

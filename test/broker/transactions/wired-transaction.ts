@@ -2,6 +2,7 @@
 import { expect, onTestFinished } from 'vitest'
 import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
 import type { ProduceOptions } from '../../../src/broker/requests/transactional-append.ts'
+import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
 import { errorNameForCode } from '../../../src/model/error-codes.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import type {
@@ -117,7 +118,7 @@ export class WiredTransaction {
       typeof value === 'string' ? batchOf(value, { ...request, baseSequence, isTransactional: true }) : value
     const { partitions } = await this.leader.produce.append(
       [{ ...this.target, currentLeaderEpoch: -1, pipelined: baseSequence > 0, batches }],
-      request,
+      { permissions: UNRESTRICTED, ...request },
     )
     const { error } = partitions[0]!
     return error === null ? 'stored' : errorNameForCode(error.code)

@@ -1,5 +1,6 @@
 // Kafka's requests to the group "billing" of a virtual cluster: through the codec and the handlers, without a socket.
 import { concatBytes } from '../../../src/base/bytes.ts'
+import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
 import { addGroupHandlers } from '../../../src/kafka/groups/group-handlers.ts'
 import type { KafkaClientConnection, KafkaHandler, KafkaRouter } from '../../../src/kafka/serving/call.ts'
 import { heartbeatApi, joinGroupApi, syncGroupApi } from '../../../src/kafka-wire/apis/classic-groups.ts'
@@ -67,7 +68,13 @@ export class KafkaGroup implements KafkaClientConnection, KafkaRouter {
     const frame = frameOf(encodeRequest(api, version, 1, sent))
     const request = decodeRequest(api, decodeRequestHeader(frame), frame)
     const handler = this.#handlers.get(api) as KafkaHandler<A>
-    const response = await handler({ request, version, clientId: 'odd\n'.repeat(99), connection: this })
+    const response = await handler({
+      request,
+      version,
+      clientId: 'odd\n'.repeat(99),
+      connection: this,
+      permissions: UNRESTRICTED,
+    })
     return decodeResponse(api, version, frameOf(encodeResponse(api, version, 1, response!))).response
   }
 

@@ -5,6 +5,7 @@ import prometheus from 'prom-client'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
 import { createClient } from '../../../src/client/node.ts'
+import { UNRESTRICTED } from '../../../src/guard/acl/permissions.ts'
 import { readConfig } from '../../../src/server/config.ts'
 import { METRIC_DEFINITIONS, MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { createNodeEnvironment } from '../../../src/server/node-environment.ts'
@@ -130,6 +131,7 @@ describe('GET /metrics', () => {
       const answer = await flow.handle(
         { transactionalId: null, acks: -1, timeoutMs: 1_000, partitions: [target] },
         garbage,
+        UNRESTRICTED,
       )
       expect(answer.partitions[0]!.error).not.toBeNull()
       const samples = await scrape(server)
