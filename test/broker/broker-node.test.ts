@@ -1,0 +1,86 @@
+import { describe, expect, it, vi } from 'vitest'
+import { AssertionError } from '../../src/base/assert.ts'
+import { deferred } from '../../src/base/async/deferred.ts'
+import type { BrokerNode } from '../../src/broker/broker-node.ts'
+import { MEMORY_BUDGETS } from '../../src/model/memory-budgets.ts'
+import { MEMORY_READERS } from '../../src/server/metrics/memory-metrics.ts'
+import type { MetricDefinition } from '../../src/server/metrics/metric-row.ts'
+import { TASK_METRICS } from '../../src/server/metrics/task-metrics.ts'
+import { TimerStage } from './timers/timer-stage.ts'
+
+async function start() {
+  const stage = await new TimerStage({ nodes: 1 }).start()
+  const { server } = stage.leader
+  const broker = server!.broker!
+  const checkpoint = vi.spyOn(server!.directory, 'checkpoint')
+  return {
+    stage,
+    virtual: stage.virtual,
+    broker,
+    checkpoint,
+    intervalMs: broker.services.settings.checkpointIntervalMs,
+  }
+}
+
+async function samplesOf(broker: BrokerNode, { samples }: MetricDefinition) {
+  return [...(await samples({ broker, controller: null }, undefined as never))]
+}
+
+describe('the background work of a broker', () => {
+  it('a checkpoint outlasts its interval -> no other begins, and a stop waits for it', async () => {
+    const { stage, virtual, checkpoint, intervalMs } = await start()
+    const node = stage.leader
+    const disk = deferred<void>()
+    checkpoint.mockReturnValueOnce(disk.promise)
+    await virtual.pass(3 * intervalMs)
+    node.stop()
+    await virtual.pass(5_000)
+    expect([checkpoint.mock.calls.length, node.currentIncarnation === null]).toEqual([1, false])
+    disk.resolve()
+    await virtual.pass(1_000)
+    expect([checkpoint.mock.calls.length, node.currentIncarnation === null]).toEqual([2, true])
+  })
+
+  it('an assertion fails in a checkpoint -> the process ends', async () => {
+    const { virtual, broker, checkpoint, intervalMs } = await start()
+    const fail = vi.spyOn(broker.services.environment.process, 'fail').mockReturnValue()
+    const error = new AssertionError('broken')
+    checkpoint.mockRejectedValue(error)
+    await virtual.pass(intervalMs)
+    expect(fail.mock.calls).toEqual([['the background task log-checkpoint stopped', error]])
+  })
+
+  it('checkpoints fail, then succeed -> the metrics show both', async () => {
+    const { virtual, broker, checkpoint, intervalMs } = await start()
+    const { log, clock } = broker.services.environment
+    const read = () =>
+      Promise.all(
+        TASK_METRICS.map(
+          async (metric) =>
+            (await samplesOf(broker, metric)).find(({ labels }) => labels?.['task'] === 'log-checkpoint')
+              ?.value,
+        ),
+      )
+    vi.spyOn(log, 'error').mockReturnValue()
+    checkpoint.mockRejectedValue(new Error('EIO'))
+    await virtual.pass(2 * intervalMs)
+    const [failures, , retryingSeconds] = await read()
+    expect([failures, Math.floor((1_000 * retryingSeconds!) / intervalMs)]).toEqual([2, 1])
+    checkpoint.mockRestore()
+    const repairedAtMs = clock.wallMs()
+    await virtual.pass(intervalMs + 100)
+    expect(await read()).toEqual([
+      2,
+      expect.toSatisfy((seconds) => 1_000 * seconds > repairedAtMs),
+      undefined,
+    ])
+  })
+
+  it('a healthy broker -> no problem, no failing task, and each memory budget has one owner', async () => {
+    const { broker } = await start()
+    expect([broker.featureProblems, broker.tasks.monitor.failing.size]).toEqual([[], 0])
+    expect([...Object.keys(MEMORY_READERS), ...Object.keys(broker.featureMemory)].sort()).toEqual(
+      Object.keys(MEMORY_BUDGETS).sort(),
+    )
+  })
+})
