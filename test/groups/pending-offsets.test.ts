@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
-import { GroupReplay } from '../../src/broker/coordinator/group-replay.ts'
+import { GroupReplay } from '../../src/broker/groups/group-replay.ts'
 import type { OffsetCommitRequest } from '../../src/groups/group.ts'
 import type { GroupRecord } from '../../src/groups/group-records.ts'
 import { encodeRecord } from '../../src/groups/record-format.ts'

@@ -46,7 +46,7 @@ export function subdirectoryOrder(tree: SourceTree): readonly Finding[] {
     const directory = directoryOf(path)
     const order = SUBDIRECTORY_ORDER.get(directory)
     if (order === undefined || directoryOf(target) !== directory) continue
-    const [from, to] = [subdirectoryOf(path), subdirectoryOf(target)]
+    const [from, to] = [subdirectoryOf(path, order), subdirectoryOf(target, order)]
     const unknown = [from, to].find((subdirectory) => !order.includes(subdirectory))
     const message =
       unknown === undefined

@@ -116,7 +116,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
     [
       'common',
       'cluster',
-      'remote',
+      'object-storage/reads',
       'partition',
       'following',
       'requests',
@@ -124,13 +124,14 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'fetch',
       'feature',
       'coordinator-runtime',
-      'coordinator',
+      'groups',
       'transactions',
       'share',
       'timers',
-      'tiering',
-      'backup',
-      'restore',
+      'object-storage/tiering',
+      'object-storage/backup',
+      'object-storage/restore',
+      'object-storage',
       '.',
     ],
   ],
@@ -262,7 +263,7 @@ export const COMPOSITION_ROOTS: readonly string[] = [
 /** Files that construct and connect the parts of a process. They read best in one piece, so their functions have no length limit. */
 export const WIRING: readonly string[] = [
   'src/broker/broker-node.ts',
-  'src/broker/remote-storage.ts',
+  'src/broker/object-storage/remote-storage.ts',
   'src/controller/controller-node.ts',
   'src/server/node-server.ts',
 ]
@@ -284,10 +285,11 @@ export function directoryOf(path: string): string {
   return path.slice('src/'.length).split('/', 1)[0]!
 }
 
-/** The subdirectory of a file within its directory of src; `.` if it is in none. */
-export function subdirectoryOf(path: string): string {
-  const [, , subdirectory, file] = path.split('/')
-  return file === undefined ? '.' : subdirectory!
+/** The subdirectory of a file within its directory of src; `.` if it is in none. A nested one counts if `order` lists it. */
+export function subdirectoryOf(path: string, order: readonly string[]): string {
+  const [, , subdirectory, next] = path.split('/')
+  if (next === undefined) return '.'
+  return order.includes(`${subdirectory}/${next}`) ? `${subdirectory}/${next}` : subdirectory!
 }
 
 /** Whether a path equals one of the patterns, or lies below one that ends in '/'. */

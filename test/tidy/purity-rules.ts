@@ -197,7 +197,8 @@ export function abovePurityLine(tree: SourceTree): readonly Finding[] {
 function isAllowedAbove(path: string, reference: ts.Identifier): boolean {
   if (FORBIDDEN_MEMBERS.has(reference.text)) return !isForbiddenMember(reference)
   if (isCalendarArithmetic(reference)) return true
-  if (reference.text === 'Date') return matchesAnyPath(path, MAY_USE_LOCAL_DATES) && hasExplicitTime(reference)
+  if (reference.text === 'Date')
+    return matchesAnyPath(path, MAY_USE_LOCAL_DATES) && hasExplicitTime(reference)
   return isExempt(path, reference.text)
 }
 

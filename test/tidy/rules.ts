@@ -8,13 +8,7 @@ import {
   subdirectoryOrder,
 } from './import-rules.ts'
 import { abovePurityLine, belowPurityLine, codeFromText } from './purity-rules.ts'
-import {
-  declarations,
-  fileLength,
-  fileNames,
-  functionLength,
-  refusedTexts,
-} from './shape-rules.ts'
+import { declarations, fileLength, fileNames, functionLength, refusedTexts } from './shape-rules.ts'
 import type { Rule } from './source-tree.ts'
 import { moduleState } from './state-rules.ts'
 

@@ -12,6 +12,7 @@ import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import { isStoreUnavailable, toConsumerWireError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import {
   HIDDEN_SCAN_MAX_BYTES,
@@ -29,7 +30,6 @@ import {
   type ReadResult,
   type ReplicaBounds,
 } from '../partition/replica-read.ts'
-import { isStoreUnavailable, toConsumerWireError } from '../remote/read-errors.ts'
 import { toConsumerView } from './consumer-view.ts'
 import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'

@@ -24,7 +24,7 @@ import {
 import type { RemoteLog } from '../../model/tiering/remote-log.ts'
 import { isWrittenOnlyByBrokers, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
-import type { PartitionHistory } from '../remote/partition-history.ts'
+import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import {
   LocalLogs,

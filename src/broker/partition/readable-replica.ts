@@ -14,7 +14,7 @@ import {
 import type { PartitionFollower } from '../../replication/partition-follower.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
-import type { RemoteReads } from '../remote/remote-reads.ts'
+import type { RemoteReads } from '../object-storage/reads/remote-reads.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
 import {
   consumerBound,

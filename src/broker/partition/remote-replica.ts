@@ -11,7 +11,7 @@ import { baseOffsetOf } from '../../record/batch-format.ts'
 import { clipLeadingEmptyBatch } from '../../record/empty-batch.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { PartitionHistory } from '../remote/partition-history.ts'
+import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 
 const INITIAL_BACKOFF_MS = 100
 const BACKOFF_MAX_MS = 2_000

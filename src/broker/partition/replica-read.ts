@@ -10,7 +10,7 @@ import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import type { OpenTransactionReport } from '../../protocol/fetch.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import { offsetAfter } from '../../storage/partition-log/read-ahead.ts'
-import type { RemoteBatches, RemoteReads } from '../remote/remote-reads.ts'
+import type { RemoteBatches, RemoteReads } from '../object-storage/reads/remote-reads.ts'
 
 /** The offsets that delimit a replica's log at one moment. The upper bounds are exclusive. */
 export interface ReplicaBounds {

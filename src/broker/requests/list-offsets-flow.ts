@@ -6,6 +6,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { listOffsets } from '../../protocol/list-offsets.ts'
 import type { TimestampAndOffset } from '../../storage/append/timestamp-lookup.ts'
 import { toPartitionError } from '../common/partition-error.ts'
+import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import {
   HIDDEN_READ_MAX_BYTES,
   HIDDEN_SCAN_MAX_BYTES,
@@ -22,7 +23,6 @@ import {
   SEARCH_ATTEMPTS_MAX,
   searchOvertakenError,
 } from '../partition/timestamp-search.ts'
-import { toConsumerError } from '../remote/read-errors.ts'
 
 type Request = RequestOf<typeof listOffsets>
 type PartitionRequest = Request['partitions'][number]

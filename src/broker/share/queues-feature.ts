@@ -1,6 +1,6 @@
-import type { GroupCoordinator } from '../coordinator/group-coordinator.ts'
-import { addQueueHandlers } from '../coordinator/native-queues.ts'
 import type { BrokerContext, BrokerFeature } from '../feature/broker-feature.ts'
+import type { GroupCoordinator } from '../groups/group-coordinator.ts'
+import { addQueueHandlers } from '../groups/native-queues.ts'
 import { addShareHandlers } from './native-shares.ts'
 import { ShareManager, type ShareManagerOptions } from './share-manager.ts'
 

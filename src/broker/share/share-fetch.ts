@@ -8,7 +8,7 @@ import { lengthOf } from '../../share/record-ranges.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { type ResponseMemoryReservation, retainedBytes } from '../fetch/response-memory-reservation.ts'
-import { isStoreUnavailable, toConsumerError } from '../remote/read-errors.ts'
+import { isStoreUnavailable, toConsumerError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedShareFetch } from './fetch-turns.ts'
 import type { SharePartitionHost } from './share-partition-host.ts'
 import type {

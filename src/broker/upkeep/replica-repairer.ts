@@ -15,9 +15,9 @@ import type { CorruptRange } from '../../storage/upkeep/corrupt-ranges.ts'
 import type { FetchRepairBatches, RepairBatches } from '../../storage/upkeep/log-repair.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, BrokerIdentity } from '../common/broker-environment.ts'
+import type { RemoteReads } from '../object-storage/reads/remote-reads.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import type { RemoteReads } from '../remote/remote-reads.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 const READ_MAX_BYTES = 1024 * 1024

@@ -2,7 +2,7 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { splitList } from '../../base/text-list.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
-import { checkDeadLetterConfig } from '../../broker/coordinator/dead-letter-config.ts'
+import { checkDeadLetterConfig } from '../../broker/groups/dead-letter-config.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type {
   alterConfigsApi,

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { GroupShard } from '../../../src/broker/coordinator/group-shard.ts'
 import { TransactionVerifier } from '../../../src/broker/coordinator-runtime/transaction-verifier.ts'
+import { GroupShard } from '../../../src/broker/groups/group-shard.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { OPEN_TRANSACTIONS_PER_PARTITION_MAX } from '../../../src/model/limits.ts'
 import { alterConfigs } from '../../../src/protocol/configs.ts'

@@ -1,8 +1,5 @@
 import { expect, it } from 'vitest'
-import {
-  ShareGroupGate,
-  type ShareGroupGateOptions,
-} from '../../../src/broker/coordinator/share-group-gate.ts'
+import { ShareGroupGate, type ShareGroupGateOptions } from '../../../src/broker/groups/share-group-gate.ts'
 import { decideEnableShareGroups } from '../../../src/metadata/decisions/decide-coordinator-topic.ts'
 import { downgradeRecords } from '../../../src/metadata/readable-records.ts'
 import { VltavaError } from '../../../src/model/errors.ts'

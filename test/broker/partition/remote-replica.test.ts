@@ -1,7 +1,7 @@
 // Role changes of one partition whose store responds when the test says so.
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import type { PartitionHistory } from '../../../src/broker/remote/partition-history.ts'
+import type { PartitionHistory } from '../../../src/broker/object-storage/reads/partition-history.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { emptyRange, type RemoteLog, type RemoteRange } from '../../../src/model/tiering/remote-log.ts'
 import { MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ObjectStores } from '../../../src/broker/remote/object-stores.ts'
+import { ObjectStores } from '../../../src/broker/object-storage/reads/object-stores.ts'
 import { storeSettings } from '../../../src/metadata/settings/remote-storage-settings.ts'
 import { MemoryBuckets } from '../../../src/remote/store/memory-bucket.ts'
 import { MemoryObjectStore } from '../../../src/remote/store/memory-store.ts'

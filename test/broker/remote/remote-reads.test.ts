@@ -4,9 +4,12 @@ import { deferred } from '../../../src/base/async/deferred.ts'
 import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { seededRandom } from '../../../src/base/random.ts'
+import {
+  RemoteReads,
+  type RemoteReadsOptions,
+} from '../../../src/broker/object-storage/reads/remote-reads.ts'
 import { type Replica, readReplica } from '../../../src/broker/partition/replica-read.ts'
 import { findTimestamp } from '../../../src/broker/partition/timestamp-search.ts'
-import { RemoteReads, type RemoteReadsOptions } from '../../../src/broker/remote/remote-reads.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import {
   REMOTE_LOADING_POSITIONS_MAX,

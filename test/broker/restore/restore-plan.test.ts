@@ -1,7 +1,7 @@
 // The steps of a restore, through the controller's decisions.
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { planRestore } from '../../../src/broker/restore/restore-plan.ts'
+import { planRestore } from '../../../src/broker/object-storage/restore/restore-plan.ts'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { decideOffsetsTopic } from '../../../src/metadata/decisions/decide-coordinator-topic.ts'
 import { decideCreateTopic } from '../../../src/metadata/decisions/decide-create-topic.ts'

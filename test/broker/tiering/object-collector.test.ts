@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { TaskScope } from '../../../src/base/async/task-scope.ts'
-import { ObjectCollector } from '../../../src/broker/tiering/object-collector.ts'
+import { ObjectCollector } from '../../../src/broker/object-storage/tiering/object-collector.ts'
 import { type ClusterImage, EMPTY_IMAGE, type PartitionImage } from '../../../src/metadata/cluster-image.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { BackupState } from '../../../src/model/tiering/backup-state.ts'

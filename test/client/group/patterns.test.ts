@@ -1,6 +1,6 @@
 import { runInNewContext } from 'node:vm'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { GroupCoordinator } from '../../../src/broker/coordinator/group-coordinator.ts'
+import { GroupCoordinator } from '../../../src/broker/groups/group-coordinator.ts'
 import type { GroupConsumerOptions } from '../../../src/index.ts'
 import { TOPICS_PER_GROUP_MAX } from '../../../src/model/limits.ts'
 import { simulate } from '../../../src/testing/index.ts'

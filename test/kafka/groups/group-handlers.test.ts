@@ -1,6 +1,6 @@
 // Errors stand as Kafka's numbers, so that the table of codes is tested too.
 import { describe, expect, it, vi } from 'vitest'
-import { GroupShard } from '../../../src/broker/coordinator/group-shard.ts'
+import { GroupShard } from '../../../src/broker/groups/group-shard.ts'
 import {
   findCoordinatorApi,
   joinGroupApi,

@@ -1,6 +1,6 @@
 // Checks each backup at the moment at which the metadata calls it complete.
 import type { Clock } from '../../../src/base/clock.ts'
-import { restoredBatches } from '../../../src/broker/remote/restored-batches.ts'
+import { restoredBatches } from '../../../src/broker/object-storage/reads/restored-batches.ts'
 import { decodeRecord } from '../../../src/groups/record-format.ts'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'

@@ -29,7 +29,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'the collector keeps nothing for backups',
     item: 'OBJ-12',
     edit: {
-      file: 'src/broker/tiering/garbage-search.ts',
+      file: 'src/broker/object-storage/tiering/garbage-search.ts',
       text: 'of rangesOfBackupPartition(backedUp))',
       replacement: 'of rangesOfBackupPartition(backedUp).slice(0, 0))',
     },
@@ -62,7 +62,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'an object lists no aborted transactions',
     item: 'OBJ-16',
     edit: {
-      file: 'src/broker/tiering/log-uploader.ts',
+      file: 'src/broker/object-storage/tiering/log-uploader.ts',
       text: 'return [...byMarkerOffset.values()]',
       replacement: 'return []',
     },
@@ -73,7 +73,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'retention counts a record in both tiers twice',
     item: 'OBJ-07',
     edit: {
-      file: 'src/broker/tiering/tiered-retention.ts',
+      file: 'src/broker/object-storage/tiering/tiered-retention.ts',
       text: 'bytesFrom(range.endOffset,',
       replacement: 'bytesFrom(log.firstReadableOffset,',
     },
@@ -84,7 +84,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'a follower that starts from the store takes no producers',
     item: 'OBJ-17',
     edit: {
-      file: 'src/broker/remote/remote-history.ts',
+      file: 'src/broker/object-storage/reads/remote-history.ts',
       text: 'state?.snapshot ?? null',
       replacement: 'null',
     },
@@ -95,7 +95,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'markers are not held during the cut of a backup',
     item: 'OBJ-25',
     edit: {
-      file: 'src/broker/backup/cluster-cut.ts',
+      file: 'src/broker/object-storage/backup/cluster-cut.ts',
       text: '[...groupByLeader(coordinators)]',
       replacement: '[...groupByLeader(coordinators.slice(0, 0))]',
     },
@@ -122,7 +122,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     name: 'a restore ends without copying the history',
     item: 'OBJ-12',
     edit: {
-      file: 'src/broker/restore/restore-runner.ts',
+      file: 'src/broker/object-storage/restore/restore-runner.ts',
       text: 'isCopied: false',
       replacement: 'isCopied: true',
     },

@@ -1,0 +1,196 @@
+import type { TaskRun } from '../../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import {
+  type BackupManifest,
+  type BackupState,
+  isUploading,
+  newBackupToken,
+} from '../../../model/tiering/backup-state.ts'
+import { DELETION_MARK_NAME, isPublished, MANIFEST_NAME } from '../../../remote/backups/backup-catalog.ts'
+import { MANIFEST_FILE } from '../../../remote/backups/backup-format.ts'
+import { expiredBackups, msUntilScheduledBackup } from '../../../tiering/backup-schedule.ts'
+import { isChoreBroker } from '../tiering/chore-broker.ts'
+import { type BackupContext, beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
+import { BackupRun } from './backup-run.ts'
+
+const RETRY_MS = 2_000
+/** A write that failed can land later, and a pin goes without a notification. So the store is checked again, ever less often. */
+const RECHECK: Backoff = { baseMs: 5_000, maxMs: 10 * 60_000 }
+
+export class BackupChores {
+  readonly #context: BackupContext
+  readonly #loop: TaskLoop
+  readonly #warnings: RateLimitedLog
+  #run: BackupRun | null = null
+  #roundsSinceChange = 0
+  /** The part of the metadata and the settings that the chores depend on. Progress reports do not change it. */
+  #inputs = ''
+
+  constructor(context: BackupContext) {
+    this.#context = context
+    this.#loop = context.tasks.whenWoken(
+      { name: 'backup-chores', onError: { retry: VltavaError, backoff: RETRY_MS } },
+      (run) => this.#doChores(run),
+    )
+    this.#warnings = new RateLimitedLog(context.environment)
+  }
+
+  onImage(): void {
+    const { settings, image } = this.#context
+    const isOnDuty = this.#isOnDuty
+    if (this.#run !== null && !(isOnDuty && isUploading(image().backups.get(this.#run.backupId)))) {
+      this.#run.stop()
+      this.#run = null
+    }
+    const inputs = isOnDuty
+      ? JSON.stringify([
+          settings.backup,
+          image().topics.size > 0,
+          this.#backups.map((each) => [each.backupId, each.status, isUploading(each)]),
+        ])
+      : ''
+    if (inputs === this.#inputs) return
+    this.#inputs = inputs
+    this.#roundsSinceChange = 0
+    this.#loop.runNow()
+  }
+
+  /** A backup that is running when the store's URL is removed must still fail, or it would pause compaction for ever. */
+  get #isOnDuty(): boolean {
+    const { stores, settings, registry, image, nodeId } = this.#context
+    const hasWork = stores.own !== null || settings.backup.intervalMs > 0 || this.#backups.some(isUploading)
+    return (
+      hasWork &&
+      !this.#context.tasks.isStopped &&
+      registry.areStartupLogsOpen &&
+      isChoreBroker(image(), nodeId)
+    )
+  }
+
+  get #backups(): BackupState[] {
+    return [...this.#context.image().backups.values()]
+  }
+
+  async #doChores(task: TaskRun): Promise<number> {
+    if (!this.#isOnDuty) return NEVER
+    const recheckMs = backoffDelayMs(RECHECK, ++this.#roundsSinceChange)
+    const context = this.#context
+    const backups = this.#backups
+    const running = backups.find(({ status }) => status === 'running')
+    const chores: (() => Promise<unknown>)[] = []
+    if (running?.manifest) chores.push(() => this.#publish(running.manifest!))
+    else if (running !== undefined && this.#run === null) this.#startRun(running)
+    for (const { backupId } of expiredBackups(backups, context.settings.backup))
+      chores.push(() => this.#expire(backupId))
+    for (const { backupId, status } of backups)
+      if (status === 'deleting') chores.push(() => this.#remove(backupId))
+    if (this.#msUntilScheduled() === 0)
+      chores.push(() =>
+        beginBackup(context, {
+          token: newBackupToken(context.environment.random),
+          isScheduled: true,
+          isFull: false,
+        }),
+      )
+    chores.push(() => this.#deleteUnusedFiles())
+    for (const chore of chores) {
+      if (!this.#isOnDuty) break
+      await chore().catch((error: unknown) => this.#onFailure(error, task))
+    }
+    return Math.ceil(Math.min(recheckMs, this.#msUntilScheduled()))
+  }
+
+  #msUntilScheduled(): number {
+    const { settings, environment, image } = this.#context
+    // A new cluster may be waiting for a restore, and its empty backup would be the latest in the store.
+    if (image().topics.size === 0) return Number.POSITIVE_INFINITY
+    return msUntilScheduledBackup(this.#backups, settings.backup, environment.clock.wallMs())
+  }
+
+  #startRun(backup: BackupState): void {
+    const { log } = this.#context.environment
+    const run = new BackupRun(this.#context, backup)
+    this.#run = run
+    log.info('backup-running', { backupId: backup.backupId })
+    this.#context.tasks.spawn({ name: 'backup', onError: 'fatal' }, (task) =>
+      run.run(task).catch((error: unknown) => {
+        this.#onFailure(error, task)
+        if (this.#run === run) this.#run = null
+        this.#loop.runNow()
+      }),
+    )
+  }
+
+  /** The metadata has fixed the manifest, so every broker writes the same bytes. */
+  async #publish(manifest: BackupManifest): Promise<void> {
+    const { backupId, sizeBytes } = manifest
+    await (await readyCatalog(this.#context)).write(manifest, MANIFEST_NAME, MANIFEST_FILE, manifest)
+    await commitBackupChange(this.#context, backupId, { type: 'complete' })
+    this.#context.environment.log.info('backup-complete', { backupId, sizeBytes })
+  }
+
+  /** A pinned backup stays complete, so that its restore can be started again. */
+  async #expire(backupId: string): Promise<void> {
+    const context = this.#context
+    const { clusterId } = context.image()
+    if ((await (await readyCatalog(context)).pins({ clusterId: clusterId!, backupId })).length > 0) return
+    const { backups } = await context.freshImage()
+    if (
+      expiredBackups([...backups.values()], context.settings.backup).some(
+        (each) => each.backupId === backupId,
+      )
+    )
+      await commitBackupChange(context, backupId, { type: 'delete' })
+  }
+
+  async #remove(backupId: string): Promise<void> {
+    const context = this.#context
+    const pins = await (await readyCatalog(context)).markForDeletion({
+      clusterId: context.image().clusterId!,
+      backupId,
+    })
+    if (pins.length > 0) return
+    await commitBackupChange(context, backupId, { type: 'remove' })
+    context.environment.log.info('backup-deleted', { backupId })
+  }
+
+  /** Lists first and reads the metadata afterwards, so the metadata has every backup that this cluster has begun. */
+  async #deleteUnusedFiles(): Promise<void> {
+    const context = this.#context
+    // No backup can have begun before the probe has succeeded once.
+    if (context.image().objectStoreId === null) return
+    const catalog = await readyCatalog(context)
+    const clusterId = context.image().clusterId!
+    const files = await catalog.files(clusterId)
+    if (files.size === 0) return
+    const image = await context.freshImage()
+    for (const [backupId, names] of files) {
+      if (isPublished(names) && !hasKnownBackup(image, backupId)) {
+        this.#warnings.warn('backup-unknown', { backupId })
+        continue
+      }
+      for (const name of unusedFiles(image.backups.get(backupId), names))
+        await catalog.delete({ clusterId, backupId }, name)
+    }
+  }
+
+  #onFailure(error: unknown, task: TaskRun): void {
+    if (!(error instanceof VltavaError)) throw error
+    task.recordFailure(error)
+    if (this.#isOnDuty) this.#warnings.warn('backup-chore-failed', { reason: error.message })
+  }
+}
+
+/** In the order of their deletion. The mark goes last, because it is what keeps restores away. */
+function unusedFiles(backup: BackupState | undefined, names: readonly string[]): readonly string[] {
+  const unmarked = names.filter((name) => name !== DELETION_MARK_NAME)
+  if (backup !== undefined)
+    return isUploading(backup)
+      ? []
+      : unmarked.filter((name) => name !== MANIFEST_NAME && name !== backup.manifest?.contents)
+  return unmarked.length < names.length ? [...unmarked, DELETION_MARK_NAME] : unmarked
+}

@@ -1,0 +1,90 @@
+// What a backup starts from, and what it stores about the cluster in the end.
+import { EMPTY_IMAGE } from '../../../metadata/cluster-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { type LeaderEpoch, type PartitionKey, partitionKey } from '../../../model/ids.ts'
+import type { BackupPartition, StablePrefix } from '../../../model/tiering/backup-partition.ts'
+import type { BackupManifest, BackupState } from '../../../model/tiering/backup-state.ts'
+import { isInternalTopicName, TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
+import { type BackupContents, CHECKPOINT_FILE } from '../../../remote/backups/backup-format.ts'
+import { type BackupContext, readyCatalog } from './backup-context.ts'
+import type { ClusterCut } from './cluster-cut.ts'
+
+export interface UploadedPartition extends BackupPartition {
+  /** That of the last upload. */
+  readonly leaderEpoch: LeaderEpoch
+}
+
+/**
+ * The uploads of the backup's checkpoint, or else of the latest complete backup. They stay even if that one is deleted now,
+ * because nothing is collected while a backup is running.
+ */
+export async function loadPrefixes(
+  context: BackupContext,
+  { backupId, isFull, progress }: BackupState,
+): Promise<Map<PartitionKey, StablePrefix>> {
+  const catalog = await readyCatalog(context)
+  const { clusterId, backups } = context.image()
+  const previous = [...backups.values()].findLast(({ status }) => status === 'complete')?.manifest
+  try {
+    if (progress.checkpoint !== null) {
+      const resumed = await catalog.read(
+        { clusterId: clusterId!, backupId },
+        progress.checkpoint,
+        CHECKPOINT_FILE,
+      )
+      if (resumed !== null) return new Map(resumed)
+    }
+    const partitions = isFull || !previous ? [] : (await catalog.readContents(previous)).partitions
+    return new Map(
+      partitions.flatMap(({ topicId, partition, prefix }) =>
+        prefix === null ? [] : [[partitionKey(topicId, partition), prefix]],
+      ),
+    )
+  } catch (error) {
+    if (!(error instanceof VltavaError) || error.retriable) throw error
+    context.environment.log.warn('backup-not-incremental', { backupId, reason: error.message })
+    return new Map()
+  }
+}
+
+/** A restore starts above the leader epochs of this image, so they must cover the names of objects that later leaders wrote. */
+export function contentsOf({ image }: ClusterCut, uploaded: readonly UploadedPartition[]): BackupContents {
+  const byKey = new Map(uploaded.map((each) => [partitionKey(each.topicId, each.partition), each]))
+  const topics = [...image.topics.values()]
+    .filter(({ name }) => name !== TRANSACTIONS_TOPIC)
+    .map((topic) => ({
+      ...topic,
+      partitions: topic.partitions.map((each) => ({
+        ...each,
+        leaderEpoch: byKey.get(partitionKey(topic.topicId, each.partition))!.leaderEpoch,
+      })),
+    }))
+  const { backups, removedBackups, restores, deletedTopics } = EMPTY_IMAGE
+  return {
+    image: {
+      ...image,
+      backups,
+      removedBackups,
+      restores,
+      deletedTopics,
+      topics: new Map(topics.map((topic) => [topic.topicId, topic])),
+      topicIds: new Map(topics.map(({ name, topicId }) => [name, topicId])),
+    },
+    partitions: topics.flatMap(({ topicId, partitions }) =>
+      partitions.map(({ partition }) => byKey.get(partitionKey(topicId, partition))!),
+    ),
+  }
+}
+
+export function manifestOf(
+  fields: Pick<BackupManifest, 'clusterId' | 'backupId' | 'cutAtMs' | 'contents'>,
+  { image, partitions }: BackupContents,
+): BackupManifest {
+  return {
+    ...fields,
+    metadataOffset: image.metadataOffset,
+    topicCount: [...image.topicIds.keys()].filter((name) => !isInternalTopicName(name)).length,
+    partitionCount: partitions.length,
+    sizeBytes: partitions.reduce((sum, { range }) => sum + range.sizeBytes, 0),
+  }
+}

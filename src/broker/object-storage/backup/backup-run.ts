@@ -1,0 +1,287 @@
+// Runs one backup: takes a cut, has the leaders upload their partitions up to it, and writes the contents. If a log has lost what
+// the cut needs, it takes another cut and keeps the uploads. A successor resumes in the same way, from the last checkpoint.
+import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import type { TaskRun } from '../../../base/async/task-monitor.ts'
+import type { TaskScope } from '../../../base/async/task-scope.ts'
+import type { Backoff } from '../../../base/backoff.ts'
+import { partitionOf } from '../../../metadata/cluster-image.ts'
+import { topicConfigOf } from '../../../metadata/settings/topic-configs.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { type PartitionKey, partitionKey } from '../../../model/ids.ts'
+import type { StablePrefix } from '../../../model/tiering/backup-partition.ts'
+import { type BackupProgress, type BackupState, newBackupToken } from '../../../model/tiering/backup-state.ts'
+import { backUpPartition, type UploadStep } from '../../../protocol/tiering/backup-peer-apis.ts'
+import type { BackupRef } from '../../../remote/backups/backup-catalog.ts'
+import { CHECKPOINT_FILE, CONTENTS_FILE } from '../../../remote/backups/backup-format.ts'
+import { contentsOf, loadPrefixes, manifestOf, type UploadedPartition } from './backup-contents.ts'
+import {
+  type BackupContext,
+  commitBackupChange,
+  PEER_TIMEOUT,
+  problemText,
+  readyCatalog,
+} from './backup-context.ts'
+import {
+  type ClusterCut,
+  ClusterCutter,
+  type CutPartition,
+  groupByLeader,
+  partitionName,
+} from './cluster-cut.ts'
+
+export const UPLOADS_PER_LEADER = 4
+/** Each cut leaves less to upload than the one before. A log that outruns this many will do so for ever. */
+const CUTS_MAX = 10
+const BACKOFF: Backoff = { baseMs: 50, maxMs: 2_000 }
+/** Each report is a metadata record, so a long backup reports less often. */
+const REPORT_MIN_MS = 500
+const REPORT_MAX_MS = 10_000
+const CHECKPOINT_INTERVAL_MS = 10_000
+
+export class BackupRun {
+  readonly #context: BackupContext
+  readonly #backup: BackupState
+  readonly #ref: BackupRef
+  readonly #tasks: TaskScope
+  readonly #progress: { -readonly [Field in keyof BackupProgress]: BackupProgress[Field] }
+  /** The partitions that outdated an earlier cut. */
+  readonly #shortLived = new Set<PartitionKey>()
+  /** The partitions whose earlier objects were found damaged. Each starts over only once. */
+  readonly #restarted = new Set<PartitionKey>()
+  #prefixes = new Map<PartitionKey, StablePrefix>()
+  #progressedAtMs: number
+
+  constructor(context: BackupContext, backup: BackupState) {
+    this.#context = context
+    this.#backup = backup
+    this.#ref = { clusterId: context.image().clusterId!, backupId: backup.backupId }
+    this.#tasks = context.tasks.child()
+    this.#progress = { ...backup.progress }
+    this.#progressedAtMs = this.#nowMs()
+  }
+
+  get backupId(): string {
+    return this.#backup.backupId
+  }
+
+  /** Resolves when the backup is sealed or has failed, or after `stop`. Rejects if its failure cannot be recorded. */
+  async run(task: TaskRun): Promise<void> {
+    const { log } = this.#context.environment
+    this.#startReports()
+    try {
+      await this.#cutAndUpload()
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      if (this.#tasks.isStopped) return task.skip()
+      task.recordFailure(error)
+      log.warn('backup-failed', { backupId: this.backupId, reason: error.message })
+      const progress = { ...this.#progress, problem: problemText(error.message) }
+      await commitBackupChange(this.#context, this.backupId, { type: 'fail', progress })
+    } finally {
+      this.stop()
+    }
+  }
+
+  stop(): void {
+    this.#tasks.cancel()
+  }
+
+  async #cutAndUpload(): Promise<void> {
+    const cutter = new ClusterCutter(this.#context, (delayMs) => this.#tasks.sleep(delayMs))
+    this.#prefixes = await this.#retry(() => loadPrefixes(this.#context, this.#backup))
+    for (let cutCount = 1; ; cutCount++) {
+      this.#progress.pausesCompaction = true
+      await this.#retry(() => this.#report())
+      const cut = await this.#retry(() => cutter.cut())
+      const results = await this.#uploadAll(cut)
+      const reason = results.find((result) => typeof result === 'string')
+      if (reason === undefined)
+        return await this.#seal(
+          cut,
+          results.filter((result) => typeof result !== 'string'),
+        )
+      if (cutCount === CUTS_MAX)
+        throw new VltavaError(
+          'BACKUP_FAILED',
+          `${CUTS_MAX} cuts were outdated before their uploads ended. Keep records longer, or allow faster uploads. ${reason}`,
+        )
+      this.#context.environment.log.info('backup-cut-repeated', { backupId: this.backupId, reason })
+    }
+  }
+
+  async #uploadAll({ partitions }: ClusterCut): Promise<(UploadedPartition | string)[]> {
+    const compacted = new Set(partitions.filter(({ topic }) => topicConfigOf(topic.configs).cleanupCompacts))
+    const rank = (each: CutPartition): number =>
+      this.#shortLived.has(partitionKey(each.topicId, each.partition)) ? 0 : compacted.has(each) ? 1 : 2
+    const progress = this.#progress
+    progress.partitionCount = partitions.length
+    progress.finishedPartitionCount = 0
+    const results: (UploadedPartition | string)[] = []
+    const upload = async (partition: CutPartition): Promise<void> => {
+      results.push(await this.#upload(partition))
+      compacted.delete(partition)
+      progress.pausesCompaction = compacted.size > 0
+      progress.finishedPartitionCount++
+    }
+    const byLeader = groupByLeader(partitions.toSorted((a, b) => rank(a) - rank(b)))
+    await Promise.all(
+      [...byLeader.values()].map((led) => forEachConcurrently(led, UPLOADS_PER_LEADER, upload)),
+    )
+    return results
+  }
+
+  /** Resolves to a text if the partition needs another cut. */
+  async #upload(target: CutPartition): Promise<UploadedPartition | string> {
+    const { topicId, partition, cut } = target
+    const key = partitionKey(topicId, partition)
+    // An unclean election can move the log start back.
+    if ((this.#prefixes.get(key)?.range.startOffset ?? 0) > cut.logStartOffset) this.#prefixes.delete(key)
+    for (;;) {
+      const step = await this.#retry(() => this.#requestStep(target, key), `${partitionName(target)}: `)
+      if (step === null) return `Topic ${target.topic.name} was deleted.`
+      const { prefix, outcome, leaderEpoch } = step
+      if (prefix === null) this.#prefixes.delete(key)
+      else this.#prefixes.set(key, prefix)
+      this.#progress.uploadedBytes += step.uploadedBytes
+      if (outcome.type === 'finished')
+        return {
+          topicId,
+          partition,
+          range: outcome.range,
+          highWatermark: cut.highWatermark,
+          prefix,
+          leaderEpoch,
+        }
+      if (outcome.type === 'outdated') {
+        this.#shortLived.add(key)
+        return `${partitionName(target)}: ${outcome.reason}.`
+      }
+    }
+  }
+
+  /** Resolves to null if the topic was deleted. */
+  async #requestStep(
+    target: CutPartition,
+    key: PartitionKey,
+  ): Promise<(UploadStep & Pick<CutPartition, 'leaderEpoch'>) | null> {
+    const { topicId, partition, cut } = target
+    const request = {
+      backupId: this.backupId,
+      topicId,
+      partition,
+      cut,
+      prefix: this.#prefixes.get(key) ?? null,
+    }
+    for (;;) {
+      this.#throwIfStopped()
+      const { peers, newestImage } = this.#context
+      const leaderEpoch = partitionOf(newestImage(), target)?.leaderEpoch
+      if (leaderEpoch === undefined) return null
+      try {
+        const { body } = await peers.toLeader(
+          target,
+          backUpPartition,
+          { ...request, leaderEpoch },
+          PEER_TIMEOUT,
+        )
+        if (body.result !== null) return { ...body.result, leaderEpoch }
+      } catch (error) {
+        if (
+          error instanceof VltavaError &&
+          error.code === 'REMOTE_OBJECT_DAMAGED' &&
+          !this.#restarted.has(key)
+        ) {
+          this.#restarted.add(key)
+          this.#prefixes.delete(key)
+        }
+        throw error
+      }
+    }
+  }
+
+  async #seal(cut: ClusterCut, partitions: readonly UploadedPartition[]): Promise<void> {
+    const context = this.#context
+    const contents = contentsOf(cut, partitions)
+    const manifest = await this.#retry(async () => {
+      // A new name for each attempt, so that a failed write that lands late cannot bring back a deleted backup.
+      const name = `contents-${newBackupToken(context.environment.random)}`
+      await (await readyCatalog(context)).write(this.#ref, name, CONTENTS_FILE, contents)
+      return manifestOf({ ...this.#ref, cutAtMs: cut.atMs, contents: name }, contents)
+    })
+    await this.#retry(() =>
+      commitBackupChange(context, this.backupId, { type: 'seal', manifest, progress: this.#progress }),
+    )
+  }
+
+  /** Repeats a step until it succeeds, or until no step of the backup has succeeded for the stall timeout. */
+  async #retry<T>(step: () => Promise<T>, subject = ''): Promise<T> {
+    const onFailure = (error: VltavaError): void => {
+      const { stallTimeoutMs } = this.#context.settings.backup
+      const problem = subject + error.message
+      this.#progress.problem = problemText(problem)
+      if (this.#nowMs() - this.#progressedAtMs >= stallTimeoutMs)
+        throw new VltavaError(
+          'BACKUP_FAILED',
+          `No progress for ${stallTimeoutMs} ms (backup.stall.timeout.ms). ${problem}`,
+        )
+    }
+    const done = await this.#tasks.retry(
+      { name: 'backup-step', onError: { retry: VltavaError, backoff: BACKOFF, onFailure } },
+      async () => ({ result: await step() }),
+    )
+    if (done === null) throw stoppedError()
+    this.#progressedAtMs = this.#nowMs()
+    this.#progress.problem = null
+    return done.result
+  }
+
+  #startReports(): void {
+    let checkpointed = { atMs: this.#nowMs(), bytes: this.#progress.uploadedBytes }
+    let intervalMs = REPORT_MIN_MS
+    const report = async (run: TaskRun): Promise<void> => {
+      intervalMs = Math.min(Math.ceil(1.1 * intervalMs), REPORT_MAX_MS)
+      try {
+        await this.#report()
+        const now = { atMs: this.#nowMs(), bytes: this.#progress.uploadedBytes }
+        if (now.bytes === checkpointed.bytes || now.atMs < checkpointed.atMs + CHECKPOINT_INTERVAL_MS) return
+        await this.#checkpoint()
+        checkpointed = now
+      } catch (error) {
+        // The next round tries again, and the steps of the backup meet and report the same failure.
+        if (!(error instanceof VltavaError)) throw error
+        run.recordFailure(error)
+      }
+    }
+    this.#tasks.every({ name: 'backup-report', onError: 'fatal' }, () => intervalMs, report)
+  }
+
+  async #checkpoint(): Promise<void> {
+    const catalog = await readyCatalog(this.#context)
+    const name = `checkpoint-${newBackupToken(this.#context.environment.random)}`
+    await catalog.write(this.#ref, name, CHECKPOINT_FILE, this.#prefixes)
+    const replaced = this.#progress.checkpoint
+    this.#progress.checkpoint = name
+    await this.#report()
+    if (replaced !== null) await catalog.delete(this.#ref, replaced)
+  }
+
+  async #report(): Promise<void> {
+    this.#throwIfStopped()
+    const progress = { ...this.#progress }
+    const reported = this.#context.image().backups.get(this.backupId)?.progress
+    if (JSON.stringify(progress) !== JSON.stringify(reported))
+      await commitBackupChange(this.#context, this.backupId, { type: 'progress', progress })
+  }
+
+  #throwIfStopped(): void {
+    if (this.#tasks.isStopped) throw stoppedError()
+  }
+
+  #nowMs(): number {
+    return this.#context.environment.clock.monotonicMs()
+  }
+}
+
+function stoppedError(): VltavaError {
+  return new VltavaError('ABORTED', 'This broker no longer runs the backup.')
+}

@@ -1,0 +1,154 @@
+// A broker's part in backups: it serves the requests of clients and of the broker that runs a backup, and may be that broker.
+
+import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { BACKUPS_MAX, tokenOfBackupId } from '../../../model/tiering/backup-state.ts'
+import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
+import {
+  createBackup,
+  deleteBackup,
+  listBackups,
+  listStoredBackups,
+  STORED_BACKUPS_MAX,
+  type VerifyStep,
+  verifyBackup,
+} from '../../../protocol/tiering/backup-apis.ts'
+import {
+  backUpPartition,
+  cutPartitions,
+  holdMarkers,
+  releaseMarkers,
+  type UploadStep,
+} from '../../../protocol/tiering/backup-peer-apis.ts'
+import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
+import type { TransactionCoordinator } from '../../transactions/transaction-coordinator.ts'
+import { BackupChores } from './backup-chores.ts'
+import {
+  beginBackup,
+  commitBackupChange,
+  problemText,
+  readyCatalog,
+  requireApplied,
+} from './backup-context.ts'
+import { UPLOADS_PER_LEADER } from './backup-run.ts'
+import { BackupVerifier } from './backup-verifier.ts'
+import { cutPartition, type PartitionBackupContext, takeUploadStep } from './partition-backup.ts'
+import { PolledCalls } from './polled-calls.ts'
+
+/** The listings, and the verifications, that a broker works on at once. */
+const CLIENT_CALLS_MAX = 4
+/** Leaves room for the partitions that a broker takes over during a backup. */
+const UPLOADS_MAX = 2 * UPLOADS_PER_LEADER
+
+type StoredBackups = NonNullable<ResponseOf<typeof listStoredBackups>['result']>
+
+export interface BackupsOptions extends PartitionBackupContext {
+  readonly transactions: Pick<TransactionCoordinator, 'holdMarkers' | 'releaseMarkers'>
+}
+
+export class Backups {
+  readonly #options: BackupsOptions
+  readonly #chores: BackupChores
+
+  constructor(options: BackupsOptions) {
+    this.#options = options
+    this.#chores = new BackupChores(options)
+  }
+
+  /** Call after the settings have followed the image. */
+  onImage(): void {
+    this.#chores.onImage()
+  }
+
+  addHandlers(router: AuthorizingRouter): void {
+    this.#addClientHandlers(router)
+    this.#addPeerHandlers(router)
+  }
+
+  #addClientHandlers(router: AuthorizingRouter): void {
+    const context = this.#options
+    const listings = new PolledCalls<StoredBackups>(context, 'backup-listing', CLIENT_CALLS_MAX)
+    const verifications = new PolledCalls<VerifyStep>(context, 'backup-verification', CLIENT_CALLS_MAX)
+    const verifier = new BackupVerifier(context)
+    router.handle(createBackup, async ({ body }) => {
+      const backupId = await beginBackup(context, { ...body, isScheduled: false })
+      return { body: { backupId, isStarted: tokenOfBackupId(backupId) === body.token } }
+    })
+    router.handle(listBackups, async ({ body }) => {
+      const { clusterId, backups } = await context.freshImage()
+      const listed = [...backups.values()].filter(({ backupId }) => (body.backupId ?? backupId) === backupId)
+      return { body: { clusterId: clusterId!, backups: listed } }
+    })
+    router.handle(listStoredBackups, async ({ body }) => ({
+      body: { result: await listings.poll(body, () => this.#listStored(body.url)) },
+    }))
+    router.handle(verifyBackup, async ({ body }) => ({
+      body: { result: await verifications.poll(body, () => verifier.step(body)) },
+    }))
+    router.handle(deleteBackup, async ({ body }) => {
+      await this.#delete(body)
+      return { body: {} }
+    })
+  }
+
+  #addPeerHandlers(router: AuthorizingRouter): void {
+    const context = this.#options
+    const uploads = new PolledCalls<UploadStep>(context, 'backup-upload', UPLOADS_MAX)
+    router.handle(holdMarkers, async ({ body }) => {
+      await context.transactions.holdMarkers(body.holdId, body.leaseMs, body.partitions)
+      return { body: {} }
+    })
+    router.handle(releaseMarkers, ({ body }) => ({
+      body: { wasHeld: context.transactions.releaseMarkers(body.holdId) },
+    }))
+    router.handle(cutPartitions, async ({ body }) => {
+      await requireApplied(context, body.metadataOffset)
+      return { body: { cuts: body.partitions.map((partition) => cutPartition(context, partition)) } }
+    })
+    router.handle(backUpPartition, async ({ body }) => ({
+      body: { result: await uploads.poll(body, () => takeUploadStep(context, body)) },
+    }))
+  }
+
+  async #listStored(url: string): Promise<StoredBackups> {
+    const { stores, environment } = this.#options
+    const store = stores.open(url)
+    const { backups, unreadable } = await new BackupCatalog(store, environment.cpu).list()
+    if (backups.length > STORED_BACKUPS_MAX)
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        `${store.url} has ${backups.length} backups, and ${STORED_BACKUPS_MAX} can be listed. Give each cluster a URL of its own.`,
+      )
+    return {
+      backups,
+      unreadable: unreadable
+        .slice(0, BACKUPS_MAX)
+        .map(({ error, ...ref }) => ({ ...ref, problem: problemText(error.message) })),
+    }
+  }
+
+  /** The check for pins only gives an early refusal. What protects a restore is the check after the deletion mark. */
+  async #delete({ backupId, force }: RequestOf<typeof deleteBackup>): Promise<void> {
+    const context = this.#options
+    const backup = (await context.freshImage()).backups.get(backupId)
+    if (backup === undefined)
+      throw new VltavaError(
+        'BACKUP_NOT_FOUND',
+        `This cluster has no backup ${backupId}. \`vltava backup list\` shows its backups.`,
+      )
+    // If the store is lost for good, its backups would keep the cluster from ever using another one.
+    const skipsStore = force && context.probe.hasFailed
+    if (backup.manifest !== null && !skipsStore) {
+      const catalog = await readyCatalog(context)
+      const pins = await catalog.pins(backup.manifest)
+      if (pins.length > 0 && !force)
+        throw new VltavaError(
+          'BACKUP_FAILED',
+          `Backup ${backupId} is in use by restore ${pins.join(', ')}. Wait until its history is copied. If that cluster is gone, delete with --force.`,
+        )
+      for (const restoreId of pins) await catalog.unpin(backup.manifest, restoreId)
+    }
+    await commitBackupChange(context, backupId, { type: 'delete' })
+    if (skipsStore) await commitBackupChange(context, backupId, { type: 'remove' })
+  }
+}

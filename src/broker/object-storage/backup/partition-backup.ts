@@ -1,0 +1,175 @@
+// A leader's part in a backup: it notes the cut, and uploads its log up to it. It keeps nothing between steps, so the next leader
+// can go on.
+import { partitionOf } from '../../../metadata/cluster-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { LeaderEpoch, Offset, TopicPartition } from '../../../model/ids.ts'
+import type { PartitionCut } from '../../../model/tiering/backup-partition.ts'
+import { isUploading } from '../../../model/tiering/backup-state.ts'
+import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
+import type { RequestOf } from '../../../protocol/api.ts'
+import type { backUpPartition, UploadStep } from '../../../protocol/tiering/backup-peer-apis.ts'
+import { type ManifestContext, updateRange } from '../../../remote/log/manifest-writer.ts'
+import type { WrittenObject } from '../../../remote/log/object-writer.ts'
+import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
+import { offsetAfter } from '../../../storage/partition-log/read-ahead.ts'
+import { type BackupLogView, planBackupStep, rewriteSinceCut } from '../../../tiering/backup-plan.ts'
+import { BackupTail } from '../../../tiering/backup-tail.ts'
+import type { LeaderRole } from '../../partition/leader-role.ts'
+import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
+import { type LogUploader, readForUpload } from '../tiering/log-uploader.ts'
+import type { BackupContext } from './backup-context.ts'
+
+export interface PartitionBackupContext extends BackupContext {
+  readonly reader: RemoteLogReader
+  readonly uploader: Pick<LogUploader, 'upload'>
+}
+
+interface Leadership extends TopicPartition {
+  readonly leaderEpoch: LeaderEpoch
+}
+
+interface Upload extends ManifestContext {
+  readonly uploader: Pick<LogUploader, 'upload'>
+  readonly role: LeaderRole
+  readonly cut: PartitionCut
+  /** Throws if the backup or the leadership has ended, or the log has changed below the cut. */
+  readonly checkCancelled: () => void
+}
+
+export function cutPartition(context: BackupContext, target: Leadership): PartitionCut {
+  try {
+    const { log, bounds } = requireCurrentLeader(context, target)
+    const { highWatermark } = bounds
+    // From the image, in which the backup is running: the objects of an older range may already count as garbage.
+    const range = partitionOf(context.image(), target)?.remoteLog?.range
+    const tiered = range?.manifest ? range : null
+    const logStartOffset = Math.max(bounds.logStartOffset, range?.startOffset ?? 0)
+    const lastStableOffset = Math.max(bounds.lastStableOffset, logStartOffset, tiered?.endOffset ?? 0)
+    if (lastStableOffset > highWatermark)
+      throw new VltavaError('OFFSET_NOT_AVAILABLE', 'The leader has yet to catch up with the object store.')
+    const lastEpoch = logStartOffset < highWatermark ? log.epochs.epochAt(highWatermark - 1) : -1
+    const { compactedBelow } = log.compaction
+    return { logStartOffset, lastStableOffset, highWatermark, lastEpoch, compactedBelow, tiered }
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    const topic = context.image().topics.get(target.topicId)?.name ?? target.topicId
+    throw new VltavaError(error.code, `Partition ${target.partition} of ${topic}: ${error.message}`)
+  }
+}
+
+/** Uploads one object below the cut's last stable offset, or everything above it. */
+export async function takeUploadStep(
+  context: PartitionBackupContext,
+  request: RequestOf<typeof backUpPartition>,
+): Promise<UploadStep> {
+  const { environment, stores, reader, uploader, image } = context
+  const { backupId, topicId, partition, leaderEpoch, cut } = request
+  await context.probe.requireReady()
+  const role = requireCurrentLeader(context, request)
+  const plan = planBackupStep(cut, request.prefix, viewOf(role))
+  if (plan.action === 'cut-again')
+    return { prefix: plan.prefix, uploadedBytes: 0, outcome: { type: 'outdated', reason: plan.reason } }
+  const checkCancelled = (): void => {
+    if (!isUploading(image().backups.get(backupId)))
+      throw new VltavaError('BACKUP_NOT_FOUND', `Backup ${backupId} is not running.`)
+    if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+    const reason = rewriteSinceCut(cut, viewOf(role))
+    if (reason !== null) throw new VltavaError('OFFSET_NOT_AVAILABLE', `The log has changed: ${reason}.`)
+  }
+  const objects = partitionObjectsOf(stores, image(), topicId, partition)
+  const tag = { leaderEpoch, version: 'backup' } as const
+  const upload: Upload = { environment, reader, objects, tag, uploader, role, cut, checkCancelled }
+  const { range } = plan.prefix
+  const isLast = plan.action === 'finish'
+  const written = await (isLast ? uploadTail(upload, range.endOffset) : uploadStable(upload, range))
+  if (written.length > 0) checkCancelled()
+  const stable = await updateRange(upload, range, {
+    append: isLast ? [] : written,
+    startOffset: cut.logStartOffset,
+  })
+  return {
+    prefix: stable.manifest === null ? null : { ...plan.prefix, range: stable },
+    uploadedBytes: written.reduce((sum, { entry }) => sum + entry.sizeBytes, 0),
+    outcome: isLast
+      ? { type: 'finished', range: await updateRange(upload, stable, { append: written }) }
+      : { type: 'unfinished' },
+  }
+}
+
+async function uploadStable(
+  upload: Upload,
+  { endOffset: baseOffset }: RemoteRange,
+): Promise<WrittenObject[]> {
+  const { uploader, role, objects, tag, cut, checkCancelled } = upload
+  return [
+    await uploader.upload(role, {
+      objects,
+      tag,
+      baseOffset,
+      endOffset: cut.lastStableOffset,
+      checkCancelled,
+    }),
+  ]
+}
+
+/** The log's own index of aborts is of no use here, because it has the outcomes after the cut. */
+async function uploadTail(upload: Upload, fromOffset: Offset): Promise<WrittenObject[]> {
+  const { uploader, role, objects, tag, cut, checkCancelled } = upload
+  const { clock, cpu } = upload.environment
+  const { highWatermark } = cut
+  const tail = new BackupTail()
+  for (let offset = fromOffset; offset < highWatermark; ) {
+    const batches = await readForUpload(role, offset, highWatermark)
+    checkCancelled()
+    if (batches.length === 0)
+      throw new VltavaError('OFFSET_NOT_AVAILABLE', `The log has no batch at offset ${offset}.`)
+    for (const bytes of batches) tail.add(bytes)
+    offset = offsetAfter(batches)
+    await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
+  }
+  const { markers, aborted } = tail.close(cut, Math.max(0, Math.floor(clock.wallMs())), cpu)
+  const endOffset = highWatermark + markers.length
+  const written: WrittenObject[] = []
+  for (let baseOffset = fromOffset; baseOffset < endOffset; baseOffset = written.at(-1)!.entry.endOffset) {
+    written.push(
+      await uploader.upload(role, {
+        objects,
+        tag,
+        baseOffset,
+        endOffset,
+        checkCancelled,
+        read: (offset) =>
+          offset < highWatermark
+            ? readForUpload(role, offset, highWatermark)
+            : markers.slice(offset - highWatermark),
+        abortedIn: () => aborted,
+      }),
+    )
+  }
+  return written
+}
+
+/** A new leader's high watermark can be below records that its predecessor has acknowledged. */
+function requireCurrentLeader(
+  { registry }: BackupContext,
+  { topicId, partition, leaderEpoch }: Leadership,
+): LeaderRole {
+  const role = registry.require(registry.keyOf(topicId, partition)).requireLeader()
+  role.checkEpoch(leaderEpoch)
+  if (role.stateMachine.isHighWatermarkCurrent) return role
+  throw new VltavaError(
+    'OFFSET_NOT_AVAILABLE',
+    `The new leader has yet to confirm its records: ${role.describeAwaitedReplicas(role.stateMachine.leaderEpochStartOffset)}.`,
+  )
+}
+
+function viewOf({ log, highWatermark }: LeaderRole): BackupLogView {
+  const { compactedBelow, removedBelow } = log.compaction
+  return {
+    logStartOffset: log.logStartOffset,
+    highWatermark,
+    epochs: log.epochs,
+    compactedBelow,
+    removedBelow,
+  }
+}

@@ -1,0 +1,57 @@
+import { settledWithin } from '../../../base/async/settled-within.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { BrokerContext } from '../../feature/broker-feature.ts'
+
+const POLL_WAIT_MS = 1_000
+
+interface Call<Result> {
+  readonly result: Promise<Result>
+  isSettled: boolean
+}
+
+export class PolledCalls<Result> {
+  readonly #context: BrokerContext
+  readonly #taskName: string
+  readonly #callsMax: number
+  readonly #calls = new Map<string, Call<Result>>()
+
+  constructor(context: BrokerContext, taskName: string, callsMax: number) {
+    this.#context = context
+    this.#taskName = taskName
+    this.#callsMax = callsMax
+  }
+
+  /** Starts the work unless an equal request has. Resolves to null if it is still in progress after a short wait. */
+  async poll(request: object, work: () => Promise<Result>): Promise<Result | null> {
+    const key = JSON.stringify(request)
+    const call = this.#calls.get(key) ?? this.#start(key, work)
+    await settledWithin(this.#context.environment.clock, [call.result], POLL_WAIT_MS)
+    if (!call.isSettled) return null
+    if (this.#calls.get(key) === call) this.#calls.delete(key)
+    return await call.result
+  }
+
+  #start(key: string, work: () => Promise<Result>): Call<Result> {
+    const { tasks } = this.#context
+    if (tasks.isStopped) throw new VltavaError('SHUTTING_DOWN', 'The broker is stopping.')
+    if (this.#calls.size >= this.#callsMax) {
+      const unclaimed = [...this.#calls].find(([, { isSettled }]) => isSettled)
+      if (unclaimed === undefined)
+        throw new VltavaError(
+          'SERVER_BUSY',
+          `The broker is already working on ${this.#callsMax} such requests; try again.`,
+        )
+      this.#calls.delete(unclaimed[0])
+    }
+    const result = work().finally(() => {
+      call.isSettled = true
+    })
+    // The caller may never return for it.
+    tasks.spawn({ name: this.#taskName, onError: 'fatal' }, (run) =>
+      result.catch((error: unknown) => run.recordFailure(error)),
+    )
+    const call: Call<Result> = { result, isSettled: false }
+    this.#calls.set(key, call)
+    return call
+  }
+}

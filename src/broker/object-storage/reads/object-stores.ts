@@ -1,0 +1,125 @@
+import type { Bytes } from '../../../base/bytes.ts'
+import type { StoreSettings } from '../../../metadata/settings/remote-storage-settings.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { ObjectStore, OpenObjectStore } from '../../../remote/store/object-store.ts'
+import {
+  bodyBytes,
+  closedError,
+  type StoreOperation,
+  zeroPerOperation,
+} from '../../../remote/store/store-checks.ts'
+import { parseStoreUrl } from '../../../remote/store/store-url.ts'
+
+/** Requests can name any URL, and each open store keeps idle sockets. Beyond this number, unused stores are closed. */
+const OPEN_STORES_MAX = 16
+
+export interface ObjectStoresOptions {
+  readonly environment: { readonly openObjectStore?: OpenObjectStore }
+  readonly settings: { readonly remote: StoreSettings }
+}
+
+/** Totals since the broker started. A call counts once, even if the adapter retries it. */
+export interface StoreCounters {
+  readonly requests: Record<StoreOperation, number>
+  readonly errors: Record<StoreOperation, number>
+  uploadedBytes: number
+  downloadedBytes: number
+}
+
+interface OpenStore {
+  readonly adapter: ObjectStore
+  readonly handle: ObjectStore
+  callsInFlight: number
+}
+
+/** The object stores of one broker: its own, and the sources of restores. */
+export class ObjectStores {
+  /** The store of `remote.storage.url`; null without that setting. */
+  readonly own: ObjectStore | null
+  readonly counters: StoreCounters = {
+    requests: zeroPerOperation(),
+    errors: zeroPerOperation(),
+    uploadedBytes: 0,
+    downloadedBytes: 0,
+  }
+  readonly #options: ObjectStoresOptions
+  readonly #stores = new Map<string, OpenStore>()
+  #isClosed = false
+
+  constructor(options: ObjectStoresOptions) {
+    this.#options = options
+    const { url } = options.settings.remote
+    this.own = url === null ? null : this.open(url)
+  }
+
+  /**
+   * Does no I/O. The store is shared and stays usable until the broker stops, so its own `close` does nothing.
+   * @throws VltavaError INVALID_CONFIG if the URL is not supported.
+   */
+  open(url: string): ObjectStore {
+    return (this.#stores.get(url) ?? this.#openStore(parseStoreUrl(url).url)).handle
+  }
+
+  /** Rejects the calls in flight and all later ones. */
+  close(): void {
+    this.#isClosed = true
+    for (const { adapter } of this.#stores.values()) adapter.close()
+  }
+
+  #openStore(url: string): OpenStore {
+    const known = this.#stores.get(url)
+    if (known !== undefined) return known
+    const { environment, settings } = this.#options
+    const adapter = environment.openObjectStore?.(url, settings.remote.access)
+    if (adapter === undefined)
+      throw new VltavaError('INVALID_CONFIG', `To use ${url}, the node's environment needs openObjectStore.`)
+    for (const [otherUrl, other] of this.#stores) {
+      if (this.#stores.size < OPEN_STORES_MAX) break
+      if (other.callsInFlight > 0 || other.handle === this.own) continue
+      other.adapter.close()
+      this.#stores.delete(otherUrl)
+    }
+    const store = { adapter, handle: this.#createHandle(url), callsInFlight: 0 }
+    this.#stores.set(url, store)
+    return store
+  }
+
+  #createHandle(url: string): ObjectStore {
+    return {
+      url,
+      put: async (key, body): Promise<void> => {
+        await this.#call(url, 'put', (store) => store.put(key, body))
+        this.counters.uploadedBytes += bodyBytes(body)
+      },
+      get: async (key, range): Promise<Bytes | null> => {
+        const bytes = await this.#call(url, 'get', (store) => store.get(key, range))
+        this.counters.downloadedBytes += bytes?.length ?? 0
+        return bytes
+      },
+      head: (key) => this.#call(url, 'head', (store) => store.head(key)),
+      delete: (key) => this.#call(url, 'delete', (store) => store.delete(key)),
+      list: (prefix, options) => this.#call(url, 'list', (store) => store.list(prefix, options)),
+      close: () => {},
+    }
+  }
+
+  async #call<Result>(
+    url: string,
+    operation: StoreOperation,
+    call: (store: ObjectStore) => Promise<Result>,
+  ): Promise<Result> {
+    if (this.#isClosed) throw closedError(url)
+    const store = this.#openStore(url)
+    this.counters.requests[operation]++
+    store.callsInFlight++
+    try {
+      return await call(store.adapter)
+    } catch (error) {
+      // A body also throws when its leader resigns, which is no error of the store.
+      if (error instanceof VltavaError && error.code.startsWith('REMOTE_')) this.counters.errors[operation]++
+      throw error
+    } finally {
+      store.callsInFlight--
+    }
+  }
+}

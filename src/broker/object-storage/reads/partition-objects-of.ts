@@ -1,0 +1,27 @@
+import { assert } from '../../../base/assert.ts'
+import { type ClusterImage, partitionOf } from '../../../metadata/cluster-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { PartitionIndex, TopicId } from '../../../model/ids.ts'
+import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import { partitionDirectory } from '../../../tiering/object-names.ts'
+import type { ObjectStores } from './object-stores.ts'
+
+/** Where a partition's objects are according to this image. During a restore, the older ones are still in the backup. */
+export function partitionObjectsOf(
+  stores: Pick<ObjectStores, 'own' | 'open'>,
+  image: ClusterImage,
+  topicId: TopicId,
+  partition: PartitionIndex,
+): PartitionObjects {
+  assert(image.clusterId !== null, 'a cluster with partitions has an id')
+  const own = { store: stores.own, directory: partitionDirectory(image.clusterId, topicId, partition) }
+  const source = partitionOf(image, { topicId, partition })?.remoteLog?.source
+  if (!source) return new PartitionObjects(own)
+  const restore = image.restores.get(source.restoreId)
+  if (restore === undefined)
+    throw new VltavaError(
+      'REMOTE_STORAGE_UNAVAILABLE',
+      `The restore ${source.restoreId} ended before it had copied this partition. Delete the topic and restore it again.`,
+    )
+  return new PartitionObjects({ ...own, source: { ...source, store: stores.open(restore.url) } })
+}

@@ -1,0 +1,25 @@
+// Released clients take an unknown error code as fatal. So the native protocol reports a failure of the object store under the code
+// of the same failure of a disk, which they retry. The message still names the store.
+import { ERRORS, type ErrorName, errorNameForCode } from '../../../model/error-codes.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { WireError } from '../../../protocol/error-schema.ts'
+
+const CODES_FOR_CONSUMERS: Readonly<Partial<Record<ErrorName, ErrorName>>> = {
+  REMOTE_STORAGE_UNAVAILABLE: 'STORAGE_ERROR',
+  REMOTE_OBJECT_DAMAGED: 'CORRUPT_MESSAGE',
+}
+
+export function toConsumerWireError(error: WireError): WireError {
+  const name = CODES_FOR_CONSUMERS[errorNameForCode(error.code)]
+  return name === undefined ? error : { ...error, code: ERRORS[name].code }
+}
+
+export function toConsumerError<Thrown>(thrown: Thrown): Thrown | VltavaError {
+  if (!(thrown instanceof VltavaError)) return thrown
+  const name = CODES_FOR_CONSUMERS[thrown.code]
+  return name === undefined ? thrown : new VltavaError(name, thrown.message, { definite: true })
+}
+
+export function isStoreUnavailable(thrown: unknown): boolean {
+  return thrown instanceof VltavaError && thrown.code === 'REMOTE_STORAGE_UNAVAILABLE'
+}

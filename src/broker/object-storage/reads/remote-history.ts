@@ -1,0 +1,69 @@
+import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import type { TopicPartition } from '../../../model/ids.ts'
+import { isInternalTopicName } from '../../../model/topic-name.ts'
+import { decodeProducerState } from '../../../remote/log/producer-tracker.ts'
+import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
+import { partitionDirectory } from '../../../tiering/object-names.ts'
+import type { BrokerEnvironment } from '../../common/broker-environment.ts'
+import type { ObjectStores } from './object-stores.ts'
+import type { PartitionHistory } from './partition-history.ts'
+import { partitionObjectsOf } from './partition-objects-of.ts'
+import { restoredBatches } from './restored-batches.ts'
+
+/** Each download holds a few MiB outside the reader's cache, and a restore can start thousands at once. */
+const CONCURRENT_DOWNLOADS_MAX = 4
+
+export interface RemoteHistoryOptions {
+  readonly environment: Pick<BrokerEnvironment, 'cpu'>
+  readonly stores: Pick<ObjectStores, 'own' | 'open'>
+  readonly reader: RemoteLogReader
+}
+
+/** Gives the replicas of one broker what they need from the store. */
+export class RemoteHistory {
+  readonly #options: RemoteHistoryOptions
+  readonly #downloads = new DownloadSlots()
+  /** Separate, so that groups and timers do not wait for a large topic. */
+  readonly #internalDownloads = new DownloadSlots()
+
+  constructor(options: RemoteHistoryOptions) {
+    this.#options = options
+  }
+
+  of(image: ClusterImage, { topicId, partition }: TopicPartition): PartitionHistory {
+    const { environment, stores, reader } = this.#options
+    const { cpu } = environment
+    const objects = partitionObjectsOf(stores, image, topicId, partition)
+    const directory = partitionDirectory(image.clusterId!, topicId, partition)
+    const isInternal = isInternalTopicName(image.topics.get(topicId)?.name ?? '')
+    const slots = isInternal ? this.#internalDownloads : this.#downloads
+    return {
+      epochs: (range) => reader.epochs(objects, range),
+      async localStartFrom(range, offset) {
+        const epochs = await reader.epochs(objects, range)
+        const object = await reader.objectAt(objects, range, offset - 1)
+        const state = decodeProducerState(await reader.producerState(objects, object), { cpu, directory })
+        return { offset: object.endOffset, epochs, producerSnapshot: state?.snapshot ?? null }
+      },
+      download: (range, fromOffset) =>
+        slots.run(restoredBatches({ reader, objects, range, cpu }, fromOffset)),
+    }
+  }
+}
+
+class DownloadSlots {
+  #freeCount = CONCURRENT_DOWNLOADS_MAX
+  readonly #waiting: (() => void)[] = []
+
+  async *run(download: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    if (this.#freeCount > 0) this.#freeCount--
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    try {
+      yield* download
+    } finally {
+      const next = this.#waiting.shift()
+      if (next === undefined) this.#freeCount++
+      else next()
+    }
+  }
+}

@@ -1,0 +1,267 @@
+// Reads the remote part of partitions for consumers and repairs.
+//
+// A fetch spans many partitions and holds response memory, so it never waits for the store. `readCached` starts a load and throws,
+// the fetch parks as if the partition had no records, and the end of the load wakes it (OBJ-14).
+import { settledWithin } from '../../../base/async/settled-within.ts'
+import type { TaskRun } from '../../../base/async/task-monitor.ts'
+import type { TaskScope } from '../../../base/async/task-scope.ts'
+import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import type { AbortedTransaction } from '../../../log/aborted-index.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { type Offset, type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'
+import {
+  REMOTE_FAILURES_MAX,
+  REMOTE_LOADED_MAX_BYTES,
+  REMOTE_LOADING_POSITIONS_MAX,
+  REMOTE_WAIT_MAX_MS,
+  REMOTE_WAITING_MAX_BYTES,
+  REMOTE_WAITS_MAX,
+} from '../../../model/tiering/read-limits.ts'
+import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
+import { batchSizeOf, nextOffsetOf } from '../../../record/batch-format.ts'
+import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
+import type { TimestampAndOffset } from '../../../storage/append/timestamp-lookup.ts'
+import type { BrokerEnvironment } from '../../common/broker-environment.ts'
+import { LoadOutcomes } from './load-outcomes.ts'
+
+/** Long enough for a consumer that is between two fetches. */
+const LOADED_KEEP_MS = 1_000
+const RETRY_BACKOFF_MS = 500
+/** Longer than a client's backoff, so that it sees one lasting error and not an empty response now and then. */
+const FAILURE_KEEP_MS = 10_000
+const OUTCOME_OVERHEAD_BYTES = 1_024
+
+export interface RemoteReadsOptions {
+  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
+  readonly tasks: TaskScope
+  readonly reader: RemoteLogReader
+  readonly objectsOf: (target: TopicPartition) => PartitionObjects
+  /** Wakes the partition's parked fetches. */
+  readonly onLoaded: (key: PartitionKey) => void
+}
+
+/** Call the methods of `RemoteReads` only while `remoteRange` holds the offsets. */
+export interface TieredLog extends TopicPartition {
+  readonly remoteRange: RemoteRange | null
+}
+
+export interface RemoteReadRequest {
+  readonly offset: Offset
+  readonly endOffset: Offset
+  readonly maxBytes: number
+  readonly atLeastOneBatch: boolean
+}
+
+export interface RemoteBatches {
+  /** The caller owns them, as it does those of a segment read. */
+  readonly batches: readonly Uint8Array[]
+  /** At least the aborted transactions that overlap the batches. */
+  readonly aborted: readonly AbortedTransaction[]
+}
+
+export interface RemoteSearch {
+  readonly endOffset: Offset
+  readonly timeoutMs?: number | undefined
+}
+
+export class RemoteReads {
+  /** Thrown in place of a wait for the store. Compare it by identity. */
+  readonly wouldWait = new VltavaError(
+    'OFFSET_NOT_AVAILABLE',
+    'The records are being loaded from the object store; try again.',
+  )
+  readonly #options: RemoteReadsOptions
+  readonly #warnings: RateLimitedLog
+  /** The loads in flight, each with the error of the attempt before it. */
+  readonly #loads = new Map<string, VltavaError | undefined>()
+  /** A small or busy cache can drop a chunk before its fetch reads again, which would then never make progress. */
+  readonly #loaded: LoadOutcomes<RemoteBatches>
+  readonly #failures: LoadOutcomes<VltavaError>
+  readonly #backoffs: LoadOutcomes<VltavaError>
+  #waitCount = 0
+  #waitingBytes = 0
+
+  constructor(options: RemoteReadsOptions) {
+    const { clock } = options.environment
+    this.#options = options
+    this.#warnings = new RateLimitedLog(options.environment)
+    this.#loaded = new LoadOutcomes(clock, { keepMs: LOADED_KEEP_MS, maxWeight: REMOTE_LOADED_MAX_BYTES })
+    this.#failures = new LoadOutcomes(clock, { keepMs: FAILURE_KEEP_MS, maxWeight: REMOTE_FAILURES_MAX })
+    this.#backoffs = new LoadOutcomes(clock, { keepMs: RETRY_BACKOFF_MS, maxWeight: REMOTE_FAILURES_MAX })
+    for (const outcomes of [this.#loaded, this.#failures, this.#backoffs])
+      options.tasks.own({ cancel: () => outcomes.clear() })
+  }
+
+  /** @throws VltavaError `wouldWait`, or the error of the last load of this offset until another has succeeded */
+  readCached(log: TieredLog, request: RemoteReadRequest): RemoteBatches {
+    const key = loadKey(log, request.offset)
+    const loaded = this.#loaded.get(key)
+    // Other fetches of this offset get the same outcome.
+    if (loaded !== undefined)
+      return withinLimits(loaded, request, (part) => this.#options.reader.buffers.copy(part))
+    const failure = this.#loads.get(key) ?? this.#failures.get(key)
+    const mayLoad = this.#loads.size < REMOTE_LOADING_POSITIONS_MAX && !this.#options.tasks.isStopped
+    if (mayLoad && !this.#loads.has(key) && this.#backoffs.get(key) === undefined) {
+      const read = this.#startRead(log, request)
+      if (!(read instanceof Promise)) {
+        this.#failures.delete(key)
+        return withinLimits(read, request, (part) => part)
+      }
+      this.#loads.set(key, failure)
+      this.#options.tasks.spawn({ name: 'object-load', onError: 'fatal' }, (run) =>
+        this.#finishLoad(log, key, read, run),
+      )
+    }
+    throw failure ?? this.wouldWait
+  }
+
+  /** Whether `readCached` has neither batches nor an error for the offset until `onLoaded` is called. */
+  isLoading(log: TieredLog, offset: Offset): boolean {
+    if (this.#loads.size === 0) return false
+    const key = loadKey(log, offset)
+    return this.#loads.has(key) && this.#loads.get(key) === undefined
+  }
+
+  /** Waits for the store. The batches are copies, so they retain no more than their size. */
+  async read(log: TieredLog, request: RemoteReadRequest): Promise<RemoteBatches> {
+    const read = await this.#wait(log, async () => this.#startRead(log, request))
+    const result = withinLimits(read, request, (part) => new Uint8Array(part))
+    this.#options.reader.buffers.recycle(read.batches)
+    return result
+  }
+
+  /** Runs a request that holds batches while it waits for the store. The memory for responses stays free for local reads. */
+  async withMemory<Result>(sizeBytes: number, task: () => Promise<Result>): Promise<Result> {
+    if (this.#waitingBytes + sizeBytes > REMOTE_WAITING_MAX_BYTES) throw busyError()
+    this.#waitingBytes += sizeBytes
+    try {
+      return await task()
+    } finally {
+      this.#waitingBytes -= sizeBytes
+    }
+  }
+
+  findTimestamp(
+    log: TieredLog,
+    { timeoutMs, ...search }: RemoteSearch & { readonly timestampMs: number },
+  ): Promise<TimestampAndOffset | null> {
+    const { reader, objectsOf } = this.#options
+    return this.#wait(log, () => reader.findTimestamp(objectsOf(log), log.remoteRange!, search), timeoutMs)
+  }
+
+  /** Resolves to -1 if no record has a timestamp. */
+  maxTimestamp(log: TieredLog, { timeoutMs, endOffset }: RemoteSearch): Promise<number> {
+    const { reader, objectsOf } = this.#options
+    return this.#wait(
+      log,
+      () => reader.maxTimestamp(objectsOf(log), log.remoteRange!, { endOffset }),
+      timeoutMs,
+    )
+  }
+
+  /** The result of a load has at least one batch, so that it is of use to every fetch of this offset, whatever its limits. */
+  #startRead(
+    log: TieredLog,
+    { offset, maxBytes, atLeastOneBatch }: RemoteReadRequest,
+  ): RemoteBatches | Promise<RemoteBatches> {
+    const { reader, objectsOf } = this.#options
+    try {
+      return reader.read(objectsOf(log), log.remoteRange!, {
+        offset,
+        maxBytes,
+        atLeastOneBatch: atLeastOneBatch || 'after-load',
+      })
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  async #finishLoad(log: TieredLog, key: string, read: Promise<RemoteBatches>, run: TaskRun): Promise<void> {
+    const range = log.remoteRange
+    const wake = (): void => this.#options.onLoaded(partitionKey(log.topicId, log.partition))
+    const outcome = await read.catch((thrown: unknown) => this.#explain(thrown, log, range))
+    this.#loads.delete(key)
+    if (this.#options.tasks.isStopped) return
+    if (outcome instanceof VltavaError) {
+      run.recordFailure(outcome)
+      this.#failures.set(key, outcome)
+      this.#backoffs.set(key, outcome, { onExpired: wake })
+    } else {
+      const weight = outcome.batches.reduce(
+        (sum, { buffer }) => sum + buffer.byteLength,
+        OUTCOME_OVERHEAD_BYTES,
+      )
+      this.#failures.delete(key)
+      this.#loaded.set(key, outcome, { weight })
+    }
+    wake()
+  }
+
+  async #wait<Result>(
+    log: TieredLog,
+    start: () => Promise<Result>,
+    timeoutMs = REMOTE_WAIT_MAX_MS,
+  ): Promise<Result> {
+    if (this.#waitCount >= REMOTE_WAITS_MAX) throw busyError()
+    const range = log.remoteRange
+    const waitMs = Math.min(timeoutMs, REMOTE_WAIT_MAX_MS)
+    let isSettled = false
+    const result = start().finally(() => {
+      isSettled = true
+      this.#waitCount--
+    })
+    this.#waitCount++
+    await settledWithin(this.#options.environment.clock, [result], waitMs)
+    try {
+      if (isSettled) return await result
+      const detail = `The object store has not responded within ${waitMs} ms; try again.`
+      throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', detail)
+    } catch (thrown) {
+      throw this.#explain(thrown, log, range)
+    }
+  }
+
+  /** The objects of a range that has been replaced may be gone for a good reason, so such a read begins again (OBJ-12). */
+  #explain(thrown: unknown, log: TieredLog, range: RemoteRange | null): VltavaError {
+    if (!(thrown instanceof VltavaError)) throw thrown
+    if (thrown.code === 'REMOTE_OBJECT_DAMAGED' && log.remoteRange?.manifest !== range?.manifest)
+      return new VltavaError('OFFSET_NOT_AVAILABLE', 'The objects changed during the read; try again.')
+    const { topicId, partition } = log
+    const { code, message } = thrown
+    if (!this.#options.tasks.isStopped)
+      this.#warnings.warn('remote-read-failed', { topicId, partition, code, reason: message }, code)
+    // Any other code, such as that of a broker without a store, could make a consumer give up or reset its position.
+    return code === 'REMOTE_OBJECT_DAMAGED' ? thrown : new VltavaError('REMOTE_STORAGE_UNAVAILABLE', message)
+  }
+}
+
+/** Committed objects never change, so an offset has the same batch in every leader epoch and manifest. */
+function loadKey({ topicId, partition }: TopicPartition, offset: Offset): string {
+  return `${topicId} ${partition} ${offset}`
+}
+
+function withinLimits(
+  read: RemoteBatches,
+  { endOffset, maxBytes, atLeastOneBatch }: RemoteReadRequest,
+  take: (part: Uint8Array) => Uint8Array,
+): RemoteBatches {
+  const batches: Uint8Array[] = []
+  let takenBytes = 0
+  for (const part of read.batches) {
+    let end = 0
+    while (end < part.length && nextOffsetOf(part, end) <= endOffset) {
+      const sizeBytes = batchSizeOf(part, end)
+      if (takenBytes + sizeBytes > maxBytes && !(atLeastOneBatch && takenBytes === 0)) break
+      takenBytes += sizeBytes
+      end += sizeBytes
+    }
+    if (end > 0) batches.push(take(part.subarray(0, end)))
+    if (end < part.length) break
+  }
+  return { batches, aborted: read.aborted }
+}
+
+function busyError(): VltavaError {
+  return new VltavaError('SERVER_BUSY', 'Too many requests are waiting for the object store; try again.')
+}

@@ -1,0 +1,68 @@
+// The batches with which a replica of a restored partition fills its log. Each replica downloads for itself, so every batch depends
+// only on the stored one, and not on where a download started.
+import { concatBytes } from '../../../base/bytes.ts'
+import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import { AbortedBatches } from '../../../log/aborted-batches.ts'
+import type { Offset } from '../../../model/ids.ts'
+import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
+import {
+  baseOffsetOf,
+  batchSizeOf,
+  isControl,
+  leaderEpochOf,
+  maxTimestampOf,
+  nextOffsetOf,
+  producerIdOf,
+  writeBaseOffsetAndEpoch,
+} from '../../../record/batch-format.ts'
+import { withProducer } from '../../../record/batch-rewrite.ts'
+import { emptyBatch } from '../../../record/empty-batch.ts'
+import { buildMarker } from '../../../record/transaction-marker.ts'
+import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
+
+const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false } as const
+/**
+ * Replaces each marker. An empty batch would count as consumer lag, and kafkajs does not advance over one at the end of a log.
+ * No producer has this id, because the blocks of ids are numbered from 1.
+ */
+const NEUTRAL_MARKER = { producerId: 0, producerEpoch: 0, coordinatorEpoch: 0, commit: true } as const
+
+export interface RestoredBatchesOptions {
+  readonly reader: Pick<RemoteLogReader, 'scan'>
+  readonly objects: PartitionObjects
+  readonly range: RemoteRange
+  readonly cpu: ChecksumsAndCodecs
+}
+
+/**
+ * Yields runs of whole batches without gaps, which the caller owns, from the batch that contains `fromOffset` to the range's end.
+ * Offsets and leader epochs are kept. As after a compaction, aborted batches are empty, and committed ones are plain.
+ * Producer ids are removed, because the cluster into which a topic is restored may have given them to others (OBJ-24).
+ */
+export async function* restoredBatches(
+  { reader, objects, range, cpu }: RestoredBatchesOptions,
+  fromOffset: Offset = range.startOffset,
+): AsyncGenerator<Uint8Array> {
+  if (range.manifest === null || fromOffset >= range.endOffset) return
+  for await (const read of reader.scan(objects, range, Math.max(fromOffset, range.startOffset))) {
+    const aborted = new AbortedBatches(read.aborted)
+    const batches: Uint8Array[] = []
+    for (const part of read.batches)
+      for (let at = 0; at < part.length; at += batchSizeOf(part, at))
+        batches.push(resolveBatch(part.subarray(at, at + batchSizeOf(part, at)), aborted, cpu))
+    // A single batch would otherwise stay a view of the reader's cache.
+    yield batches.length === 1 ? new Uint8Array(batches[0]!) : concatBytes(batches)
+  }
+}
+
+function resolveBatch(batch: Uint8Array, aborted: AbortedBatches, cpu: ChecksumsAndCodecs): Uint8Array {
+  const position = { baseOffset: baseOffsetOf(batch, 0), leaderEpoch: leaderEpochOf(batch, 0) }
+  if (isControl(batch, 0)) {
+    const marker = buildMarker(NEUTRAL_MARKER, maxTimestampOf(batch, 0), cpu)
+    writeBaseOffsetAndEpoch(marker, 0, position)
+    return marker
+  }
+  if (aborted.isHidden(batch, 0)) return emptyBatch({ ...position, nextOffset: nextOffsetOf(batch, 0) }, cpu)
+  return producerIdOf(batch, 0) < 0 ? batch : withProducer(batch, { ...NO_PRODUCER, cpu })
+}

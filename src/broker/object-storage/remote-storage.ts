@@ -1,0 +1,115 @@
+// Constructs, starts and stops a broker's components that use object stores. A broker without a store has them too, because it
+// can restore from one; they then set no timers and send nothing.
+
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
+import type { PartitionKey } from '../../model/ids.ts'
+import { RemoteLogReader } from '../../remote/log/remote-log-reader.ts'
+import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
+import type {
+  BrokerContext,
+  BrokerFeature,
+  FeatureMemory,
+  FeatureProblem,
+} from '../feature/broker-feature.ts'
+import { Backups, type BackupsOptions } from './backup/backups.ts'
+import { ObjectStores } from './reads/object-stores.ts'
+import { partitionObjectsOf } from './reads/partition-objects-of.ts'
+import { RemoteHistory } from './reads/remote-history.ts'
+import { RemoteReads } from './reads/remote-reads.ts'
+import { RestoreManager } from './restore/restore-manager.ts'
+import { LogUploader } from './tiering/log-uploader.ts'
+import { ObjectCollector } from './tiering/object-collector.ts'
+import { StoreProbe } from './tiering/store-probe.ts'
+import { TieringManager } from './tiering/tiering-manager.ts'
+
+/** The components that partitions read through, which must therefore exist before them. */
+export interface RemoteReaders {
+  readonly stores: ObjectStores
+  readonly reader: RemoteLogReader
+  readonly remoteReads: RemoteReads
+  readonly history: RemoteHistory
+}
+
+export function createRemoteReaders(
+  {
+    environment,
+    tasks,
+    settings,
+    newestImage,
+  }: Pick<BrokerContext, 'environment' | 'tasks' | 'settings' | 'newestImage'>,
+  buffers: ReadBuffers,
+  onLoaded: (key: PartitionKey) => void,
+): RemoteReaders {
+  const stores = new ObjectStores({ environment, settings })
+  const reader = new RemoteLogReader({ environment, cacheBytes: settings.remote.cacheBytes, buffers })
+  const remoteReads = new RemoteReads({
+    environment,
+    reader,
+    tasks,
+    objectsOf: ({ topicId, partition }) => partitionObjectsOf(stores, newestImage(), topicId, partition),
+    onLoaded,
+  })
+  return { stores, reader, remoteReads, history: new RemoteHistory({ environment, stores, reader }) }
+}
+
+export interface RemoteStorageOptions
+  extends BrokerContext,
+    RemoteReaders,
+    Pick<BackupsOptions, 'transactions'> {}
+
+export class RemoteStorage implements BrokerFeature {
+  readonly readers: RemoteReaders
+  readonly probe: StoreProbe
+  readonly collector: ObjectCollector
+  readonly tiering: TieringManager
+  readonly restores: RestoreManager
+  readonly #backups: Backups
+  readonly #cacheLimitBytes: number
+
+  constructor(options: RemoteStorageOptions) {
+    this.readers = options
+    this.#cacheLimitBytes = options.settings.remote.cacheBytes
+    this.probe = new StoreProbe(options)
+    const uploader = new LogUploader(options, options.reader.buffers)
+    const context = { ...options, probe: this.probe, uploader }
+    this.tiering = new TieringManager(context)
+    this.#backups = new Backups(context)
+    this.restores = new RestoreManager(context)
+    this.collector = new ObjectCollector(context)
+  }
+
+  memory(): FeatureMemory {
+    return {
+      remote_reads: { usedBytes: this.readers.reader.stats.cachedBytes, limitBytes: this.#cacheLimitBytes },
+    }
+  }
+
+  *problems(): Iterable<FeatureProblem> {
+    if (this.probe.hasFailed) yield { code: 'object-store-unusable', message: this.probe.problem! }
+    yield* this.tiering.problems()
+    for (const { problem } of this.restores.localProgress)
+      if (problem !== null) yield { code: 'restore-stalled', message: problem }
+  }
+
+  start(): void {
+    this.collector.start()
+  }
+
+  onImage(): void {
+    this.probe.onImage()
+    this.tiering.onImage()
+    this.#backups.onImage()
+    this.restores.onImage()
+  }
+
+  addHandlers(router: AuthorizingRouter): void {
+    this.probe.addHandlers(router)
+    this.#backups.addHandlers(router)
+    this.restores.addHandlers(router)
+  }
+
+  stop(): void {
+    // Rejects the requests in flight, so that a slow store cannot delay the shutdown.
+    this.readers.stores.close()
+  }
+}

@@ -1,0 +1,53 @@
+import { type ClusterImage, isBrokerActive } from '../../../metadata/cluster-image.ts'
+import type { NodeId } from '../../../model/ids.ts'
+import type { RestoreChange } from '../../../model/tiering/restore-change.ts'
+import type { RestoreState } from '../../../model/tiering/restore-state.ts'
+import { changeRestore } from '../../../protocol/tiering/restore-apis.ts'
+import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
+import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { ObjectStores } from '../reads/object-stores.ts'
+import type { LogUploader } from '../tiering/log-uploader.ts'
+import type { StoreProbe } from '../tiering/store-probe.ts'
+
+const CHANGE_TIMEOUT_MS = 30_000
+
+export interface RestoreContext extends BrokerContext {
+  readonly stores: Pick<ObjectStores, 'own' | 'open'>
+  readonly probe: Pick<StoreProbe, 'requireReady'>
+  readonly uploader: Pick<LogUploader, 'throttle'>
+}
+
+export async function commitRestoreChange(
+  { controllerChannel, whenApplied }: RestoreContext,
+  restoreId: string,
+  change: RestoreChange,
+): Promise<void> {
+  const timeoutMs = CHANGE_TIMEOUT_MS
+  const { metadataOffset } = await controllerChannel.request(
+    changeRestore,
+    { restoreId, change },
+    { timeoutMs },
+  )
+  await whenApplied(metadataOffset, timeoutMs)
+}
+
+export function catalogAt({ stores, environment }: RestoreContext, url: string): BackupCatalog {
+  return new BackupCatalog(stores.open(url), environment.cpu)
+}
+
+/** Each attempt to start a restore has a pin of its own, so that one that fails cannot remove the pin of one that succeeded. */
+export function newPinName({ environment, image }: RestoreContext, restoreId: string): string {
+  return `${restoreId}.${image().clusterId}.${environment.random.u32().toString(36)}`
+}
+
+/** Also removes the pins of attempts whose broker died. */
+export async function removePins(context: RestoreContext, restore: RestoreState): Promise<void> {
+  if (restore.pin === null) return
+  const catalog = catalogAt(context, restore.url)
+  const prefix = restore.pin.slice(0, restore.pin.lastIndexOf('.') + 1)
+  for (const pin of await catalog.pins(restore)) if (pin.startsWith(prefix)) await catalog.unpin(restore, pin)
+}
+
+export function activeBrokerIds({ brokers }: ClusterImage): NodeId[] {
+  return [...brokers.values()].filter(isBrokerActive).map(({ brokerId }) => brokerId)
+}

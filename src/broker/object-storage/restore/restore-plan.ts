@@ -1,0 +1,161 @@
+// Divides a backup into the steps of a restore, without I/O. The result depends only on the backup and on the restore's options, so
+// any broker can go on with the next step.
+import { nonObserverReplicas, type TopicImage } from '../../../metadata/cluster-image.ts'
+import { toConfigList, toConfigMap } from '../../../metadata/settings/topic-configs.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
+import { type PartitionKey, partitionKey } from '../../../model/ids.ts'
+import { toQuotaValueList } from '../../../model/quotas.ts'
+import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
+import {
+  RESTORE_STEP_ENTRIES_MAX,
+  type RestoredTopicPart,
+  type RestoreStep,
+} from '../../../model/tiering/restore-change.ts'
+import type { RestoreState } from '../../../model/tiering/restore-state.ts'
+import { isCoordinatorTopic, TIMERS_TOPIC } from '../../../model/topic-name.ts'
+import type { BackupContents } from '../../../remote/backups/backup-format.ts'
+import { partitionDirectory } from '../../../tiering/object-names.ts'
+
+/** A metadata batch has at most 1 MiB, and also holds the restore's state. */
+const STEP_MAX_BYTES = 800 * 1024
+/** Upper bounds of what the records add to an entry, and of the two records of a partition. */
+const ENTRY_OVERHEAD_BYTES = 150
+const PARTITION_BYTES = 360
+const REPLICA_BYTES = 10
+
+export type PlanOptions = Pick<RestoreState, 'clusterId' | 'backupId' | 'topic' | 'configs' | 'hasStore'>
+
+/**
+ * ACLs come before what they protect, and DENY before ALLOW. The coordinators' topics come last, because a coordinator drops the
+ * committed offsets and the timers of topics that do not exist. There is at least one step.
+ * @throws VltavaError RESTORE_REFUSED if the backup lacks the topic
+ */
+export function planRestore(contents: BackupContents, options: PlanOptions): RestoreStep[] {
+  const { image } = contents
+  const ranges = new Map(
+    contents.partitions.map(({ topicId, partition, range }) => [partitionKey(topicId, partition), range]),
+  )
+  const topicSteps = (topics: readonly TopicImage[]): RestoreStep[] => {
+    const parts = topics.flatMap((topic) => splitTopic(restoredTopic(topic, ranges, options)))
+    return chunks(parts, partBytes).map((some) => ({ type: 'topics', topics: some }))
+  }
+  const topics = selectedTopics(contents, options)
+  if (options.topic !== null) return topicSteps(topics)
+  const acls = sortedValues(image.acls).sort(
+    (a, b) => Number(b.permission === 'deny') - Number(a.permission === 'deny'),
+  )
+  const quotas = sortedValues(image.quotas).map(({ entity, values }) => ({
+    entity,
+    values: toQuotaValueList(values),
+  }))
+  const groups = [...image.groupConfigs.keys()]
+    .sort()
+    .map((groupId) => ({ groupId, configs: toConfigList(image.groupConfigs.get(groupId)!) }))
+  return [
+    { type: 'broker-configs', configs: toConfigList(image.brokerConfigs.get(null) ?? new Map()) },
+    ...chunks(acls).map((some): RestoreStep => ({ type: 'acls', acls: some })),
+    ...chunks(quotas).map((some): RestoreStep => ({ type: 'quotas', quotas: some })),
+    ...chunks(sortedValues(image.users)).map((users): RestoreStep => ({ type: 'users', users })),
+    ...chunks(groups).map((some): RestoreStep => ({ type: 'groups', groups: some })),
+    ...topicSteps(topics.filter(({ name }) => !isCoordinatorTopic(name))),
+    ...topicSteps(topics.filter(({ name }) => name === OFFSETS_TOPIC || name === TIMERS_TOPIC)),
+  ]
+}
+
+/** The backup's topics that the restore is about. */
+export function selectedTopics({ image }: BackupContents, { topic, backupId }: PlanOptions): TopicImage[] {
+  if (topic === null) return sortedValues(image.topics)
+  const found = image.topics.get(image.topicIds.get(topic.originalName) ?? '')
+  if (found !== undefined) return [found]
+  throw new VltavaError(
+    'RESTORE_REFUSED',
+    `Backup ${backupId} has no topic ${JSON.stringify(topic.originalName)}. If the topic was deleted before it, choose an ` +
+      'earlier backup with --backup; `vltava backup list` shows their times.',
+  )
+}
+
+function restoredTopic(
+  topic: TopicImage,
+  ranges: ReadonlyMap<PartitionKey, RemoteRange>,
+  options: PlanOptions,
+): RestoredTopicPart {
+  const overrides = new Map([
+    ...topic.overrides,
+    ...toConfigMap(isCoordinatorTopic(topic.name) ? [] : options.configs),
+  ])
+  if (!options.hasStore) overrides.delete('remote.storage.enable')
+  const sizes = topic.partitions.map(({ reassignment, replicas: current, observers }) => {
+    const replicas = reassignment?.target ?? current
+    return { all: replicas.length, voters: nonObserverReplicas({ replicas, observers }).length }
+  })
+  const replicationFactor = Math.max(1, ...sizes.map(({ voters }) => voters))
+  const { topicId, name } = options.topic ?? topic
+  return {
+    topicId,
+    name,
+    overrides: toConfigList(overrides),
+    inherited: toConfigList(topic.configs).filter((config) => !topic.overrides.has(config.name)),
+    replicationFactor,
+    observerCount: Math.max(...sizes.map(({ all }) => all)) - replicationFactor,
+    firstPartition: 0,
+    partitions: topic.partitions.map(({ partition, leaderEpoch }) => {
+      const range = ranges.get(partitionKey(topic.topicId, partition))
+      if (range === undefined)
+        throw new VltavaError(
+          'REMOTE_OBJECT_DAMAGED',
+          `Backup ${options.backupId} lacks partition ${partition} of ${topic.name}.`,
+        )
+      return {
+        leaderEpoch: leaderEpoch + 1,
+        directory: partitionDirectory(options.clusterId, topic.topicId, partition),
+        range,
+      }
+    }),
+  }
+}
+
+function splitTopic(topic: RestoredTopicPart): RestoredTopicPart[] {
+  const freeBytes = STEP_MAX_BYTES - entryBytes({ ...topic, partitions: [] })
+  const size = Math.min(RESTORE_STEP_ENTRIES_MAX, Math.floor(freeBytes / partitionBytes(topic)))
+  return Array.from({ length: Math.ceil(topic.partitions.length / size) }, (_, i) => ({
+    ...topic,
+    firstPartition: i * size,
+    partitions: topic.partitions.slice(i * size, (i + 1) * size),
+  }))
+}
+
+/** A later part fills a step, because the controller must have applied the one before it. */
+function partBytes(part: RestoredTopicPart): number {
+  if (part.firstPartition > 0) return STEP_MAX_BYTES
+  return entryBytes({ ...part, partitions: [] }) + part.partitions.length * partitionBytes(part)
+}
+
+function partitionBytes({ replicationFactor, observerCount }: RestoredTopicPart): number {
+  return PARTITION_BYTES + (replicationFactor + observerCount) * REPLICA_BYTES
+}
+
+/** JSON is longer than msgpack, and a character has at most three bytes. */
+function entryBytes(entry: unknown): number {
+  return ENTRY_OVERHEAD_BYTES + 3 * JSON.stringify(entry).length
+}
+
+function chunks<T>(entries: readonly T[], bytesOf: (entry: T) => number = entryBytes): T[][] {
+  const all: T[][] = []
+  let freeBytes = 0
+  for (const entry of entries) {
+    const bytes = bytesOf(entry)
+    if (bytes > freeBytes || all.at(-1)?.length === RESTORE_STEP_ENTRIES_MAX) {
+      all.push([])
+      freeBytes = STEP_MAX_BYTES
+    }
+    all.at(-1)!.push(entry)
+    freeBytes -= bytes
+  }
+  return all
+}
+
+/** The order of an image's maps is arbitrary. */
+function sortedValues<Key extends string, Value>(map: ReadonlyMap<Key, Value>): Value[] {
+  return [...map.keys()].sort().map((key) => map.get(key)!)
+}

@@ -1,0 +1,267 @@
+import type { TaskRun } from '../../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import {
+  needsBackup,
+  type RestoringPartition,
+  restoringPartitions,
+} from '../../../metadata/tiering/decide-restore.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { partitionKey } from '../../../model/ids.ts'
+import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/tiering/restore-change.ts'
+import { isRestoreRunning, type RestoreState } from '../../../model/tiering/restore-state.ts'
+import { copyRange } from '../../../remote/log/range-files.ts'
+import type { Partition } from '../../partition/partition.ts'
+import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
+import { isChoreBroker } from '../tiering/chore-broker.ts'
+import { catalogAt, commitRestoreChange, type RestoreContext, removePins } from './restore-context.ts'
+import { planRestore } from './restore-plan.ts'
+
+const CHECK_INTERVAL_MS = 250
+const BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 30_000 }
+/** Each copies four objects at a time, with one chunk of each in memory. */
+const CONCURRENT_COPIES = 2
+
+/** Work that is retried for as long as the metadata calls for it. */
+interface Task {
+  readonly restoreId: string
+  isRunning: boolean
+  isWanted: boolean
+  retryAtMs: number
+  failureCount: number
+  problem: string | null
+  copiedBytes: number
+  isCopied: boolean
+}
+
+export interface LocalRestoreProgress {
+  readonly finishedBytes: number
+  readonly problem: string | null
+}
+
+export class RestoreRunner {
+  readonly #context: RestoreContext
+  readonly #loop: TaskLoop
+  readonly #log: RateLimitedLog
+  readonly #tasks = new Map<string, Task>()
+  #waitingCopies: { readonly task: Task; readonly restoring: RestoringPartition }[] = []
+  #copyCount = 0
+  #isChecking = false
+
+  constructor(context: RestoreContext) {
+    this.#context = context
+    this.#loop = context.tasks.whenWoken({ name: 'restore-check', onError: 'fatal' }, () => {
+      // The last check finds nothing to do, and so drops the tasks.
+      this.#check()
+      this.#isChecking = this.#hasWork
+      return this.#isChecking ? CHECK_INTERVAL_MS : NEVER
+    })
+    this.#log = new RateLimitedLog(context.environment)
+  }
+
+  onImage(): void {
+    if (!this.#isChecking && this.#hasWork) this.#loop.wake()
+  }
+
+  progress(restoreId: string): LocalRestoreProgress {
+    const tasks = [...this.#tasks.values()].filter((task) => task.restoreId === restoreId)
+    let problem = tasks.find((task) => task.problem !== null)?.problem ?? null
+    let finishedBytes = 0
+    for (const restoring of this.#ledPartitions(this.#context.image(), restoreId)) {
+      const replica = this.#replicaOf(restoring)
+      if (replica?.remoteProblem) problem ??= `${labelOf(restoring)}: ${replica.remoteProblem}`
+      const { startOffset, endOffset, sizeBytes } = restoring.remoteLog.range
+      const share = ((replica?.log.logEndOffset ?? 0) - startOffset) / Math.max(1, endOffset - startOffset)
+      const bytes = restoring.source.download
+        ? Math.floor(share * sizeBytes)
+        : (this.#tasks.get(copyKey(restoring))?.copiedBytes ?? 0)
+      finishedBytes += Math.max(0, Math.min(bytes, sizeBytes))
+    }
+    return { finishedBytes, problem }
+  }
+
+  get #hasWork(): boolean {
+    const { restores } = this.#context.image()
+    return restores.size > 0 && [...restores.values()].some(isRestoreRunning)
+  }
+
+  #check(): void {
+    const image = this.#context.image()
+    for (const task of this.#tasks.values()) task.isWanted = false
+    this.#waitingCopies = []
+    for (const restore of image.restores.values()) {
+      if (!isRestoreRunning(restore)) continue
+      const { restoreId, status } = restore
+      this.#checkPartitions(image, restoreId)
+      if (!isChoreBroker(image, this.#context.nodeId)) continue
+      if (status === 'creating')
+        this.#run(this.#want(restoreId, `create ${restoreId}`), 'Creating the topics', () =>
+          this.#create(restore),
+        )
+      else if (!needsBackup(image, restore))
+        this.#run(this.#want(restoreId, `end ${restoreId}`), 'Removing the pin', () => this.#end(restore))
+    }
+    for (const [key, task] of this.#tasks) if (!task.isWanted) this.#tasks.delete(key)
+    // Partitions that keep failing must not take the turns of the others.
+    this.#waitingCopies.sort((a, b) => b.task.retryAtMs - a.task.retryAtMs)
+    this.#startCopies()
+  }
+
+  #checkPartitions(image: ClusterImage, restoreId: string): void {
+    const finished: RestoringPartition[] = []
+    for (const restoring of this.#ledPartitions(image, restoreId)) {
+      if (restoring.source.download) {
+        // The leader downloads by itself. The backup is needed until the followers have replicated that.
+        const leader = this.#replicaOf(restoring)?.leader
+        const isCurrent = leader?.leaderEpoch === restoring.partition.leaderEpoch
+        if (isCurrent && leader.highWatermark >= restoring.remoteLog.range.endOffset) finished.push(restoring)
+        continue
+      }
+      const task = this.#want(restoreId, copyKey(restoring))
+      if (task.isCopied) finished.push(restoring)
+      else if (this.#isDue(task)) this.#waitingCopies.push({ task, restoring })
+    }
+    if (finished.length === 0) return
+    const partitions = finished
+      .slice(0, RESTORE_STEP_ENTRIES_MAX)
+      .map(({ topic: { topicId }, partition: { partition, leaderEpoch } }) => ({
+        topicId,
+        partition,
+        leaderEpoch,
+      }))
+    this.#run(this.#want(restoreId, `finish ${restoreId}`), 'Committing the finished partitions', () =>
+      commitRestoreChange(this.#context, restoreId, { type: 'finish', partitions }),
+    )
+  }
+
+  #startCopies(): void {
+    while (this.#copyCount < CONCURRENT_COPIES && this.#waitingCopies.length > 0) {
+      const { task, restoring } = this.#waitingCopies.pop()!
+      this.#copyCount++
+      this.#run(task, labelOf(restoring), () =>
+        this.#copy(task, restoring).finally(() => {
+          this.#copyCount--
+          this.#startCopies()
+        }),
+      )
+    }
+  }
+
+  async #copy(task: Task, { topic, partition, remoteLog }: RestoringPartition): Promise<void> {
+    const { stores, probe, uploader, environment, image } = this.#context
+    const checkWanted = (): void => {
+      if (!task.isWanted) throw new VltavaError('ABORTED')
+    }
+    await probe.requireReady()
+    const objects = partitionObjectsOf(stores, image(), topic.topicId, partition.partition)
+    let copiedBytes = 0
+    await copyRange({ objects, cpu: environment.cpu }, remoteLog.range, {
+      throttle: (bytes) => {
+        checkWanted()
+        return uploader.throttle(bytes)
+      },
+      onObject: ({ sizeBytes }) => {
+        checkWanted()
+        copiedBytes += sizeBytes
+        // A retry first passes the objects that are there.
+        if (copiedBytes > task.copiedBytes)
+          Object.assign(task, { copiedBytes, problem: null, failureCount: 0 })
+      },
+    })
+    // A directory that was unmounted meanwhile must not pass as the store.
+    await probe.requireReady()
+    task.isCopied = true
+  }
+
+  async #create(restore: RestoreState): Promise<void> {
+    const catalog = catalogAt(this.#context, restore.url)
+    const steps = planRestore(await catalog.readContents(await catalog.readManifest(restore)), restore)
+    for (let index = restore.stepCount; index < steps.length && !this.#context.tasks.isStopped; index++) {
+      const isLast = index === steps.length - 1
+      await commitRestoreChange(this.#context, restore.restoreId, {
+        type: 'step',
+        index,
+        isLast,
+        step: steps[index]!,
+      })
+    }
+  }
+
+  async #end(restore: RestoreState): Promise<void> {
+    const { restoreId, backupId, partitionCount, finishedPartitionCount } = restore
+    await removePins(this.#context, restore)
+    await commitRestoreChange(this.#context, restoreId, { type: 'end' })
+    this.#context.environment.log.info('restore-ended', {
+      restoreId,
+      backupId,
+      partitionCount,
+      finishedPartitionCount,
+    })
+  }
+
+  #want(restoreId: string, key: string): Task {
+    const task = this.#tasks.get(key) ?? {
+      restoreId,
+      isRunning: false,
+      isWanted: true,
+      retryAtMs: 0,
+      failureCount: 0,
+      problem: null,
+      copiedBytes: 0,
+      isCopied: false,
+    }
+    task.isWanted = true
+    this.#tasks.set(key, task)
+    return task
+  }
+
+  #isDue(task: Task): boolean {
+    return !task.isRunning && this.#context.environment.clock.monotonicMs() >= task.retryAtMs
+  }
+
+  #run(task: Task, label: string, work: () => Promise<void>): void {
+    if (this.#isDue(task))
+      this.#context.tasks.spawn({ name: 'restore-step', onError: 'fatal' }, (run) =>
+        this.#attempt(task, label, work, run),
+      )
+  }
+
+  async #attempt(task: Task, label: string, work: () => Promise<void>, run: TaskRun): Promise<void> {
+    task.isRunning = true
+    try {
+      await work()
+      task.problem = null
+      task.failureCount = 0
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      const pauseMs = backoffDelayMs(BACKOFF, ++task.failureCount)
+      task.retryAtMs = this.#context.environment.clock.monotonicMs() + pauseMs
+      task.problem = `${label}: ${error.message}`
+      if (!task.isWanted || this.#context.tasks.isStopped) return run.skip()
+      run.recordFailure(error)
+      this.#log.warn('restore-stalled', { restoreId: task.restoreId, reason: task.problem })
+    } finally {
+      task.isRunning = false
+    }
+  }
+
+  #ledPartitions(image: ClusterImage, restoreId: string): RestoringPartition[] {
+    return restoringPartitions(image, restoreId).filter(
+      ({ partition }) => partition.leader === this.#context.nodeId,
+    )
+  }
+
+  #replicaOf({ topic, partition }: RestoringPartition): Partition | null {
+    return this.#context.registry.find(partitionKey(topic.topicId, partition.partition))
+  }
+}
+
+export function labelOf({ topic, partition }: RestoringPartition): string {
+  return `Partition ${partition.partition} of ${topic.name}`
+}
+
+function copyKey({ topic, partition }: RestoringPartition): string {
+  return `copy ${partitionKey(topic.topicId, partition.partition)}`
+}

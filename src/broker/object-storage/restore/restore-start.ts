@@ -1,0 +1,264 @@
+import type { Permissions } from '../../../guard/acl/permissions.ts'
+import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import { newTopicId } from '../../../metadata/decisions/decide-create-topic.ts'
+import {
+  type ConfigEntry,
+  checkTopicConfigs,
+  isTiered,
+  toConfigList,
+  toConfigMap,
+  topicConfigOf,
+} from '../../../metadata/settings/topic-configs.ts'
+import { isSameConfigs } from '../../../metadata/settings/topic-defaults.ts'
+import { checkRestoreTarget, nameList } from '../../../metadata/tiering/decide-restore.ts'
+import { checkTopicIsNew } from '../../../metadata/tiering/restore-step.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { BackupManifest } from '../../../model/tiering/backup-state.ts'
+import type { RestoreChange } from '../../../model/tiering/restore-change.ts'
+import {
+  isRestoreRunning,
+  PRODUCER_ID_BASE_MAX,
+  RESTORE_MESSAGE_MAX_CHARACTERS,
+} from '../../../model/tiering/restore-state.ts'
+import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
+import type { RequestOf } from '../../../protocol/api.ts'
+import { checkRestoreSource, type startRestore } from '../../../protocol/tiering/restore-apis.ts'
+import type { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
+import type { BackupContents } from '../../../remote/backups/backup-format.ts'
+import {
+  activeBrokerIds,
+  catalogAt,
+  commitRestoreChange,
+  newPinName,
+  type RestoreContext,
+} from './restore-context.ts'
+import { type PlanOptions, planRestore, selectedTopics } from './restore-plan.ts'
+
+const SOURCE_CHECK_TIMEOUT_MS = 30_000
+/** The controller decides on these, and it never refuses a restore that exists. */
+const REFUSALS: readonly string[] = [
+  'RESTORE_REFUSED',
+  'TOPIC_ALREADY_EXISTS',
+  'BROKER_FENCED',
+  'UNSUPPORTED_VERSION',
+]
+
+type StartRequest = RequestOf<typeof startRestore>
+type Begin = Extract<RestoreChange, { readonly type: 'begin' }>
+
+/** Resolves to the id of the new restore, or of an equal one that is running. */
+export async function beginRestore(
+  context: RestoreContext,
+  given: StartRequest,
+  permissions: Permissions,
+): Promise<string> {
+  const { stores, environment } = context
+  const store = given.url === null ? stores.own : stores.open(given.url)
+  if (store === null)
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      'This cluster has no remote.storage.url. Name the store of the backup with --from.',
+    )
+  const request = { ...given, url: store.url, configs: checkedConfigs(given.configs) }
+  const { restoreId, url, configs } = request
+  if (request.topic !== null) checkTopicName(request.topic.originalName)
+  const image = await context.freshImage()
+  const existingId = image.restores.has(restoreId) ? restoreId : findEqualRestore(image, request)
+  if (existingId !== undefined) return existingId
+  checkRestoreTarget(image, request.topic)
+
+  const catalog = catalogAt(context, url)
+  const manifest = await findBackup(catalog, image, given)
+  const contents = await catalog.readContents(manifest)
+  const { clusterId, backupId, cutAtMs } = manifest
+  const topic = request.topic && { ...request.topic, topicId: newTopicId(image, environment.random) }
+  if (topic === null) checkClusterRestore(image, contents, permissions)
+  const hasStore = await checkBrokers(context, image, { url, clusterId, backupId })
+  if (hasStore) await context.probe.requireReady()
+
+  const options: PlanOptions = { clusterId, backupId, topic, configs, hasStore }
+  const parts = planRestore(contents, options).flatMap((step) => (step.type === 'topics' ? step.topics : []))
+  const partitions = parts.flatMap((part) => part.partitions)
+  const startedAtMs = environment.clock.wallMs()
+  await pinAndCommit(context, manifest, {
+    type: 'begin',
+    replicaCount: parts.reduce(
+      (most, part) => Math.max(most, part.replicationFactor + part.observerCount),
+      0,
+    ),
+    lastProducerIdBlock: Math.min(
+      PRODUCER_ID_BASE_MAX,
+      contents.image.producerIdBase + contents.image.metadataOffset,
+    ),
+    hasAcls: topic === null && contents.image.acls.size > 0,
+    restore: {
+      ...options,
+      restoreId,
+      url,
+      cutAtMs,
+      startedAtMs,
+      download: request.download || !hasStore,
+      pin: request.pin ? newPinName(context, restoreId) : null,
+      warnings: warningsOf(image, contents, { ...options, ageMs: startedAtMs - cutAtMs }),
+      status: 'creating',
+      stepCount: 0,
+      partitionCount: partitions.length,
+      finishedPartitionCount: 0,
+      sizeBytes: partitions.reduce((sum, { range }) => sum + range.sizeBytes, 0),
+    },
+  })
+  return restoreId
+}
+
+/** Whether a policy or a tiering config is valid depends on the topic, so they are left to the usual change of configs. */
+function checkedConfigs(configs: readonly ConfigEntry[]): readonly ConfigEntry[] {
+  const checked = toConfigList(checkTopicConfigs(configs))
+  const refused = checked.find(({ name }) => /^(cleanup|remote|local)\./.test(name))
+  if (refused === undefined) return checked
+  throw new VltavaError(
+    'INVALID_CONFIG',
+    `A restore cannot change ${refused.name}. Change it afterwards with \`vltava config alter\`.`,
+  )
+}
+
+function findEqualRestore(image: ClusterImage, request: StartRequest): string | undefined {
+  return [...image.restores.values()]
+    .filter(isRestoreRunning)
+    .find(
+      ({ url, backupId, topic, configs, download, status }) =>
+        url === request.url &&
+        backupId === (request.backupId ?? backupId) &&
+        topic?.name === request.topic?.name &&
+        topic?.originalName === request.topic?.originalName &&
+        (topic === null || status === 'creating' || image.topics.has(topic.topicId)) &&
+        (download || !request.download) &&
+        isSameConfigs(toConfigMap(configs), toConfigMap(request.configs)),
+    )?.restoreId
+}
+
+/** A topic comes from this cluster's backups unless a store is named. A whole cluster never does. */
+async function findBackup(
+  catalog: BackupCatalog,
+  { clusterId, backups }: ClusterImage,
+  { url, backupId, topic }: StartRequest,
+): Promise<BackupManifest> {
+  if (backupId !== null) return await catalog.find({ backupId })
+  if (topic !== null) return await catalog.find(url === null ? { clusterId } : {})
+  if (backups.size === 0) return await catalog.find()
+  const listing = await catalog.list()
+  const others = new Set(
+    [...listing.backups, ...listing.unreadable]
+      .map((each) => each.clusterId)
+      .filter((id) => id !== clusterId),
+  )
+  return await catalog.find(others.size === 1 ? { clusterId: [...others][0] } : {})
+}
+
+function checkClusterRestore(
+  image: ClusterImage,
+  { image: original }: BackupContents,
+  permissions: Permissions,
+): void {
+  if (original.clusterId === image.clusterId)
+    throw new VltavaError(
+      'RESTORE_REFUSED',
+      'The backup is of this very cluster. Restore into a new cluster, or restore single topics with --topic.',
+    )
+  for (const topic of original.topics.values()) checkTopicIsNew(image, topic)
+  if (!permissions.mayAlterClusterWith([...original.acls.values()]))
+    throw new VltavaError(
+      'RESTORE_REFUSED',
+      "With the backup's ACLs, you could no longer alter this cluster. Restore as a user that is in super.users.",
+    )
+}
+
+/** Any broker may lead a restored partition, so each must see the backup. Resolves to whether any has a store of its own. */
+async function checkBrokers(
+  context: RestoreContext,
+  image: ClusterImage,
+  source: RequestOf<typeof checkRestoreSource>,
+): Promise<boolean> {
+  const haveStores = await Promise.all(
+    activeBrokerIds(image).map(async (brokerId) => {
+      try {
+        const timeout = { timeoutMs: SOURCE_CHECK_TIMEOUT_MS }
+        return (await context.peers.toBroker(brokerId, checkRestoreSource, source, timeout)).body.hasStore
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        const problem = `Broker ${brokerId} cannot read the backup: ${error.message}`
+        if (error.retriable) throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', problem)
+        throw new VltavaError(
+          'RESTORE_REFUSED',
+          `${problem} Every broker must run this release and see the same store at ${source.url}.`,
+        )
+      }
+    }),
+  )
+  return context.stores.own !== null || haveStores.includes(true)
+}
+
+function warningsOf(
+  image: ClusterImage,
+  contents: BackupContents,
+  options: PlanOptions & { readonly ageMs: number },
+): string[] {
+  const topics = selectedTopics(contents, options).filter(({ name }) => !isCoordinatorTopic(name))
+  const expired = topics.filter(({ configs }) => {
+    const { cleanupDeletes, retentionMs } = topicConfigOf(
+      new Map([...configs, ...toConfigMap(options.configs)]),
+    )
+    return cleanupDeletes && retentionMs !== null && retentionMs < options.ageMs
+  })
+  const cases = [
+    [
+      'The backup is older than retention.ms, so the records will be deleted, unless you restore with --config retention.ms=-1',
+      expired,
+    ],
+    [
+      'This cluster has no remote.storage.url, so these topics are downloaded in full and are no longer tiered',
+      topics.filter(({ configs }) => !options.hasStore && isTiered(configs)),
+    ],
+    [
+      'These users exist already and keep their current passwords',
+      [...image.users.values()].filter(
+        ({ name }) => options.topic === null && contents.image.users.has(name),
+      ),
+    ],
+  ] as const
+  return cases
+    .filter(([, affected]) => affected.length > 0)
+    .map(([text, affected]) =>
+      `${text}: ${nameList(affected.map(({ name }) => name))}.`.slice(0, RESTORE_MESSAGE_MAX_CHARACTERS),
+    )
+}
+
+/** The pin stays if the outcome is unknown: a needless pin costs storage, and a missing one history. */
+async function pinAndCommit(context: RestoreContext, manifest: BackupManifest, change: Begin): Promise<void> {
+  const { restoreId, url, pin, backupId } = change.restore
+  const catalog = catalogAt(context, url)
+  const unpin = async (): Promise<void> => {
+    if (pin === null) return
+    await catalog.unpin(manifest, pin).catch((error: unknown) => {
+      context.environment.log.warn('restore-pin-left', { backupId, pin, reason: String(error) })
+    })
+  }
+  try {
+    if (pin !== null) await catalog.pin(manifest, pin)
+  } catch (error) {
+    if (!(error instanceof VltavaError) || error.code !== 'REMOTE_STORAGE_UNAVAILABLE') throw error
+    await unpin()
+    throw new VltavaError(
+      error.code,
+      `The backup cannot be pinned; for a read-only store, use --no-pin. ${error.message}`,
+    )
+  }
+  try {
+    await commitRestoreChange(context, restoreId, change)
+  } catch (error) {
+    if (error instanceof VltavaError && REFUSALS.includes(error.code)) await unpin()
+    throw error
+  }
+  const committed = context.image().restores.get(restoreId)
+  if (committed !== undefined && committed.pin !== pin) await unpin()
+  else context.environment.log.info('restore-started', { restoreId, url, backupId })
+}

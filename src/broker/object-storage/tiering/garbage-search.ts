@@ -1,0 +1,139 @@
+// Finds the garbage among listed keys, by walking the manifests of the partitions and of all backups.
+import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import { type ClusterImage, partitionOf } from '../../../metadata/cluster-image.ts'
+import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { ClusterId, TopicPartition } from '../../../model/ids.ts'
+import { DELETED_TOPICS_MAX } from '../../../model/limits.ts'
+import type { BackupManifest } from '../../../model/tiering/backup-state.ts'
+import { COLLECTOR_CONCURRENCY } from '../../../model/tiering/object-limits.ts'
+import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
+import { BackupCatalog, isPublished } from '../../../remote/backups/backup-catalog.ts'
+import { rangesOfBackupPartition } from '../../../remote/backups/backup-format.ts'
+import { loadManifest } from '../../../remote/log/object-loads.ts'
+import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import type { ObjectStore } from '../../../remote/store/object-store.ts'
+import { GarbageCandidates, type ObjectOwner } from '../../../tiering/garbage.ts'
+import { type ManifestReference, rootOf } from '../../../tiering/manifest.ts'
+import { parsePartitionDirectory, partitionDirectory } from '../../../tiering/object-names.ts'
+
+export interface GarbageSearch {
+  readonly store: ObjectStore
+  readonly cpu: ChecksumsAndCodecs
+  readonly clusterId: ClusterId
+  /** Has every change that was committed before the listing ended, and no running backup. */
+  readonly image: ClusterImage
+  /** A manifest could not be read, so the objects of its partition stay. */
+  readonly onUnreadable: (error: VltavaError) => void
+}
+
+export interface Garbage {
+  readonly key: string
+  readonly partition: TopicPartition
+  readonly owner: ObjectOwner
+}
+
+interface ListedPartition extends Omit<Garbage, 'key'> {
+  readonly directory: string
+  readonly candidates: GarbageCandidates
+}
+
+/** @throws VltavaError if the contents of a backup cannot be read, since they could refer to any object. */
+export async function findGarbage(search: GarbageSearch, keys: readonly string[]): Promise<Garbage[]> {
+  const { store, cpu, clusterId } = search
+  const byDirectory = groupByPartition(search, keys)
+  const all = [...byDirectory.values()]
+  await forEachConcurrently(all, COLLECTOR_CONCURRENCY, async (listed) => {
+    const { owner } = listed
+    if (owner !== 'deleted' && owner.remoteLog) await keepRange(search, listed, owner.remoteLog.range)
+  })
+  const hasCandidates = (): boolean => all.some(({ candidates }) => candidates.names.size > 0)
+  if (!hasCandidates()) return []
+  const catalog = new BackupCatalog(store, cpu)
+  for await (const manifest of keptBackups(catalog, search)) {
+    if (!hasCandidates()) break
+    const { partitions } = await catalog.readContents(manifest)
+    await forEachConcurrently(partitions, COLLECTOR_CONCURRENCY, async (backedUp) => {
+      const listed = byDirectory.get(partitionDirectory(clusterId, backedUp.topicId, backedUp.partition))
+      if (listed === undefined) return
+      for (const range of rangesOfBackupPartition(backedUp)) await keepRange(search, listed, range)
+    })
+  }
+  return all.flatMap(({ directory, candidates, partition, owner }) =>
+    [...candidates.names].map((name) => ({ key: directory + name, partition, owner })),
+  )
+}
+
+/** Includes the complete backups that the metadata has never had, because nobody has asked to delete those. */
+async function* keptBackups(
+  catalog: BackupCatalog,
+  { clusterId, image }: GarbageSearch,
+): AsyncGenerator<BackupManifest> {
+  for (const { manifest } of image.backups.values()) if (manifest !== null) yield manifest
+  for (const [backupId, names] of await catalog.files(clusterId))
+    if (isPublished(names) && !hasKnownBackup(image, backupId))
+      yield await catalog.readManifest({ clusterId, backupId })
+}
+
+/** Whether a restore may have brought the partition back under its old id, and so the object under its old name. */
+export function mayBeRestored({ partition, owner }: Garbage, image: ClusterImage): boolean {
+  const current = partitionOf(image, partition)
+  if (current === null) return false
+  return (
+    owner === 'deleted' ||
+    Boolean(current.remoteLog?.source) ||
+    (current.remoteLog?.version ?? 0) < (owner.remoteLog?.version ?? 0)
+  )
+}
+
+function groupByPartition(
+  { clusterId, image }: GarbageSearch,
+  keys: readonly string[],
+): Map<string, ListedPartition> {
+  const namesByDirectory = new Map<string, string[]>()
+  for (const key of keys) {
+    const directory = key.slice(0, key.lastIndexOf('/') + 1)
+    const names = namesByDirectory.get(directory) ?? []
+    names.push(key.slice(directory.length))
+    namesByDirectory.set(directory, names)
+  }
+  const listed = new Map<string, ListedPartition>()
+  for (const [directory, names] of namesByDirectory) {
+    const partition = parsePartitionDirectory(clusterId, directory)
+    const owner = partition && findOwner(image, partition)
+    if (partition && owner)
+      listed.set(directory, { directory, partition, owner, candidates: new GarbageCandidates(names, owner) })
+  }
+  return listed
+}
+
+/**
+ * null for a partition that the metadata has never had, as after the controllers were recovered from an old copy. Its objects may
+ * be all that is left of it. A backup can outlive the memory of a deletion, though, so a full list of deletions counts as one.
+ */
+function findOwner(image: ClusterImage, partition: TopicPartition): ObjectOwner | null {
+  const { topics, deletedTopics } = image
+  if (topics.has(partition.topicId)) return partitionOf(image, partition)
+  return deletedTopics.has(partition.topicId) || deletedTopics.size >= DELETED_TOPICS_MAX ? 'deleted' : null
+}
+
+async function keepRange(
+  { store, cpu, onUnreadable }: GarbageSearch,
+  { directory, candidates }: ListedPartition,
+  range: RemoteRange,
+): Promise<void> {
+  const context = { objects: new PartitionObjects({ store, directory }), cpu }
+  const keepEntries = async (reference: ManifestReference): Promise<void> => {
+    for (const entry of (await loadManifest(context, reference)).entries)
+      if (candidates.keep(entry)) await keepEntries(entry)
+  }
+  const root = rootOf(range)
+  try {
+    if (root !== null && candidates.keep(root)) await keepEntries(root)
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    candidates.keepAll()
+    onUnreadable(error)
+  }
+}

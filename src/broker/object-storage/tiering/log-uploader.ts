@@ -1,0 +1,122 @@
+import type { AbortedTransaction } from '../../../log/aborted-index.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { UPLOAD_READ_BYTES } from '../../../model/tiering/upload-limits.ts'
+import {
+  type ObjectSource,
+  type UploadPass,
+  type WriteContext,
+  type WrittenObject,
+  writeObject,
+} from '../../../remote/log/object-writer.ts'
+import type { ReadBuffers } from '../../../storage/segment/read-buffers.ts'
+import { UploadPacer } from '../../../tiering/upload-pacer.ts'
+import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { Replica } from '../../partition/replica-read.ts'
+
+export type LogUploaderOptions = Pick<BrokerContext, 'environment' | 'settings' | 'tasks'>
+
+/** Without its own `read` and `abortedIn`, an upload must end at or below the last stable offset. */
+export interface Upload
+  extends Pick<WriteContext, 'objects' | 'tag'>,
+    Partial<Omit<ObjectSource, 'throttle' | 'release'>> {
+  readonly baseOffset: Offset
+  readonly endOffset: Offset
+  /** Called before each piece. Throws to cancel the upload. */
+  checkCancelled?(): void
+}
+
+const PIECE = { maxBytes: UPLOAD_READ_BYTES, atLeastOneBatch: true, waitsForStore: true } as const
+
+export class LogUploader {
+  readonly #options: LogUploaderOptions
+  readonly #buffers: ReadBuffers
+  readonly #pacer = new UploadPacer()
+
+  constructor(options: LogUploaderOptions, buffers: ReadBuffers) {
+    this.#buffers = buffers
+    this.#options = options
+  }
+
+  /**
+   * The object ends before `endOffset` if it is full.
+   * @throws VltavaError NOT_LEADER_OR_FOLLOWER once the role has ended, and the errors of `writeObject` and `Replica.read`
+   */
+  upload(replica: Replica, upload: Upload): Promise<WrittenObject> {
+    const { environment, settings } = this.#options
+    const { objects, tag } = upload
+    const pace = this.#paceOfOneObject()
+    return writeObject(
+      { objects, tag, environment },
+      {
+        maxBytes: settings.remote.objectBytes,
+        ...logSource(replica, { collectsAborted: upload.abortedIn === undefined }),
+        ...upload,
+        release: (batches) => this.#buffers.recycle(batches),
+        throttle: async (bytes, pass) => {
+          await pace(bytes, pass)
+          if (replica.hasEnded || this.#options.tasks.isStopped)
+            throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+          upload.checkCancelled?.()
+        },
+      },
+    )
+  }
+
+  /** Counts bytes against the rate limit. Later calls make up for a wait that `waitMaxMs` cut short. */
+  async throttle(bytes: number, waitMaxMs = Number.POSITIVE_INFINITY): Promise<void> {
+    const { environment, settings } = this.#options
+    const nowMs = environment.clock.monotonicMs()
+    const waitMs = this.#pacer.reserve(bytes, settings.remote.copyMaxBytesPerSecond, nowMs)
+    if (waitMs > 0) await this.#options.tasks.sleep(Math.min(waitMs, waitMaxMs))
+  }
+
+  /** Every pass takes CPU time, so each is charged a share of the bytes. Not every store asks for the checksum pass. */
+  #paceOfOneObject(): (bytes: number, pass: UploadPass) => Promise<void> {
+    let hasChecksumPass = false
+    return (bytes, pass) => {
+      hasChecksumPass ||= pass === 'checksum'
+      const share = pass === 'send' && !hasChecksumPass ? 2 / 3 : 1 / 3
+      // A store ends a request that makes no progress.
+      const waitMaxMs = pass === 'scan' ? undefined : this.#options.settings.remote.access.timeoutMs / 4
+      return this.throttle(bytes * share, waitMaxMs)
+    }
+  }
+}
+
+/** The next piece of committed batches, also from the store if local retention has passed the offset. */
+export async function readForUpload(
+  replica: Replica,
+  offset: Offset,
+  endOffset = Number.POSITIVE_INFINITY,
+): Promise<readonly Uint8Array[]> {
+  return (await replica.read({ ...PIECE, offset, endOffset, isolation: 'highWatermark' })).batches
+}
+
+/** Takes the aborted transactions from the reads of the first pass, because the log's index forgets those of deleted records. */
+function logSource(
+  replica: Replica,
+  { collectsAborted }: { readonly collectsAborted: boolean },
+): Pick<ObjectSource, 'read' | 'abortedIn'> {
+  const byMarkerOffset = new Map<Offset, AbortedTransaction>()
+  let isCollecting = collectsAborted
+  return {
+    async read(offset) {
+      if (!isCollecting) return await readForUpload(replica, offset)
+      const { batches, aborted = [] } = await replica.read({
+        ...PIECE,
+        offset,
+        isolation: 'lastStableOffset',
+      })
+      // An index that was rebuilt after a deletion knows only a later first offset, so the first report counts.
+      for (const transaction of aborted)
+        if (!byMarkerOffset.has(transaction.lastOffset))
+          byMarkerOffset.set(transaction.lastOffset, transaction)
+      return batches
+    },
+    abortedIn() {
+      isCollecting = false
+      return [...byMarkerOffset.values()]
+    },
+  }
+}

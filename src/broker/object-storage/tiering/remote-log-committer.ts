@@ -1,0 +1,36 @@
+import type { RemoteLogCommit } from '../../../model/tiering/remote-log-commit.ts'
+import { REMOTE_LOG_COMMITS_MAX } from '../../../model/tiering/upload-limits.ts'
+import type { ResponseOf } from '../../../protocol/api.ts'
+import { commitRemoteLog } from '../../../protocol/tiering/commit-remote-log.ts'
+import { PeerRequestBatcher } from '../../cluster/peer-request-batcher.ts'
+import type { BrokerContext } from '../../feature/broker-feature.ts'
+
+export type CommitterOptions = Pick<BrokerContext, 'controllerChannel' | 'whenApplied'>
+
+type CommitResult = ResponseOf<typeof commitRemoteLog>['partitions'][number]
+
+const TIMEOUT_MS = 5_000
+
+/** Resolves to the controller's decision, which this broker has then usually applied. Rejects if the outcome is unknown. */
+export type RemoteLogCommitter = (commit: RemoteLogCommit) => Promise<CommitResult>
+
+/** At most two commits of each partition wait: one of its uploads or retention, and one of DeleteRecords. */
+export function createRemoteLogCommitter({
+  controllerChannel,
+  whenApplied,
+}: CommitterOptions): RemoteLogCommitter {
+  const batcher = new PeerRequestBatcher<RemoteLogCommit, CommitResult, 'controller'>({
+    inFlightMax: 1,
+    itemsMax: REMOTE_LOG_COMMITS_MAX,
+    async send(_, partitions) {
+      const response = await controllerChannel.request(
+        commitRemoteLog,
+        { partitions },
+        { timeoutMs: TIMEOUT_MS },
+      )
+      await whenApplied(response.metadataOffset, TIMEOUT_MS)
+      return response.partitions
+    },
+  })
+  return (commit) => batcher.send('controller', commit)
+}

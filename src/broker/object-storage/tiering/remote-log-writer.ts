@@ -1,0 +1,176 @@
+// Changes the remote log of one partition during one leadership. Every change writes its objects, then its manifest, and then asks
+// the controller to replace the version that it started from. So a crash at any step leaves only garbage (OBJ-03), and of two
+// concurrent changes one fails.
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { emptyRange, type RemoteLog, type RemoteRange } from '../../../model/tiering/remote-log.ts'
+import { fromWireError } from '../../../protocol/error-schema.ts'
+import { type ManifestContext, updateRange } from '../../../remote/log/manifest-writer.ts'
+import type { WrittenObject } from '../../../remote/log/object-writer.ts'
+import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import { ProducerTracker } from '../../../remote/log/producer-tracker.ts'
+import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
+import { partitionDirectory } from '../../../tiering/object-names.ts'
+import { uploadTimeOf } from '../../../tiering/remote-retention.ts'
+import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { LeaderRole } from '../../partition/leader-role.ts'
+import type { Partition } from '../../partition/partition.ts'
+import type { ObjectStores } from '../reads/object-stores.ts'
+import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
+import type { LogUploader } from './log-uploader.ts'
+import type { RemoteLogCommitter } from './remote-log-committer.ts'
+
+export interface RemoteLogServices
+  extends Pick<BrokerContext, 'environment' | 'settings' | 'clockCheck' | 'newestImage'> {
+  readonly stores: ObjectStores
+  readonly reader: RemoteLogReader
+  readonly uploader: LogUploader
+  readonly probe: { readonly problem: string | null }
+  readonly commit: RemoteLogCommitter
+}
+
+/** The finished steps of an append, which a retry skips. They are valid only while the version stays. */
+interface UnfinishedAppend {
+  readonly version: number
+  readonly object: WrittenObject
+  range: RemoteRange | null
+}
+
+export class RemoteLogWriter {
+  readonly #partition: Partition
+  readonly #role: LeaderRole
+  readonly #services: RemoteLogServices
+  #unfinished: UnfinishedAppend | null = null
+  /** The highest version that the controller has reported. */
+  #reportedVersion = 0
+  /** The highest version for which something may have been written to the store. */
+  #attemptedVersion = 0
+
+  constructor(partition: Partition, role: LeaderRole, services: RemoteLogServices) {
+    this.#partition = partition
+    this.#role = role
+    this.#services = services
+  }
+
+  get current(): RemoteLog {
+    return this.#partition.remoteLog ?? { version: 0, range: emptyRange(0), source: null }
+  }
+
+  /** Whether the partition has yet to apply a commit, so that any change would be refused. */
+  get isStale(): boolean {
+    return this.current.version < this.#reportedVersion
+  }
+
+  /** The collector keeps the objects of a failed change for as long as they could still be committed. */
+  get hasUncommittedObjects(): boolean {
+    return this.#attemptedVersion > this.current.version
+  }
+
+  /** The first offset that is not in the store. */
+  get nextOffset(): Offset {
+    const { manifest, endOffset } = this.current.range
+    return manifest === null ? Math.max(endOffset, this.#role.log.firstReadableOffset) : endOffset
+  }
+
+  get objects(): PartitionObjects {
+    const { stores, newestImage } = this.#services
+    return partitionObjectsOf(stores, newestImage(), this.#role.topicId, this.#role.partition)
+  }
+
+  /** Uploads and commits the next object below the last stable offset, and resolves to its size. */
+  async append(maxBytes: number): Promise<number> {
+    const { version, range } = this.current
+    const context = this.#beginWrite(version)
+    if (this.#unfinished?.version !== version)
+      this.#unfinished = { version, object: await this.#uploadObject(context, maxBytes), range: null }
+    const append = this.#unfinished
+    // The first object can begin with a batch that is partly deleted.
+    const startOffset = range.manifest === null ? this.#role.log.firstReadableOffset : range.startOffset
+    this.#requireVersion(version)
+    append.range ??= await updateRange(context, range, { append: [append.object], startOffset })
+    await this.#commit(version, append.range, append.object.entry.baseOffset)
+    this.#services.reader.forgetRoot(context.objects, range)
+    this.#unfinished = null
+    return append.object.entry.sizeBytes
+  }
+
+  /** Commits a new log start offset. It needs the store only if some objects stay. */
+  async advanceStart(startOffset: Offset): Promise<void> {
+    const { version, range } = this.current
+    if (startOffset <= range.startOffset) return
+    const trimmed =
+      startOffset >= range.endOffset
+        ? emptyRange(startOffset)
+        : await updateRange(this.#beginWrite(version), range, { startOffset })
+    await this.#commit(version, trimmed, null)
+  }
+
+  /** Commits the same range again, which turns the uncommitted objects into garbage (OBJ-10). */
+  abandon(): Promise<void> {
+    return this.#commit(this.current.version, this.current.range, null)
+  }
+
+  #beginWrite(version: number): ManifestContext {
+    const { environment, reader, probe } = this.#services
+    this.#requireVersion(version)
+    if (probe.problem !== null) throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', probe.problem)
+    this.#attemptedVersion = version + 1
+    const tag = { leaderEpoch: this.#role.leaderEpoch, version: version + 1 }
+    return { environment, reader, objects: this.objects, tag }
+  }
+
+  async #uploadObject({ objects, tag }: ManifestContext, maxBytes: number): Promise<WrittenObject> {
+    const { environment, settings, uploader, clockCheck, newestImage } = this.#services
+    const { topicId, partition, bounds } = this.#role
+    const { current, nextOffset } = this
+    const producers = new ProducerTracker({
+      cpu: environment.cpu,
+      directory: partitionDirectory(newestImage().clusterId!, topicId, partition),
+      previous: await this.#producerStateAtEnd(objects, current.range),
+      wallMs: environment.clock.wallMs(),
+      expirationMs: settings.producerIdExpirationMs,
+    })
+    return await uploader.upload(this.#role, {
+      objects,
+      tag,
+      baseOffset: nextOffset,
+      endOffset: bounds.lastStableOffset,
+      maxBytes,
+      writtenAtMs: uploadTimeOf(await clockCheck.now()),
+      checkCancelled: () => this.#requireVersion(current.version),
+      onBatch: (bytes, position) => producers.apply(bytes, position),
+      producerState: (endOffset) => producers.encode(endOffset),
+    })
+  }
+
+  async #producerStateAtEnd(objects: PartitionObjects, range: RemoteRange): Promise<Uint8Array | null> {
+    const { reader, environment } = this.#services
+    const { topicId, partition, log } = this.#role
+    // Compaction may have removed the marker of a transaction that is open there, which would then stay open for ever.
+    if (range.manifest === null || range.endOffset < log.compaction.removedBelow) return null
+    const last = await reader.objectAt(objects, range, range.endOffset - 1)
+    try {
+      return await reader.producerState(objects, last)
+    } catch (error) {
+      if (!(error instanceof VltavaError && error.code === 'REMOTE_OBJECT_DAMAGED')) throw error
+      // Each producer returns to the state with its next batch. Giving up would fill the disk for good.
+      environment.log.error('remote-producer-state-lost', { topicId, partition, reason: error.message })
+      return null
+    }
+  }
+
+  async #commit(previousVersion: number, range: RemoteRange, appendedFrom: Offset | null): Promise<void> {
+    this.#requireVersion(previousVersion)
+    const { topicId, partition, leaderEpoch } = this.#role
+    const commit = { topicId, partition, leaderEpoch, previousVersion, range, appendedFrom }
+    const { error, version } = await this.#services.commit(commit)
+    this.#reportedVersion = Math.max(this.#reportedVersion, version)
+    if (error !== null) throw fromWireError(error)
+  }
+
+  #requireVersion(version: number): void {
+    if (this.#role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
+    if (this.current.version !== version)
+      throw new VltavaError('INVALID_UPDATE_VERSION', 'The remote log has changed meanwhile; try again.')
+  }
+}

@@ -1,0 +1,262 @@
+// Decides what the leader of a partition does next with its remote log: retention, an upload or a requested deletion. It keeps no
+// durable state, so a successor goes on from the metadata alone.
+import { AssertionError } from '../../../base/assert.ts'
+import type { TaskRun } from '../../../base/async/task-monitor.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+import type { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { type ConfigMap, isTiered, isUploadEnabled } from '../../../metadata/settings/topic-configs.ts'
+import { toVltavaError, VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { RETENTION_OBJECTS_MAX } from '../../../model/tiering/upload-limits.ts'
+import { SegmentRemovedError } from '../../../storage/segment/pooled-file.ts'
+import { type KnownObjects, updateKnownObjects } from '../../../tiering/remote-retention.ts'
+import { UploadBacklog, type UploadPolicy } from '../../../tiering/upload-backlog.ts'
+import type { LeaderRole } from '../../partition/leader-role.ts'
+import type { Partition } from '../../partition/partition.ts'
+import { type RemoteLogServices, RemoteLogWriter } from './remote-log-writer.ts'
+import { planTieredRetention } from './tiered-retention.ts'
+
+export interface UploadCounters {
+  uploadedBytes: number
+  uploadedObjects: number
+  /** Failed attempts to upload or to apply retention. */
+  failures: number
+}
+
+export interface TieredLeaderServices extends RemoteLogServices {
+  readonly counters: UploadCounters
+  readonly warnings: RateLimitedLog
+}
+
+/** The records below the last stable offset that are not in the store, as of the last check. */
+export interface UploadLag {
+  readonly bytes: number
+  /** How long the oldest of them has waited at this leader. */
+  readonly ageMs: number
+  /** The part of `ageMs` beyond the upload interval; 0 while uploads are paused. */
+  readonly overdueMs: number
+  /** Why the last attempt failed. */
+  readonly problem: string | null
+}
+
+const BACKOFF: Backoff = { baseMs: 500, maxMs: 30_000 }
+const DELETION_ATTEMPTS = 3
+
+export class TieredLeader {
+  readonly role: LeaderRole
+  readonly #services: TieredLeaderServices
+  readonly #writer: RemoteLogWriter
+  readonly #backlog: UploadBacklog
+  #knownObjects: KnownObjects | null = null
+  #isRetentionDue = false
+  #checkedAtMs = Number.NEGATIVE_INFINITY
+  #step: Promise<void> | null = null
+  #deletion: Promise<void> | null = null
+  #requestedStartOffset: Offset = 0
+  /** Whether the last step was wasted, because another change was committed first. */
+  #wasOvertaken = false
+  #failure: { readonly problem: string; readonly count: number; readonly atMs: number } | null = null
+
+  constructor(partition: Partition, role: LeaderRole, services: TieredLeaderServices) {
+    this.role = role
+    this.#services = services
+    this.#writer = new RemoteLogWriter(partition, role, services)
+    this.#backlog = new UploadBacklog(role.log.epochs.entries.at(-1)?.startOffset ?? 0)
+  }
+
+  get lag(): UploadLag {
+    const ageMs = Math.round(this.#backlog.ageMs(this.#nowMs))
+    const overdueMs = isUploadEnabled(this.#configs) ? Math.max(0, ageMs - this.#policy.intervalMs) : 0
+    return { bytes: this.#backlog.sizeBytes, ageMs, overdueMs, problem: this.#failure?.problem ?? null }
+  }
+
+  /** Whether `step` may be called, and has something to do. */
+  get hasWork(): boolean {
+    const writer = this.#writer
+    if (this.role.hasEnded || this.#step !== null || this.#deletion !== null) return false
+    if (writer.isStale || this.#isDownloading) return false
+    if (this.#failure !== null)
+      return this.#nowMs >= this.#failure.atMs + backoffDelayMs(BACKOFF, this.#failure.count)
+    return this.#isRetentionDue || this.#isUploadDue || this.role.log.hasGap || writer.hasUncommittedObjects
+  }
+
+  requestRetention(): void {
+    this.#isRetentionDue = true
+  }
+
+  /** Call periodically. Records become due by age only here, so that a short interval cannot cause a stream of tiny objects. */
+  async check(): Promise<void> {
+    await this.#measureBacklog()
+    this.#checkedAtMs = this.#nowMs
+  }
+
+  /** Uploads at most one object, so that partitions take turns. Rejects only after a bug. */
+  step(run: TaskRun): Promise<void> {
+    this.#step = this.#runStep(run).finally(() => {
+      this.#step = null
+    })
+    return this.#step
+  }
+
+  /** Resolves once a log start offset of at least `offset` is committed and applied. Concurrent calls share their commits. */
+  async deleteBefore(offset: Offset): Promise<void> {
+    if (this.#isDownloading)
+      throw new VltavaError('OFFSET_NOT_AVAILABLE', 'The partition is being restored; try again afterwards.')
+    for (let attempt = 0; this.#writer.current.range.startOffset < offset; attempt++) {
+      if (attempt === DELETION_ATTEMPTS)
+        throw new VltavaError('REQUEST_TIMED_OUT', "The leader's metadata is behind; try again.")
+      this.#requestedStartOffset = Math.max(this.#requestedStartOffset, offset)
+      this.#deletion ??= this.#runDeletion().finally(() => {
+        this.#deletion = null
+      })
+      await this.#deletion
+    }
+  }
+
+  async #runDeletion(): Promise<void> {
+    // A deletion cancels the upload in flight, but not twice in a row: frequent deletions would let no upload finish.
+    if (this.#wasOvertaken) await this.#step
+    try {
+      await this.#writer.advanceStart(this.#requestedStartOffset)
+    } catch (error) {
+      if (isConflict(error)) return
+      // A later request must not carry out a deletion that was reported as failed.
+      this.#requestedStartOffset = 0
+      throw error
+    }
+  }
+
+  async #runStep(run: TaskRun): Promise<void> {
+    const writer = this.#writer
+    const { version } = writer.current
+    try {
+      // A failure of retention must not stop the uploads. Its next check retries.
+      if (this.#isRetentionDue)
+        await this.#applyRetention().catch((error: unknown) => this.#report('retention-failed', error, run))
+      await this.#measureBacklog()
+      if (writer.isStale) return
+      if (this.role.log.hasGap) throw gapError(writer.nextOffset, this.role.log.localLogStartOffset)
+      if (this.#isUploadDue) await this.#upload()
+      else if (writer.hasUncommittedObjects && this.#deletion === null) await writer.abandon()
+      this.#failure = null
+      this.#wasOvertaken = false
+    } catch (error) {
+      if (error instanceof AssertionError) throw error
+      run.skip()
+      // An upload can also notice a deletion by losing its records.
+      const hasChanged = writer.isStale || writer.current.version !== version
+      this.#wasOvertaken = hasChanged
+      if (hasChanged) return
+      this.#report('remote-upload-failed', error, run)
+      const count = (this.#failure?.count ?? 0) + 1
+      this.#failure = { problem: toVltavaError(error).message, count, atMs: this.#nowMs }
+    }
+  }
+
+  async #measureBacklog(): Promise<void> {
+    const startOffset = this.#writer.nextOffset
+    const endOffset = isTiered(this.#configs) ? this.role.bounds.lastStableOffset : startOffset
+    const sizeBytes = startOffset < endOffset ? await this.#bytesBetween(startOffset, endOffset) : 0
+    if (startOffset === this.#writer.nextOffset)
+      this.#backlog.update({ startOffset, endOffset, sizeBytes }, this.#nowMs)
+  }
+
+  /** An estimate from the offset index, unless its error could make a small object look full. */
+  async #bytesBetween(startOffset: Offset, endOffset: Offset): Promise<number> {
+    const { retentionStats, settings } = this.role.log
+    const afterBytes = await retentionStats.bytesFrom(endOffset)
+    let bytes = await retentionStats.bytesFrom(startOffset)
+    const excessBytes = bytes - afterBytes - this.#policy.objectBytes
+    if (excessBytes >= 0 && excessBytes < settings.indexIntervalBytes)
+      bytes = await retentionStats.bytesFrom(startOffset, { isExact: true })
+    return Math.max(0, bytes - afterBytes)
+  }
+
+  async #upload(): Promise<void> {
+    const { counters } = this.#services
+    const sizeBytes = await this.#writer.append(this.#policy.objectBytes)
+    counters.uploadedBytes += sizeBytes
+    counters.uploadedObjects++
+    await this.#measureBacklog()
+  }
+
+  async #applyRetention(): Promise<void> {
+    const { environment, reader, clockCheck } = this.#services
+    const { topicId, partition, log } = this.role
+    this.#isRetentionDue = false
+    const time = await clockCheck.now()
+    const { cleanupDeletes, retentionMs, retentionBytes } = log.settings
+    if (this.role.hasEnded || !cleanupDeletes) return
+    const { range } = this.#writer.current
+    const known = updateKnownObjects(this.#knownObjects, range, this.#nowMs)
+    this.#knownObjects = known
+    const dataObjects = range.manifest === null ? [] : reader.dataObjects(this.#writer.objects, range)
+    const plan = await planTieredRetention(
+      this.role,
+      { range, dataObjects, known },
+      { retentionMs, retentionBytes, time },
+    )
+    // The store may have been slow enough for an operator to raise the limits.
+    const now = log.settings
+    if (
+      plan === null ||
+      !now.cleanupDeletes ||
+      now.retentionMs !== retentionMs ||
+      now.retentionBytes !== retentionBytes
+    )
+      return
+    await this.#writer.advanceStart(plan.logStartOffset)
+    environment.log.info('log-retention', { topicId, partition, ...plan })
+    this.#isRetentionDue ||= plan.objects === RETENTION_OBJECTS_MAX
+  }
+
+  #report(event: 'retention-failed' | 'remote-upload-failed', error: unknown, run: TaskRun): void {
+    if (error instanceof AssertionError) throw error
+    if (this.role.hasEnded || isConflict(error) || error instanceof SegmentRemovedError) return
+    const { topicId, partition } = this.role
+    const { code, message } = toVltavaError(error)
+    this.#services.counters.failures++
+    run.recordFailure(error)
+    const fields = { topicId, partition, code, reason: message, waitingBytes: this.#backlog.sizeBytes }
+    this.#services.warnings.warn(event, fields, `${event} ${code}`)
+  }
+
+  get #isDownloading(): boolean {
+    return this.#writer.current.source?.download === true
+  }
+
+  get #isUploadDue(): boolean {
+    return isUploadEnabled(this.#configs) && this.#backlog.isDue(this.#policy, this.#checkedAtMs)
+  }
+
+  /** Kafka uploads closed segments, so its users lower the segment configs to upload sooner. */
+  get #policy(): UploadPolicy {
+    const { objectBytes, uploadIntervalMs } = this.#services.settings.remote
+    const { segmentBytes, segmentMs } = this.role.log.settings
+    return {
+      objectBytes: Math.min(objectBytes, segmentBytes),
+      intervalMs: Math.min(uploadIntervalMs, segmentMs),
+    }
+  }
+
+  get #configs(): ConfigMap {
+    return this.#services.newestImage().topics.get(this.role.topicId)?.configs ?? new Map()
+  }
+
+  get #nowMs(): number {
+    return this.#services.environment.clock.monotonicMs()
+  }
+}
+
+function isConflict(error: unknown): boolean {
+  return error instanceof VltavaError && error.code === 'INVALID_UPDATE_VERSION'
+}
+
+/** Deletions are committed first, so a gap is damage, and the objects must stay. */
+function gapError(remoteEndOffset: Offset, localStartOffset: Offset): VltavaError {
+  return new VltavaError(
+    'CORRUPT_MESSAGE',
+    `Offsets ${remoteEndOffset} to ${localStartOffset - 1} are neither in the object store nor on the leader's disk, so uploads have stopped. ` +
+      `Elect a replica that has them. If none does, deleting the records before offset ${localStartOffset} resumes the uploads.`,
+  )
+}

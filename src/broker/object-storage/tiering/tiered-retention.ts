@@ -1,0 +1,77 @@
+// Retention for a log in two tiers. `retention.*` limits the whole log, and the leader applies it. `local.retention.*` limits the
+// copies on disk, and each replica applies it to its own segments.
+import {
+  isExpired,
+  planRetention,
+  type RetentionCause,
+  type RetentionClockReading,
+  type RetentionLimits,
+  type SegmentRetentionInfo,
+} from '../../../log/retention-plan.ts'
+import type { Offset } from '../../../model/ids.ts'
+import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
+import { RETENTION_OBJECTS_MAX } from '../../../model/tiering/upload-limits.ts'
+import type { PartitionLog } from '../../../storage/partition-log/partition-log.ts'
+import type { ManifestEntry } from '../../../tiering/manifest.ts'
+import { type KnownObjects, objectRetentionCause } from '../../../tiering/remote-retention.ts'
+import type { LeaderRole } from '../../partition/leader-role.ts'
+import type { Partition } from '../../partition/partition.ts'
+
+type TimedLimits = RetentionLimits & { readonly time: RetentionClockReading }
+
+export interface TieredRetentionPlan {
+  readonly logStartOffset: Offset
+  readonly cause: RetentionCause
+  readonly objects: number
+}
+
+interface RemotePart {
+  readonly range: RemoteRange
+  /** Oldest first. */
+  readonly dataObjects: AsyncIterable<ManifestEntry> | Iterable<ManifestEntry>
+  readonly known: KnownObjects
+}
+
+/** The log is its objects, followed by the local records after them. Returns null if nothing is to be deleted. */
+export async function planTieredRetention(
+  role: LeaderRole,
+  { range, dataObjects, known }: RemotePart,
+  limits: TimedLimits,
+): Promise<TieredRetentionPlan | null> {
+  const { log } = role
+  let leftBytes = range.sizeBytes
+  if (limits.retentionBytes !== null)
+    leftBytes += await log.retentionStats.bytesFrom(range.endOffset, { isExact: true })
+  let plan: TieredRetentionPlan | null = null
+  let objects = 0
+  for await (const object of dataObjects) {
+    leftBytes -= object.sizeBytes
+    const cause = objectRetentionCause(object, { leftBytes, known }, limits)
+    if (cause === null || objects === RETENTION_OBJECTS_MAX) return plan
+    plan = { logStartOffset: object.endOffset, cause, objects: ++objects }
+  }
+  const segments = await segmentsAfter(log, range.endOffset, limits)
+  const { deletableBelow } = role
+  const local = planRetention({ segments, logStartOffset: log.logStartOffset, deletableBelow }, limits)
+  return local === null ? plan : { logStartOffset: local.logStartOffset, cause: local.cause, objects }
+}
+
+/** The offset below which a replica may delete its segments; null if all stay. */
+export async function planLocalRetention(partition: Partition, limits: TimedLimits): Promise<Offset | null> {
+  const segments = await segmentsAfter(partition.log, 0, limits)
+  const { log, localDeletableBelow: deletableBelow } = partition
+  const plan = planRetention({ segments, logStartOffset: log.localLogStartOffset, deletableBelow }, limits)
+  return plan?.logStartOffset ?? null
+}
+
+async function segmentsAfter(
+  log: PartitionLog,
+  offset: Offset,
+  limits: TimedLimits,
+): Promise<SegmentRetentionInfo[]> {
+  const segments = await log.retentionStats.list({
+    sizes: limits.retentionBytes !== null,
+    needsNext: (segment) => segment.endOffset <= offset || isExpired(segment, limits),
+  })
+  return segments.filter(({ endOffset }) => endOffset > offset)
+}

@@ -1,0 +1,182 @@
+// Runs the uploads and the retention of a broker's tiered partitions (Kafka: RemoteLogManager). The periodic check never waits for
+// the store: it only queues the partitions that have work, and a limited number of them run at once.
+import { AssertionError } from '../../../base/assert.ts'
+import type { TaskRun } from '../../../base/async/task-monitor.ts'
+import { NEVER, type PeriodicTask } from '../../../base/async/task-scope.ts'
+import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import type { RetentionClockReading } from '../../../log/retention-plan.ts'
+import { type ConfigMap, isTiered, localRetentionOf } from '../../../metadata/settings/topic-configs.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { SegmentRemovedError } from '../../../storage/segment/pooled-file.ts'
+import type { BrokerContext, FeatureProblem } from '../../feature/broker-feature.ts'
+import type { Partition } from '../../partition/partition.ts'
+import { type CommitterOptions, createRemoteLogCommitter } from './remote-log-committer.ts'
+import type { RemoteLogServices } from './remote-log-writer.ts'
+import { TieredLeader, type TieredLeaderServices, type UploadCounters } from './tiered-leader.ts'
+import { planLocalRetention } from './tiered-retention.ts'
+
+export type TieringManagerOptions = Omit<RemoteLogServices, 'commit'> &
+  CommitterOptions &
+  Pick<BrokerContext, 'registry' | 'tasks'>
+
+/** The sum of the bytes, and the highest of the times, of the partitions that this broker leads. */
+export interface TieringStats extends Readonly<UploadCounters> {
+  readonly lagBytes: number
+  readonly lagMs: number
+  readonly overdueMs: number
+}
+
+const PARTITIONS_PER_TURN = 100
+
+export class TieringManager {
+  readonly #options: TieringManagerOptions
+  readonly #services: TieredLeaderServices
+  readonly #checks: PeriodicTask
+  readonly #leaders = new Map<Partition, TieredLeader>()
+  readonly #queue = new Set<TieredLeader>()
+  #runningSteps = 0
+
+  constructor(options: TieringManagerOptions) {
+    this.#options = options
+    this.#checks = options.tasks.every(
+      { name: 'tiering-check', onError: 'fatal' },
+      () => this.#checkIntervalMs,
+      (run) => this.#checkPartitions(run),
+    )
+    this.#services = {
+      ...options,
+      commit: createRemoteLogCommitter(options),
+      counters: { uploadedBytes: 0, uploadedObjects: 0, failures: 0 },
+      warnings: new RateLimitedLog(options.environment),
+    }
+  }
+
+  get stats(): TieringStats {
+    const stats = { ...this.#services.counters, lagBytes: 0, lagMs: 0, overdueMs: 0 }
+    for (const { role, lag } of this.#leaders.values()) {
+      if (role.hasEnded) continue
+      stats.lagBytes += lag.bytes
+      stats.lagMs = Math.max(stats.lagMs, lag.ageMs)
+      stats.overdueMs = Math.max(stats.overdueMs, lag.overdueMs)
+    }
+    return stats
+  }
+
+  *problems(): Iterable<FeatureProblem> {
+    for (const { role, lag } of this.#leaders.values())
+      if (!role.hasEnded && lag.problem !== null)
+        yield { code: 'uploads-failing', topic: role.limits.topicName, message: lag.problem }
+  }
+
+  onImage(): void {
+    this.#checks.reschedule()
+  }
+
+  /** Applies retention in the background. Returns false, and does nothing, for a log that is only local. */
+  requestRetention(partition: Partition): boolean {
+    const leader = this.#leaderOf(partition)
+    if (leader === null) return false
+    leader.requestRetention()
+    this.#schedule(leader)
+    return true
+  }
+
+  /** Commits the log start offset. Returns null, and does nothing, for a log that is only local. */
+  commitLogStart(partition: Partition, offset: Offset): Promise<void> | null {
+    const leader = this.#leaderOf(partition)
+    return leader?.deleteBefore(offset).finally(() => this.#schedule(leader)) ?? null
+  }
+
+  /** A leadership keeps its TieredLeader after tiering is turned off, because one of its commits may still be in flight. */
+  #leaderOf(partition: Partition): TieredLeader | null {
+    const { leader: role, remoteLog } = partition
+    if (role === null) return null
+    const known = this.#leaders.get(partition)
+    if (known?.role === role) return known
+    if (!remoteLog?.range.manifest && this.#tieredConfigsOf(partition) === null) return null
+    const leader = new TieredLeader(partition, role, this.#services)
+    this.#leaders.set(partition, leader)
+    this.#checks.reschedule()
+    return leader
+  }
+
+  #tieredConfigsOf({ topicId }: Partition): ConfigMap | null {
+    const configs = this.#options.newestImage().topics.get(topicId)?.configs
+    return configs !== undefined && isTiered(configs) ? configs : null
+  }
+
+  /** A broker sets no timer until its cluster has a store, or it leads a tiered partition. */
+  get #checkIntervalMs(): number {
+    const { newestImage, settings } = this.#options
+    return newestImage().objectStoreId !== null || this.#leaders.size > 0
+      ? settings.remote.taskIntervalMs
+      : NEVER
+  }
+
+  async #checkPartitions(run: TaskRun): Promise<void> {
+    for (const [partition, { role }] of this.#leaders) if (role.hasEnded) this.#leaders.delete(partition)
+    const { registry, clockCheck, probe } = this.#options
+    let time: RetentionClockReading | null = null
+    let checkedCount = 0
+    for (const partition of [...registry.hostedPartitions]) {
+      if (this.#options.tasks.isStopped) return
+      const leader = this.#leaderOf(partition)
+      const hasCopies =
+        probe.problem === null && partition.localDeletableBelow > partition.log.localLogStartOffset
+      if (leader === null && !hasCopies) continue
+      try {
+        await leader?.check()
+        if (hasCopies) {
+          time ??= await clockCheck.now()
+          await this.#applyLocalRetention(partition, time)
+        }
+      } catch (error) {
+        this.#report(partition, error, run)
+      }
+      if (leader !== null) this.#schedule(leader)
+      // Most checks need no I/O, so thousands of them would block the event loop.
+      if (++checkedCount % PARTITIONS_PER_TURN === 0) await this.#options.tasks.sleep(0)
+    }
+  }
+
+  async #applyLocalRetention(partition: Partition, time: RetentionClockReading): Promise<void> {
+    const configs = this.#tieredConfigsOf(partition)
+    if (configs === null) return
+    const offset = await planLocalRetention(partition, { ...localRetentionOf(configs), time })
+    if (offset === null) return
+    const previousStartOffset = partition.log.localLogStartOffset
+    await partition.deleteLocalBefore(offset)
+    const { topicId, partition: index, localLogStartOffset } = partition.log
+    if (localLogStartOffset === previousStartOffset) return
+    this.#options.environment.log.info('local-retention', { topicId, partition: index, localLogStartOffset })
+  }
+
+  #report({ topicId, partition, isClosed }: Partition, error: unknown, run: TaskRun): void {
+    if (error instanceof AssertionError) throw error
+    if (isClosed || error instanceof SegmentRemovedError) return
+    run.recordFailure(error)
+    this.#services.warnings.warn('retention-failed', { topicId, partition, error })
+  }
+
+  #schedule(leader: TieredLeader): void {
+    if (this.#options.tasks.isStopped) return
+    if (leader.hasWork) this.#queue.add(leader)
+    for (const next of this.#queue) {
+      if (this.#runningSteps >= this.#options.settings.remote.uploadConcurrency) return
+      this.#queue.delete(next)
+      if (next.hasWork)
+        this.#options.tasks.spawn({ name: 'tiering-upload', onError: 'fatal' }, (run) =>
+          this.#step(next, run),
+        )
+    }
+  }
+
+  async #step(leader: TieredLeader, run: TaskRun): Promise<void> {
+    this.#runningSteps++
+    await leader.step(run)
+    // A step may need no I/O either.
+    await this.#options.tasks.sleep(0)
+    this.#runningSteps--
+    this.#schedule(leader)
+  }
+}
