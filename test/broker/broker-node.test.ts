@@ -23,7 +23,7 @@ async function start() {
 }
 
 async function samplesOf(broker: BrokerNode, { samples }: MetricDefinition) {
-  return [...(await samples({ broker, controller: null }, undefined as never))]
+  return [...(await samples({ broker, controller: null }, undefined as never, undefined as never))]
 }
 
 describe('the background work of a broker', () => {

@@ -2,6 +2,7 @@
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import { viewOf } from '../../base/bytes.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { LoginSession, type SaslReply } from '../../guard/authentication/login-session.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { saslAuthenticateApi, saslHandshakeApi } from '../../kafka-wire/apis/sasl.ts'
@@ -23,7 +24,10 @@ export class SaslAuthenticator {
   readonly #connection: KafkaConnection
   readonly #handlers: Pick<Dispatcher, 'serve'>
   /** A separate dispatcher, because ACLs and quotas do not apply to SASL requests. */
-  readonly #saslDispatcher = new Dispatcher()
+  /** Serves only the steps of a login, to which no ACL applies. */
+  readonly #saslDispatcher = new Dispatcher(
+    (_api, handler) => (call) => handler({ ...call, permissions: UNRESTRICTED }),
+  )
   readonly #session: LoginSession
   /** Set from SaslHandshake until the exchange ends. After a v0 handshake, SASL messages are raw, without a Kafka header. */
   #exchange: { readonly mechanism: string; readonly isRaw: boolean } | null = null

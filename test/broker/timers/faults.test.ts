@@ -245,6 +245,9 @@ describe('a target', () => {
       blocked: 1,
       blockedReason: expect.stringContaining('"large" makes a batch'),
     })
+    expect(stage.leader.server!.broker!.featureProblems).toMatchObject([
+      { code: 'timers-blocked', topic: 'jobs' },
+    ])
     await stage.virtual.done(stage.admin.alterConfigs({ topic: 'jobs', delete: ['max.message.bytes'] }))
     await stage.virtual.pass(200)
     expect(await stage.values()).toEqual(['small', large])
