@@ -11,6 +11,7 @@ const STATELESS_CLASSES: ReadonlySet<string> = new Set([
   'TextDecoder',
   'Error',
   'URL',
+  'Permissions',
 ])
 const READONLY_TYPES: ReadonlySet<string> = new Set([
   'Readonly',

@@ -9,7 +9,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     edit: {
       file: 'src/broker/transactions/marker-sender.ts',
       text: '          commit,\n',
-      replacement: '          commit: commit && retryMs === RETRY_MIN_MS,\n',
+      replacement: '          commit: commit && run.failureCount === 0,\n',
     },
     killer: { kind: 'simulation', expected: /ATOMICITY/ },
   },
