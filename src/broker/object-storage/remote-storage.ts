@@ -75,7 +75,8 @@ export class RemoteStorage implements BrokerFeature {
     this.tiering = new TieringManager(context)
     this.#backups = new Backups(context)
     this.restores = new RestoreManager(context)
-    this.collector = new ObjectCollector(context)
+    // A scope of its own, so that no other component can end its wait for readers early.
+    this.collector = new ObjectCollector({ ...context, tasks: options.tasks.child() })
   }
 
   memory(): FeatureMemory {
