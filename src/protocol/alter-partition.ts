@@ -15,6 +15,7 @@ import { errorOrNoneSchema } from './error-schema.ts'
 export const alterPartition = defineApi({
   key: 53,
   name: 'alter-partition',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',

@@ -10,6 +10,11 @@ type Caller = 'anyone' | 'client' | 'peer'
 export interface Api<Request, Response> {
   readonly key: number
   readonly name: string
+  /**
+   * `change` if a request whose response is lost may have left an effect. Clients derive `definite` from it; it is not sent. State
+   * that ends with the connection is no effect, and neither is an internal topic that is created on first use.
+   */
+  readonly effect: 'read' | 'change'
   /** The highest supported version, from 0. Each request carries the version that it uses. */
   readonly version: number
   /** The lowest version that can express a request. Default 0. A request is not sent to a node that lacks its version. */

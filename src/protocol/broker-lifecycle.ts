@@ -38,6 +38,7 @@ import { configListSchema } from './topics.ts'
 export const registerBroker = defineApi({
   key: 54,
   name: 'register-broker',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',
@@ -70,6 +71,7 @@ export const registerBroker = defineApi({
 export const brokerHeartbeat = defineApi({
   key: 55,
   name: 'broker-heartbeat',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',
@@ -136,6 +138,7 @@ export const brokerHeartbeat = defineApi({
 export const fetchMetadata = defineApi({
   key: 56,
   name: 'fetch-metadata',
+  effect: 'read',
   version: METADATA_VERSION,
   caller: 'peer',
   servedBy: 'controller',
@@ -172,6 +175,7 @@ export const fetchMetadata = defineApi({
 export const fetchSnapshot = defineApi({
   key: 59,
   name: 'fetch-snapshot',
+  effect: 'read',
   version: METADATA_VERSION,
   caller: 'peer',
   servedBy: 'controller',

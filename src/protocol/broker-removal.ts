@@ -10,6 +10,7 @@ const changeResponse = struct({ metadataOffset: metadataOffsetSchema })
 export const cordonBroker = defineApi({
   key: 84,
   name: 'cordon-broker',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
@@ -29,6 +30,7 @@ export const cordonBroker = defineApi({
 export const unregisterBroker = defineApi({
   key: 64,
   name: 'unregister-broker',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',

@@ -66,6 +66,7 @@ const topicMetadataSchema = struct({
 export const clusterMetadata = defineApi({
   key: 3,
   name: 'cluster-metadata',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -117,6 +118,7 @@ export const clusterMetadata = defineApi({
 export const metadataChanged = defineApi({
   key: 4,
   name: 'metadata-changed',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'client',

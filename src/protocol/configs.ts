@@ -18,6 +18,7 @@ const minVersion = (request: { readonly resource: string }): number => (request.
 export const alterConfigs = defineApi({
   key: 33,
   name: 'alter-configs',
+  effect: 'change',
   version: 1,
   minVersion,
   caller: 'client',
@@ -58,6 +59,7 @@ export const alterConfigs = defineApi({
 export const describeConfigs = defineApi({
   key: 34,
   name: 'describe-configs',
+  effect: 'read',
   version: 1,
   minVersion,
   caller: 'client',

@@ -12,6 +12,7 @@ import { errorOrNoneSchema } from './error-schema.ts'
 export const deleteRecords = defineApi({
   key: 21,
   name: 'delete-records',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

@@ -27,6 +27,7 @@ const tiersSchema = struct({
 export const describeReplicas = defineApi({
   key: 38,
   name: 'describe-replicas',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

@@ -12,6 +12,7 @@ import { errorOrNoneSchema } from './error-schema.ts'
 export const electLeaders = defineApi({
   key: 43,
   name: 'elect-leaders',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',

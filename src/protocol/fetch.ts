@@ -47,6 +47,7 @@ export type OpenTransactionReport = Infer<typeof openTransactionSchema>
 export const fetch = defineApi({
   key: 1,
   name: 'fetch',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -126,6 +127,7 @@ const logPositionSchema = struct({
 export const read = defineApi({
   key: 85,
   name: 'read',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

@@ -29,6 +29,7 @@ const peerClaimSchema = struct({
 export const hello = defineApi({
   key: 18,
   name: 'hello',
+  effect: 'read',
   version: 0,
   caller: 'anyone',
   servedBy: 'node',
@@ -69,6 +70,7 @@ export const hello = defineApi({
 export const authenticate = defineApi({
   key: 36,
   name: 'authenticate',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'node',

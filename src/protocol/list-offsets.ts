@@ -24,6 +24,7 @@ export const offsetSpecSchema = union({
 export const listOffsets = defineApi({
   key: 2,
   name: 'list-offsets',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

@@ -7,6 +7,7 @@ import { defineApi } from './api.ts'
 export const readMetadataLog = defineApi({
   key: 37,
   name: 'read-metadata-log',
+  effect: 'read',
   version: METADATA_VERSION,
   caller: 'client',
   servedBy: 'controller through any broker',

@@ -29,6 +29,7 @@ import { errorOrNoneSchema } from './error-schema.ts'
 export const produce = defineApi({
   key: 0,
   name: 'produce',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -128,6 +129,7 @@ export const produce = defineApi({
 export const initProducerId = defineApi({
   key: 22,
   name: 'init-producer-id',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -146,6 +148,7 @@ export const initProducerId = defineApi({
 export const allocateProducerIds = defineApi({
   key: 67,
   name: 'allocate-producer-ids',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',

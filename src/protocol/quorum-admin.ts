@@ -11,6 +11,7 @@ const timeoutMs = integer(0, 300_000)
 export const describeQuorum = defineApi({
   key: 80,
   name: 'describe-quorum',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
@@ -66,6 +67,7 @@ const voterChangeResponse = struct({
 export const addVoter = defineApi({
   key: 81,
   name: 'add-voter',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
@@ -87,6 +89,7 @@ export const addVoter = defineApi({
 export const removeVoter = defineApi({
   key: 82,
   name: 'remove-voter',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
@@ -108,6 +111,7 @@ export const removeVoter = defineApi({
 export const transferController = defineApi({
   key: 83,
   name: 'transfer-controller',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',

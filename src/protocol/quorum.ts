@@ -14,6 +14,7 @@ export const clusterBootstrapSchema = struct({
 export const quorumProbe = defineApi({
   key: 57,
   name: 'quorum-probe',
+  effect: 'read',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',
@@ -36,6 +37,7 @@ export const quorumProbe = defineApi({
 export const raftMessage = defineApi({
   key: 60,
   name: 'raft-message',
+  effect: 'change',
   version: METADATA_VERSION,
   caller: 'peer',
   servedBy: 'controller',
@@ -57,6 +59,7 @@ const DATE_MAX_MS = 8_640_000_000_000_000
 export const findController = defineApi({
   key: 58,
   name: 'find-controller',
+  effect: 'read',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',

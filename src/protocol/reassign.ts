@@ -8,6 +8,7 @@ import { errorOrNoneSchema } from './error-schema.ts'
 export const alterPartitionReassignments = defineApi({
   key: 45,
   name: 'alter-partition-reassignments',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
@@ -54,6 +55,7 @@ export const alterPartitionReassignments = defineApi({
 export const listPartitionReassignments = defineApi({
   key: 46,
   name: 'list-partition-reassignments',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',

@@ -9,6 +9,7 @@ const relayIdSchema = integer(0, Number.MAX_SAFE_INTEGER)
 export const openRelay = defineApi({
   key: 61,
   name: 'open-relay',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'node',
@@ -27,6 +28,7 @@ export const openRelay = defineApi({
 export const relayMessage = defineApi({
   key: 62,
   name: 'relay-message',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'node',
@@ -44,6 +46,7 @@ export const relayMessage = defineApi({
 export const closeRelay = defineApi({
   key: 63,
   name: 'close-relay',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'node',

@@ -26,6 +26,7 @@ const partitionFields = { topicId: topicIdSchema, partition: partitionIndexSchem
 export const replicaFetch = defineApi({
   key: 50,
   name: 'replica-fetch',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -109,6 +110,7 @@ const noResponse = struct({})
 export const flushNotification = defineApi({
   key: 51,
   name: 'flushed-note',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -131,6 +133,7 @@ export const flushNotification = defineApi({
 export const highWatermarkNotification = defineApi({
   key: 52,
   name: 'high-watermark-note',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -150,6 +153,7 @@ export const highWatermarkNotification = defineApi({
 export const compactionProgress = defineApi({
   key: 71,
   name: 'compaction-progress',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',

@@ -8,6 +8,7 @@ import { errorOrNoneSchema } from './error-schema.ts'
 export const replicaRead = defineApi({
   key: 70,
   name: 'replica-read',
+  effect: 'read',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',

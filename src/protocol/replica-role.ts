@@ -5,6 +5,7 @@ import { defineApi } from './api.ts'
 export const changeReplicaRole = defineApi({
   key: 35,
   name: 'change-replica-role',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',

@@ -21,6 +21,7 @@ export const configListSchema = list(struct({ name: text(200), value: text(1_000
 export const createTopic = defineApi({
   key: 19,
   name: 'create-topic',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
@@ -62,6 +63,7 @@ export const createTopic = defineApi({
 export const createPartitions = defineApi({
   key: 47,
   name: 'create-partitions',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
@@ -94,6 +96,7 @@ export const createPartitions = defineApi({
 export const deleteTopic = defineApi({
   key: 20,
   name: 'delete-topic',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
@@ -111,6 +114,7 @@ const replicaLists = nullable(list(list(int32, REPLICAS_MAX), PARTITIONS_PER_TOP
 export const changeTopic = defineApi({
   key: 48,
   name: 'change-topic',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',

@@ -36,6 +36,7 @@ import {
 export const listGroups = defineApi({
   key: 16,
   name: 'list-groups',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -63,6 +64,7 @@ export const listGroups = defineApi({
 export const describeGroup = defineApi({
   key: 15,
   name: 'describe-group',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -127,6 +129,7 @@ export const describeGroup = defineApi({
 export const deleteGroup = defineApi({
   key: 42,
   name: 'delete-group',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -140,6 +143,7 @@ export const deleteGroup = defineApi({
 export const createOffsetsTopic = defineApi({
   key: 90,
   name: 'create-offsets-topic',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',

@@ -15,6 +15,7 @@ import { openTransactionSchema } from '../fetch.ts'
 export const measureLag = defineApi({
   key: 91,
   name: 'measure-lag',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

@@ -22,6 +22,7 @@ import {
 export const findCoordinator = defineApi({
   key: 10,
   name: 'find-coordinator',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -53,6 +54,7 @@ export const findCoordinator = defineApi({
 export const groupHeartbeat = defineApi({
   key: 68,
   name: 'group-heartbeat',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -105,6 +107,7 @@ export const groupHeartbeat = defineApi({
 export const groupChanged = defineApi({
   key: 14,
   name: 'group-changed',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'client',
@@ -118,6 +121,7 @@ export const groupChanged = defineApi({
 export const leaveGroup = defineApi({
   key: 13,
   name: 'leave-group',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

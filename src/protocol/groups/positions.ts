@@ -25,6 +25,7 @@ import {
 export const commitPositions = defineApi({
   key: 8,
   name: 'commit-positions',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -103,6 +104,7 @@ export const commitPositions = defineApi({
 export const fetchPositions = defineApi({
   key: 9,
   name: 'fetch-positions',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

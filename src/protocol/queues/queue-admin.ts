@@ -19,6 +19,7 @@ import { countSchema, queuePolicySchema, queueTopicSchema, shareStatusSchema } f
 export const listQueues = defineApi({
   key: 145,
   name: 'list-queues',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -42,6 +43,7 @@ export const listQueues = defineApi({
 export const describeQueue = defineApi({
   key: 146,
   name: 'describe-queue',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -90,6 +92,7 @@ export const describeQueue = defineApi({
 export const resetQueue = defineApi({
   key: 147,
   name: 'reset-queue',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -127,6 +130,7 @@ export const resetQueue = defineApi({
 export const deleteQueue = defineApi({
   key: 148,
   name: 'delete-queue',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

@@ -7,6 +7,7 @@ import { queueOptionsSchema, queueStartSchema, queueTopicSchema } from './queue-
 export const queueHeartbeat = defineApi({
   key: 140,
   name: 'queue-heartbeat',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -53,6 +54,7 @@ export const queueHeartbeat = defineApi({
 export const leaveQueue = defineApi({
   key: 141,
   name: 'leave-queue',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

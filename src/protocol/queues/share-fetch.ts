@@ -21,6 +21,7 @@ const SHARE_PARTITION_ERRORS = ['UNKNOWN_TOPIC_ID', 'NOT_LEADER_OR_FOLLOWER', 'B
 export const shareFetch = defineApi({
   key: 142,
   name: 'share-fetch',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -92,6 +93,7 @@ export const shareFetch = defineApi({
 export const shareAcknowledge = defineApi({
   key: 143,
   name: 'share-acknowledge',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -133,6 +135,7 @@ export const shareAcknowledge = defineApi({
 export const closeShareSession = defineApi({
   key: 144,
   name: 'close-share-session',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

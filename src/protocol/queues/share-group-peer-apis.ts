@@ -7,6 +7,7 @@ import { COORDINATOR_ERRORS, groupIdSchema, topicNamesSchema } from '../groups/g
 export const enableShareGroups = defineApi({
   key: 153,
   name: 'enable-share-groups',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',
@@ -20,6 +21,7 @@ export const enableShareGroups = defineApi({
 export const listShareTopics = defineApi({
   key: 154,
   name: 'list-share-topics',
+  effect: 'read',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',

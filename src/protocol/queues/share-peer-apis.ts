@@ -26,6 +26,7 @@ const shareStateSchema = struct({
 export const loadShareState = defineApi({
   key: 150,
   name: 'load-share-state',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -62,6 +63,7 @@ export const loadShareState = defineApi({
 export const writeShareState = defineApi({
   key: 151,
   name: 'write-share-state',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -103,6 +105,7 @@ export const writeShareState = defineApi({
 export const describeSharePartitions = defineApi({
   key: 152,
   name: 'describe-share-partitions',
+  effect: 'read',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -129,6 +132,7 @@ export const describeSharePartitions = defineApi({
 export const resumeDeadLetters = defineApi({
   key: 155,
   name: 'resume-dead-letters',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',

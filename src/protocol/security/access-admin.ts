@@ -62,6 +62,7 @@ const ALTER_API_ERRORS = [
 export const describeUsers = defineApi({
   key: 105,
   name: 'describe-users',
+  effect: 'read',
   ...FORWARDED_API_FIELDS,
   doc: 'Lists a page of the users by name, without salts and keys.',
   request: struct({
@@ -97,6 +98,7 @@ export const describeUsers = defineApi({
 export const alterUser = defineApi({
   key: 106,
   name: 'alter-user',
+  effect: 'change',
   ...FORWARDED_API_FIELDS,
   respondsAfterApply: true,
   doc: 'Creates, changes or deletes a user. The client derives the keys, so the password is never sent.',
@@ -124,6 +126,7 @@ export const alterUser = defineApi({
 export const describeAcls = defineApi({
   key: 107,
   name: 'describe-acls',
+  effect: 'read',
   ...FORWARDED_API_FIELDS,
   doc: 'Lists a page of the ACLs, sorted by resource.',
   request: struct({
@@ -145,6 +148,7 @@ export const describeAcls = defineApi({
 export const createAcls = defineApi({
   key: 108,
   name: 'create-acls',
+  effect: 'change',
   ...FORWARDED_API_FIELDS,
   respondsAfterApply: true,
   doc: 'Creates ACLs atomically.',
@@ -160,6 +164,7 @@ export const createAcls = defineApi({
 export const deleteAcls = defineApi({
   key: 109,
   name: 'delete-acls',
+  effect: 'change',
   ...FORWARDED_API_FIELDS,
   respondsAfterApply: true,
   doc: 'Atomically deletes all ACLs that match any of the filters.',
@@ -180,6 +185,7 @@ export const deleteAcls = defineApi({
 export const describeQuotas = defineApi({
   key: 110,
   name: 'describe-quotas',
+  effect: 'read',
   ...FORWARDED_API_FIELDS,
   doc: 'Lists a page of the stored quotas.',
   request: struct({
@@ -209,6 +215,7 @@ export const describeQuotas = defineApi({
 export const alterQuotas = defineApi({
   key: 111,
   name: 'alter-quotas',
+  effect: 'change',
   ...FORWARDED_API_FIELDS,
   respondsAfterApply: true,
   doc: 'Sets and removes quotas of one entity. Its other quotas stay.',

@@ -10,6 +10,7 @@ import { defineApi } from '../api.ts'
 export const createToken = defineApi({
   key: 101,
   name: 'create-token',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'node',

@@ -8,6 +8,7 @@ const messageSchema = text(LOGIN_TOKEN_MAX_CHARACTERS + 768)
 export const logIn = defineApi({
   key: 100,
   name: 'log-in',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'node',

@@ -13,6 +13,7 @@ const operationsSchema = list(oneOf(ACL_OPERATIONS), ACL_OPERATIONS.length)
 export const describePermissions = defineApi({
   key: 115,
   name: 'describe-permissions',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

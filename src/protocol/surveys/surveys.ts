@@ -40,6 +40,7 @@ const WIRE_HEALTH_STATUSES = ['ok', 'catching up', 'stalled', 'stopped'] as cons
 export const surveyBroker = defineApi({
   key: 120,
   name: 'survey-broker',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -88,6 +89,7 @@ export const surveyBroker = defineApi({
 export const surveyTopics = defineApi({
   key: 121,
   name: 'survey-topics',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -132,6 +134,7 @@ export const surveyTopics = defineApi({
 export const surveyLogs = defineApi({
   key: 122,
   name: 'survey-logs',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -169,6 +172,7 @@ export const surveyLogs = defineApi({
 export const surveyLags = defineApi({
   key: 123,
   name: 'survey-lags',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

@@ -12,6 +12,7 @@ export type TrafficStep = ResponseOf<typeof surveyTraffic>['steps'][number]
 export const surveyTraffic = defineApi({
   key: 124,
   name: 'survey-traffic',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

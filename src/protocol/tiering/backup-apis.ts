@@ -25,6 +25,7 @@ export const backupTokenSchema = text(16, BACKUP_NAME_FORMAT)
 export const createBackup = defineApi({
   key: 180,
   name: 'create-backup',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -48,6 +49,7 @@ export const createBackup = defineApi({
 export const listBackups = defineApi({
   key: 181,
   name: 'list-backups',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -68,6 +70,7 @@ export const listBackups = defineApi({
 export const listStoredBackups = defineApi({
   key: 182,
   name: 'list-stored-backups',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -136,6 +139,7 @@ export type VerifyStep = Infer<typeof verifyStepSchema>
 export const verifyBackup = defineApi({
   key: 183,
   name: 'verify-backup',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -167,6 +171,7 @@ export const verifyBackup = defineApi({
 export const deleteBackup = defineApi({
   key: 184,
   name: 'delete-backup',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

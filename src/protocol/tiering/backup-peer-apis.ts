@@ -30,6 +30,7 @@ const leaderships = list(struct(leadership), PARTITIONS_PER_REQUEST_MAX)
 export const changeBackup = defineApi({
   key: 185,
   name: 'change-backup',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',
@@ -51,6 +52,7 @@ export const changeBackup = defineApi({
 export const holdMarkers = defineApi({
   key: 186,
   name: 'hold-markers',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -71,6 +73,7 @@ export const holdMarkers = defineApi({
 export const releaseMarkers = defineApi({
   key: 187,
   name: 'release-markers',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -90,6 +93,7 @@ export const releaseMarkers = defineApi({
 export const cutPartitions = defineApi({
   key: 188,
   name: 'cut-partitions',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -131,6 +135,7 @@ export type UploadStep = Infer<typeof uploadStepSchema>
 export const backUpPartition = defineApi({
   key: 189,
   name: 'back-up-partition',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',

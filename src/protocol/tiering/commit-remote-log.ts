@@ -8,6 +8,7 @@ import { errorOrNoneSchema } from '../error-schema.ts'
 export const commitRemoteLog = defineApi({
   key: 170,
   name: 'commit-remote-log',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',

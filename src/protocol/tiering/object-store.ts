@@ -7,6 +7,7 @@ export const PROBE_PROBLEM_MAX_CHARACTERS = 2_000
 export const probeObjectStore = defineApi({
   key: 175,
   name: 'probe-object-store',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -26,6 +27,7 @@ export const probeObjectStore = defineApi({
 export const bindObjectStore = defineApi({
   key: 176,
   name: 'bind-object-store',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',

@@ -31,6 +31,7 @@ const BEGIN_ERRORS = [
 export const startRestore = defineApi({
   key: 190,
   name: 'start-restore',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -82,6 +83,7 @@ export type RestoreReport = Infer<typeof restoreReportSchema>
 export const listRestores = defineApi({
   key: 191,
   name: 'list-restores',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -99,6 +101,7 @@ export const listRestores = defineApi({
 export const cancelRestore = defineApi({
   key: 192,
   name: 'cancel-restore',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -118,6 +121,7 @@ export const cancelRestore = defineApi({
 export const changeRestore = defineApi({
   key: 193,
   name: 'change-restore',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',
@@ -142,6 +146,7 @@ export const changeRestore = defineApi({
 export const checkRestoreSource = defineApi({
   key: 194,
   name: 'check-restore-source',
+  effect: 'read',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -165,6 +170,7 @@ export const checkRestoreSource = defineApi({
 export const reportRestores = defineApi({
   key: 195,
   name: 'report-restores',
+  effect: 'read',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',

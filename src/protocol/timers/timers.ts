@@ -39,6 +39,7 @@ const cursorSchema = struct({
 export const prepareTimers = defineApi({
   key: 160,
   name: 'prepare-timers',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -57,6 +58,7 @@ export const prepareTimers = defineApi({
 export const listTimers = defineApi({
   key: 161,
   name: 'list-timers',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -101,6 +103,7 @@ export const listTimers = defineApi({
 export const countTimers = defineApi({
   key: 162,
   name: 'count-timers',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -131,6 +134,7 @@ export const countTimers = defineApi({
 export const createTimersTopic = defineApi({
   key: 163,
   name: 'create-timers-topic',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',

@@ -6,6 +6,7 @@ import { defineApi } from '../api.ts'
 export const createTransactionsTopic = defineApi({
   key: 92,
   name: 'create-transactions-topic',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'controller',

@@ -20,6 +20,7 @@ import {
 export const verifyTransactions = defineApi({
   key: 24,
   name: 'verify-transactions',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',
@@ -60,6 +61,7 @@ export const verifyTransactions = defineApi({
 export const writeMarkers = defineApi({
   key: 27,
   name: 'write-markers',
+  effect: 'change',
   version: 0,
   caller: 'peer',
   servedBy: 'broker',

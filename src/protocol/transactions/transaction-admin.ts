@@ -41,6 +41,7 @@ const transactionSchema = struct({
 export const listTransactions = defineApi({
   key: 135,
   name: 'list-transactions',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -72,6 +73,7 @@ export const listTransactions = defineApi({
 export const describeTransaction = defineApi({
   key: 136,
   name: 'describe-transaction',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -99,6 +101,7 @@ export const describeTransaction = defineApi({
 export const abortTransaction = defineApi({
   key: 137,
   name: 'abort-transaction',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -138,6 +141,7 @@ export const abortTransaction = defineApi({
 export const listHangingTransactions = defineApi({
   key: 138,
   name: 'list-hanging-transactions',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -169,6 +173,7 @@ export const listHangingTransactions = defineApi({
 export const identifyTransactions = defineApi({
   key: 139,
   name: 'identify-transactions',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',

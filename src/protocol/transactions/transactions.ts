@@ -18,6 +18,7 @@ import {
 export const findTransactionCoordinator = defineApi({
   key: 130,
   name: 'find-transaction-coordinator',
+  effect: 'read',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -49,6 +50,7 @@ export const findTransactionCoordinator = defineApi({
 export const initTransactions = defineApi({
   key: 131,
   name: 'init-transactions',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
@@ -80,6 +82,7 @@ export const initTransactions = defineApi({
 export const endTransaction = defineApi({
   key: 26,
   name: 'end-transaction',
+  effect: 'change',
   version: 0,
   caller: 'client',
   servedBy: 'broker',
