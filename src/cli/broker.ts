@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { BrokerListing, Drained } from '../client/admin/broker-admin.ts'
-import { followMoves, type MoveRound } from '../client/admin/moves/follow-moves.ts'
+import { followMoves, type MoveRound } from '../client/admin/follow-moves.ts'
 import type { Client } from '../client/client.ts'
 import { AT_ONCE_OPTION, parseAtOnce, reportUnmovablePartitions } from './moves/move-options.ts'
 import { progressBar } from './moves/progress-bar.ts'

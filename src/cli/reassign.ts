@@ -1,11 +1,7 @@
 import type { Command } from 'commander'
 import { decodeText } from '../base/text-encoding.ts'
 import { splitList } from '../base/text-list.ts'
-import {
-  removeThrottleIfUnused,
-  setThrottle,
-  type ThrottleState,
-} from '../client/admin/moves/move-throttle.ts'
+import { removeThrottleIfUnused, setThrottle, type ThrottleState } from '../client/admin/move-throttle.ts'
 import type {
   OngoingReassignment,
   ReassignmentStarted,

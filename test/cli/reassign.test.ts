@@ -6,7 +6,7 @@ import {
   removeThrottleIfUnused,
   setThrottle,
   type ThrottleAdmin,
-} from '../../src/client/admin/moves/move-throttle.ts'
+} from '../../src/client/admin/move-throttle.ts'
 import type { OngoingReassignment } from '../../src/client/admin/reassign-calls.ts'
 
 describe('the moves that partition reassign asks for', () => {

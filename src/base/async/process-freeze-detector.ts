@@ -43,17 +43,3 @@ export class ProcessFreezeDetector {
     this.#timer = null
   }
 }
-
-/** Runs `call` with a deadline that is extended by any time the process is frozen. `call` must re-read it on each use. */
-export async function withFreezeAwareDeadline<T>(
-  clock: Clock,
-  deadlineMs: number,
-  call: (deadlineMs: () => number) => Promise<T>,
-): Promise<T> {
-  const detector = new ProcessFreezeDetector(clock).start()
-  try {
-    return await call(() => deadlineMs + detector.frozenMs)
-  } finally {
-    detector.stop()
-  }
-}

@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { copiedReplicas } from '../../client/admin/balance/balance-plan.ts'
 import type { BalancePlan, BalanceProgress, BalanceResult } from '../../client/admin/balance/balance-types.ts'
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
-import { throttleNames } from '../../client/admin/moves/move-throttle.ts'
+import { throttleNames } from '../../client/admin/move-throttle.ts'
 import type { Client } from '../../client/client.ts'
 import {
   AT_ONCE_OPTION,

@@ -1,7 +1,7 @@
 // The options and messages that `broker drain`, `cluster balance` and `partition reassign` share.
 import type { StuckPartition } from '../../client/admin/drain-plan.ts'
-import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../../client/admin/moves/follow-moves.ts'
-import { THROTTLE_RANGE, type ThrottleState } from '../../client/admin/moves/move-throttle.ts'
+import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../../client/admin/follow-moves.ts'
+import { THROTTLE_RANGE, type ThrottleState } from '../../client/admin/move-throttle.ts'
 import { printToStderr, type Terminal } from '../terminal/terminal.ts'
 import { parseInteger, parseQuantity } from '../terminal/text-options.ts'
 

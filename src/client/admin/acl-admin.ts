@@ -17,6 +17,7 @@ import {
 } from '../../model/limits.ts'
 import { createAcls, deleteAcls, describeAcls } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { CONTROLLER } from '../cluster/routes.ts'
 import { choiceOption, type Option, type OptionsInput, resolveOptions } from '../common/options.ts'
 import {
   fetchAllPages,
@@ -26,7 +27,6 @@ import {
 } from './access-calls.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
-import { sendMutation, sendToController } from './controller-requests.ts'
 
 const withoutDefault = <T>({ allowed, check }: Option<T>): Option<T> => ({ allowed, check })
 
@@ -98,17 +98,16 @@ export class AclAdmin {
    */
   async add(newAcls: NewAcl | readonly NewAcl[], options: TimeoutOptions = {}): Promise<void> {
     const acls = toListWithinLimit(newAcls, 'acls.add').map(resolveAcl)
-    const { calls, deadlineMs } = startCall(this.#context, options, 'acls.add')
-    await sendMutation(calls, { api: createAcls, request: { acls }, deadlineMs })
+    await startCall(this.#context, options, 'acls.add').run((call) =>
+      call.send(createAcls, { acls }, CONTROLLER),
+    )
   }
 
   /** Lists the ACLs that match the filter, sorted by resource. */
   async list(match: AclFilter = {}, options: TimeoutOptions = {}): Promise<readonly Acl[]> {
     const filter = resolveOptions(FILTER_FIELDS, match, 'acls.list')
-    const { calls, deadlineMs } = startCall(this.#context, options, 'acls.list')
-    return fetchAllPages((after) =>
-      sendToController(calls, { api: describeAcls, request: { filter, after }, deadlineMs }),
-    )
+    const call = startCall(this.#context, options, 'acls.list')
+    return fetchAllPages((after) => call.send(describeAcls, { filter, after }, CONTROLLER))
   }
 
   /**
@@ -121,8 +120,9 @@ export class AclAdmin {
     options: TimeoutOptions = {},
   ): Promise<readonly Acl[]> {
     const filters = toListWithinLimit(match, 'acls.remove').map(resolveRemovalFilter)
-    const { calls, deadlineMs } = startCall(this.#context, options, 'acls.remove')
-    return (await sendMutation(calls, { api: deleteAcls, request: { filters }, deadlineMs })).removed.flat()
+    return await startCall(this.#context, options, 'acls.remove').run(async (call) =>
+      (await call.send(deleteAcls, { filters }, CONTROLLER)).removed.flat(),
+    )
   }
 }
 

@@ -9,21 +9,19 @@ import type {
   TopicId,
 } from '../../model/ids.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import { alterConfigs } from '../../protocol/configs.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { readMetadataLog } from '../../protocol/metadata-log.ts'
 import { changeReplicaRole } from '../../protocol/replica-role.ts'
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
-import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
-import type {
-  ClusterRequests,
-  OffsetResults,
-  PartitionOffsets,
-  TopicSnapshot,
-} from '../cluster/cluster-calls.ts'
+import type { Call } from '../cluster/call.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
+import type { OffsetResults, PartitionOffsets } from '../cluster/partition-offsets.ts'
+import { fetchOffsets, queryOffsets } from '../cluster/partition-offsets.ts'
 import { retryAction } from '../cluster/retry.ts'
+import type { TopicSnapshot } from '../cluster/routes.ts'
+import { CONTROLLER, fetchTopic } from '../cluster/routes.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
 import { resolveSignal } from '../common/abort.ts'
 import { withPlainNumbers } from '../common/config-units.ts'
@@ -56,14 +54,15 @@ import { ClusterSummaryAdmin } from './cluster-summary-admin.ts'
 import {
   type AlterConfigsOptions,
   type ConfigDescription,
+  changeConfigs,
   fetchConfigs,
   resolveAlterConfigs,
 } from './config-calls.ts'
-import { awaitPropagation, sendMutation, sendToController } from './controller-requests.ts'
 import { deletePartitionRecords } from './delete-records.ts'
 import { GroupAdmin } from './group-admin.ts'
 import { freshestMetadata, type MaybeStale, readWithFreshMetadata, staleFlag } from './metadata-freshness.ts'
 import { fetchPermissions, type Permissions, type PermissionsOptions } from './permissions.ts'
+import { awaitPropagation } from './propagation.ts'
 import type { CountPendingLetters } from './queues/outside-counts.ts'
 import { QueueAdmin } from './queues/queue-admin.ts'
 import { QuorumAdmin } from './quorum-admin.ts'
@@ -248,28 +247,29 @@ export class Admin {
   async createTopic(options: CreateTopicOptions): Promise<CreatedTopic> {
     const { timeoutMs, signal, ifNotExists, configs, ...topic } = resolveCreateTopic(options)
     const { name } = topic
-    const { context, calls, deadlineMs } = startCall(this.#context, { timeoutMs, signal }, 'createTopic')
     const configEntries = Object.entries(withPlainNumbers(configs)).map(([key, value]) => ({
       name: key,
       value,
     }))
-    try {
-      const { metadataOffset, topicId, partitions, replicationFactor } = await sendMutation(calls, {
-        api: createTopic,
-        request: { ...topic, configs: configEntries, isAutomatic: false },
-        deadlineMs,
-        alreadyDoneError: 'TOPIC_ALREADY_EXISTS',
-      })
-      context.metadata.invalidateTopic(name)
-      await awaitPropagation(context, { metadataOffset, deadlineMs, awaitLeadersOf: name })
-      return { topicId, partitions, replicationFactor }
-    } catch (error) {
-      if (!(ifNotExists && toVltavaError(error).code === 'TOPIC_ALREADY_EXISTS')) throw error
-      const { topicId, partitions } = (await calls.topic(name, deadlineMs)).topic
-      const [first] = partitions
-      const replicationFactor = first === undefined ? 0 : first.replicas.length - first.observers.length
-      return { topicId, partitions: partitions.length, replicationFactor }
-    }
+    const request = { ...topic, configs: configEntries, isAutomatic: false }
+    return await startCall(this.#context, { timeoutMs, signal }, 'createTopic').run(async (call) => {
+      try {
+        const { metadataOffset, topicId, partitions, replicationFactor } = await call.send(
+          createTopic,
+          request,
+          CONTROLLER,
+        )
+        call.context.metadata.invalidateTopic(name)
+        await awaitPropagation(call, metadataOffset, name)
+        return { topicId, partitions, replicationFactor }
+      } catch (error) {
+        if (!(ifNotExists && toVltavaError(error).code === 'TOPIC_ALREADY_EXISTS')) throw error
+        const { topicId, partitions } = (await fetchTopic(call, name)).topic
+        const [first] = partitions
+        const replicationFactor = first === undefined ? 0 : first.replicas.length - first.observers.length
+        return { topicId, partitions: partitions.length, replicationFactor }
+      }
+    }, 'TOPIC_ALREADY_EXISTS')
   }
 
   /**
@@ -285,14 +285,11 @@ export class Admin {
         `createPartitions: needs a topic and a whole number, got ${showValue(topic)} and ${showValue(partitions)}.`,
       )
     }
-    const { context, calls, deadlineMs } = startCall(this.#context, options, 'createPartitions')
-    const { metadataOffset } = await sendToController(calls, {
-      api: createPartitions,
-      request: { topic, partitions },
-      deadlineMs,
+    await startCall(this.#context, options, 'createPartitions').run(async (call) => {
+      const { metadataOffset } = await call.send(createPartitions, { topic, partitions }, CONTROLLER)
+      call.context.metadata.invalidateTopic(topic)
+      await awaitPropagation(call, metadataOffset, topic)
     })
-    context.metadata.invalidateTopic(topic)
-    await awaitPropagation(context, { metadataOffset, deadlineMs, awaitLeadersOf: topic })
   }
 
   /**
@@ -300,15 +297,12 @@ export class Admin {
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION (not `definite` if an earlier attempt may have deleted it), INVALID_TOPIC
    */
   async deleteTopic(name: string, options: TimeoutOptions = {}): Promise<void> {
-    const { context, calls, deadlineMs } = startCall(this.#context, options, 'deleteTopic')
-    const { metadataOffset } = await sendMutation(calls, {
-      api: deleteTopic,
-      request: { name: requireTopicName(name, 'deleteTopic') },
-      deadlineMs,
-      alreadyDoneError: 'UNKNOWN_TOPIC_OR_PARTITION',
-    })
-    context.metadata.invalidateTopic(name)
-    await awaitPropagation(context, { metadataOffset, deadlineMs })
+    await startCall(this.#context, options, 'deleteTopic').run(async (call) => {
+      requireTopicName(name, 'deleteTopic')
+      const { metadataOffset } = await call.send(deleteTopic, { name }, CONTROLLER)
+      call.context.metadata.invalidateTopic(name)
+      await awaitPropagation(call, metadataOffset)
+    }, 'UNKNOWN_TOPIC_OR_PARTITION')
   }
 
   /**
@@ -317,17 +311,15 @@ export class Admin {
    */
   async electLeaders(options: ElectLeadersOptions): Promise<readonly LeaderElected[]> {
     const { topic, partitions, election, ...rest } = resolveElectLeaders(options)
-    const { calls, deadlineMs } = startCall(this.#context, rest, 'electLeaders')
-    const replica = election.kind === 'preferred' ? null : election.replica
-    const { partitions: results } = await sendToController(calls, {
-      api: electLeaders,
-      request: { topic, partitions, election: election.kind, replica },
-      deadlineMs,
+    return await startCall(this.#context, rest, 'electLeaders').run(async (call) => {
+      const replica = election.kind === 'preferred' ? null : election.replica
+      const request = { topic, partitions, election: election.kind, replica }
+      const { partitions: results } = await call.send(electLeaders, request, CONTROLLER)
+      return results.map(({ error, ...result }) => ({
+        ...result,
+        error: error === null ? null : call.withUnknownOutcome(fromWireError(error)),
+      }))
     })
-    return results.map(({ error, ...result }) => ({
-      ...result,
-      error: error === null ? null : fromWireError(error),
-    }))
   }
 
   /**
@@ -336,16 +328,16 @@ export class Admin {
    */
   async alterConfigs(options: AlterConfigsOptions): Promise<void> {
     const { timeoutMs, signal, ...request } = resolveAlterConfigs(options)
-    const { context, calls, deadlineMs } = startCall(this.#context, { timeoutMs, signal }, 'alterConfigs')
-    const { metadataOffset } = await sendToController(calls, { api: alterConfigs, request, deadlineMs })
-    if (!request.validateOnly) await awaitPropagation(context, { metadataOffset, deadlineMs })
+    await startCall(this.#context, { timeoutMs, signal }, 'alterConfigs').run((call) =>
+      changeConfigs(call, request),
+    )
   }
 
   /** Lists all configs of a topic, including defaults, sorted by name. Throws UNKNOWN_TOPIC_OR_PARTITION. */
   async describeConfigs(topic: string, options: TimeoutOptions = {}): Promise<readonly ConfigDescription[]> {
-    const { calls, deadlineMs } = startCall(this.#context, options, 'describeConfigs')
+    const call = startCall(this.#context, options, 'describeConfigs')
     const resource = { resource: 'topic', name: requireTopicName(topic, 'describeConfigs') } as const
-    return fetchConfigs(calls, resource, deadlineMs)
+    return fetchConfigs(call, resource)
   }
 
   /**
@@ -358,9 +350,9 @@ export class Admin {
   async readMetadataLog(options: ReadMetadataLogOptions = {}): Promise<MetadataLogPart> {
     const { fromOffset, ...rest } = resolveReadMetadataLog(options)
     const request = { fromOffset, maxBytes: METADATA_LOG_PAGE_BYTES }
-    const { calls, deadlineMs } = startCall(this.#context, rest, 'readMetadataLog')
-    const part = await sendToController(calls, { api: readMetadataLog, request, deadlineMs })
-    calls.view.observeMetadataOffset(part.endOffset)
+    const call = startCall(this.#context, rest, 'readMetadataLog')
+    const part = await call.send(readMetadataLog, request, CONTROLLER)
+    call.view.observeMetadataOffset(part.endOffset)
     return part
   }
 
@@ -393,21 +385,22 @@ export class Admin {
     options: TimeoutOptions = {},
   ): Promise<readonly ReassignmentStarted[]> {
     checkReassignments(partitions)
-    const { calls, deadlineMs } = startCall(this.#context, options, 'reassignPartitions')
-    return await startMoves(calls, partitions, deadlineMs)
+    return await startCall(this.#context, options, 'reassignPartitions').run((call) =>
+      startMoves(call, partitions),
+    )
   }
 
   /** Lists the reassignments in progress, at most 10,000. */
   async listReassignments(options: TimeoutOptions = {}): Promise<readonly OngoingReassignment[]> {
-    const { calls, deadlineMs } = startCall(this.#context, options, 'listReassignments')
-    return await listMoves(calls, deadlineMs)
+    const call = startCall(this.#context, options, 'listReassignments')
+    return await listMoves(call)
   }
 
   /** Lists the topics, sorted by name. `__consumer_offsets` and `__transaction_state` are included only with `internal: true`. */
   async listTopics(options: ListTopicsOptions = {}): Promise<readonly TopicListing[]> {
     const { internal, ...rest } = resolveListTopics(options)
-    const { context, deadlineMs } = startCall(this.#context, rest, 'listTopics')
-    const metadata = await freshestMetadata(context, null, deadlineMs)
+    const call = startCall(this.#context, rest, 'listTopics')
+    const metadata = await freshestMetadata(call, null)
     const listings = metadata.topics.flatMap(({ error, name, topicId, partitions }) =>
       error === null && topicId !== null && (internal || !isInternalTopicName(name))
         ? [{ ...staleFlag(metadata), name, id: topicId, partitions }]
@@ -418,25 +411,25 @@ export class Admin {
 
   /** Describes a topic with the offsets and replicas of its partitions. Throws UNKNOWN_TOPIC_OR_PARTITION. */
   async describeTopic(name: string, options: TimeoutOptions = {}): Promise<TopicDescription> {
-    const { context, calls, deadlineMs } = startCall(this.#context, options, 'describeTopic')
+    const call = startCall(this.#context, options, 'describeTopic')
     requireTopicName(name, 'describeTopic')
     const read = async (): Promise<TopicSnapshot & { readonly controllerId: NodeId | null }> => {
-      const found = await calls.topic(name, deadlineMs)
+      const found = await fetchTopic(call, name)
       return { ...found, controllerId: found.view.controllerId }
     }
-    let snapshot = await readWithFreshMetadata(context, read, deadlineMs)
-    let offsets = await endOffsets(calls, snapshot)
+    let snapshot = await readWithFreshMetadata(call, read)
+    let offsets = await endOffsets(call, snapshot)
     if ([...offsets.values()].some(needsMetadataRefresh)) {
-      snapshot = await readWithFreshMetadata(context, read, deadlineMs)
-      offsets = await endOffsets(calls, snapshot)
+      snapshot = await readWithFreshMetadata(call, read)
+      offsets = await endOffsets(call, snapshot)
     }
     const { topic } = snapshot
     const offsetsFor = (partition: PartitionIndex): PartitionOffsets | null => {
       const response = offsets.get(partition)
       return response === undefined || response instanceof VltavaError ? null : response
     }
-    const states = await calls.abort.step(() =>
-      fetchReplicaStates(calls, snapshot, (partition) => offsetsFor(partition) !== null),
+    const states = await call.abort.step(() =>
+      fetchReplicaStates(call, snapshot, (partition) => offsetsFor(partition) !== null),
     )
     const partitions = topic.partitions.map((view): PartitionDescription => {
       const response = offsetsFor(view.partition)
@@ -462,12 +455,12 @@ export class Admin {
       const detail = `describeTopics: needs a list of names, got ${showValue(names)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    const { calls } = abortableContext(
+    const call = startCall(
       this.#context,
-      resolveSignal(options, 'describeTopics'),
+      { signal: resolveSignal(options, 'describeTopics') },
       'describeTopics',
     )
-    return calls.abort.step(() => Promise.all(names.map((name) => this.describeTopic(name, options))))
+    return call.abort.step(() => Promise.all(names.map((name) => this.describeTopic(name, options))))
   }
 
   /** Returns this client's principal and its allowed operations on the cluster and on the named topics and groups. */
@@ -477,12 +470,8 @@ export class Admin {
 
   /** Returns the cluster id, the active controller and the brokers. */
   async describeCluster(options: TimeoutOptions = {}): Promise<ClusterDescription> {
-    const { context, deadlineMs } = startCall(this.#context, options, 'describeCluster')
-    const { clusterId, controllerId, brokers, reachableBrokers } = await freshestMetadata(
-      context,
-      [],
-      deadlineMs,
-    )
+    const call = startCall(this.#context, options, 'describeCluster')
+    const { clusterId, controllerId, brokers, reachableBrokers } = await freshestMetadata(call, [])
     const views = brokers.map(({ brokerId, url, fenced, isController, rack, cordoned }) => ({
       brokerId,
       url,
@@ -501,9 +490,8 @@ export class Admin {
    */
   async listOffsets(options: ListOffsetsOptions): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
     const { topic: name, at, partitions, isolation, ...rest } = resolveListOffsets(options)
-    const { calls, deadlineMs } = startCall(this.#context, rest, 'listOffsets')
-    return calls.allOffsets(name, {
-      deadlineMs,
+    const call = startCall(this.#context, rest, 'listOffsets')
+    return fetchOffsets(call, name, {
       isolation,
       queriesFor: (topic) => {
         const wanted = partitions ?? topic.partitions.map(({ partition }) => partition)
@@ -523,21 +511,23 @@ export class Admin {
    */
   async deleteRecords(options: DeleteRecordsOptions): Promise<{ readonly logStartOffset: Offset }> {
     const { timeoutMs, signal, ...deletion } = resolveDeleteRecords(options)
-    const { calls, deadlineMs } = startCall(this.#context, { timeoutMs, signal }, 'deleteRecords')
-    return { logStartOffset: await deletePartitionRecords(calls, { ...deletion, deadlineMs }) }
+    return await startCall(this.#context, { timeoutMs, signal }, 'deleteRecords').run(async (call) => ({
+      logStartOffset: await deletePartitionRecords(call, deletion),
+    }))
   }
 
-  async #changeRole(options: ReplicaRoleOptions, role: 'voter' | 'observer', call: string): Promise<void> {
-    const { timeoutMs, signal, ...request } = resolveReplicaRole(options, role, call)
-    const { context, calls, deadlineMs } = startCall(this.#context, { timeoutMs, signal }, call)
-    const { metadataOffset } = await sendToController(calls, { api: changeReplicaRole, request, deadlineMs })
-    await awaitPropagation(context, { metadataOffset, deadlineMs })
+  async #changeRole(options: ReplicaRoleOptions, role: 'voter' | 'observer', method: string): Promise<void> {
+    const { timeoutMs, signal, ...request } = resolveReplicaRole(options, role, method)
+    await startCall(this.#context, { timeoutMs, signal }, method).run(async (call) => {
+      const { metadataOffset } = await call.send(changeReplicaRole, request, CONTROLLER)
+      await awaitPropagation(call, metadataOffset)
+    })
   }
 }
 
-async function endOffsets(calls: ClusterRequests, snapshot: TopicSnapshot): Promise<OffsetResults> {
+async function endOffsets(call: Call, snapshot: TopicSnapshot): Promise<OffsetResults> {
   const queries = snapshot.topic.partitions.map(({ partition }) => [partition, offsetSpecAt('end')] as const)
-  return calls.offsets(snapshot, new Map(queries), 'read_uncommitted')
+  return queryOffsets(call, snapshot, new Map(queries), 'read_uncommitted')
 }
 
 /** Whether an immediate metadata refresh may help, as when the broker is no longer the leader. */

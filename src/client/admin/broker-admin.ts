@@ -1,9 +1,9 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts'
-import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
+import type { RetryPolicy } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
+import { CONTROLLER, fetchMetadata, toBroker } from '../cluster/routes.ts'
 import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
@@ -11,13 +11,13 @@ import {
   type AlterBrokerConfigsOptions,
   brokerResourceName,
   type ConfigDescription,
+  changeConfigs,
   fetchConfigs,
   resolveAlterBrokerConfigs,
 } from './config-calls.ts'
-import { awaitPropagation, sendMutation, sendToController } from './controller-requests.ts'
 import { type DrainPlan, drainPlan } from './drain-plan.ts'
+import { CONCURRENT_MOVES_MAX } from './follow-moves.ts'
 import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
-import { CONCURRENT_MOVES_MAX } from './moves/follow-moves.ts'
 import { listMoves, type ReassignmentStarted, startMoves } from './reassign-calls.ts'
 
 const DRAIN_REASSIGNMENTS_DEFAULT = 100
@@ -91,12 +91,8 @@ export class BrokerAdmin {
 
   /** Lists all registered brokers, sorted by id. The counts exclude topics that ACLs hide from this client. */
   async list(options: TimeoutOptions = {}): Promise<readonly BrokerListing[]> {
-    const { context, deadlineMs } = startCall(this.#context, options, 'brokers.list')
-    const { brokers, topics, controllerId, reachableBrokers } = await freshestMetadata(
-      context,
-      null,
-      deadlineMs,
-    )
+    const call = startCall(this.#context, options, 'brokers.list')
+    const { brokers, topics, controllerId, reachableBrokers } = await freshestMetadata(call, null)
     const partitions = topics.flatMap((topic) => topic.partitions)
     return brokers
       .map(({ brokerId: id, url, fenced: isFenced, isController, rack, cordoned: isCordoned }) => ({
@@ -130,23 +126,25 @@ export class BrokerAdmin {
       const detail = `brokers.drain: movesMax must be a whole number from 0 to ${CONCURRENT_MOVES_MAX}, got ${showValue(movesMax)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    const { calls, deadlineMs } = startCall(this.#context, rest, 'brokers.drain')
-    if (movesMax > 0) await setCordoned(calls, { brokerId: drainedBrokerId, cordoned: true }, deadlineMs)
-    const ongoingReassignments = await listMoves(calls, deadlineMs)
-    const { brokers, topics, hidesTopics } = await calls.metadata(null, deadlineMs)
-    if (!brokers.some(({ brokerId }) => brokerId === drainedBrokerId))
-      throw unknownBrokerError(drainedBrokerId, brokers)
-    // ACLs hide some topics from this client, so the drain plan could wrongly report the broker as empty.
-    if (hidesTopics) {
-      throw new VltavaError(
-        'TOPIC_AUTHORIZATION_FAILED',
-        `A drain needs the right "describe" on all topics, and rules hide some (vltava acl add --topic '*').${movesMax > 0 ? ` Broker ${drainedBrokerId} stays cordoned.` : ''}`,
-      )
-    }
-    const plan = drainPlan({ drainedBrokerId, brokers, topics, ongoingReassignments })
-    const partitions = plan.moves.slice(0, Math.max(0, movesMax - plan.underWay))
-    if (partitions.length === 0) return { ...plan, results: [] }
-    return { ...plan, results: await startMoves(calls, partitions, deadlineMs) }
+    return await startCall(this.#context, rest, 'brokers.drain').run(async (call) => {
+      if (movesMax > 0)
+        await call.send(cordonBroker, { brokerId: drainedBrokerId, cordoned: true }, CONTROLLER)
+      const ongoingReassignments = await listMoves(call)
+      const { brokers, topics, hidesTopics } = await fetchMetadata(call, null)
+      if (!brokers.some(({ brokerId }) => brokerId === drainedBrokerId))
+        throw unknownBrokerError(drainedBrokerId, brokers)
+      // ACLs hide some topics from this client, so the drain plan could wrongly report the broker as empty.
+      if (hidesTopics) {
+        throw new VltavaError(
+          'TOPIC_AUTHORIZATION_FAILED',
+          `A drain needs the right "describe" on all topics, and rules hide some (vltava acl add --topic '*').${movesMax > 0 ? ` Broker ${drainedBrokerId} stays cordoned.` : ''}`,
+        )
+      }
+      const plan = drainPlan({ drainedBrokerId, brokers, topics, ongoingReassignments })
+      const partitions = plan.moves.slice(0, Math.max(0, movesMax - plan.underWay))
+      if (partitions.length === 0) return { ...plan, results: [] }
+      return { ...plan, results: await startMoves(call, partitions) }
+    })
   }
 
   /**
@@ -155,12 +153,12 @@ export class BrokerAdmin {
    * @throws VltavaError BROKER_ID_NOT_REGISTERED, INVALID_ARGUMENT
    */
   async cordon(options: BrokerOptions): Promise<void> {
-    await this.#validateAndSetCordoned('brokers.cordon', options, true)
+    await this.#setCordoned('brokers.cordon', options, true)
   }
 
   /** Undoes `cordon`, including the one set by `drain`. Throws BROKER_ID_NOT_REGISTERED or INVALID_ARGUMENT. */
   async uncordon(options: BrokerOptions): Promise<void> {
-    await this.#validateAndSetCordoned('brokers.uncordon', options, false)
+    await this.#setCordoned('brokers.uncordon', options, false)
   }
 
   /**
@@ -172,13 +170,10 @@ export class BrokerAdmin {
   async unregister(options: BrokerOptions): Promise<void> {
     const { broker, ...rest } = requireObject(options, 'brokers.unregister')
     requireNonNegativeInteger(broker, 'brokers.unregister: the broker')
-    const { calls, deadlineMs } = startCall(this.#context, rest, 'brokers.unregister')
-    await sendMutation(calls, {
-      api: unregisterBroker,
-      request: { brokerId: broker },
-      deadlineMs,
-      alreadyDoneError: 'BROKER_ID_NOT_REGISTERED',
-    })
+    await startCall(this.#context, rest, 'brokers.unregister').run(
+      (call) => call.send(unregisterBroker, { brokerId: broker }, CONTROLLER),
+      'BROKER_ID_NOT_REGISTERED',
+    )
   }
 
   /**
@@ -189,13 +184,9 @@ export class BrokerAdmin {
    */
   async alterConfigs(options: AlterBrokerConfigsOptions): Promise<void> {
     const { timeoutMs, signal, ...request } = resolveAlterBrokerConfigs(options)
-    const { context, calls, deadlineMs } = startCall(
-      this.#context,
-      { timeoutMs, signal },
-      'brokers.alterConfigs',
+    await startCall(this.#context, { timeoutMs, signal }, 'brokers.alterConfigs').run((call) =>
+      changeConfigs(call, request),
     )
-    const { metadataOffset } = await sendToController(calls, { api: alterConfigs, request, deadlineMs })
-    if (!request.validateOnly) await awaitPropagation(context, { metadataOffset, deadlineMs })
   }
 
   /**
@@ -208,34 +199,24 @@ export class BrokerAdmin {
     options: TimeoutOptions = {},
   ): Promise<readonly ConfigDescription[]> {
     const name = brokerResourceName('brokers.describeConfigs', broker)
-    const { calls, deadlineMs } = startCall(this.#context, options, 'brokers.describeConfigs')
+    const call = startCall(this.#context, options, 'brokers.describeConfigs')
     const body = { resource: 'broker', name } as const
-    if (broker === null) return fetchConfigs(calls, body, deadlineMs)
-    const { brokers } = await calls.metadata([], deadlineMs)
+    if (broker === null) return fetchConfigs(call, body)
+    const { brokers } = await fetchMetadata(call, [])
     const found = brokers.find(({ brokerId }) => brokerId === broker)
     if (found === undefined) throw unknownBrokerError(broker, brokers)
-    return calls.retryWhileBrokerStarts(deadlineMs, async (remainingMs) => {
-      const connection = await calls.dial(found)
-      const response = (await calls.query(connection, describeConfigs, body, { timeoutMs: remainingMs })).body
-      calls.view.rejectStaleMetadata(response)
-      return response.configs
-    })
+    // Other brokers list a starting broker as alive before it has caught up with the metadata.
+    const retryPolicy: RetryPolicy = { mayRetry: ({ code }) => code === 'BROKER_FENCED' }
+    return fetchConfigs(call, body, { ...toBroker(found), retryPolicy })
   }
 
-  async #validateAndSetCordoned(call: string, options: BrokerOptions, cordoned: boolean): Promise<void> {
-    const { broker, ...rest } = requireObject(options, call)
-    requireNonNegativeInteger(broker, `${call}: the broker`)
-    const { calls, deadlineMs } = startCall(this.#context, rest, call)
-    await setCordoned(calls, { brokerId: broker, cordoned }, deadlineMs)
+  async #setCordoned(method: string, options: BrokerOptions, cordoned: boolean): Promise<void> {
+    const { broker, ...rest } = requireObject(options, method)
+    requireNonNegativeInteger(broker, `${method}: the broker`)
+    await startCall(this.#context, rest, method).run((call) =>
+      call.send(cordonBroker, { brokerId: broker, cordoned }, CONTROLLER),
+    )
   }
-}
-
-async function setCordoned(
-  calls: ClusterRequests,
-  request: { readonly brokerId: NodeId; readonly cordoned: boolean },
-  deadlineMs: number,
-): Promise<void> {
-  await sendToController(calls, { api: cordonBroker, request, deadlineMs })
 }
 
 function unknownBrokerError(broker: NodeId, brokers: readonly { readonly brokerId: NodeId }[]): VltavaError {

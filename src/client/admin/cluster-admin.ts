@@ -44,8 +44,8 @@ export class ClusterAdmin {
    * not fenced does not respond; INVALID_ARGUMENT
    */
   async planBalance(options: TimeoutOptions = {}): Promise<BalancePlan> {
-    const { context, deadlineMs } = startCall(this.#context, options, 'cluster.planBalance')
-    return balancePlan(await readBalanceInput(context, deadlineMs))
+    const call = startCall(this.#context, options, 'cluster.planBalance')
+    return balancePlan(await readBalanceInput(call))
   }
 
   /**

@@ -1,12 +1,12 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
-import type { Connection } from '../../net/connection.ts'
 import type { Api, ResponseOf } from '../../protocol/api.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
 import { surveyTraffic } from '../../protocol/surveys/traffic.ts'
-import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
+import type { Attempt, Call } from '../cluster/call.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, MetadataResponse } from '../cluster/cluster-view.ts'
+import { ANY_BROKER, fetchMetadata, toBroker } from '../cluster/routes.ts'
 import { type AbortOptions, resolveSignal } from '../common/abort.ts'
 import { requireNonNegativeInteger, requireTopicName } from '../common/options.ts'
 import { startCall } from './admin-call.ts'
@@ -63,7 +63,7 @@ export class ClusterSummaryAdmin {
 
   /** Asks every broker for its current statistics. A broker that fails has an `error` instead of an `answer`. */
   brokers(options: AbortOptions = {}): Promise<readonly BrokerResult<BrokerStats>[]> {
-    return this.#queryBrokers(surveyBroker, {}, { options, call: 'surveys.brokers' })
+    return this.#queryBrokers(surveyBroker, {}, { options, method: 'surveys.brokers' })
   }
 
   /**
@@ -74,26 +74,26 @@ export class ClusterSummaryAdmin {
     last: TopicHealthSnapshot | null = null,
     options: AbortOptions = {},
   ): Promise<TopicHealthSnapshot> {
-    const calls = this.#calls(options, 'surveys.topics')
+    const call = this.#startCall(options, 'surveys.topics')
     const knownOffset =
       last === null
         ? null
         : requireNonNegativeInteger(last.metadataOffset, 'surveys.topics: last.metadataOffset')
-    return await calls.sendToAny(async (connection, timeoutMs) => {
+    return await call.exchange(ANY_BROKER, async ({ connection, send }) => {
       if (!connection.supports(surveyTopics))
         throw new VltavaError('BROKER_FENCED', 'The broker runs an earlier release. Finish the upgrade.')
-      const { body } = await connection.request(surveyTopics, { knownOffset }, { timeoutMs })
-      calls.view.rejectStaleMetadata(body)
-      calls.view.observeMetadataOffset(body.metadataOffset)
+      const body = await send(surveyTopics, { knownOffset })
+      call.view.rejectStaleMetadata(body)
+      call.view.observeMetadataOffset(body.metadataOffset)
       if (body.topics === null && last !== null) return last
       return { ...body, topics: (body.topics ?? []).toSorted((a, b) => (a.name < b.name ? -1 : 1)) }
-    }, calls.deadlineMs(TIMEOUT_MS))
+    })
   }
 
   /** The brokers, and the partitions and config overrides of all topics, from one moment. Stale if `controllerId` is null. */
   async metadata(options: TimeoutOptions = {}): Promise<MetadataResponse> {
-    const { context, deadlineMs } = startCall(this.#context, options, 'surveys.metadata')
-    return await freshestMetadata(context, null, deadlineMs)
+    const call = startCall(this.#context, options, 'surveys.metadata')
+    return await freshestMetadata(call, null)
   }
 
   /** Asks every broker for the sizes of the logs that it leads, of one topic or, with null, of all. */
@@ -107,7 +107,7 @@ export class ClusterSummaryAdmin {
         topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
         everyReplica: false,
       },
-      { options, call: 'surveys.logs' },
+      { options, method: 'surveys.logs' },
     )
   }
 
@@ -119,14 +119,18 @@ export class ClusterSummaryAdmin {
     broker: NodeId,
     options: AbortOptions = {},
   ): Promise<readonly BrokerResult<ResponseOf<typeof surveyLogs>>[]> {
-    const call = 'surveys.replicas'
-    const only = requireNonNegativeInteger(broker, `${call}: the broker`)
-    return await this.#queryBrokers(surveyLogs, { topic: null, everyReplica: true }, { options, call, only })
+    const method = 'surveys.replicas'
+    const only = requireNonNegativeInteger(broker, `${method}: the broker`)
+    return await this.#queryBrokers(
+      surveyLogs,
+      { topic: null, everyReplica: true },
+      { options, method, only },
+    )
   }
 
   /** Asks every broker for the lag of the consumer groups that it coordinates. */
   async lags(options: AbortOptions = {}): Promise<readonly BrokerResult<GroupLagSummary>[]> {
-    const brokers = await this.#queryBrokers(surveyLags, {}, { options, call: 'surveys.lags' })
+    const brokers = await this.#queryBrokers(surveyLags, {}, { options, method: 'surveys.lags' })
     return brokers.map((broker) => ({ ...broker, answer: broker.answer && toGroupLagSummary(broker.answer) }))
   }
 
@@ -139,18 +143,18 @@ export class ClusterSummaryAdmin {
     options: AbortOptions = {},
   ): Promise<readonly BrokerResult<BrokerTraffic>[]> {
     const request = { topic: topic === null ? null : requireTopicName(topic, 'surveys.traffic') }
-    const calls = this.#calls(options, 'surveys.traffic')
-    return await askBrokers(calls, async (connection) => {
-      const { body } =
+    const call = this.#startCall(options, 'surveys.traffic')
+    return await askBrokers(call, async ({ connection, send }) => {
+      const body =
         topic === null && !connection.supports(surveyTraffic)
-          ? await calls.query(connection, surveyBroker, {}, { timeoutMs: TIMEOUT_MS })
-          : await calls.query(connection, surveyTraffic, request, { timeoutMs: TIMEOUT_MS })
+          ? await send(surveyBroker, {})
+          : await send(surveyTraffic, request)
       return { steps: [], ...body, receivedAtMs: this.#context.environment.clock.wallMs() }
     })
   }
 
-  #calls(options: AbortOptions, call: string): ClusterRequests {
-    return abortableContext(this.#context, resolveSignal(options, call), call).calls
+  #startCall(options: AbortOptions, method: string): Call {
+    return startCall(this.#context, { timeoutMs: TIMEOUT_MS, signal: resolveSignal(options, method) }, method)
   }
 
   async #queryBrokers<Request, Response>(
@@ -158,36 +162,32 @@ export class ClusterSummaryAdmin {
     request: Request,
     {
       options,
-      call,
+      method,
       only,
-    }: { readonly options: AbortOptions; readonly call: string; readonly only?: NodeId },
+    }: { readonly options: AbortOptions; readonly method: string; readonly only?: NodeId },
   ): Promise<readonly BrokerResult<Response>[]> {
-    const calls = this.#calls(options, call)
-    return await askBrokers(
-      calls,
-      async (connection) => (await calls.query(connection, api, request, { timeoutMs: TIMEOUT_MS })).body,
-      only,
-    )
+    const call = this.#startCall(options, method)
+    return await askBrokers(call, ({ send }) => send(api, request), only)
   }
 }
 
 async function askBrokers<Response>(
-  calls: ClusterRequests,
-  ask: (connection: Connection) => Promise<Response>,
+  call: Call,
+  ask: (attempt: Attempt) => Promise<Response>,
   only?: NodeId,
 ): Promise<readonly BrokerResult<Response>[]> {
-  const { brokers } = await calls.metadata([], calls.deadlineMs(TIMEOUT_MS))
+  const { brokers } = await fetchMetadata(call, [])
   const query = async (broker: BrokerView): Promise<BrokerResult<Response>> => {
     try {
       // Skip fenced brokers: connecting to a dead host would delay the result.
       if (broker.fenced) throw new VltavaError('BROKER_FENCED')
-      return { ...broker, answer: await ask(await calls.dial(broker)), error: null }
+      return { ...broker, answer: await call.exchange(toBroker(broker, TIMEOUT_MS), ask), error: null }
     } catch (error) {
       return { ...broker, answer: null, error: toVltavaError(error) }
     }
   }
   const queried = brokers.filter(({ brokerId }) => only === undefined || brokerId === only)
-  return await calls.abort.step(() =>
+  return await call.abort.step(() =>
     Promise.all(queried.toSorted((a, b) => a.brokerId - b.brokerId).map(query)),
   )
 }

@@ -2,11 +2,13 @@ import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
-import { type alterConfigs, describeConfigs } from '../../protocol/configs.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
+import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
+import type { Call, RequestBody, Route } from '../cluster/call.ts'
+import { ANY_BROKER, CONTROLLER } from '../cluster/routes.ts'
 import { withPlainNumbers } from '../common/config-units.ts'
 import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
 import { resolveTimeoutOptions, type TimeoutOptions } from './admin-options.ts'
+import { awaitPropagation } from './propagation.ts'
 
 /** The options of `admin.alterConfigs`. */
 export interface AlterConfigsOptions extends TimeoutOptions {
@@ -115,15 +117,22 @@ function resolveConfigChanges(
   return { changes, validateOnly, ...resolveTimeoutOptions(rest, call) }
 }
 
-export async function fetchConfigs(
-  calls: ClusterRequests,
+export function fetchConfigs(
+  call: Call,
   body: RequestOf<typeof describeConfigs>,
-  deadlineMs: number,
+  route: Route = ANY_BROKER,
 ): Promise<readonly ConfigDescription[]> {
-  const { configs } = await calls.sendToAny(async (connection, timeoutMs) => {
-    const response = (await connection.request(describeConfigs, body, { timeoutMs })).body
-    calls.view.rejectStaleMetadata(response)
-    return response
-  }, deadlineMs)
-  return configs
+  return call.exchange(route, async ({ send }) => {
+    const response = await send(describeConfigs, body)
+    call.view.rejectStaleMetadata(response)
+    return response.configs
+  })
+}
+
+export async function changeConfigs(
+  call: Call,
+  request: RequestBody<RequestOf<typeof alterConfigs>>,
+): Promise<void> {
+  const { metadataOffset } = await call.send(alterConfigs, request, CONTROLLER)
+  if (!request.validateOnly) await awaitPropagation(call, metadataOffset)
 }

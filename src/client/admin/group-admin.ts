@@ -3,24 +3,24 @@ import { type GroupOffset, groupOffsets, topicsOfGroup } from '../../model/group
 import type { GroupKind, GroupState } from '../../model/group-names.ts'
 import { PARTITIONS_PER_REQUEST_MAX, TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { retryTopicName } from '../../model/queues/dead-letter-format.ts'
-import { alterConfigs } from '../../protocol/configs.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import { commitPositions } from '../../protocol/groups/positions.ts'
+import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
 import { findTransactionalIds } from '../reads/transactional-ids.ts'
-import { coordinatorRequest, queryGroupCoordinators, startCall } from './admin-call.ts'
+import { queryGroupCoordinators, startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import {
   type AlterGroupConfigsOptions,
   type ConfigDescription,
+  changeConfigs,
   fetchConfigs,
   requireGroupId,
   resolveAlterGroupConfigs,
 } from './config-calls.ts'
-import { awaitPropagation, sendToController } from './controller-requests.ts'
 import {
   buildGroupDescription,
   type DescribeGroupResponse,
@@ -71,40 +71,26 @@ export class GroupAdmin {
 
   /** Lists all groups, sorted by name. The list is never partial: this throws if a coordinator fails until `timeoutMs`. */
   async list(options: TimeoutOptions = {}): Promise<readonly GroupListing[]> {
-    const { responses, ...staleness } = await queryGroupCoordinators(
-      startCall(this.#context, options, 'groups.list'),
-      (partition) => coordinatorRequest(listGroups, { partition }),
-    )
-    return responses
-      .flatMap(({ groups }) =>
-        groups.map(({ groupId, kind, state, members }) => ({
-          ...staleness,
-          group: groupId,
-          kind,
-          state,
-          members,
-        })),
-      )
-      .toSorted((a, b) => (a.group < b.group ? -1 : 1))
+    return await fetchGroups(startCall(this.#context, options, 'groups.list'))
   }
 
   /** Describes a group's members, committed offsets, lag and health. Throws GROUP_ID_NOT_FOUND or INVALID_GROUP_ID. */
   async describe(group: string, options: TimeoutOptions = {}): Promise<GroupDescription> {
-    const { context, deadlineMs } = startCall(this.#context, options, 'groups.describe')
-    const coordinator = coordinatorOf(context, group, 'groups.describe')
-    const response = await coordinator.send(coordinatorRequest(describeGroup, { groupId: group }), deadlineMs)
-    const { groupOffsets, ...staleness } = await resolveGroupOffsets(context, response, deadlineMs)
+    const call = startCall(this.#context, options, 'groups.describe')
+    const coordinator = coordinatorOf(this.#context, group, 'groups.describe')
+    const response = await call.send(describeGroup, { groupId: group }, coordinator)
+    const { groupOffsets, ...staleness } = await resolveGroupOffsets(call, response)
     const lags: PartitionLags[] = []
     for (let start = 0; start < groupOffsets.length; start += PARTITIONS_PER_REQUEST_MAX) {
       const positions = groupOffsets.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
-      const request = coordinatorRequest(measureLag, { relay: true, positions, skipsAges: false })
-      lags.push((await coordinator.send(request, deadlineMs)).lags)
+      const request = { relay: true, positions, skipsAges: false }
+      lags.push((await call.send(measureLag, request, coordinator)).lags)
     }
     const input = { group, coordinator: coordinator.brokerId!, response, groupOffsets, lags: lags.flat() }
     const blocked = input.lags.flatMap((lag, index) =>
       lag?.openTransaction ? [{ ...groupOffsets[index]!, ...lag.openTransaction, index }] : [],
     )
-    const ids = await findTransactionalIds(context, blocked, deadlineMs)
+    const ids = await findTransactionalIds(call, blocked)
     const transactionalIds = new Map(blocked.map(({ index }, i) => [index, ids[i] ?? null]))
     return { ...staleness, ...buildGroupDescription({ ...input, transactionalIds }) }
   }
@@ -117,40 +103,39 @@ export class GroupAdmin {
    */
   async reset(options: ResetGroupOptions): Promise<readonly PositionReset[]> {
     const { group, to, topics, dryRun, ...rest } = resolveReset(options)
-    const { context, calls, deadlineMs } = startCall(this.#context, rest, 'groups.reset')
-    const { members, positions: committedOffsets } = await coordinatorOf(context, group, 'groups.reset')
-      .send(coordinatorRequest(describeGroup, { groupId: group }), deadlineMs)
-      .catch((error: unknown) => {
-        if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
-        return { members: [], positions: [] }
-      })
-    if (members.length > 0) {
-      const detail = `Group "${group}" has active members (${members.length}), which would overwrite the new positions. Stop them first.`
-      throw new VltavaError('NON_EMPTY_GROUP', detail)
-    }
-    const selectors = topics ?? topicsToReset(group, committedOffsets)
-    if (selectors.length === 0)
-      throw new VltavaError(
-        'INVALID_ARGUMENT',
-        `Group "${group}" has no positions. Name the topics to reset.`,
-      )
-    const plan = await planReset(calls, { to, selectors, committedOffsets, deadlineMs })
-    if (!dryRun) await commitOffsets(context, { groupId: group, plan, deadlineMs })
-    return plan.map(({ topicId: _topicId, ...reset }) => reset)
+    return await startCall(this.#context, rest, 'groups.reset').run(async (call) => {
+      const { members, positions: committedOffsets } = await call
+        .send(describeGroup, { groupId: group }, coordinatorOf(this.#context, group, 'groups.reset'))
+        .catch((error: unknown) => {
+          if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
+          return { members: [], positions: [] }
+        })
+      if (members.length > 0) {
+        const detail = `Group "${group}" has active members (${members.length}), which would overwrite the new positions. Stop them first.`
+        throw new VltavaError('NON_EMPTY_GROUP', detail)
+      }
+      const selectors = topics ?? topicsToReset(group, committedOffsets)
+      if (selectors.length === 0)
+        throw new VltavaError(
+          'INVALID_ARGUMENT',
+          `Group "${group}" has no positions. Name the topics to reset.`,
+        )
+      const plan = await planReset(call, { to, selectors, committedOffsets })
+      if (!dryRun) await commitOffsets(call, group, plan)
+      return plan.map(({ topicId: _topicId, ...reset }) => reset)
+    })
   }
 
   /** Deletes an empty group and its offsets. Throws NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND or INVALID_GROUP_ID. */
   async delete(group: string, options: TimeoutOptions = {}): Promise<void> {
-    const { context, calls, deadlineMs } = startCall(this.#context, options, 'groups.delete')
-    const coordinator = coordinatorOf(context, group, 'groups.delete')
-    // Check that the group exists first, so that GROUP_ID_NOT_FOUND below means that an earlier attempt deleted it.
-    await coordinator.send(coordinatorRequest(describeGroup, { groupId: group }), deadlineMs)
-    const request = coordinatorRequest(deleteGroup, { groupId: group })
-    await coordinator
-      .send((connection, timeoutMs) => calls.abort.change(() => request(connection, timeoutMs)), deadlineMs)
-      .catch((error: unknown) => {
+    await startCall(this.#context, options, 'groups.delete').run(async (call) => {
+      const coordinator = coordinatorOf(this.#context, group, 'groups.delete')
+      // Check that the group exists first, so that GROUP_ID_NOT_FOUND below means that an earlier attempt deleted it.
+      await call.send(describeGroup, { groupId: group }, coordinator)
+      await call.send(deleteGroup, { groupId: group }, coordinator).catch((error: unknown) => {
         if (toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
       })
+    })
   }
 
   /**
@@ -159,8 +144,8 @@ export class GroupAdmin {
    */
   async describeConfigs(group: string, options: TimeoutOptions = {}): Promise<readonly ConfigDescription[]> {
     const name = requireGroupId(group, 'groups.describeConfigs')
-    const { calls, deadlineMs } = startCall(this.#context, options, 'groups.describeConfigs')
-    return fetchConfigs(calls, { resource: 'group', name }, deadlineMs)
+    const call = startCall(this.#context, options, 'groups.describeConfigs')
+    return fetchConfigs(call, { resource: 'group', name })
   }
 
   /**
@@ -171,14 +156,27 @@ export class GroupAdmin {
    */
   async alterConfigs(options: AlterGroupConfigsOptions): Promise<void> {
     const { timeoutMs, signal, ...request } = resolveAlterGroupConfigs(options)
-    const { context, calls, deadlineMs } = startCall(
-      this.#context,
-      { timeoutMs, signal },
-      'groups.alterConfigs',
+    await startCall(this.#context, { timeoutMs, signal }, 'groups.alterConfigs').run((call) =>
+      changeConfigs(call, request),
     )
-    const { metadataOffset } = await sendToController(calls, { api: alterConfigs, request, deadlineMs })
-    if (!request.validateOnly) await awaitPropagation(context, { metadataOffset, deadlineMs })
   }
+}
+
+export async function fetchGroups(call: Call): Promise<readonly GroupListing[]> {
+  const { responses, ...staleness } = await queryGroupCoordinators(call, ({ send }, partition) =>
+    send(listGroups, { partition }),
+  )
+  return responses
+    .flatMap(({ groups }) =>
+      groups.map(({ groupId, kind, state, members }) => ({
+        ...staleness,
+        group: groupId,
+        kind,
+        state,
+        members,
+      })),
+    )
+    .toSorted((a, b) => (a.group < b.group ? -1 : 1))
 }
 
 function coordinatorOf(context: ClientContext, group: string, call: string): Coordinator {
@@ -186,16 +184,11 @@ function coordinatorOf(context: ClientContext, group: string, call: string): Coo
 }
 
 async function resolveGroupOffsets(
-  context: ClientContext,
+  call: Call,
   response: DescribeGroupResponse,
-  deadlineMs: number,
 ): Promise<MaybeStale & { readonly groupOffsets: readonly GroupOffset[] }> {
   const names = [...topicsOfGroup(response).values()]
-  const metadata = await freshestMetadata(
-    context,
-    names.length > TOPICS_PER_REQUEST_MAX ? null : names,
-    deadlineMs,
-  )
+  const metadata = await freshestMetadata(call, names.length > TOPICS_PER_REQUEST_MAX ? null : names)
   const counts = new Map(metadata.topics.map(({ topicId, partitions }) => [topicId, partitions.length]))
   // Count partitions that only the coordinator knows, too: the broker that supplied the metadata may lag behind it.
   for (const { topicId, partition } of response.positions)
@@ -206,14 +199,10 @@ async function resolveGroupOffsets(
 
 /** The offsets are absolute, so the commit is safe to retry. */
 async function commitOffsets(
-  context: ClientContext,
-  reset: {
-    readonly groupId: string
-    readonly plan: readonly PlannedOffsetReset[]
-    readonly deadlineMs: number
-  },
+  call: Call,
+  groupId: string,
+  plan: readonly PlannedOffsetReset[],
 ): Promise<void> {
-  const { groupId, plan, deadlineMs } = reset
   const positions = plan.map(({ topicId, partition, position }) => ({
     topicId,
     partition,
@@ -222,15 +211,15 @@ async function commitOffsets(
     rewind: true,
   }))
   const request = { groupId, member: null, initial: false, positions, transaction: null }
-  const commit = coordinatorRequest(commitPositions, request)
-  await new Coordinator(context, groupId, { create: true }).send(async (connection, timeoutMs) => {
-    const response = await context.calls.abort.change(() => commit(connection, timeoutMs))
-    const errors = response.positions.flatMap(({ error }) => error ?? [])
+  await call.exchange(new Coordinator(call.context, groupId, { create: true }), async ({ send }) => {
+    const response = await send(commitPositions, request)
+    const errors = response.positions.flatMap(({ error }) => error ?? []).map(fromWireError)
     if (errors[0] === undefined) return
-    const { code, message } = fromWireError(errors[0])
+    const { code, message } = errors[0]
     const detail = `${errors.length} of ${plan.length} positions were not reset. ${message}`
-    throw new VltavaError(code, detail, { definite: errors.length === plan.length })
-  }, deadlineMs)
+    const definite = errors.length === plan.length && errors.every((error) => error.definite)
+    throw new VltavaError(code, detail, { definite })
+  })
 }
 
 /** Leaves out the retry topics of workers: rewinding one would deliver its records again, besides their originals. */

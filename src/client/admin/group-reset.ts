@@ -2,7 +2,9 @@ import { VltavaError } from '../../model/errors.ts'
 import type { GroupOffset } from '../../model/group-lag.ts'
 import type { Offset, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
+import type { Call } from '../cluster/call.ts'
+import { fetchOffsets } from '../cluster/partition-offsets.ts'
+import { fetchTopic } from '../cluster/routes.ts'
 import {
   isStartPosition,
   type LogBounds,
@@ -94,18 +96,14 @@ interface ResetRequest {
   readonly to: ResetTarget
   readonly selectors: readonly TopicOrPartition[]
   readonly committedOffsets: readonly GroupOffset[]
-  readonly deadlineMs: number
 }
 
 /** Returns the new offsets, sorted by topic and partition. */
-export async function planReset(
-  calls: ClusterRequests,
-  reset: ResetRequest,
-): Promise<readonly PlannedOffsetReset[]> {
+export async function planReset(call: Call, reset: ResetRequest): Promise<readonly PlannedOffsetReset[]> {
   const topics = new Set(reset.selectors.map((one) => (typeof one === 'string' ? one : one.topic)))
   const plan: PlannedOffsetReset[] = []
   for (const topic of [...topics].toSorted()) {
-    plan.push(...(await planTopicOffsetResets(calls, topic, reset)))
+    plan.push(...(await planTopicOffsetResets(call, topic, reset)))
     if (plan.length <= PARTITIONS_PER_GROUP_MAX) continue
     const detail = `A group has positions for at most ${PARTITIONS_PER_GROUP_MAX} partitions. Name fewer topics.`
     throw new VltavaError('GROUP_MAX_SIZE_REACHED', detail)
@@ -114,12 +112,12 @@ export async function planReset(
 }
 
 async function planTopicOffsetResets(
-  calls: ClusterRequests,
+  call: Call,
   topic: string,
   reset: ResetRequest,
 ): Promise<readonly PlannedOffsetReset[]> {
-  const { to, selectors, committedOffsets, deadlineMs } = reset
-  const { topicId, partitions } = (await calls.topic(topic, deadlineMs)).topic
+  const { to, selectors, committedOffsets } = reset
+  const { topicId, partitions } = (await fetchTopic(call, topic)).topic
   const namedPartitions = selectors.flatMap((one) =>
     typeof one !== 'string' && one.topic === topic ? [one.partition] : [],
   )
@@ -132,8 +130,7 @@ async function planTopicOffsetResets(
   // records has valid offsets after that.
   const namesOffset =
     typeof to === 'number' || isShiftByTarget(to) || (typeof to === 'object' && 'offset' in to)
-  const logBounds = await calls.allOffsets(topic, {
-    deadlineMs,
+  const logBounds = await fetchOffsets(call, topic, {
     isolation: namesOffset ? 'read_uncommitted' : 'read_committed',
     queriesFor: () => new Map(wanted.map((partition) => [partition, spec])),
   })

@@ -3,8 +3,9 @@
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
+import type { Call } from '../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../cluster/cluster-view.ts'
+import { fetchMetadata, toBroker } from '../cluster/routes.ts'
 
 /** The timeout for probing brokers for fresher metadata; connecting to a dead host would hang. */
 const BROKER_METADATA_TIMEOUT_MS = 2_000
@@ -31,43 +32,37 @@ export function staleFlag({ controllerId }: Pick<MetadataFreshness, 'controllerI
 
 /** Fetches metadata of these topics (null: all), preferably from a broker in contact with the active controller. */
 export function freshestMetadata(
-  context: ClientContext,
+  call: Call,
   topics: readonly string[] | null,
-  deadlineMs: number,
 ): Promise<MetadataResponse & MetadataFreshness> {
-  return readWithFreshMetadata(context, () => context.calls.metadata(topics, deadlineMs), deadlineMs)
+  return readWithFreshMetadata(call, () => fetchMetadata(call, topics))
 }
 
 /** Reads metadata, and reads it again if it was stale and another broker's is current. */
 export async function readWithFreshMetadata<T extends Pick<MetadataFreshness, 'controllerId'>>(
-  context: ClientContext,
+  call: Call,
   read: () => Promise<T>,
-  deadlineMs: number,
 ): Promise<T & MetadataFreshness> {
   const first = await read()
   if (first.controllerId !== null) return { ...first, reachableBrokers: [] }
-  const freshness = await probeBrokers(context, deadlineMs)
+  const freshness = await probeBrokers(call)
   return { ...(freshness.controllerId === null ? first : await read()), ...freshness }
 }
 
-async function probeBrokers(context: ClientContext, deadlineMs: number): Promise<MetadataFreshness> {
-  const { calls, environment } = context
+async function probeBrokers(call: Call): Promise<MetadataFreshness> {
+  const { environment } = call.context
   // Leave at least half of the remaining time for the rest of the call.
-  const remainingMs = deadlineMs - environment.clock.monotonicMs()
-  const timeoutMs = Math.max(1, Math.ceil(Math.min(BROKER_METADATA_TIMEOUT_MS, remainingMs / 2)))
+  const timeoutMs = Math.min(BROKER_METADATA_TIMEOUT_MS, Math.ceil(call.remainingMs / 2))
   const reachable: NodeId[] = []
   let controllerId: NodeId | null = null
   const probe = async (broker: BrokerView): Promise<void> => {
-    const connection = await calls.dial(broker)
-    const { body } = await calls.query(connection, clusterMetadata, { topics: [] }, { timeoutMs })
+    const body = await call.send(clusterMetadata, { topics: [] }, toBroker(broker, timeoutMs))
     reachable.push(broker.brokerId)
     if (body.controllerId === null) throw new Error('The metadata of this broker is stale too.')
-    calls.view.observeMetadataOffset(body.metadataOffset)
+    call.view.observeMetadataOffset(body.metadataOffset)
     controllerId = body.controllerId
   }
-  const unfenced = calls.view.brokers().filter(({ fenced }) => !fenced)
-  await calls.abort.step(() =>
-    settledWithin(environment.clock, [Promise.any(unfenced.map(probe))], timeoutMs),
-  )
+  const unfenced = call.view.brokers().filter(({ fenced }) => !fenced)
+  await call.abort.step(() => settledWithin(environment.clock, [Promise.any(unfenced.map(probe))], timeoutMs))
   return { controllerId, reachableBrokers: reachable.toSorted((a, b) => a - b) }
 }

@@ -6,7 +6,9 @@ import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../model/login.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
+import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { ANY_BROKER } from '../cluster/routes.ts'
 import { requireObject, showValue } from '../common/options.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
@@ -44,26 +46,34 @@ export async function fetchPermissions(
   options: PermissionsOptions,
 ): Promise<Permissions> {
   const { topics = [], groups = [], ...rest } = requireObject(options, 'permissions')
-  const { calls, deadlineMs } = startCall(context, rest, 'permissions')
-  const names = {
+  const call = startCall(context, rest, 'permissions')
+  return await queryPermissions(call, {
     topics: checkedNames('topics', topics).map(checkExistingTopicName),
     groups: checkedNames('groups', groups).map(checkGroupId),
-  }
-  const { deletableThroughCluster, ...response } = await calls.sendToAny(async (connection, timeoutMs) => {
-    if (connection.supports(describePermissions))
-      return (await connection.request(describePermissions, names, { timeoutMs })).body
-    // Brokers without this API have no ACLs.
-    return {
-      principal: ANONYMOUS_PRINCIPAL,
-      isEnforced: false,
-      isAuthorizerOn: false,
-      cluster: [...OPERATIONS_BY_RESOURCE.cluster],
-      mayCreateTopics: true,
-      topics: names.topics.map(() => [...OPERATIONS_BY_RESOURCE.topic]),
-      groups: names.groups.map(() => [...OPERATIONS_BY_RESOURCE.group]),
-      deletableThroughCluster: [],
-    }
-  }, deadlineMs)
+  })
+}
+
+export async function queryPermissions(
+  call: Call,
+  names: { readonly topics: readonly string[]; readonly groups: readonly string[] },
+): Promise<Permissions> {
+  const { deletableThroughCluster, ...response } = await call.exchange(
+    ANY_BROKER,
+    async ({ connection, send }) => {
+      if (connection.supports(describePermissions)) return await send(describePermissions, names)
+      // Brokers without this API have no ACLs.
+      return {
+        principal: ANONYMOUS_PRINCIPAL,
+        isEnforced: false,
+        isAuthorizerOn: false,
+        cluster: [...OPERATIONS_BY_RESOURCE.cluster],
+        mayCreateTopics: true,
+        topics: names.topics.map(() => [...OPERATIONS_BY_RESOURCE.topic]),
+        groups: names.groups.map(() => [...OPERATIONS_BY_RESOURCE.group]),
+        deletableThroughCluster: [],
+      }
+    },
+  )
   return {
     ...response,
     ...(deletableThroughCluster.length > 0 && { deletableThroughCluster }),

@@ -2,10 +2,10 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../../protocol/quorum-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { CONTROLLER } from '../cluster/routes.ts'
 import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
-import { sendMutation, sendToController } from './controller-requests.ts'
 
 /** A controller: a voter or a learner of the quorum. */
 export interface QuorumMember {
@@ -81,8 +81,8 @@ export class QuorumAdmin {
    * @throws VltavaError REQUEST_TIMED_OUT if there is no active controller, INVALID_ARGUMENT
    */
   async describe(options: TimeoutOptions = {}): Promise<QuorumDescription> {
-    const { calls, deadlineMs } = startCall(this.#context, options, 'quorum.describe')
-    return await sendToController(calls, { api: describeQuorum, request: {}, deadlineMs })
+    const call = startCall(this.#context, options, 'quorum.describe')
+    return await call.send(describeQuorum, {}, CONTROLLER)
   }
 
   /**
@@ -93,7 +93,7 @@ export class QuorumAdmin {
    */
   async addVoter(options: VoterOptions): Promise<readonly NodeId[]> {
     return await this.#changeVoters(
-      { api: addVoter, call: 'quorum.addVoter', alreadyDoneError: 'DUPLICATE_VOTER' },
+      { api: addVoter, method: 'quorum.addVoter', alreadyDoneError: 'DUPLICATE_VOTER' },
       options,
     )
   }
@@ -106,7 +106,7 @@ export class QuorumAdmin {
    */
   async removeVoter(options: VoterOptions): Promise<readonly NodeId[]> {
     return await this.#changeVoters(
-      { api: removeVoter, call: 'quorum.removeVoter', alreadyDoneError: 'VOTER_NOT_FOUND' },
+      { api: removeVoter, method: 'quorum.removeVoter', alreadyDoneError: 'VOTER_NOT_FOUND' },
       options,
     )
   }
@@ -117,47 +117,43 @@ export class QuorumAdmin {
    * already the active controller, REQUEST_TIMED_OUT, INVALID_ARGUMENT
    */
   async transferController(options: TransferOptions): Promise<void> {
-    const call = 'quorum.transferController'
-    const { nodeId, ...rest } = requireObject(options, call)
-    requireNonNegativeInteger(nodeId, `${call}: the node`)
-    const { calls, deadlineMs } = startCall(this.#context, rest, call)
-    let failures = 0
-    const onFailure = (): void => {
-      failures++
-    }
-    try {
-      await sendToController(calls, { api: transferController, request: { nodeId }, deadlineMs }, onFailure)
-    } catch (thrown) {
-      // On a retry, ELECTION_NOT_NEEDED means that an earlier attempt transferred the leadership.
-      const isDone = failures > 1 && toVltavaError(thrown).code === 'ELECTION_NOT_NEEDED'
-      if (!isDone) throw thrown
-    }
+    const method = 'quorum.transferController'
+    const { nodeId, ...rest } = requireObject(options, method)
+    requireNonNegativeInteger(nodeId, `${method}: the node`)
+    await startCall(this.#context, rest, method).run((call) =>
+      call.exchange(CONTROLLER, ({ send, isRetry }) =>
+        send(transferController, { nodeId }).catch((thrown: unknown) => {
+          // On a retry, ELECTION_NOT_NEEDED means that an earlier attempt transferred the leadership.
+          if (!(isRetry && toVltavaError(thrown).code === 'ELECTION_NOT_NEEDED')) throw thrown
+        }),
+      ),
+    )
   }
 
   async #changeVoters(
     change: {
       readonly api: typeof addVoter
-      readonly call: string
+      readonly method: string
       readonly alreadyDoneError: 'DUPLICATE_VOTER' | 'VOTER_NOT_FOUND'
     },
     options: VoterOptions,
   ): Promise<readonly NodeId[]> {
-    const { api, call, alreadyDoneError } = change
-    const { nodeId, directoryId = null, ...rest } = requireObject(options, call)
-    requireNonNegativeInteger(nodeId, `${call}: the node`)
-    checkDirectoryId(directoryId, call)
-    const { calls, deadlineMs } = startCall(this.#context, rest, call)
-    const request = { nodeId, directoryId }
-    const { voters } = await sendMutation(calls, { api, request, deadlineMs, alreadyDoneError })
-    return voters.map((voter) => voter.nodeId)
+    const { api, method, alreadyDoneError } = change
+    const { nodeId, directoryId = null, ...rest } = requireObject(options, method)
+    requireNonNegativeInteger(nodeId, `${method}: the node`)
+    checkDirectoryId(directoryId, method)
+    return await startCall(this.#context, rest, method).run(async (call) => {
+      const { voters } = await call.send(api, { nodeId, directoryId }, CONTROLLER)
+      return voters.map((voter) => voter.nodeId)
+    }, alreadyDoneError)
   }
 }
 
-function checkDirectoryId(directoryId: unknown, call: string): void {
+function checkDirectoryId(directoryId: unknown, method: string): void {
   if (directoryId === null || (typeof directoryId === 'string' && /^[A-Za-z0-9_-]{22}$/.test(directoryId)))
     return
   throw new VltavaError(
     'INVALID_ARGUMENT',
-    `${call}: the directory must be 22 characters of base64url, as meta.json and describe show it, got ${showValue(directoryId)}.`,
+    `${method}: the directory must be 22 characters of base64url, as meta.json and describe show it, got ${showValue(directoryId)}.`,
   )
 }

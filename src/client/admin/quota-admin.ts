@@ -8,11 +8,11 @@ import {
 } from '../../model/quotas.ts'
 import { alterQuotas, describeQuotas } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { CONTROLLER } from '../cluster/routes.ts'
 import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
 import { fetchAllPages, optionalTextOption, throwIfInvalidArgument } from './access-calls.ts'
 import { startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
-import { sendMutation, sendToController } from './controller-requests.ts'
 
 const ENTITY_FIELDS = {
   /** The user name, without `User:`. */
@@ -58,9 +58,9 @@ export class QuotaAdmin {
 
   /** Changes quotas, and waits up to 2 s until they are in effect on every live broker. Throws INVALID_ARGUMENT. */
   async set(target: QuotaTarget, changes: QuotaChanges, options: TimeoutOptions = {}): Promise<void> {
-    const call = 'quotas.set'
-    const entity = resolveOptions(ENTITY_FIELDS, target, call)
-    const input = resolveOptions(QUOTA_VALUE_FIELDS, changes, call)
+    const method = 'quotas.set'
+    const entity = resolveOptions(ENTITY_FIELDS, target, method)
+    const input = resolveOptions(QUOTA_VALUE_FIELDS, changes, method)
     const values = QUOTA_NAMES.flatMap((name) =>
       typeof input[name] === 'number' ? [{ name, value: input[name] }] : [],
     )
@@ -70,18 +70,15 @@ export class QuotaAdmin {
       removed: QUOTA_NAMES.filter((name) => input[name] === null),
       validateOnly: false,
     }
-    throwIfInvalidArgument(quotaChangeValidationError(request), call)
-    const { calls, deadlineMs } = startCall(this.#context, options, call)
-    await sendMutation(calls, { api: alterQuotas, request, deadlineMs })
+    throwIfInvalidArgument(quotaChangeValidationError(request), method)
+    await startCall(this.#context, options, method).run((call) => call.send(alterQuotas, request, CONTROLLER))
   }
 
   /** Lists the quotas stored for entities that match `target`. Default quotas are listed as separate entities. */
   async describe(target: QuotaTarget = {}, options: TimeoutOptions = {}): Promise<readonly Quota[]> {
     const filter = resolveOptions(ENTITY_FIELDS, target, 'quotas.describe')
-    const { calls, deadlineMs } = startCall(this.#context, options, 'quotas.describe')
-    const quotas = await fetchAllPages((after) =>
-      sendToController(calls, { api: describeQuotas, request: { filter, after }, deadlineMs }),
-    )
+    const call = startCall(this.#context, options, 'quotas.describe')
+    const quotas = await fetchAllPages((after) => call.send(describeQuotas, { filter, after }, CONTROLLER))
     return quotas.map(({ entity, values }) => ({ entity, values: toQuotaValues(values) }))
   }
 }

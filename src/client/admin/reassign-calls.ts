@@ -2,10 +2,10 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
+import type { Call } from '../cluster/call.ts'
+import { CONTROLLER } from '../cluster/routes.ts'
 import { isNonNegativeInteger } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
-import { sendToController } from './controller-requests.ts'
 
 /** The new replicas of one partition, for `admin.reassignPartitions`. */
 export interface WantedReplicas extends TopicPartition {
@@ -37,27 +37,18 @@ export function partitionName({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`
 }
 
-export async function listMoves(
-  calls: ClusterRequests,
-  deadlineMs: number,
-): Promise<readonly OngoingReassignment[]> {
-  return (await sendToController(calls, { api: listPartitionReassignments, request: {}, deadlineMs }))
-    .partitions
+export async function listMoves(call: Call): Promise<readonly OngoingReassignment[]> {
+  return (await call.send(listPartitionReassignments, {}, CONTROLLER)).partitions
 }
 
 /** Starts or cancels reassignments. */
 export async function startMoves(
-  calls: ClusterRequests,
+  call: Call,
   partitions: readonly WantedReplicas[],
-  deadlineMs: number,
 ): Promise<readonly ReassignmentStarted[]> {
-  const response = await sendToController(calls, {
-    api: alterPartitionReassignments,
-    request: { partitions },
-    deadlineMs,
-  })
+  const response = await call.send(alterPartitionReassignments, { partitions }, CONTROLLER)
   return response.partitions.map(({ error, ...partition }) => {
-    return { ...partition, error: error === null ? null : fromWireError(error) }
+    return { ...partition, error: error === null ? null : call.withUnknownOutcome(fromWireError(error)) }
   })
 }
 

@@ -1,7 +1,9 @@
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
-import type { ClusterRequests, TopicSnapshot } from '../cluster/cluster-calls.ts'
+import type { Call } from '../cluster/call.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
+import type { TopicSnapshot } from '../cluster/routes.ts'
+import { toBroker } from '../cluster/routes.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 
@@ -48,7 +50,7 @@ interface LeaderReport {
  * @param isResponsive whether the partition's leader has just responded to another request; others are skipped
  */
 export async function fetchReplicaStates(
-  calls: ClusterRequests,
+  call: Call,
   { view, topic }: TopicSnapshot,
   isResponsive: (partition: PartitionIndex) => boolean,
 ): Promise<ReadonlyMap<PartitionIndex, LeaderReport>> {
@@ -67,13 +69,8 @@ export async function fetchReplicaStates(
         currentLeaderEpoch: topic.partitions[partition]!.leaderEpoch,
       }))
       try {
-        const connection = await calls.dial(leader)
-        const { body } = await calls.query(
-          connection,
-          describeReplicas,
-          { partitions: queries },
-          { timeoutMs: REQUEST_TIMEOUT_MS },
-        )
+        const route = toBroker(leader, REQUEST_TIMEOUT_MS)
+        const body = await call.send(describeReplicas, { partitions: queries }, route)
         for (const [i, { error, replicas, tiers }] of body.partitions.entries())
           if (error === null && partitions[i] !== undefined)
             states.set(partitions[i], { replicaStates: replicas, ...(tiers && { tiers }) })

@@ -2,6 +2,7 @@ import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import { type Scope, scopesValidationError } from '../../model/login.ts'
 import { createToken } from '../../protocol/security/create-token.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { ANY_BROKER } from '../cluster/routes.ts'
 import { booleanOption, integerOption, type Option, resolveOptions } from '../common/options.ts'
 import { REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
 import { startCall } from './admin-call.ts'
@@ -89,12 +90,7 @@ export class TokenAdmin {
       resolveOptions(SCOPE_FIELDS, scope, `${CALL_NAME}: scopes[${index}]`),
     )
     throwIfInvalidArgument(scopesValidationError(scopes), CALL_NAME)
-    const { calls, deadlineMs } = startCall(this.#context, rest, CALL_NAME)
-    const { body } = await calls.sendToAny(
-      (connection, remainingMs) =>
-        connection.request(createToken, { scopes, lifetimeMs }, { timeoutMs: remainingMs }),
-      deadlineMs,
-    )
-    return body
+    const call = startCall(this.#context, rest, CALL_NAME)
+    return await call.send(createToken, { scopes, lifetimeMs }, ANY_BROKER)
   }
 }

@@ -3,7 +3,6 @@ import type { NodeId } from '../../model/ids.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import { transactionalIdValidationError } from '../../model/transactions/transaction.ts'
-import type { Connection } from '../../net/connection.ts'
 import type { Api, RequestOf } from '../../protocol/api.ts'
 import {
   abortTransaction,
@@ -11,10 +10,10 @@ import {
   listHangingTransactions,
   listTransactions,
 } from '../../protocol/transactions/transaction-admin.ts'
+import type { Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
-import { retryDelayMs } from '../cluster/retry.ts'
+import { fetchMetadata, toLeader } from '../cluster/routes.ts'
 import {
   requireNonNegativeInteger,
   requireObject,
@@ -22,7 +21,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import { type AdminCall, queryBroker, remainingMs, startCall } from './admin-call.ts'
+import { queryBroker, startCall } from './admin-call.ts'
 import type { TimeoutOptions } from './admin-options.ts'
 import {
   type HangingTransaction,
@@ -94,12 +93,9 @@ export class TransactionAdmin {
    * @throws VltavaError TRANSACTIONAL_ID_NOT_FOUND, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, INVALID_ARGUMENT
    */
   async describe(transactionalId: string, options: TimeoutOptions = {}): Promise<TransactionDescription> {
-    const { context, deadlineMs } = startCall(this.#context, options, 'transactions.describe')
-    const coordinator = coordinatorOf(context, transactionalId, 'transactions.describe')
-    const { body } = await coordinator.send(
-      (connection, timeoutMs) => connection.request(describeTransaction, { transactionalId }, { timeoutMs }),
-      deadlineMs,
-    )
+    const call = startCall(this.#context, options, 'transactions.describe')
+    const coordinator = coordinatorOf(this.#context, transactionalId, 'transactions.describe')
+    const body = await call.send(describeTransaction, { transactionalId }, coordinator)
     const partitions = body.partitions.toSorted((a, b) =>
       a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
     )
@@ -112,14 +108,12 @@ export class TransactionAdmin {
    * @throws VltavaError as `describe` does. After an error that is not `definite`, the transaction may have been aborted.
    */
   async abort(transactionalId: string, options: TimeoutOptions = {}): Promise<boolean> {
-    const { context, calls, deadlineMs } = startCall(this.#context, options, 'transactions.abort')
-    return await coordinatorOf(context, transactionalId, 'transactions.abort').send(
-      async (connection, timeoutMs) => {
+    return await startCall(this.#context, options, 'transactions.abort').run((call) =>
+      call.exchange(coordinatorOf(this.#context, transactionalId, 'transactions.abort'), async ({ send }) => {
         // A stale or loading coordinator fails here, where a retry is still harmless.
-        await connection.request(describeTransaction, { transactionalId }, { timeoutMs })
-        return await sendAbort(calls, connection, { type: 'id', transactionalId }, timeoutMs)
-      },
-      deadlineMs,
+        await send(describeTransaction, { transactionalId })
+        return await sendAbort(send, { type: 'id', transactionalId })
+      }),
     )
   }
 
@@ -150,41 +144,35 @@ export class TransactionAdmin {
     transaction: Pick<HangingTransaction, 'topic' | 'partition' | 'firstOffset'>,
     options: TimeoutOptions = {},
   ): Promise<boolean> {
-    const call = 'transactions.abortHanging'
-    const { topic, partition, firstOffset } = requireObject(transaction, call)
-    requireTopicName(topic, call)
-    requireNonNegativeInteger(partition, `${call}: the partition`)
-    requireNonNegativeInteger(firstOffset, `${call}: firstOffset`)
-    const { calls, deadlineMs } = startCall(this.#context, options, call)
-    return await calls.sendToLeader({
-      topic,
-      partition,
-      deadlineMs,
-      request: (connection, { topicId, timeoutMs }) =>
-        sendAbort(calls, connection, { type: 'hanging', topicId, partition, firstOffset }, timeoutMs),
-    })
+    const method = 'transactions.abortHanging'
+    const { topic, partition, firstOffset } = requireObject(transaction, method)
+    requireTopicName(topic, method)
+    requireNonNegativeInteger(partition, `${method}: the partition`)
+    requireNonNegativeInteger(firstOffset, `${method}: firstOffset`)
+    return await startCall(this.#context, options, method).run((call) =>
+      call.exchange(toLeader(topic, partition), ({ target: { topicId }, send }) =>
+        sendAbort(send, { type: 'hanging', topicId, partition, firstOffset }),
+      ),
+    )
   }
 }
 
-function coordinatorOf(context: ClientContext, transactionalId: string, call: string): Coordinator {
+function coordinatorOf(context: ClientContext, transactionalId: string, method: string): Coordinator {
   const problem =
     typeof transactionalId === 'string'
       ? transactionalIdValidationError(transactionalId)
       : `needs a transactional id, got ${showValue(transactionalId)}.`
-  if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}`)
+  if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${method}: ${problem}`)
   return new Coordinator(context, transactionalId, { create: false, type: 'transaction' })
 }
 
 /** An abort with an unknown outcome is not retried: the retry would report that nothing was open, or hit the next transaction. */
 async function sendAbort(
-  calls: ClusterRequests,
-  connection: Connection,
+  send: Attempt['send'],
   target: RequestOf<typeof abortTransaction>['target'],
-  timeoutMs: number,
 ): Promise<boolean> {
   try {
-    return (await calls.abort.change(() => connection.request(abortTransaction, { target }, { timeoutMs })))
-      .body.aborted
+    return (await send(abortTransaction, { target })).aborted
   } catch (thrown) {
     const cause = toVltavaError(thrown)
     if (cause.definite || !cause.retriable) throw cause
@@ -194,18 +182,20 @@ async function sendAbort(
 }
 
 /** Repeats the request at all unfenced brokers until each has responded. A release without transactions has none to report. */
-async function askAllBrokers<Request, Response>(
-  { context, calls, deadlineMs }: AdminCall,
+function askAllBrokers<Request, Response>(
+  call: Call,
   query: {
     readonly api: Api<Request, Response>
     readonly request: NoInfer<Request>
     readonly isComplete: (responses: readonly Response[]) => boolean
   },
 ): Promise<readonly (Response & { readonly brokerId: NodeId })[]> {
-  for (let failures = 1; ; failures++) {
-    const brokers = (await calls.metadata([], deadlineMs)).brokers.filter(({ fenced }) => !fenced)
-    const attempt = { ...query, deadlineMs: Math.min(deadlineMs, calls.deadlineMs(COORDINATOR_TIMEOUT_MS)) }
-    const results = await Promise.all(brokers.map((broker) => queryBroker(context, broker, attempt)))
+  return call.retry(async () => {
+    const brokers = (await fetchMetadata(call, [])).brokers.filter(({ fenced }) => !fenced)
+    const attempt = call.within(COORDINATOR_TIMEOUT_MS)
+    const results = await Promise.all(
+      brokers.map((broker) => queryBroker(attempt, broker, query.api, query.request)),
+    )
     const responses: (Response & { readonly brokerId: NodeId })[] = []
     let error: VltavaError | null = null
     for (const [i, result] of results.entries()) {
@@ -214,11 +204,8 @@ async function askAllBrokers<Request, Response>(
     }
     if (error === null && brokers.length > 0 && query.isComplete(responses)) return responses
     const detail = `A partition of ${TRANSACTIONS_TOPIC} has no leader, or is still loading. "vltava cluster health" shows what is missing.`
-    error ??= new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
-    const pauseMs = Math.max(1, retryDelayMs(failures, context.settings, context.environment.random))
-    if (!error.retriable || pauseMs >= remainingMs(context, deadlineMs)) throw error
-    await calls.pause(pauseMs)
-  }
+    return error ?? new VltavaError('COORDINATOR_NOT_AVAILABLE', detail)
+  })
 }
 
 function firstPage<Entry>(

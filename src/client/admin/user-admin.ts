@@ -8,6 +8,7 @@ import {
 import { NEW_CREDENTIAL_PARAMS } from '../../net/scram-keys.ts'
 import { alterUser, describeUsers } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { CONTROLLER } from '../cluster/routes.ts'
 import { makeScramCredential } from '../common/auth.ts'
 import {
   customOption,
@@ -19,7 +20,6 @@ import {
 import { fetchAllPages, REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
 import { startCall } from './admin-call.ts'
 import { TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
-import { sendMutation, sendToController } from './controller-requests.ts'
 
 const PASSWORD_OPTION: Option<string> = {
   allowed: 'text that is not empty',
@@ -91,49 +91,46 @@ export class UserAdmin {
    * @throws VltavaError RESOURCE_NOT_FOUND; POLICY_VIOLATION for the only principal that may change users and ACLs
    */
   async delete(name: string, options: TimeoutOptions = {}): Promise<void> {
-    const call = 'users.delete'
+    const method = 'users.delete'
     throwIfInvalidArgument(
       typeof name === 'string'
         ? userNameValidationError(name)
         : `the name must be text, got a value of type ${typeof name}.`,
-      call,
+      method,
     )
-    const { calls, deadlineMs } = startCall(this.#context, options, call)
     const request = { name, mode: 'replace', credentials: [], removed: [] } as const
-    await sendMutation(calls, { api: alterUser, request, deadlineMs, alreadyDoneError: 'RESOURCE_NOT_FOUND' })
+    await startCall(this.#context, options, method).run(
+      (call) => call.send(alterUser, request, CONTROLLER),
+      'RESOURCE_NOT_FOUND',
+    )
   }
 
   /** Lists all users, sorted by name. */
   async list(options: TimeoutOptions = {}): Promise<readonly UserListing[]> {
-    const { calls, deadlineMs } = startCall(this.#context, options, 'users.list')
-    return fetchAllPages((after) =>
-      sendToController(calls, { api: describeUsers, request: { after }, deadlineMs }),
-    )
+    const call = startCall(this.#context, options, 'users.list')
+    return fetchAllPages((after) => call.send(describeUsers, { after }, CONTROLLER))
   }
 
-  async #storeCredentials(mode: 'create' | 'replace', options: UserOptions, call: string): Promise<void> {
+  async #storeCredentials(mode: 'create' | 'replace', options: UserOptions, method: string): Promise<void> {
     // Check the type here, because the generic error message would print the password.
     throwIfInvalidArgument(
       typeof options !== 'object' || Array.isArray(options)
         ? 'needs one object with name and password.'
         : null,
-      call,
+      method,
     )
-    const { name, password, mechanisms, iterations, ...rest } = resolveOptions(USER_OPTIONS, options, call)
-    throwIfInvalidArgument(userNameValidationError(name), call)
+    const { name, password, mechanisms, iterations, ...rest } = resolveOptions(USER_OPTIONS, options, method)
+    throwIfInvalidArgument(userNameValidationError(name), method)
     const { environment } = this.#context
-    const { calls, deadlineMs } = startCall(this.#context, rest, call)
-    const credentials = await calls.abort.step(() =>
-      Promise.all(
-        [...new Set(mechanisms)].map((mechanism) =>
-          makeScramCredential(environment, { mechanism, password, iterations }),
+    await startCall(this.#context, rest, method).run(async (call) => {
+      const credentials = await call.abort.step(() =>
+        Promise.all(
+          [...new Set(mechanisms)].map((mechanism) =>
+            makeScramCredential(environment, { mechanism, password, iterations }),
+          ),
         ),
-      ),
-    )
-    await sendMutation(calls, {
-      api: alterUser,
-      request: { name, mode, credentials, removed: [] },
-      deadlineMs,
+      )
+      await call.send(alterUser, { name, mode, credentials, removed: [] }, CONTROLLER)
     })
   }
 }

@@ -5,7 +5,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Connection, RequestChannel } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
-import { type CallAbort, neverAborted } from '../common/abort.ts'
+import type { CallAbort } from '../common/abort.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { BrokerAddress } from './address-hint.ts'
@@ -55,7 +55,7 @@ export class AnyBrokerSender<C = Connection> {
    */
   async send<T>(args: AnyBrokerRequest<T, C>): Promise<T> {
     const { clock, connections, view } = this.#options
-    const { abort = neverAborted() } = args
+    const step = <R>(start: () => Promise<R>): Promise<R> => args.abort?.step(start) ?? start()
     const failures = new Map<string, string>()
     const tlsFailures: VltavaError[] = []
     let brokerError: VltavaError | null = null
@@ -64,10 +64,10 @@ export class AnyBrokerSender<C = Connection> {
       if (remainingMs <= 0) break
       let isConnected = false
       try {
-        const connection = await abort.step(() => connections.dial(address))
+        const connection = await step(() => connections.dial(address))
         isConnected = true
         const timeoutMs = Math.min(args.attemptTimeoutMs, args.deadlineMs - clock.monotonicMs())
-        return await abort.step(() => args.request(connection, Math.max(1, Math.ceil(timeoutMs))))
+        return await step(() => args.request(connection, Math.max(1, Math.ceil(timeoutMs))))
       } catch (thrown) {
         const error = toVltavaError(thrown)
         if (error.code === 'ABORTED') throw error

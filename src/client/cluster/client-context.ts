@@ -1,9 +1,8 @@
+import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../model/limits.ts'
-import { CallAbort } from '../common/abort.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import type { AnyBrokerSender } from './any-broker.ts'
-import type { ClusterRequests } from './cluster-calls.ts'
 import type { MetadataChange } from './cluster-view.ts'
 import type { Connections } from './connections.ts'
 import type { MetadataCache } from './metadata-cache.ts'
@@ -15,27 +14,13 @@ export interface ClientContext {
   readonly connections: Connections
   readonly anyBroker: AnyBrokerSender
   readonly metadata: MetadataCache
-  readonly calls: ClusterRequests
+  /** For the waits of all calls. It stops when the client closes. */
+  readonly backoffSleeper: InterruptibleSleep
   readonly fetchSessionIds: FetchSessionIds
   readonly abortListeners: SharedAbortListeners
   readonly groupMemberListeners: Map<string, MemberListener>
   /** Notified of leader changes, so that a request to a deposed coordinator does not wait for its timeout. */
   readonly transactionCoordinators: Set<Pick<MemberListener, 'applyMetadataChange'>>
-}
-
-/**
- * The context for one call, whose `calls` stop when the signal aborts.
- * @throws VltavaError ABORTED if it already has
- */
-export function abortableContext(
-  context: ClientContext,
-  signal: AbortSignal | null,
-  call: string,
-): ClientContext {
-  if (signal === null) return context
-  const abort = new CallAbort(context.abortListeners, signal, call)
-  abort.throwIfAborted()
-  return { ...context, calls: context.calls.withAbort(abort) }
 }
 
 /** Receives the notifications that brokers push to a group member. */

@@ -1,7 +1,6 @@
 // Finds the coordinator of one group or transactional id, and sends requests to it.
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { withFreezeAwareDeadline } from '../../base/async/process-freeze-detector.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
@@ -10,9 +9,12 @@ import type { ResponseOf } from '../../protocol/api.ts'
 import { findCoordinator } from '../../protocol/groups/membership.ts'
 import { findTransactionCoordinator } from '../../protocol/transactions/transactions.ts'
 import type { BrokerRequest } from './any-broker.ts'
+import type { RetryPolicy, Route } from './call.ts'
+import { Call } from './call.ts'
 import type { ClientContext } from './client-context.ts'
 import type { MetadataChange } from './cluster-view.ts'
-import { retryAction, retryDelayMs } from './retry.ts'
+import { retryDelayMs } from './retry.ts'
+import { dial, fetchMetadata } from './routes.ts'
 
 /** Timeout per attempt before the coordinator is rediscovered. */
 export const COORDINATOR_TIMEOUT_MS = 5_000
@@ -29,7 +31,8 @@ interface CoordinatorOptions {
   readonly type?: 'group' | 'transaction'
 }
 
-export class Coordinator {
+export class Coordinator implements Route {
+  readonly retryPolicy: RetryPolicy
   readonly #context: ClientContext
   readonly #key: string
   readonly #options: CoordinatorOptions
@@ -46,45 +49,39 @@ export class Coordinator {
     this.#key = key
     this.#options = options
     this.#backoffSleeper = new InterruptibleSleep(context.environment.clock)
+    this.retryPolicy = { backoffStepsMax: BACKOFF_GROWTH_STEPS_MAX, backoffSleeper: this.#backoffSleeper }
   }
 
   get brokerId(): NodeId | null {
     return this.#currentCoordinator?.brokerId ?? null
   }
 
-  /** Sends a request to the coordinator, with retries. Throws the first non-retriable error, or the last error. */
-  send<T>(request: BrokerRequest<T>, deadlineMs: number): Promise<T> {
-    return withFreezeAwareDeadline(this.#context.environment.clock, deadlineMs, (endMs) =>
-      this.#sendWithRetries(request, endMs),
+  async attempt<T>(
+    call: Call,
+    use: (connection: Connection, timeoutMs: number, target: null) => Promise<T>,
+  ): Promise<T | VltavaError> {
+    if (call.view.clusterId === null) await fetchMetadata(call, [])
+    const timeoutMs = Math.min(COORDINATOR_TIMEOUT_MS, call.remainingMs)
+    return this.sendOnce((connection) => use(connection, timeoutMs, null), timeoutMs, call).catch(
+      toVltavaError,
     )
   }
 
-  async #sendWithRetries<T>(request: BrokerRequest<T>, endMs: () => number): Promise<T> {
-    const { environment, calls } = this.#context
-    const remainingMs = (): number => Math.ceil(endMs() - environment.clock.monotonicMs())
-    if (calls.view.clusterId === null) await calls.metadata([], endMs())
-    for (let failures = 1; ; failures++) {
-      try {
-        return await this.sendOnce(request, Math.max(1, Math.min(COORDINATOR_TIMEOUT_MS, remainingMs())))
-      } catch (thrown) {
-        const error = toVltavaError(thrown)
-        if (retryAction(error) === 'fail' || remainingMs() <= 0) throw error
-        await calls.abort.step(() => this.backOff(failures))
-        if (remainingMs() <= 0 || this.#backoffSleeper.isStopped) throw error
-      }
-    }
-  }
-
-  async sendOnce<T>(request: BrokerRequest<T>, timeoutMs: number = COORDINATOR_TIMEOUT_MS): Promise<T> {
+  /** One attempt, for the loops of a member, which have no deadline. */
+  async sendOnce<T>(
+    request: BrokerRequest<T>,
+    timeoutMs: number = COORDINATOR_TIMEOUT_MS,
+    call: Call = new Call(this.#context),
+  ): Promise<T> {
     const found =
       this.#currentCoordinator === null || this.#needsLookup
-        ? await this.#findCoordinator(timeoutMs)
+        ? await this.#findCoordinator(call.renewed(timeoutMs))
         : this.#currentCoordinator
     try {
       return await new Promise<T>((resolve, reject) => {
         this.#inFlightRejectCallbacks.add(reject)
-        this.#dial(found.brokerId, timeoutMs)
-          .then((connection) => this.#context.calls.abort.step(() => request(connection, timeoutMs)))
+        this.#dial(call.renewed(timeoutMs), found.brokerId)
+          .then((connection) => request(connection, timeoutMs))
           .finally(() => this.#inFlightRejectCallbacks.delete(reject))
           .then(resolve, reject)
       })
@@ -133,8 +130,8 @@ export class Coordinator {
     return `${this.#options.type === 'transaction' ? 'transactional id' : 'group'} "${this.#key}"`
   }
 
-  async #findCoordinator(timeoutMs: number): Promise<CoordinatorInfo> {
-    const { anyBroker, calls } = this.#context
+  async #findCoordinator(call: Call): Promise<CoordinatorInfo> {
+    const { anyBroker } = this.#context
     const { create, type } = this.#options
     const { body: response } = await anyBroker.send({
       request: (connection, remainingMs) =>
@@ -145,10 +142,10 @@ export class Coordinator {
               { timeoutMs: remainingMs },
             )
           : connection.request(findCoordinator, { groupId: this.#key, create }, { timeoutMs: remainingMs }),
-      attemptTimeoutMs: timeoutMs,
-      deadlineMs: calls.deadlineMs(timeoutMs),
+      attemptTimeoutMs: call.remainingMs,
+      deadlineMs: call.deadlineMs,
       tryLast: this.#failedBrokers,
-      abort: calls.abort,
+      abort: call.abort,
     })
     return this.#adoptIfNewer(response)
   }
@@ -165,13 +162,13 @@ export class Coordinator {
     return found
   }
 
-  async #dial(brokerId: NodeId, timeoutMs: number): Promise<Connection> {
-    const { calls, connections, metadata } = this.#context
-    if (calls.view.broker(brokerId) === null) await calls.metadata([], calls.deadlineMs(timeoutMs))
-    const broker = calls.view.broker(brokerId)
+  async #dial(call: Call, brokerId: NodeId): Promise<Connection> {
+    const { connections, metadata } = this.#context
+    if (call.view.broker(brokerId) === null) await fetchMetadata(call, [])
+    const broker = call.view.broker(brokerId)
     // Do not wait out a reconnect backoff: another broker may become coordinator long before it ends.
     if (broker !== null && (connections.connectedTo(broker) !== null || !connections.isBackingOff(broker)))
-      return await calls.dial(broker)
+      return await dial(call, broker)
     // The broker's address may have changed.
     metadata.requestRefresh(brokerId)
     const detail = `Broker ${brokerId} coordinates ${this.#subject}, and cannot be reached.`

@@ -1,9 +1,10 @@
 // Constructs and connects the parts that every kind of client needs to reach a cluster.
+
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import { AnyBrokerSender } from './any-broker.ts'
 import { type ClientContext, FetchSessionIds } from './client-context.ts'
 import { CLIENT_SOFTWARE, type ClientInit, resolveBootstrap } from './client-init.ts'
-import { ClusterRequests } from './cluster-calls.ts'
 import { ClusterView } from './cluster-view.ts'
 import { Connections } from './connections.ts'
 import { MetadataCache } from './metadata-cache.ts'
@@ -27,14 +28,13 @@ export function createClientContext(init: ClientInit): ClientContext {
   })
   const anyBroker = new AnyBrokerSender({ clock, random, connections, view, bootstrapUrls })
   const metadata = new MetadataCache({ clock, random, log, settings, anyBroker, view })
-  const calls = new ClusterRequests({ clock, random, settings, connections, anyBroker, view })
   const context: ClientContext = {
     environment,
     settings,
     connections,
     anyBroker,
     metadata,
-    calls,
+    backoffSleeper: new InterruptibleSleep(clock),
     fetchSessionIds: new FetchSessionIds(),
     abortListeners: new SharedAbortListeners(),
     groupMemberListeners: new Map(),
@@ -43,8 +43,8 @@ export function createClientContext(init: ClientInit): ClientContext {
   return context
 }
 
-export function closeClientContext({ metadata, calls, connections }: ClientContext): Promise<void> {
+export function closeClientContext({ metadata, backoffSleeper, connections }: ClientContext): Promise<void> {
   metadata.close()
-  calls.close()
+  backoffSleeper.stop()
   return connections.close()
 }

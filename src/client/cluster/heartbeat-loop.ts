@@ -6,7 +6,8 @@ import { settledWithin } from '../../base/async/settled-within.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
-import type { BrokerRequest } from './any-broker.ts'
+import type { Attempt } from './call.ts'
+import { Call } from './call.ts'
 import type { ClientContext, MemberListener } from './client-context.ts'
 import type { MetadataChange } from './cluster-view.ts'
 import { Coordinator } from './coordinator.ts'
@@ -19,7 +20,7 @@ export interface HeartbeatSender<Response> {
   readonly timeoutMs: () => number
   readonly hasJoined: () => boolean
   readonly heartbeat: (connection: Connection) => Promise<Response>
-  readonly leave: BrokerRequest<unknown>
+  readonly leave: (attempt: Attempt) => Promise<unknown>
   readonly onResponse: (response: Response) => void
   /** Returns the number of consecutive failures. Throws if retrying cannot help, which ends the loop. */
   readonly onFailure: (error: VltavaError) => number
@@ -74,10 +75,10 @@ export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: numb
   }
 
   async #sendLeave(): Promise<void> {
-    const deadlineMs = this.#client.calls.deadlineMs(LEAVE_TIMEOUT_MS)
+    const call = new Call(this.#client, LEAVE_TIMEOUT_MS)
     // Wait for an in-flight join, which could otherwise undo the leave.
     if (!this.#sender.hasJoined()) await this.#running
-    await this.coordinator.send(this.#sender.leave, deadlineMs)
+    await call.exchange(this.coordinator, this.#sender.leave)
   }
 
   async #run(): Promise<void> {

@@ -1,14 +1,16 @@
 // Has the cluster create the timer topic, which does not exist before the first delayed record.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { prepareTimers } from '../../protocol/timers/timers.ts'
+import { Call } from './call.ts'
 import type { ClientContext } from './client-context.ts'
+import { ANY_BROKER } from './routes.ts'
 
 export class TimerTopicCreator {
-  readonly #context: Pick<ClientContext, 'calls' | 'metadata'>
+  readonly #context: ClientContext
   #isRunning = false
   #failure: VltavaError | null = null
 
-  constructor(context: Pick<ClientContext, 'calls' | 'metadata'>) {
+  constructor(context: ClientContext) {
     this.#context = context
   }
 
@@ -24,13 +26,12 @@ export class TimerTopicCreator {
   }
 
   #create(): void {
-    const { calls } = this.#context
     this.#isRunning = true
-    calls
-      .sendToAny((connection, timeoutMs) => {
-        if (connection.supports(prepareTimers)) return connection.request(prepareTimers, {}, { timeoutMs })
+    new Call(this.#context)
+      .exchange(ANY_BROKER, ({ connection, send }) => {
+        if (connection.supports(prepareTimers)) return send(prepareTimers, {})
         throw new VltavaError('UNSUPPORTED_VERSION', 'A broker is too old for it. Upgrade all nodes.')
-      }, calls.deadlineMs())
+      })
       .then(
         () => this.#end(null),
         (thrown: unknown) => this.#end(toVltavaError(thrown)),

@@ -1,5 +1,5 @@
 // Cancellation of calls by an AbortSignal.
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { customOption, type Option, resolveOptions } from './options.ts'
 import { SharedAbortListeners } from './shared-abort-listeners.ts'
 
@@ -36,6 +36,8 @@ export interface AbortedCall {
   readonly possibleEffect?: string | undefined
 }
 
+export const CHANGE_WAS_SENT = 'a change was already sent, and may take effect'
+
 export function abortedError(signal: AbortSignal, { call, possibleEffect }: AbortedCall): VltavaError {
   const definite = possibleEffect === undefined
   const outcome = definite ? 'It had no effect.' : `The outcome is unknown: ${possibleEffect}.`
@@ -45,14 +47,12 @@ export function abortedError(signal: AbortSignal, { call, possibleEffect }: Abor
   })
 }
 
-/** The signal of one call, and whether the call may have changed anything. Without a signal it adds no promise to any step. */
+/** The signal of one call. Without a signal it adds no promise to any step. */
 export class CallAbort {
   readonly #listeners: SharedAbortListeners
   readonly #signal: AbortSignal | null
   readonly #call: string
   readonly #possibleEffect: string | undefined
-  /** Changes that were sent and not definitely refused. */
-  #possibleChanges = 0
 
   /** @param possibleEffect for a call whose abort is never `definite` */
   constructor(
@@ -68,8 +68,8 @@ export class CallAbort {
   }
 
   /** @throws VltavaError ABORTED */
-  throwIfAborted(): void {
-    if (this.#signal?.aborted) throw this.#error(this.#signal)
+  throwIfAborted(possibleEffect?: string): void {
+    if (this.#signal?.aborted) throw this.#error(this.#signal, possibleEffect)
   }
 
   /**
@@ -100,23 +100,7 @@ export class CallAbort {
     })
   }
 
-  /** Like `step`, for a request that changes something. Unless it is definitely refused, ABORTED is no longer `definite`. */
-  change<T>(send: () => Promise<T>): Promise<T> {
-    if (this.#signal === null) return send()
-    return this.step(async () => {
-      this.#possibleChanges++
-      try {
-        return await send()
-      } catch (thrown) {
-        if (toVltavaError(thrown).definite) this.#possibleChanges--
-        throw thrown
-      }
-    })
-  }
-
-  #error(signal: AbortSignal): VltavaError {
-    const possibleEffect =
-      this.#possibleChanges > 0 ? 'a change was already sent, and may take effect' : this.#possibleEffect
+  #error(signal: AbortSignal, possibleEffect: string | undefined = this.#possibleEffect): VltavaError {
     return abortedError(signal, { call: this.#call, possibleEffect })
   }
 }

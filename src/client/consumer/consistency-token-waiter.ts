@@ -1,6 +1,7 @@
 // Implements the `after` option: a partition is fetched only once a replica has the records named by that consistency token.
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 import { EMPTY_READ_RANGE, isTokenError, REPLICA_WAIT_MAX_MS, readReplica } from '../reads/replica-read.ts'
@@ -81,16 +82,11 @@ export class ConsistencyTokenWaiter {
 
   async #validate(cached: TopicView): Promise<void> {
     const { context, tokenPositions } = this.#options
-    const { metadata, calls } = context
+    const { metadata } = context
     const mismatched = positionsContradictingMetadata(tokenPositions, cached, metadata.view.clusterId!)
     this.#tokenValidationState = mismatched.length === 0 ? 'valid' : 'pending'
     if (this.#tokenValidationState === 'valid') return
-    await recheckTokenWithFreshMetadata(context, {
-      tokenPositions,
-      mismatched,
-      name: cached.name,
-      deadlineMs: calls.deadlineMs(),
-    })
+    await recheckTokenWithFreshMetadata(new Call(context), { tokenPositions, mismatched, name: cached.name })
     this.#tokenValidationState = 'unknown'
   }
 }

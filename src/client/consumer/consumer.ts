@@ -3,7 +3,9 @@
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { fetchOffsets } from '../cluster/partition-offsets.ts'
 import { parseSeekTarget, startingPositions } from '../cluster/start-position.ts'
 import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
 import { closedError, showValue } from '../common/options.ts'
@@ -174,11 +176,10 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   async endOffsets(options?: AbortOptions): Promise<ReadonlyMap<PartitionIndex, Offset>> {
     if (this.#isClosed) throw closedError('consumer')
     const { metadata } = this.#context
-    const calls = this.#context.calls.withAbort(this.#callAbort(options, 'endOffsets'))
     const { topic, from, partitions: chosen, requestTimeoutMs, isolation } = this.#options
-    const offsets = await calls.allOffsets(topic, {
+    const call = new Call(this.#context, requestTimeoutMs, this.#callAbort(options, 'endOffsets'))
+    const offsets = await fetchOffsets(call, topic, {
       isolation,
-      deadlineMs: calls.deadlineMs(requestTimeoutMs),
       queriesFor: (found) => {
         metadata.refreshIfPartitionsAdded(found)
         const { name, partitions } = found

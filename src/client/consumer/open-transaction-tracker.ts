@@ -3,6 +3,7 @@
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { OpenTransactionReport } from '../../protocol/fetch.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { findTransactionalIds } from '../reads/transactional-ids.ts'
 import type { PartitionState } from './partition-state.ts'
@@ -56,7 +57,7 @@ export class OpenTransactionTracker {
     const due = unnamed.filter(({ open }) => open.lookupAtMs <= nowMs)
     for (const { open } of due) open.lookupAtMs = nowMs + LOOKUP_RETRY_MS
     for (const { open } of unnamed) this.#timer.arm(open.lookupAtMs)
-    findTransactionalIds(this.#context, due).then(
+    findTransactionalIds(new Call(this.#context, Infinity), due).then(
       (ids) => {
         for (const [i, { open }] of due.entries()) open.transactionalId ??= ids[i] ?? null
       },

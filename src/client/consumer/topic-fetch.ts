@@ -4,8 +4,10 @@ import type { NodeId, Offset, TopicId } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import type { fetch } from '../../protocol/fetch.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
+import { queryOffsets } from '../cluster/partition-offsets.ts'
 import { resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
 import { type TopicIdentity, topicIdentity } from '../common/token.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'
@@ -267,22 +269,21 @@ export class TopicFetch {
     const queries = new Map(
       states.map(({ partition, position }) => [partition, toOffsetSpec(position.pendingStartPosition!)!]),
     )
-    context.calls
-      .offsets({ view: context.metadata.view, topic: this.#topicView! }, queries, options.isolation)
-      .then((results) => {
-        for (const { state } of requests.filter(isRequestStillValid)) {
-          state.fetch.endRequest()
-          const result = results.get(state.partition)!
-          if (result instanceof VltavaError)
-            this.#errorHandler.handleLeaderError(state, retriableIfCorrupt(result))
-          else
-            this.subscription.setStartOffset(
-              state,
-              resolveStartOffset(state.position.pendingStartPosition!, result),
-            )
-        }
-        onProgress()
-      }, throwUncaught)
+    const snapshot = { view: context.metadata.view, topic: this.#topicView! }
+    queryOffsets(new Call(context), snapshot, queries, options.isolation).then((results) => {
+      for (const { state } of requests.filter(isRequestStillValid)) {
+        state.fetch.endRequest()
+        const result = results.get(state.partition)!
+        if (result instanceof VltavaError)
+          this.#errorHandler.handleLeaderError(state, retriableIfCorrupt(result))
+        else
+          this.subscription.setStartOffset(
+            state,
+            resolveStartOffset(state.position.pendingStartPosition!, result),
+          )
+      }
+      onProgress()
+    }, throwUncaught)
   }
 
   #fail(error: VltavaError): void {

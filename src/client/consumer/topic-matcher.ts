@@ -8,10 +8,11 @@ import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
 import type { Connection } from '../../net/connection.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
 import { metadataRequest } from '../cluster/any-broker.ts'
+import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import type { MetadataChange } from '../cluster/cluster-view.ts'
 import { retryDelayMs } from '../cluster/retry.ts'
+import { ANY_BROKER } from '../cluster/routes.ts'
 
 /** The longest time between two listings. A listing carries every partition of the cluster, so it must not be frequent. */
 const POLL_INTERVAL_MAX_MS = 30_000
@@ -83,8 +84,8 @@ export class TopicMatcher {
   }
 
   /** Lists the matches for one caller. It works before `start`, and does not call `onMatches`. */
-  async listOnce(calls: ClusterRequests, deadlineMs: number): Promise<TopicMatches> {
-    return (await calls.sendToAny((connection, timeoutMs) => this.#list(connection, timeoutMs), deadlineMs))
+  async listOnce(call: Call): Promise<TopicMatches> {
+    return (await call.exchange(ANY_BROKER, ({ connection, timeoutMs }) => this.#list(connection, timeoutMs)))
       .matches
   }
 
@@ -101,14 +102,14 @@ export class TopicMatcher {
   }
 
   async #run(): Promise<void> {
-    const { anyBroker, calls, settings, environment } = this.#client
+    const { anyBroker, settings, environment } = this.#client
     while (!this.#sleeper.isStopped) {
       this.#isListingDue = false
       const outcome = await anyBroker
         .send({
           request: (connection, timeoutMs) => this.#list(connection, timeoutMs),
           attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,
-          deadlineMs: calls.deadlineMs(),
+          deadlineMs: environment.clock.monotonicMs() + settings.requestTimeoutMs,
         })
         .catch(toVltavaError)
       if (this.#sleeper.isStopped) return

@@ -5,10 +5,13 @@ import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
 import { type DeadLetterInfo, parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
 import { fetchPositions } from '../../protocol/groups/positions.ts'
 import type { Admin } from '../admin/admin.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { PartitionOffsets } from '../cluster/cluster-calls.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
+import type { PartitionOffsets } from '../cluster/partition-offsets.ts'
+import { fetchOffsets } from '../cluster/partition-offsets.ts'
+import { fetchTopic } from '../cluster/routes.ts'
 import type { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { ReadResult } from '../session/one-shot-reader.ts'
@@ -63,7 +66,7 @@ export function isSelected({ source }: DeadLetter, { topic, group }: Selection):
 }
 
 export async function findTopic({ context, abort }: DeadLetterCall, name: string): Promise<TopicView> {
-  return (await abort.step(() => context.calls.topic(name, context.calls.deadlineMs()))).topic
+  return (await fetchTopic(new Call(context, undefined, abort), name)).topic
 }
 
 export class LetterScan {
@@ -167,13 +170,11 @@ export async function startScan(call: DeadLetterCall, topic: TopicView): Promise
 }
 
 function fetchLogOffsets(
-  { context: { calls }, abort }: DeadLetterCall,
+  { context, abort }: DeadLetterCall,
   { name, partitions }: TopicView,
 ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
   const queries = new Map(partitions.map(({ partition }) => [partition, { type: 'latest' } as const]))
-  return abort.step(() =>
-    calls.allOffsets(name, { deadlineMs: calls.deadlineMs(), queriesFor: () => queries }),
-  )
+  return fetchOffsets(new Call(context, undefined, abort), name, { queriesFor: () => queries })
 }
 
 async function fetchCommittedOffsets(
@@ -188,12 +189,7 @@ async function fetchCommittedOffsets(
   }
   const coordinator = new Coordinator(context, groupId, { create: false })
   try {
-    const { body } = await abort.step(() =>
-      coordinator.send(
-        (connection, timeoutMs) => connection.request(fetchPositions, request, { timeoutMs }),
-        context.calls.deadlineMs(),
-      ),
-    )
+    const body = await new Call(context, undefined, abort).send(fetchPositions, request, coordinator)
     return new Map(body.positions.map(({ partition, offset }) => [partition, offset]))
   } catch (thrown) {
     if (toVltavaError(thrown).code === 'GROUP_ID_NOT_FOUND') return new Map()

@@ -6,9 +6,10 @@ import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { Connection } from '../../net/connection.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
+import type { Attempt } from '../cluster/call.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
@@ -73,29 +74,22 @@ export class ReplayLock {
   }
 
   async #leave(): Promise<void> {
-    const deadlineMs = this.#context.calls.deadlineMs(LEAVE_TIMEOUT_MS)
+    const call = new Call(this.#context, LEAVE_TIMEOUT_MS)
     // Wait for a join in flight, which could otherwise undo the leave.
     if (this.#lastHeartbeat === null) await this.#heartbeatLoop
     if (this.#lastHeartbeat === null) return
     const request = { groupId: this.#groupId, memberId: this.#memberId, willReturn: false }
-    await this.#coordinator.send(
-      (connection, timeoutMs) => connection.request(leaveGroup, request, { timeoutMs }),
-      deadlineMs,
-    )
+    await call.send(leaveGroup, request, this.#coordinator)
   }
 
   async #runHeartbeatLoop(): Promise<void> {
-    const { calls, environment } = this.#context
-    const assignedByMs = calls.deadlineMs()
+    const call = new Call(this.#context)
     while (!this.#sleeper.isStopped) {
-      const response = await this.#coordinator.send(
-        (connection, timeoutMs) => this.#heartbeat(connection, timeoutMs),
-        calls.deadlineMs(),
-      )
+      const response = await call.renewed().exchange(this.#coordinator, (attempt) => this.#heartbeat(attempt))
       this.#lastHeartbeat = response
       const isAssigned = (response.assignment[0]?.partitions.length ?? 0) >= this.#topic.partitions.length
       if (isAssigned) this.#acquired.resolve()
-      else if (response.missingTopics.length > 0 || environment.clock.monotonicMs() >= assignedByMs) {
+      else if (response.missingTopics.length > 0 || call.isExpired) {
         const detail = `Group "${this.#groupId}" did not get the partitions of "${this.#topic.name}". The topic must exist, and only replays may use that group.`
         throw new VltavaError('STALE_MEMBER_EPOCH', detail)
       }
@@ -103,7 +97,7 @@ export class ReplayLock {
     }
   }
 
-  async #heartbeat(connection: Connection, timeoutMs: number): Promise<Heartbeat> {
+  async #heartbeat({ connection, send }: Attempt): Promise<Heartbeat> {
     if (this.#sleeper.isStopped) throw new VltavaError('CLOSED')
     // A disconnected member can be replaced, so reconnect at once. This also ends the replay when its client is closed.
     this.#stopWatchingConnection?.()
@@ -122,7 +116,7 @@ export class ReplayLock {
       rebalanceTimeoutMs: requestTimeoutMs,
       owned: assignment.map(({ topicId, partitions }) => ({ topicId, partitions })),
     }
-    return (await connection.request(groupHeartbeat, request, { timeoutMs })).body
+    return await send(groupHeartbeat, request)
   }
 
   /** Restates the errors that mean another replay has the lock. */

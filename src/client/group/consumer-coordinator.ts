@@ -4,6 +4,7 @@
 import { assert } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { Call } from '../cluster/call.ts'
 import { closedError } from '../common/options.ts'
 import type { OpenTransaction } from '../transactions/open-transaction.ts'
 import type { Assignment } from './assignment.ts'
@@ -152,22 +153,24 @@ export class ConsumerCoordinator {
 
   /** Like `awaitPositions`, but also commits the initial offsets of topics whose partitions have no owner yet. */
   async ready(): Promise<void> {
-    const { client, options, clock } = this.#context
-    const deadlineMs = client.calls.deadlineMs(options.requestTimeoutMs)
-    for (let failures = 1; ; failures++) {
+    const { client, options } = this.#context
+    const attempt = async (): Promise<unknown> => {
       await this.awaitPositions()
       if (this.exactlyOnce !== null) await this.exactlyOnce.prepare()
-      if (this.isClosing) throw this.#fatalError ?? closedError('consumer')
-      if (this.#startOffsetResolver === null || options.from === 'beginning') return
-      try {
-        // Other members' partitions may never all be stable at once.
-        await this.#startOffsetResolver.resolve(this.#topicWatcher.partitions(), false)
-        return
-      } catch (thrown) {
-        const error = toVltavaError(thrown)
-        if (!(error.retriable || isFenced(error)) || clock.monotonicMs() >= deadlineMs) throw error
-        await this.#membership!.coordinator.backOff(failures)
-      }
+      if (this.isClosing) throw closedError('consumer')
+      if (this.#startOffsetResolver === null || options.from === 'beginning') return null
+      // Other members' partitions may never all be stable at once.
+      return await this.#startOffsetResolver
+        .resolve(this.#topicWatcher.partitions(), false)
+        .catch(toVltavaError)
+    }
+    try {
+      await new Call(client, options.requestTimeoutMs).retry(attempt, {
+        ...this.#membership?.coordinator.retryPolicy,
+        mayRetry: (error) => error.retriable || isFenced(error),
+      })
+    } catch (thrown) {
+      throw this.isClosing ? (this.#fatalError ?? closedError('consumer')) : thrown
     }
   }
 

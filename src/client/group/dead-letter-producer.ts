@@ -1,5 +1,7 @@
 // Produces records that failed their last attempt to the dead-letter topic.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { Call } from '../cluster/call.ts'
+import { fetchTopic } from '../cluster/routes.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { deadLetterHeaders, describeThrown } from './failure-reason.ts'
 import { FittingProducer } from './fitting-producer.ts'
@@ -24,7 +26,7 @@ export class DeadLetterProducer {
     const { client, options, log } = this.#context
     const { topic } = this
     try {
-      await client.calls.topic(topic, client.calls.deadlineMs(options.requestTimeoutMs))
+      await fetchTopic(new Call(client, options.requestTimeoutMs), topic)
     } catch (thrown) {
       const cause = toVltavaError(thrown)
       const { code, message } = cause

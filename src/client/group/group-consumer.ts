@@ -6,10 +6,11 @@ import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
+import { fetchOffsets } from '../cluster/partition-offsets.ts'
 import { parseSeekTarget } from '../cluster/start-position.ts'
-import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
+import { type AbortOptions, CallAbort, CHANGE_WAS_SENT, resolveSignal } from '../common/abort.ts'
 import { isNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
@@ -181,13 +182,10 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   ): Promise<readonly (TopicPartition & { readonly offset: Offset })[]> {
     this.#coordinator.checkUsable()
     const { requestTimeoutMs, topicPatterns } = this.#context.options
-    const calls = this.#context.client.calls.withAbort(this.#callAbort(options, 'endOffsets'))
-    const deadlineMs = calls.deadlineMs(requestTimeoutMs)
+    const call = new Call(this.#context.client, requestTimeoutMs, this.#callAbort(options, 'endOffsets'))
     const topics =
-      topicPatterns.length === 0
-        ? this.topics
-        : await this.#coordinator.topicWatcher.listTopics(calls, deadlineMs)
-    const ends = topics.toSorted().map((topic) => this.#endOffsetsOf(topic, calls, deadlineMs))
+      topicPatterns.length === 0 ? this.topics : await this.#coordinator.topicWatcher.listTopics(call)
+    const ends = topics.toSorted().map((topic) => this.#endOffsetsOf(topic, call))
     return (await Promise.all(ends)).flat()
   }
 
@@ -213,7 +211,8 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       )
     if (this.group === null)
       throw invalidArgumentError('commit: only a group stores positions. Give the option "group".')
-    await this.#callAbort(options, 'commit').change(() =>
+    this.#callAbort(options, 'commit').throwIfAborted()
+    await this.#callAbort(options, 'commit', CHANGE_WAS_SENT).step(() =>
       options?.tx === undefined
         ? this.#coordinator.commit(this.#loop?.current ?? null)
         : this.#commitInTransaction(options.tx),
@@ -308,18 +307,21 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     return this.close()
   }
 
-  #callAbort(options: AbortOptions | undefined, call: string): CallAbort {
-    return new CallAbort(this.#context.client.abortListeners, resolveSignal(options, call), call)
+  #callAbort(options: AbortOptions | undefined, call: string, possibleEffect?: string): CallAbort {
+    return new CallAbort(
+      this.#context.client.abortListeners,
+      resolveSignal(options, call),
+      call,
+      possibleEffect,
+    )
   }
 
   async #endOffsetsOf(
     topic: string,
-    calls: ClusterRequests,
-    deadlineMs: number,
+    call: Call,
   ): Promise<readonly (TopicPartition & { readonly offset: Offset })[]> {
     try {
-      const offsets = await calls.allOffsets(topic, {
-        deadlineMs,
+      const offsets = await fetchOffsets(call, topic, {
         isolation: this.#context.options.isolation,
         queriesFor: ({ partitions }) =>
           new Map(partitions.map(({ partition }) => [partition, { type: 'latest' }])),

@@ -43,8 +43,7 @@ export class Membership {
       timeoutMs: () => this.#timeoutMs,
       hasJoined: () => this.#memberEpoch !== 0,
       heartbeat: (connection) => this.#heartbeat(connection),
-      leave: (connection, timeoutMs) =>
-        connection.request(leaveGroup, { groupId, memberId: this.memberId, willReturn }, { timeoutMs }),
+      leave: ({ send }) => send(leaveGroup, { groupId, memberId: this.memberId, willReturn }),
       onResponse: (response) => this.#handleResponse(response),
       onFailure: (error) => this.#handleFailure(error),
     })

@@ -10,8 +10,11 @@ import type { Offset, PartitionKey, TopicId } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
-import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
+import { Call } from '../cluster/call.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
+import { queryOffsets } from '../cluster/partition-offsets.ts'
+import type { TopicSnapshot } from '../cluster/routes.ts'
+import { fetchTopic } from '../cluster/routes.ts'
 import { resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
 import type { GroupContext } from './group-context.ts'
 import type { Membership } from './membership.ts'
@@ -123,8 +126,7 @@ export class StartOffsetResolver {
 
   /** The coordinator accepts the first member's initial commit, for all partitions at once, and ignores later ones. */
   async #commitInitialOffsets(topic: string, topicId: TopicId): Promise<void> {
-    const { calls } = this.#context.client
-    const snapshot = await calls.topic(topic, calls.deadlineMs(COORDINATOR_TIMEOUT_MS))
+    const snapshot = await fetchTopic(new Call(this.#context.client, COORDINATOR_TIMEOUT_MS), topic)
     if (snapshot.topic.topicId !== topicId)
       throw new VltavaError('UNKNOWN_TOPIC_ID', `Topic "${topic}" was deleted and created again.`)
     const starts = await this.#lookUpStartOffsets(snapshot)
@@ -148,10 +150,9 @@ export class StartOffsetResolver {
   }
 
   async #lookUpMatchedTopic(topic: string): Promise<readonly PartitionStart[]> {
-    const { calls } = this.#context.client
     try {
       return await this.#lookUpStartOffsets(
-        await calls.topic(topic, calls.deadlineMs(COORDINATOR_TIMEOUT_MS)),
+        await fetchTopic(new Call(this.#context.client, COORDINATOR_TIMEOUT_MS), topic),
       )
     } catch (thrown) {
       const error = toVltavaError(thrown)
@@ -194,7 +195,7 @@ export class StartOffsetResolver {
     const queries = new Map(
       starts.map((start, partition) => [partition, toOffsetSpec(start) ?? { type: 'latest' as const }]),
     )
-    const results = await client.calls.offsets(snapshot, queries, this.#context.options.isolation)
+    const results = await queryOffsets(new Call(client), snapshot, queries, this.#context.options.isolation)
     return starts.map((start, partition) => {
       const result = results.get(partition)!
       if (result instanceof VltavaError) throw result

@@ -4,7 +4,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import { TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
 import { isInternalTopicName } from '../../model/topic-name.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
+import type { Call } from '../cluster/call.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { StartPosition } from '../cluster/start-position.ts'
 import { type MatchedTopic, TopicMatcher, type TopicMatches } from '../consumer/topic-matcher.ts'
@@ -100,8 +100,8 @@ export class TopicWatcher {
   }
 
   /** The named topics and the matches as of now, even if the consumer has not started. Requires patterns. */
-  async listTopics(calls: ClusterRequests, deadlineMs: number): Promise<readonly string[]> {
-    const topics = [...this.#namedTopics, ...(await this.#matcher!.listOnce(calls, deadlineMs)).keys()]
+  async listTopics(call: Call): Promise<readonly string[]> {
+    const topics = [...this.#namedTopics, ...(await this.#matcher!.listOnce(call)).keys()]
     if (topics.length > TOPICS_PER_GROUP_MAX) throw this.#tooManyTopicsError(topics.length)
     return topics
   }

@@ -70,7 +70,7 @@ export class Producer {
       readonly compressToFit?: boolean
     },
   ) {
-    const { environment, connections, metadata, calls } = context
+    const { environment, connections, metadata } = context
     const { clock, random, cpu, log } = environment
     const { options, transactional = null, compressToFit = false } = producer
     if (options.compression !== 'none') requireCompressor(options.compression, cpu)
@@ -79,7 +79,7 @@ export class Producer {
     this.#onClosed = producer.onClosed
     const accumulator = new Accumulator({ ...options, cpu, random, compressToFit })
     this.#accumulator = accumulator
-    this.#appender = new RecordAppender({ clock, cpu, log, metadata, calls, accumulator, options })
+    this.#appender = new RecordAppender({ clock, cpu, log, metadata, context, accumulator, options })
     this.#bufferWaiters = new BufferWaiters({ clock, ...options })
     this.#sender = new Sender({
       environment,

@@ -4,7 +4,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { recordSizeBytes } from '../../record/batch-builder.ts'
 import { partitionForKey } from '../../record/key-partition.ts'
-import type { ClusterRequests } from '../cluster/cluster-calls.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
@@ -22,7 +22,7 @@ import { UnknownFieldWarner } from './unknown-field-warner.ts'
 
 export interface RecordAppenderOptions extends Pick<ClientEnvironment, 'clock' | 'cpu' | 'log'> {
   readonly metadata: MetadataCache
-  readonly calls: ClusterRequests
+  readonly context: ClientContext
   readonly accumulator: Accumulator
   readonly options: ResolvedProducerOptions
 }
@@ -192,7 +192,7 @@ export class RecordAppender {
       throw new VltavaError('INVALID_ARGUMENT', `The topic of a record must be text, got ${showValue(name)}.`)
     }
     const { metadata, options } = this.#options
-    if (name === TIMERS_TOPIC) this.#timerTopicCreator = new TimerTopicCreator(this.#options)
+    if (name === TIMERS_TOPIC) this.#timerTopicCreator = new TimerTopicCreator(this.#options.context)
     else checkTopicName(name)
     const topic = new TopicQueue(name)
     this.#topics.set(name, topic)

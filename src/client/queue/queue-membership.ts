@@ -27,7 +27,7 @@ export class QueueMembership {
       timeoutMs: () => COORDINATOR_TIMEOUT_MS,
       hasJoined: () => this.#hasJoined,
       heartbeat: (connection) => this.#heartbeat(connection),
-      leave: (connection, timeoutMs) => connection.request(leaveQueue, this.member, { timeoutMs }),
+      leave: ({ send }) => send(leaveQueue, this.member),
       onResponse: () => this.#handleResponse(),
       onFailure: (error) => this.#handleFailure(error),
     })

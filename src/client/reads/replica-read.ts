@@ -8,6 +8,7 @@ import type { RequestOf } from '../../protocol/api.ts'
 import { read } from '../../protocol/fetch.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
+import { type CallAbort, neverAborted } from '../common/abort.ts'
 import { type TokenPosition, topicIdentity } from '../common/token.ts'
 import type { TokenPositions } from './token-positions.ts'
 
@@ -50,9 +51,9 @@ export interface ReplicaReadResponse {
 export async function readReplica(
   context: ClientContext,
   request: ReplicaReadRequest,
+  abort: CallAbort = neverAborted(),
 ): Promise<ReplicaReadResponse> {
   const { clock } = context.environment
-  const { abort } = context.calls
   const { broker, topic, partition, tokenPositions, range, maxWaitMs } = request
   const deadlineMs = clock.monotonicMs() + request.timeoutMs
   const connection =

@@ -3,9 +3,9 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId } from '../../model/ids.ts'
 import { readMetadataLog } from '../../protocol/metadata-log.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
+import type { Call } from '../cluster/call.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
-import { brokerTimeoutMs } from '../cluster/retry.ts'
+import { CONTROLLER, fetchTopic } from '../cluster/routes.ts'
 import { requireSameCluster, type TokenPosition, topicIdentity } from '../common/token.ts'
 import type { TokenPositions } from './token-positions.ts'
 
@@ -37,45 +37,37 @@ export function positionsContradictingMetadata(
  * Positions added to the token during this call are not checked, because they may be newer than the fetched metadata.
  */
 export async function recheckTokenWithFreshMetadata(
-  { calls, metadata }: ClientContext,
+  call: Call,
   check: {
     readonly tokenPositions: TokenPositions
     readonly mismatched: readonly TokenPosition[]
     readonly name: string
-    readonly deadlineMs: number
   },
 ): Promise<TopicView> {
-  const { tokenPositions, mismatched, name, deadlineMs } = check
+  const { tokenPositions, mismatched, name } = check
+  const { metadata } = call.context
   const rejectedBy = (known: TopicView): readonly TokenPosition[] =>
     mismatched.filter((position) => mismatchReason(position, known) !== null)
-  let { topic } = await calls.topic(name, deadlineMs)
+  let { topic } = await fetchTopic(call, name)
   const ahead = rejectedBy(topic).find((position) => position.topic.topicId === topic.topicId)
   if (ahead !== undefined) {
-    const waitEndMs = calls.deadlineMs(METADATA_CATCH_UP_MS)
-    await calls.pollUntilTrue(Math.min(deadlineMs, waitEndMs), async () => {
+    const isWaitCutShort = call.remainingMs < METADATA_CATCH_UP_MS
+    await call.within(METADATA_CATCH_UP_MS).pollUntilTrue(async () => {
       // Ask a broker other than the partition's leader, which may be deposed. The client then rejects any older metadata.
       metadata.requestRefresh(topic.partitions[ahead.partition]?.leader ?? null)
-      topic = (await calls.topic(name, deadlineMs)).topic
+      topic = (await fetchTopic(call, name)).topic
       return mismatchReason(ahead, topic) === null
     })
-    calls.abort.throwIfAborted()
+    call.abort.throwIfAborted()
     const why = mismatchReason(ahead, topic)
-    if (why !== null && deadlineMs < waitEndMs)
+    if (why !== null && isWaitCutShort)
       throw new VltavaError('REPLICA_BEHIND', `The token ${why} as far as the brokers know.`)
   }
   if (rejectedBy(topic).length > 0) {
     const noEntries = { fromOffset: Number.MAX_SAFE_INTEGER, maxBytes: 1 }
-    const { body } = await calls.sendToAny(
-      (connection, timeoutMs) =>
-        connection.request(
-          readMetadataLog,
-          { ...noEntries, timeoutMs: brokerTimeoutMs(timeoutMs) },
-          { timeoutMs },
-        ),
-      deadlineMs,
-    )
-    metadata.view.observeMetadataOffset(body.endOffset)
-    topic = (await calls.topic(name, deadlineMs)).topic
+    const { endOffset } = await call.send(readMetadataLog, noEntries, CONTROLLER)
+    metadata.view.observeMetadataOffset(endOffset)
+    topic = (await fetchTopic(call, name)).topic
   }
   metadata.requestRefresh()
   const rejected = rejectedBy(topic)

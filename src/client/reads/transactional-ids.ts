@@ -1,7 +1,8 @@
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../../model/limits.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { identifyTransactions } from '../../protocol/transactions/transaction-admin.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
+import type { Call } from '../cluster/call.ts'
+import { ANY_BROKER } from '../cluster/routes.ts'
 
 const LOOKUP_TIMEOUT_MS = 3_000
 
@@ -11,21 +12,18 @@ const LOOKUP_TIMEOUT_MS = 3_000
  * @throws VltavaError ABORTED
  */
 export async function findTransactionalIds(
-  { calls }: ClientContext,
+  call: Call,
   transactions: RequestOf<typeof identifyTransactions>['transactions'],
-  deadlineMs: number = Number.POSITIVE_INFINITY,
 ): Promise<readonly (string | null)[]> {
   if (transactions.length === 0) return []
   const request = {
     transactions: transactions.slice(0, TRANSACTIONS_PER_RESPONSE_MAX),
     statePartitions: null,
   }
-  const response = await calls
-    .sendToAny(
-      (connection, timeoutMs) => connection.request(identifyTransactions, request, { timeoutMs }),
-      Math.min(deadlineMs, calls.deadlineMs(LOOKUP_TIMEOUT_MS)),
-    )
+  const response = await call
+    .within(LOOKUP_TIMEOUT_MS)
+    .send(identifyTransactions, request, ANY_BROKER)
     .catch(() => null)
-  calls.abort.throwIfAborted()
-  return transactions.map((_, i) => response?.body.transactionalIds[i] ?? null)
+  call.abort.throwIfAborted()
+  return transactions.map((_, i) => response?.transactionalIds[i] ?? null)
 }

@@ -2,7 +2,8 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
-import { abortableContext, type ClientContext } from '../cluster/client-context.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import { RefCountedResponseBuffer, readFetchedBatches } from '../consumer/fetched-batches.ts'
@@ -40,12 +41,20 @@ export class OneShotReader {
   /** `session` holds the log positions that a session has seen. The read waits until the replica has them, then moves them. */
   async read(given: ReadOptions, session: TokenPositions | null): Promise<ReadResult> {
     const options = resolveReadOptions(given)
-    const context = abortableContext(this.#context, options.signal, 'read')
+    const context = this.#context
+    const abort = new CallAbort(context.abortListeners, options.signal, 'read')
+    abort.throwIfAborted()
     const own = new TokenPositions().addToken(options.after)
     const tokenPositions = session?.addToken(options.after) ?? own
     context.metadata.retain(options.topic)
     try {
-      const response = await new ReadCall({ context, routing: this.#routing, options, tokenPositions }).run()
+      const response = await new ReadCall({
+        context,
+        abort,
+        routing: this.#routing,
+        options,
+        tokenPositions,
+      }).run()
       const { reachedTokenPositions, committed, brokerId } = response
       const page = decodePage(response, options, context.environment.cpu)
       session?.replaceVerifiedPositions(reachedTokenPositions, committed)

@@ -2,10 +2,12 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { partitionForKey } from '../../record/key-partition.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import { brokerTimeoutMs, retryAction, retryDelayMs } from '../cluster/retry.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
+import type { CallAbort } from '../common/abort.ts'
 import {
   isTokenError,
   REPLICA_WAIT_MAX_MS,
@@ -22,6 +24,7 @@ const INITIAL_TIMEOUT_MARGIN_MS = 2_000
 
 export interface ReadCallOptions {
   readonly context: ClientContext
+  readonly abort: CallAbort
   readonly routing: ReadRoutingCache
   readonly options: ResolvedReadOptions
   readonly tokenPositions: TokenPositions
@@ -122,7 +125,7 @@ export class ReadCall {
     try {
       if (broker === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
       const request = { broker, topic, partition, tokenPositions, range, maxWaitMs, timeoutMs }
-      return { ...(await readReplica(context, request)), brokerId: broker.brokerId }
+      return { ...(await readReplica(context, request, this.#call.abort)), brokerId: broker.brokerId }
     } catch (thrown) {
       const cause = toVltavaError(thrown)
       if (cause.code === 'ABORTED') throw cause
@@ -148,7 +151,7 @@ export class ReadCall {
   async #resolveTopicPartition(): Promise<ReadTarget> {
     const { context, routing, options, tokenPositions } = this.#call
     const { topic: name } = options
-    const cached = await routing.topic(name, this.#deadlineMs, context.calls.abort)
+    const cached = await routing.topic(name, this.#deadlineMs, this.#call.abort)
     const mismatched = positionsContradictingMetadata(
       tokenPositions,
       cached,
@@ -156,12 +159,8 @@ export class ReadCall {
     )
     const guess = this.#resolvePartition(cached)
     if (typeof guess === 'number' && mismatched.length === 0) return { topic: cached, partition: guess }
-    const topic = await recheckTokenWithFreshMetadata(context, {
-      tokenPositions,
-      mismatched,
-      name,
-      deadlineMs: this.#deadlineMs,
-    })
+    const recheck = new Call(context, this.#deadlineMs - this.#nowMs(), this.#call.abort)
+    const topic = await recheckTokenWithFreshMetadata(recheck, { tokenPositions, mismatched, name })
     const partition = this.#resolvePartition(topic)
     if (typeof partition !== 'number') throw partition
     return { topic, partition }
@@ -189,7 +188,7 @@ export class ReadCall {
   #backOff(): Promise<void> {
     const { context, routing } = this.#call
     const delayMs = retryDelayMs(++this.#failedAttemptCount, context.settings, context.environment.random)
-    return context.calls.abort.step(() => routing.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs())))
+    return this.#call.abort.step(() => routing.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs())))
   }
 
   /** Whether it is too late for another request: near the end of the timeout, it would time out and hide the real error. */

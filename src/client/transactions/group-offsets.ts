@@ -4,11 +4,13 @@ import { checkGroupId } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
-import type { Connection } from '../../net/connection.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { commitPositions } from '../../protocol/groups/positions.ts'
+import type { Attempt } from '../cluster/call.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { fetchTopic } from '../cluster/routes.ts'
 import { isNonNegativeInteger, showValue } from '../common/options.ts'
 import type { OffsetToCommit } from './transaction.ts'
 
@@ -16,7 +18,7 @@ export type GroupOffsets = Pick<RequestOf<typeof commitPositions>, 'groupId' | '
 
 /** Checks the arguments of `tx.commitOffsets`, and looks up the topic ids. */
 export async function resolveGroupOffsets(
-  { calls }: ClientContext,
+  context: ClientContext,
   group: string,
   given: readonly OffsetToCommit[],
 ): Promise<GroupOffsets> {
@@ -39,7 +41,7 @@ export async function resolveGroupOffsets(
   for (const name of new Set(offsets.map(({ topic }) => topic)))
     topicIds.set(
       name,
-      (calls.view.topic(name) ?? (await calls.topic(name, calls.deadlineMs())).topic).topicId,
+      (context.metadata.view.topic(name) ?? (await fetchTopic(new Call(context), name)).topic).topicId,
     )
   const positions = offsets.map(({ topic, ...position }) => ({
     topicId: topicIds.get(topic)!,
@@ -61,11 +63,10 @@ function isOffsetToCommit(given: Partial<OffsetToCommit> | null | undefined): bo
 
 /** Makes one attempt. Throws unless every offset is now pending in the transaction. */
 export async function sendGroupOffsets(
-  connection: Connection,
+  { send }: Attempt,
   offsets: GroupOffsets & { readonly transaction: TransactionalProducerIdentity },
-  timeoutMs: number,
 ): Promise<void> {
-  const { body } = await connection.request(commitPositions, { ...offsets, initial: false }, { timeoutMs })
+  const body = await send(commitPositions, { ...offsets, initial: false })
   if (body.positions.length !== offsets.positions.length) {
     const detail = `The response has ${body.positions.length} offsets, not ${offsets.positions.length}.`
     throw new VltavaError('PROTOCOL_VIOLATION', detail)

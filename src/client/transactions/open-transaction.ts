@@ -4,6 +4,7 @@ import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { Coordinator } from '../cluster/coordinator.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
@@ -251,10 +252,10 @@ export class OpenTransaction implements Transaction, TransactionWriter {
       if (offsets.positions.length === 0) return
       const coordinator = known ?? this.#owner.coordinatorOfGroup(offsets.groupId)
       const transaction = await this.#begin()
-      await coordinator.send((connection, timeoutMs) => {
+      await new Call(this.#context).exchange(coordinator, (attempt) => {
         if (this.writes.failure !== null) throw new VltavaError('TRANSACTION_ABORTED')
-        return sendGroupOffsets(connection, { ...offsets, transaction }, timeoutMs)
-      }, this.#context.calls.deadlineMs())
+        return sendGroupOffsets(attempt, { ...offsets, transaction })
+      })
     })
     return this.#lastOffsetCommit
   }

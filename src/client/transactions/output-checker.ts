@@ -6,8 +6,10 @@ import { PUBLISHED_TIMER_HEADERS, TIMER_HEADERS } from '../../model/timers/timer
 import { checkTopicName } from '../../model/topic-name.ts'
 import { type RecordInput, recordSizeBytes } from '../../record/batch-builder.ts'
 import { type CompressionType, HEADER_BYTES } from '../../record/batch-format.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
+import { fetchTopic } from '../cluster/routes.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { requireTopicName } from '../common/options.ts'
 import type { ProducerRecord } from '../common/records.ts'
@@ -79,9 +81,8 @@ export class OutputChecker {
   }
 
   async #lookUp(name: string): Promise<TopicView | null> {
-    const { calls } = this.#context
     try {
-      const { topic } = await calls.topic(name, calls.deadlineMs())
+      const { topic } = await fetchTopic(new Call(this.#context), name)
       if (this.#lookedUp.size >= TOPICS_PER_TRANSACTION_MAX) this.forgetTopics()
       this.#lookedUp.set(name, topic)
       return topic

@@ -8,7 +8,8 @@ import type {
   TransactionalProducerIdentity,
 } from '../../model/transactions/transaction.ts'
 import { endTransaction, initTransactions } from '../../protocol/transactions/transactions.ts'
-import type { BrokerRequest } from '../cluster/any-broker.ts'
+import type { Attempt } from '../cluster/call.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
 import { closedError } from '../common/options.ts'
@@ -122,7 +123,7 @@ export class TransactionalProducer implements TransactionalEpochs {
   async begin(timeoutMs: number): Promise<TransactionalProducerIdentity> {
     if (!this.#hasEpochFor(timeoutMs)) {
       this.#timeoutMs = timeoutMs
-      await this.#initialize(this.#context.calls.deadlineMs())
+      await this.#initialize(new Call(this.#context))
     }
     return { transactionalId: this.transactionalId, ...this.#lastAssigned! }
   }
@@ -131,10 +132,10 @@ export class TransactionalProducer implements TransactionalEpochs {
   async commit(identity: TransactionalProducerIdentity): Promise<void> {
     let sentCount = 0
     try {
-      await this.#requestEpoch((connection, timeoutMs) => {
+      await this.#requestEpoch(new Call(this.#context), ({ send }) => {
         sentCount++
-        return connection.request(endTransaction, { ...identity, commit: true }, { timeoutMs })
-      }, this.#context.calls.deadlineMs())
+        return send(endTransaction, { ...identity, commit: true })
+      })
     } catch (thrown) {
       const error = toVltavaError(thrown)
       // Only INVALID_TXN_STATE speaks for earlier attempts too: the id may have been fenced or expired after one had succeeded.
@@ -146,17 +147,13 @@ export class TransactionalProducer implements TransactionalEpochs {
 
   /** Never rejects. Call `failUnsentRecords` first. */
   async abort(identity: TransactionalProducerIdentity): Promise<void> {
-    const { calls, environment } = this.#context
-    const deadlineMs = calls.deadlineMs(ABORT_TIMEOUT_MS)
-    await this.#requestEpoch(
-      (connection, timeoutMs) =>
-        connection.request(endTransaction, { ...identity, commit: false }, { timeoutMs }),
-      deadlineMs,
-    )
+    const { environment } = this.#context
+    const call = new Call(this.#context, ABORT_TIMEOUT_MS)
+    await this.#requestEpoch(call, ({ send }) => send(endTransaction, { ...identity, commit: false }))
       .catch((thrown: unknown) => {
         // A timeout and a takeover can look the same here. Only after a timeout does the id initialize again.
         if (!EPOCH_ERRORS.has(toVltavaError(thrown).code)) throw thrown
-        return this.#initialize(deadlineMs)
+        return this.#initialize(call)
       })
       .catch((thrown: unknown) => {
         const { code, message: detail } = toVltavaError(thrown)
@@ -196,16 +193,13 @@ export class TransactionalProducer implements TransactionalEpochs {
     return this.hasEpoch && timeoutMs === this.#timeoutMs && !this.isStale
   }
 
-  async #initialize(deadlineMs: number): Promise<void> {
+  async #initialize(call: Call): Promise<void> {
     const { transactionalId, isAutomatic: automatic } = this.#options
     // No other producer has an automatic id, so there is nobody to yield to.
     const current = automatic ? null : this.#lastAssigned
     const body = { transactionalId, transactionTimeoutMs: this.#timeoutMs, current, automatic }
     try {
-      await this.#requestEpoch(
-        (connection, timeoutMs) => connection.request(initTransactions, body, { timeoutMs }),
-        deadlineMs,
-      )
+      await this.#requestEpoch(call, ({ send }) => send(initTransactions, body))
     } catch (thrown) {
       const error = toVltavaError(thrown)
       if (error.code === 'PRODUCER_FENCED' && !automatic)
@@ -217,36 +211,22 @@ export class TransactionalProducer implements TransactionalEpochs {
   }
 
   /** Sends a request that ends the current epoch, and adopts the one in its response. */
-  async #requestEpoch(
-    request: BrokerRequest<{ readonly body: ProducerIdAndEpoch }>,
-    deadlineMs: number,
-  ): Promise<void> {
+  async #requestEpoch(call: Call, request: (attempt: Attempt) => Promise<ProducerIdAndEpoch>): Promise<void> {
     const { transactionCoordinators, environment } = this.#context
-    let isOver = false
     this.#writableEpoch = null
     transactionCoordinators.add(this.#coordinator)
-    try {
-      // An attempt that was given up while it was connecting must not be sent after the outcome has been reported.
-      const { body } = await this.#coordinator.send(
-        (connection, timeoutMs) =>
-          isOver ? Promise.reject(closedError('transaction')) : request(connection, timeoutMs),
-        deadlineMs,
-      )
-      const { producerId, producerEpoch } = body
-      this.#lastAssigned = { producerId, producerEpoch }
-      // A partition never expires a producer whose transaction is open.
-      this.#writableEpoch = {
-        producerId,
-        producerEpoch,
-        isTransactional: true,
-        validForMs: Number.POSITIVE_INFINITY,
-      }
-      this.#assignedAtMs = environment.clock.monotonicMs()
-      this.#onAssigned?.()
-      this.#onAssigned = null
-    } finally {
-      isOver = true
+    const { producerId, producerEpoch } = await call.exchange(this.#coordinator, request)
+    this.#lastAssigned = { producerId, producerEpoch }
+    // A partition never expires a producer whose transaction is open.
+    this.#writableEpoch = {
+      producerId,
+      producerEpoch,
+      isTransactional: true,
+      validForMs: Number.POSITIVE_INFINITY,
     }
+    this.#assignedAtMs = environment.clock.monotonicMs()
+    this.#onAssigned?.()
+    this.#onAssigned = null
   }
 }
 

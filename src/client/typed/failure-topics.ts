@@ -4,7 +4,9 @@ import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { deadLetterTopicName, retryTopicName } from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import type { Admin } from '../admin/admin.ts'
+import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import { fetchMetadata, fetchTopic } from '../cluster/routes.ts'
 import { toMs } from '../common/unit-options.ts'
 
 const CONFIGS = {
@@ -39,7 +41,7 @@ export function resolveFailureTopics(
 
 /** Existing topics are left as they are, so a worker needs neither a controller nor the permission to create them. */
 export async function createFailureTopics(
-  { context: { calls }, admin }: { readonly context: ClientContext; readonly admin: Admin },
+  { context, admin }: { readonly context: ClientContext; readonly admin: Admin },
   failureTopics: FailureTopics | null,
   options: {
     readonly signal: AbortSignal
@@ -51,23 +53,23 @@ export async function createFailureTopics(
   const { call, source } = failureTopics
   const { signal, requestTimeoutMs, waitForTopics = false } = options
   const names = [failureTopics.deadLetter, failureTopics.retry]
-  const deadlineMs = calls.deadlineMs(requestTimeoutMs)
-  const { topics } = await calls.metadata(names, deadlineMs)
+  const lookup = new Call(context, requestTimeoutMs)
+  const { topics } = await fetchMetadata(lookup, names)
   const missing = names.filter((name) => !topics.some((one) => one.name === name && one.error === null))
   // A misspelled source must not leave topics behind.
-  if (missing.length > 0 && !waitForTopics) await calls.topic(source, deadlineMs)
+  if (missing.length > 0 && !waitForTopics) await fetchTopic(lookup, source)
   const create = async (name: string): Promise<void> => {
     try {
       await admin.createTopic({ name, configs: CONFIGS, ifNotExists: true, signal })
       // The permission to create a topic does not include the permission to use it.
-      await calls.topic(name, deadlineMs)
+      await fetchTopic(lookup, name)
     } catch (thrown) {
       const cause = toVltavaError(thrown)
       const detail =
         cause.code === 'TOPIC_AUTHORIZATION_FAILED'
           ? `${call}: the option deadLetter needs ACLs for write on "${failureTopics.deadLetter}" and read on "${failureTopics.retry}", and for create on each that does not exist.`
           : `${call}: the option deadLetter needs the topic "${name}", and the worker could not create it.`
-      throw new VltavaError(cause.code, `${detail} ${cause.message}`, { cause })
+      throw new VltavaError(cause.code, `${detail} ${cause.message}`, { cause, definite: cause.definite })
     }
   }
   await Promise.all(missing.map(create))

@@ -9,9 +9,11 @@ import {
   listStoredBackups,
   verifyBackup,
 } from '../../../protocol/tiering/backup-apis.ts'
+import type { Attempt, Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
+import { ANY_BROKER } from '../../cluster/routes.ts'
 import { resolveOptions, showValue } from '../../common/options.ts'
-import { type AdminCall, coordinatorRequest, startCall } from '../admin-call.ts'
+import { startCall } from '../admin-call.ts'
 import {
   type BackupDescription,
   type BackupProblem,
@@ -39,8 +41,6 @@ const STORE_WAIT_MS = 5_000
 const STORE_ERRORS_MAX = 5
 const PROBLEMS_MAX = 1_000
 
-/** Each request of a long call has a timeout of its own. */
-type NextCall = () => AdminCall
 type ProgressListener = ((backup: BackupDescription) => void) | null
 
 /**
@@ -70,12 +70,13 @@ export class BackupAdmin {
    */
   async create(options: CreateBackupOptions = {}): Promise<BackupDescription> {
     const { full, onProgress, ...rest } = resolveOptions(CREATE_BACKUP_OPTIONS, options, 'backups.create')
-    const nextCall: NextCall = () => startCall(this.#context, rest, 'backups.create')
-    for (;;) {
-      const { backupId, isStarted } = await requestBackup(nextCall(), full)
-      const ended = await waitWhileRunning(nextCall, backupId, onProgress)
-      if (isStarted) return requireComplete(backupId, ended)
-    }
+    return await startCall(this.#context, rest, 'backups.create').run(async (call) => {
+      for (;;) {
+        const { backupId, isStarted } = await call.renewed().exchange(ANY_BROKER, backupRequest(call, full))
+        const ended = await waitWhileRunning(call, backupId, onProgress)
+        if (isStarted) return requireComplete(backupId, ended)
+      }
+    })
   }
 
   /**
@@ -84,9 +85,17 @@ export class BackupAdmin {
    */
   async start(options: StartBackupOptions = {}): Promise<string> {
     const { full, ...rest } = resolveOptions(START_BACKUP_OPTIONS, options, 'backups.start')
-    const { backupId, isStarted } = await requestBackup(startCall(this.#context, rest, 'backups.start'), full)
-    if (isStarted) return backupId
-    throw new VltavaError('BACKUP_FAILED', `Backup ${backupId} is still running. Wait for it, or delete it.`)
+    return await startCall(this.#context, rest, 'backups.start').run((call) => {
+      const request = backupRequest(call, full)
+      return call.exchange(ANY_BROKER, async (attempt) => {
+        const { backupId, isStarted } = await request(attempt)
+        if (isStarted) return backupId
+        throw new VltavaError(
+          'BACKUP_FAILED',
+          `Backup ${backupId} is still running. Wait for it, or delete it.`,
+        )
+      })
+    })
   }
 
   /**
@@ -96,17 +105,17 @@ export class BackupAdmin {
   async wait(backupId: string, options: WaitForBackupOptions = {}): Promise<BackupDescription> {
     requireBackupId(backupId, 'backups.wait')
     const { onProgress, ...rest } = resolveOptions(WAIT_FOR_BACKUP_OPTIONS, options, 'backups.wait')
-    const nextCall: NextCall = () => startCall(this.#context, rest, 'backups.wait')
-    return requireComplete(backupId, await waitWhileRunning(nextCall, backupId, onProgress))
+    const call = startCall(this.#context, rest, 'backups.wait')
+    return requireComplete(backupId, await waitWhileRunning(call, backupId, onProgress))
   }
 
   /** Lists the cluster's backups, oldest first. With `from`, it lists the complete backups of all clusters in that store. */
   async list(options: ListBackupsOptions = {}): Promise<readonly BackupDescription[]> {
     const { from: url, ...rest } = resolveOptions(LIST_BACKUPS_OPTIONS, options, 'backups.list')
-    const nextCall: NextCall = () => startCall(this.#context, rest, 'backups.list')
-    if (url === null) return await fetchBackups(nextCall(), null)
+    const call = startCall(this.#context, rest, 'backups.list')
+    if (url === null) return await fetchBackups(call, null)
     const token = newBackupToken(this.#context.environment.random)
-    const { backups, unreadable } = await pollResult(nextCall, listStoredBackups, { token, url })
+    const { backups, unreadable } = await pollResult(call, listStoredBackups, { token, url })
     return [
       ...backups.map(describeManifest),
       ...unreadable.map((each) => ({ ...NO_DETAILS, ...each, status: 'unreadable' as const })),
@@ -124,12 +133,12 @@ export class BackupAdmin {
       onProgress,
       ...rest
     } = resolveOptions(VERIFY_BACKUP_OPTIONS, options, 'backups.verify')
-    const nextCall: NextCall = () => startCall(this.#context, rest, 'backups.verify')
+    const call = startCall(this.#context, rest, 'backups.verify')
     const token = newBackupToken(this.#context.environment.random)
     let request = { token, url, backupId, cursor: { partitionCount: 0, offset: 0 } }
     let totals = { objectCount: 0, verifiedBytes: 0, problems: [] as readonly BackupProblem[] }
     for (;;) {
-      const step = await pollResult(nextCall, verifyBackup, request)
+      const step = await pollResult(call, verifyBackup, request)
       totals = {
         objectCount: totals.objectCount + step.objectCount,
         verifiedBytes: totals.verifiedBytes + step.sizeBytes,
@@ -150,90 +159,64 @@ export class BackupAdmin {
   async delete(backupId: string, options: DeleteBackupOptions = {}): Promise<void> {
     requireBackupId(backupId, 'backups.delete')
     const { force, ...rest } = resolveOptions(DELETE_BACKUP_OPTIONS, options, 'backups.delete')
-    const call = startCall(this.#context, rest, 'backups.delete')
-    const { calls } = call
-    let mayBeDone = false
-    await calls.sendToAny(async (connection, timeoutMs) => {
-      try {
-        await calls.abort.change(() => connection.request(deleteBackup, { backupId, force }, { timeoutMs }))
-      } catch (thrown) {
-        const error = toVltavaError(thrown)
-        if (mayBeDone && error.code === 'BACKUP_NOT_FOUND') return
-        mayBeDone ||= !error.definite
-        throw error
-      }
-    }, call.deadlineMs)
-    const deadlineMs = Math.min(call.deadlineMs, calls.deadlineMs(REMOVAL_WAIT_MS))
-    await calls.pollUntilTrue(
-      deadlineMs,
-      async () => (await fetchBackups({ ...call, deadlineMs }, backupId)).length === 0,
-    )
+    await startCall(this.#context, rest, 'backups.delete').run(async (call) => {
+      await call.send(deleteBackup, { backupId, force }, ANY_BROKER).catch((thrown: unknown) => {
+        if (!(call.hasUnconfirmedChange && toVltavaError(thrown).code === 'BACKUP_NOT_FOUND')) throw thrown
+      })
+      await call
+        .within(REMOVAL_WAIT_MS)
+        .pollUntilTrue(async (wait) => (await fetchBackups(wait, backupId)).length === 0)
+    })
   }
 }
 
-function requestBackup(
-  { context, calls, deadlineMs }: AdminCall,
+/** All attempts have the same token, so that they start one backup. */
+function backupRequest(
+  call: Call,
   isFull: boolean,
-): Promise<ResponseOf<typeof createBackup>> {
-  const send = coordinatorRequest(createBackup, { token: newBackupToken(context.environment.random), isFull })
-  const storeDeadlineMs = calls.deadlineMs(STORE_WAIT_MS)
-  const onFailure = (thrown: unknown): never => {
-    const error = toVltavaError(thrown)
-    if (
-      error.code !== 'REMOTE_STORAGE_UNAVAILABLE' ||
-      context.environment.clock.monotonicMs() < storeDeadlineMs
-    )
-      throw error
-    throw new VltavaError('BACKUP_FAILED', error.message, { cause: error })
-  }
-  return calls.sendToAny(
-    (connection, timeoutMs) => calls.abort.change(() => send(connection, timeoutMs)).catch(onFailure),
-    deadlineMs,
-  )
+): (attempt: Attempt) => Promise<ResponseOf<typeof createBackup>> {
+  const token = newBackupToken(call.context.environment.random)
+  const storeWait = call.renewed(STORE_WAIT_MS)
+  return ({ send }) =>
+    send(createBackup, { token, isFull }).catch((thrown: unknown) => {
+      const error = toVltavaError(thrown)
+      if (error.code !== 'REMOTE_STORAGE_UNAVAILABLE' || !storeWait.isExpired) throw error
+      throw new VltavaError('BACKUP_FAILED', error.message, { cause: error })
+    })
 }
 
-async function fetchBackups(
-  { calls, deadlineMs }: AdminCall,
-  backupId: string | null,
-): Promise<BackupDescription[]> {
-  const { clusterId, backups } = await calls.sendToAny(
-    coordinatorRequest(listBackups, { backupId }),
-    deadlineMs,
-  )
+async function fetchBackups(call: Call, backupId: string | null): Promise<BackupDescription[]> {
+  const { clusterId, backups } = await call.send(listBackups, { backupId }, ANY_BROKER)
   return backups.map((backup) => describeState(clusterId, backup))
 }
 
 async function waitWhileRunning(
-  nextCall: NextCall,
+  call: Call,
   backupId: string,
   onProgress: ProgressListener,
 ): Promise<BackupDescription | undefined> {
   for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)) {
-    const call = nextCall()
-    const [backup] = await fetchBackups(call, backupId)
+    const [backup] = await fetchBackups(call.renewed(), backupId)
     if (backup?.status !== 'running') return backup
     onProgress?.(backup)
-    await call.calls.pause(pauseMs)
+    await call.pause(pauseMs)
   }
 }
 
 /** Needs no pause, because the broker waits before it responds without a result. */
 async function pollResult<Request, Result>(
-  nextCall: NextCall,
+  call: Call,
   api: Api<Request, { readonly result: Result | null }>,
   request: NoInfer<Request>,
 ): Promise<Result> {
   const storeErrors: VltavaError[] = []
   for (;;) {
-    const { calls, deadlineMs } = nextCall()
-    const { result } = await calls.sendToAny(
-      (connection, timeoutMs) =>
-        coordinatorRequest(api, request)(connection, timeoutMs).catch((thrown: unknown) => {
-          const error = toVltavaError(thrown)
-          if (error.code === 'REMOTE_STORAGE_UNAVAILABLE') storeErrors.push(error)
-          throw error
-        }),
-      deadlineMs,
+    const { result } = await call.renewed().exchange(ANY_BROKER, ({ send }) =>
+      send(api, request).catch((thrown: unknown) => {
+        const error = toVltavaError(thrown)
+        if (error.code === 'REMOTE_STORAGE_UNAVAILABLE') storeErrors.push(error)
+        throw error
+      }),
     )
     if (result !== null) return result
     // A store that fails slowly would never reach the timeout, since each retry first gets a response without a result.

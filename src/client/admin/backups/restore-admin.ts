@@ -1,17 +1,21 @@
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { MetadataOffset } from '../../../model/ids.ts'
 import { newBackupToken } from '../../../model/tiering/backup-state.ts'
+import type { RequestOf } from '../../../protocol/api.ts'
 import {
   cancelRestore,
   listRestores,
   type RestoreReport,
   startRestore,
 } from '../../../protocol/tiering/restore-apis.ts'
+import type { Call } from '../../cluster/call.ts'
+import { indefinite } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
+import { ANY_BROKER } from '../../cluster/routes.ts'
 import { resolveOptions, showValue } from '../../common/options.ts'
-import { type AdminCall, coordinatorRequest, startCall } from '../admin-call.ts'
+import { startCall } from '../admin-call.ts'
 import type { TimeoutOptions } from '../admin-options.ts'
-import { awaitPropagation } from '../controller-requests.ts'
+import { awaitPropagation } from '../propagation.ts'
 import {
   type RestoreDescription,
   START_RESTORE_OPTIONS,
@@ -59,7 +63,7 @@ export class RestoreAdmin {
         'INVALID_ARGUMENT',
         'restores.start: `as` renames one topic, so it needs `topic`.',
       )
-    const send = coordinatorRequest(startRestore, {
+    const request = {
       restoreId: newBackupToken(this.#context.environment.random),
       url: from,
       backupId,
@@ -67,31 +71,8 @@ export class RestoreAdmin {
       configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
       download,
       pin,
-    })
-    const { calls, deadlineMs } = startCall(this.#context, rest, 'restores.start')
-    const { clock } = this.#context.environment
-    let storeDeadlineMs: number | undefined
-    const limitStoreRetries = (thrown: unknown): never => {
-      const error = toVltavaError(thrown)
-      if (error.code !== 'REMOTE_STORAGE_UNAVAILABLE') throw error
-      storeDeadlineMs ??= calls.deadlineMs(STORE_RETRY_MS)
-      if (clock.monotonicMs() < storeDeadlineMs) throw error
-      throw new VltavaError('RESTORE_REFUSED', error.message, { cause: error })
     }
-    // The polls stay with one broker, which has the checks in progress, and waits before it responds without a result.
-    return await calls.sendToAny(async (connection, timeoutMs) => {
-      while (clock.monotonicMs() < deadlineMs) {
-        calls.abort.throwIfAborted()
-        const { result } = await calls.abort
-          .change(() => send(connection, timeoutMs))
-          .catch(limitStoreRetries)
-        if (result !== null) return result
-      }
-      throw new VltavaError(
-        'REQUEST_TIMED_OUT',
-        'The broker is still waiting for the store or the controller. The restore may yet start; repeat the call to find it.',
-      )
-    }, deadlineMs)
+    return await startCall(this.#context, rest, 'restores.start').run((call) => requestRestore(call, request))
   }
 
   /**
@@ -117,7 +98,7 @@ export class RestoreAdmin {
       onProgress?.(restore)
       const { status, problem, finishedBytes, finishedPartitionCount, partitionCount } = restore
       if (status === 'complete' || (status === 'copying' && until === 'usable')) {
-        await awaitPropagation(call.context, { metadataOffset, deadlineMs: call.deadlineMs })
+        await awaitPropagation(call, metadataOffset)
         return restore
       }
       if (status === 'incomplete')
@@ -132,7 +113,7 @@ export class RestoreAdmin {
           `Restore ${restoreId} is stalled, and the brokers keep trying. ${problem}`,
         )
       mostDone = Math.max(mostDone, finishedBytes)
-      await call.calls.pause(pauseMs)
+      await call.pause(pauseMs)
     }
   }
 
@@ -149,21 +130,43 @@ export class RestoreAdmin {
    */
   async cancel(restoreId: string, options: TimeoutOptions = {}): Promise<{ readonly isPinned: boolean }> {
     requireRestoreId(restoreId, 'restores.cancel')
-    const { calls, deadlineMs } = startCall(this.#context, options, 'restores.cancel')
-    const send = coordinatorRequest(cancelRestore, { restoreId })
-    return await calls.sendToAny(
-      (connection, timeoutMs) => calls.abort.change(() => send(connection, timeoutMs)),
-      deadlineMs,
+    return await startCall(this.#context, options, 'restores.cancel').run((call) =>
+      call.send(cancelRestore, { restoreId }, ANY_BROKER),
     )
   }
 }
 
-async function fetchRestores({
-  calls,
-  deadlineMs,
-}: AdminCall): Promise<{ restores: RestoreDescription[]; metadataOffset: MetadataOffset }> {
-  const { restores, metadataOffset } = await calls.sendToAny(coordinatorRequest(listRestores, {}), deadlineMs)
-  calls.view.observeMetadataOffset(metadataOffset)
+function requestRestore(call: Call, request: RequestOf<typeof startRestore>): Promise<string> {
+  let storeWait: Call | undefined
+  // The polls stay with one broker, which has the checks in progress, and waits before it responds without a result.
+  return call.exchange(ANY_BROKER, async ({ send }) => {
+    for (let polls = 0; !call.isExpired; polls++) {
+      try {
+        const { result } = await send(startRestore, request)
+        if (result !== null) return result
+      } catch (thrown) {
+        const error = toVltavaError(thrown)
+        // A poll that did not get through says nothing about the start that an earlier one has set going.
+        if (error.code !== 'REMOTE_STORAGE_UNAVAILABLE')
+          throw polls > 0 && error.retriable ? indefinite(error) : error
+        storeWait ??= call.renewed(STORE_RETRY_MS)
+        throw storeWait.isExpired
+          ? new VltavaError('RESTORE_REFUSED', error.message, { cause: error })
+          : error
+      }
+    }
+    throw new VltavaError(
+      'REQUEST_TIMED_OUT',
+      'The broker is still waiting for the store or the controller. The restore may yet start; repeat the call to find it.',
+    )
+  })
+}
+
+async function fetchRestores(
+  call: Call,
+): Promise<{ restores: RestoreDescription[]; metadataOffset: MetadataOffset }> {
+  const { restores, metadataOffset } = await call.send(listRestores, {}, ANY_BROKER)
+  call.view.observeMetadataOffset(metadataOffset)
   return { restores: restores.map(describeRestore), metadataOffset }
 }
 

@@ -1,17 +1,25 @@
 // `cluster.balance`: the options, and the throttle and the clean-up around a run.
 import { toVltavaError } from '../../../model/errors.ts'
-import { abortableContext, type ClientContext } from '../../cluster/client-context.ts'
+import type { Call } from '../../cluster/call.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
+import { neverAborted } from '../../common/abort.ts'
 import { customOption, integerOption, type OptionsInput, resolveOptions } from '../../common/options.ts'
+import { startCall } from '../admin-call.ts'
 import { TIMEOUT_OPTIONS } from '../admin-options.ts'
-import { BrokerAdmin } from '../broker-admin.ts'
-import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../moves/follow-moves.ts'
+import {
+  brokerResourceName,
+  changeConfigs,
+  fetchConfigs,
+  resolveAlterBrokerConfigs,
+} from '../config-calls.ts'
+import { CONCURRENT_MOVES_DEFAULT, CONCURRENT_MOVES_MAX } from '../follow-moves.ts'
 import {
   removeThrottleIfUnused,
   setThrottle,
   THROTTLE_RANGE,
   type ThrottleAdmin,
   type ThrottleState,
-} from '../moves/move-throttle.ts'
+} from '../move-throttle.ts'
 import { listMoves, startMoves } from '../reassign-calls.ts'
 import { balancePlan } from './balance-plan.ts'
 import { BalanceRun } from './balance-run.ts'
@@ -46,24 +54,28 @@ export const BALANCE_OPTIONS = {
 export type BalanceOptions = OptionsInput<typeof BALANCE_OPTIONS>
 
 export async function balanceCluster(client: ClientContext, options: BalanceOptions): Promise<BalanceResult> {
-  const call = 'cluster.balance'
-  const { signal, throttleBytesPerSecond, ...runOptions } = resolveOptions(BALANCE_OPTIONS, options, call)
-  const { timeoutMs } = runOptions
-  const context = abortableContext(client, signal, call)
-  // Plan first, so that a missing permission or broker fails the call before anything has changed.
-  const plan = balancePlan(await readBalanceInput(context, context.calls.deadlineMs(timeoutMs)))
-  const run = new BalanceRun(context, runOptions)
-  const admin = throttleAdmin(context, timeoutMs)
-  try {
-    if (throttleBytesPerSecond !== null && plan.moves.length + plan.underWay > 0)
-      await setThrottle(admin, throttleBytesPerSecond)
-    const result = await run.run(plan)
-    return { ...result, throttle: await removeThrottle(admin, { isOwn: throttleBytesPerSecond !== null }) }
-  } catch (error) {
-    // The first error says more than one of the clean-up, which the next run makes up for.
-    await cleanUp(client, run).catch(() => {})
-    throw error
-  }
+  const method = 'cluster.balance'
+  const { timeoutMs, signal, throttleBytesPerSecond, ...runOptions } = resolveOptions(
+    BALANCE_OPTIONS,
+    options,
+    method,
+  )
+  return await startCall(client, { timeoutMs, signal }, method).run(async (call) => {
+    // Plan first, so that a missing permission or broker fails the call before anything has changed.
+    const plan = balancePlan(await readBalanceInput(call))
+    const run = new BalanceRun(call, runOptions)
+    const admin = throttleAdmin(call)
+    try {
+      if (throttleBytesPerSecond !== null && plan.moves.length + plan.underWay > 0)
+        await setThrottle(admin, throttleBytesPerSecond)
+      const result = await run.run(plan)
+      return { ...result, throttle: await removeThrottle(admin, { isOwn: throttleBytesPerSecond !== null }) }
+    } catch (error) {
+      // The first error says more than one of the clean-up, which the next run makes up for.
+      await cleanUp(call.renewed(CLEAN_UP_TIMEOUT_MS, neverAborted()), run).catch(() => {})
+      throw error
+    }
+  })
 }
 
 /** Also removes a throttle that this call did not set, because a run that was killed may have left it. */
@@ -81,23 +93,24 @@ async function removeThrottle(
 }
 
 /** Moves that went on would either keep the throttle in place or run without it, so they are cancelled. */
-async function cleanUp(client: ClientContext, run: BalanceRun): Promise<void> {
-  const admin = throttleAdmin(client, CLEAN_UP_TIMEOUT_MS)
+async function cleanUp(call: Call, run: BalanceRun): Promise<void> {
+  const admin = throttleAdmin(call)
   const own = (await admin.listReassignments()).filter((move) => run.owns(move))
   const cancellations = own.map(({ topic, partition }) => ({ topic, partition, replicas: null }))
-  if (own.length > 0)
-    await startMoves(client.calls, cancellations, client.calls.deadlineMs(CLEAN_UP_TIMEOUT_MS))
+  if (own.length > 0) await startMoves(call.renewed(), cancellations)
   await removeThrottleIfUnused(admin)
 }
 
-function throttleAdmin(context: ClientContext, timeoutMs: number): ThrottleAdmin {
-  const { calls } = context
-  const brokers = new BrokerAdmin(context)
+function throttleAdmin(call: Call): ThrottleAdmin {
   return {
-    listReassignments: () => listMoves(calls, calls.deadlineMs(timeoutMs)),
+    listReassignments: () => listMoves(call.renewed()),
     brokers: {
-      describeConfigs: (broker) => brokers.describeConfigs(broker, { timeoutMs }),
-      alterConfigs: (change) => brokers.alterConfigs({ ...change, timeoutMs }),
+      describeConfigs: (broker) =>
+        fetchConfigs(call.renewed(), {
+          resource: 'broker',
+          name: brokerResourceName('cluster.balance', broker),
+        }),
+      alterConfigs: (change) => changeConfigs(call.renewed(), resolveAlterBrokerConfigs(change)),
     },
   }
 }

@@ -2,11 +2,11 @@
 import { VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { electLeaders } from '../../../protocol/elect-leaders.ts'
-import type { ClientContext } from '../../cluster/client-context.ts'
+import type { Call } from '../../cluster/call.ts'
 import type { PartitionView } from '../../cluster/cluster-view.ts'
-import { sendToController } from '../controller-requests.ts'
+import { CONTROLLER, fetchMetadata } from '../../cluster/routes.ts'
 import type { StuckPartition } from '../drain-plan.ts'
-import { followMoves, type MoveRound } from '../moves/follow-moves.ts'
+import { followMoves, type MoveRound } from '../follow-moves.ts'
 import { listMoves, type OngoingReassignment, partitionName, startMoves } from '../reassign-calls.ts'
 import { balancePlan, copiedReplicas, whyPartitionMustStay } from './balance-plan.ts'
 import type { BalanceMove, BalancePlan, BalanceProgress } from './balance-types.ts'
@@ -22,13 +22,12 @@ const CHANGED_MEANWHILE = 'something else changed or deleted it during the balan
 
 export interface BalanceRunOptions {
   readonly movesMax: number
-  /** For each request. */
-  readonly timeoutMs: number
   readonly onProgress: ((progress: BalanceProgress) => void) | null
 }
 
 export class BalanceRun {
-  readonly #context: ClientContext
+  /** Its timeout applies to each request. */
+  readonly #call: Call
   readonly #options: BalanceRunOptions
   /** The moves that were sent and have not been seen to end, by partition name. */
   readonly #started = new Map<string, BalanceMove>()
@@ -38,8 +37,8 @@ export class BalanceRun {
   #bytesTaken = 0
   #blockedSinceMs: number | null = null
 
-  constructor(context: ClientContext, options: BalanceRunOptions) {
-    this.#context = context
+  constructor(call: Call, options: BalanceRunOptions) {
+    this.#call = call
     this.#options = options
   }
 
@@ -53,7 +52,7 @@ export class BalanceRun {
     let plan = first
     if (plan.underWay > 0) {
       await this.#follow()
-      plan = balancePlan(await readBalanceInput(this.#context, this.#deadlineMs()))
+      plan = balancePlan(await readBalanceInput(this.#call.renewed()))
     }
     this.#plan = plan
     await this.#follow()
@@ -68,20 +67,16 @@ export class BalanceRun {
     return { ...plan, failed }
   }
 
-  #deadlineMs(): number {
-    return this.#context.calls.deadlineMs(this.#options.timeoutMs)
-  }
-
   #follow(): Promise<null> {
     return followMoves(
       () => this.#round(),
-      (ms) => this.#context.calls.pause(ms),
+      (ms) => this.#call.pause(ms),
     )
   }
 
   async #round(): Promise<MoveRound<null>> {
     const plan = this.#plan
-    const ongoing = await listMoves(this.#context.calls, this.#deadlineMs())
+    const ongoing = await listMoves(this.#call.renewed())
     const names = new Set(ongoing.map(partitionName))
     for (const name of this.#started.keys()) if (!names.has(name)) this.#started.delete(name)
     this.#options.onProgress?.({
@@ -130,7 +125,7 @@ export class BalanceRun {
     // Note them first, because an aborted request may still take effect.
     for (const move of valid) this.#started.set(partitionName(move), move)
     const wanted = valid.map(({ topic, partition, replicas }) => ({ topic, partition, replicas }))
-    for (const result of await startMoves(this.#context.calls, wanted, this.#deadlineMs())) {
+    for (const result of await startMoves(this.#call.renewed(), wanted)) {
       if (result.error === null) continue
       this.#started.delete(partitionName(result))
       this.#refusals.set(partitionName(result), result.error.message)
@@ -138,8 +133,8 @@ export class BalanceRun {
   }
 
   async #throwIfBlocked(ongoing: readonly OngoingReassignment[]): Promise<void> {
-    const { calls, environment } = this.#context
-    const { brokers } = await calls.metadata([], this.#deadlineMs())
+    const { environment } = this.#call.context
+    const { brokers } = await fetchMetadata(this.#call.renewed(), [])
     const fenced = new Set(brokers.filter((broker) => broker.fenced).map(({ brokerId }) => brokerId))
     const awaited =
       this.#plan === null || this.#started.size === 0 ? ongoing : ongoing.filter((move) => this.owns(move))
@@ -159,7 +154,7 @@ export class BalanceRun {
   async #readPartitions(
     names: readonly string[] | null,
   ): Promise<ReadonlyMap<string, PartitionView & { readonly topic: string }>> {
-    const { topics } = await this.#context.calls.metadata(names, this.#deadlineMs())
+    const { topics } = await fetchMetadata(this.#call.renewed(), names)
     const all = topics.flatMap(({ name, partitions }) => partitions.map((one) => ({ ...one, topic: name })))
     return new Map(all.map((one) => [partitionName(one), one]))
   }
@@ -181,13 +176,12 @@ export class BalanceRun {
     const work = async (): Promise<void> => {
       for (const [topic, indexes] of queue) {
         const request = { topic, partitions: indexes, election: 'preferred', replica: null } as const
-        await sendToController(this.#context.calls, {
-          api: electLeaders,
-          request,
-          deadlineMs: this.#deadlineMs(),
-        }).catch((error: unknown) => {
-          if (!(error instanceof VltavaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
-        })
+        await this.#call
+          .renewed()
+          .send(electLeaders, request, CONTROLLER)
+          .catch((error: unknown) => {
+            if (!(error instanceof VltavaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
+          })
       }
     }
     await Promise.all(Array.from({ length: CONCURRENT_ELECTIONS }, work))

@@ -3,8 +3,9 @@ import { VltavaError } from '../../../model/errors.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../../model/limits.ts'
 import type { Api, ResponseOf } from '../../../protocol/api.ts'
 import { surveyBroker, surveyLogs } from '../../../protocol/surveys/surveys.ts'
-import type { ClientContext } from '../../cluster/client-context.ts'
+import type { Call } from '../../cluster/call.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
+import { fetchMetadata } from '../../cluster/routes.ts'
 import { queryBroker } from '../admin-call.ts'
 import type { BrokerStats } from '../cluster-summary-admin.ts'
 import { listMoves, partitionName } from '../reassign-calls.ts'
@@ -19,25 +20,24 @@ const SURVEY_TIMEOUT_MS = 10_000
 type LogRow = ResponseOf<typeof surveyLogs>['logs'][number]
 
 /** @throws VltavaError TOPIC_AUTHORIZATION_FAILED if ACLs hide a topic; the error of an unfenced broker that does not respond */
-export async function readBalanceInput(context: ClientContext, deadlineMs: number): Promise<BalanceInput> {
-  const { calls } = context
+export async function readBalanceInput(call: Call): Promise<BalanceInput> {
   // This comes from the controller, so the metadata that follows is at least as new.
-  const ongoingReassignments = await listMoves(calls, deadlineMs)
-  const { brokers, topics, hidesTopics } = await calls.metadata(null, deadlineMs)
+  const ongoingReassignments = await listMoves(call)
+  const { brokers, topics, hidesTopics } = await fetchMetadata(call, null)
   if (hidesTopics) {
     throw new VltavaError(
       'TOPIC_AUTHORIZATION_FAILED',
       `A balance needs the permission "describe" on all topics, and ACLs hide some (vltava acl add --topic '*').`,
     )
   }
-  const surveyDeadlineMs = Math.min(deadlineMs, calls.deadlineMs(SURVEY_TIMEOUT_MS))
+  const surveys = call.within(SURVEY_TIMEOUT_MS)
   const survey = async <Request, Response>(
     broker: BrokerView,
     api: Api<Request, Response>,
     request: Request,
   ): Promise<Response | null> => {
     if (broker.fenced) return null
-    const result = await queryBroker(context, broker, { api, request, deadlineMs: surveyDeadlineMs })
+    const result = await queryBroker(surveys, broker, api, request)
     if (!(result instanceof VltavaError)) return result
     if (result.code === 'UNSUPPORTED_VERSION') return null
     const detail = `Broker ${broker.brokerId} did not report its load, so no balance can be planned: ${result.message}`

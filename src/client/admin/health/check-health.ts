@@ -1,4 +1,4 @@
-import { abortableContext, type ClientContext } from '../../cluster/client-context.ts'
+import type { ClientContext } from '../../cluster/client-context.ts'
 import {
   booleanOption,
   customOption,
@@ -6,6 +6,7 @@ import {
   type OptionsInput,
   resolveOptions,
 } from '../../common/options.ts'
+import { startCall } from '../admin-call.ts'
 import { TIMEOUT_OPTIONS } from '../admin-options.ts'
 import { assessHealth } from './assess-health.ts'
 import type { ClusterHealth } from './health-report.ts'
@@ -42,25 +43,25 @@ export async function checkHealth(
   client: ClientContext,
   options: ClusterHealthOptions,
 ): Promise<ClusterHealth> {
-  const call = 'cluster.health'
+  const method = 'cluster.health'
   const { timeoutMs, waitMs, strict, onWaiting, signal } = resolveOptions(
     CLUSTER_HEALTH_OPTIONS,
     options,
-    call,
+    method,
   )
-  const context = abortableContext(client, signal, call)
-  const { calls, environment } = context
-  const waitEndMs = calls.deadlineMs(waitMs)
+  const call = startCall(client, { signal }, method)
+  const { clock } = client.environment
+  const waitEndMs = clock.monotonicMs() + waitMs
   let refusalEndMs = Number.POSITIVE_INFINITY
   for (;;) {
-    const health = assessHealth(await observeCluster(context, timeoutMs), strict)
+    const health = assessHealth(await observeCluster(call, timeoutMs), strict)
     const isRefused = health.problems.some(({ code }) => code === 'refused' || code === 'not-authorized')
     refusalEndMs = isRefused
-      ? Math.min(refusalEndMs, calls.deadlineMs(REFUSAL_GRACE_MS))
+      ? Math.min(refusalEndMs, clock.monotonicMs() + REFUSAL_GRACE_MS)
       : Number.POSITIVE_INFINITY
-    const leftMs = Math.min(waitEndMs, refusalEndMs) - environment.clock.monotonicMs()
+    const leftMs = Math.min(waitEndMs, refusalEndMs) - clock.monotonicMs()
     if (health.status === 'healthy' || leftMs <= 0) return health
     onWaiting?.(health)
-    await calls.pause(Math.min(RECHECK_INTERVAL_MS, Math.ceil(leftMs)))
+    await call.pause(Math.min(RECHECK_INTERVAL_MS, Math.ceil(leftMs)))
   }
 }

@@ -10,10 +10,10 @@ import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
 import { describeQuorum } from '../../../protocol/quorum-admin.ts'
 import { describePermissions } from '../../../protocol/security/permissions.ts'
 import { surveyBroker } from '../../../protocol/surveys/surveys.ts'
-import type { ClientContext } from '../../cluster/client-context.ts'
+import type { Call } from '../../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
-import { brokerTimeoutMs } from '../../cluster/retry.ts'
-import { queryBroker, remainingMs, unlessCallEnded } from '../admin-call.ts'
+import { fetchMetadata } from '../../cluster/routes.ts'
+import { queryBroker, unlessCallEnded } from '../admin-call.ts'
 import type { QuorumDescription } from '../quorum-admin.ts'
 import type { BrokerContact, Observation, ObservedCluster, ObservedQuorum } from './observation.ts'
 import { observeGroups } from './observe-groups.ts'
@@ -50,14 +50,14 @@ interface QuorumRead {
 }
 
 /** @throws VltavaError ABORTED, CLOSED */
-export async function observeCluster(context: ClientContext, timeoutMs: number): Promise<Observation> {
-  const { calls, environment } = context
+export async function observeCluster(call: Call, timeoutMs: number): Promise<Observation> {
+  const { environment } = call.context
   const startMs = environment.clock.monotonicMs()
   const stepMs = Math.ceil(timeoutMs / STEPS)
-  const first = await calls.metadata([], calls.deadlineMs(2 * stepMs)).catch(unlessCallEnded)
+  const first = await fetchMetadata(call.renewed(2 * stepMs), []).catch(unlessCallEnded)
   if (first instanceof VltavaError) return { error: first }
-  const probeDeadlineMs = calls.deadlineMs(stepMs)
-  const probes = await Promise.all(first.brokers.map((broker) => probe(context, broker, probeDeadlineMs)))
+  const probing = call.renewed(stepMs)
+  const probes = await Promise.all(first.brokers.map((broker) => probe(probing, broker)))
   // If only the bootstrap address responds, nothing is known about the quorum.
   const reasons = probes.flatMap(({ contact }) => (contact.kind === 'silent' ? contact.reason : []))
   if (reasons.length > 0 && reasons.length === probes.length) {
@@ -71,14 +71,13 @@ export async function observeCluster(context: ClientContext, timeoutMs: number):
   )
   const isComplete = probes.every(({ broker, contact }) => broker.fenced || contact.kind === 'serving')
   const [groups, stuckQueues, { quorum, current, topics }] = await Promise.all([
-    observeGroups(context, {
+    observeGroups(call.renewed(stepMs), {
       brokers: serving.map(({ broker }) => broker),
       isComplete,
       isRestricted,
-      deadlineMs: calls.deadlineMs(stepMs),
     }),
-    isComplete && first.controllerId !== null ? observeQueues(context, calls.deadlineMs(stepMs)) : [],
-    observeMetadata(context, serving, { startMs, stepMs, isRestricted, silentBrokers }),
+    isComplete && first.controllerId !== null ? observeQueues(call.renewed(stepMs)) : [],
+    observeMetadata(call, serving, { startMs, stepMs, isRestricted, silentBrokers }),
   ])
   const contacts = new Map(probes.map(({ broker, contact }) => [broker.brokerId, contact]))
   const brokers = (current ?? first).brokers
@@ -91,7 +90,7 @@ export async function observeCluster(context: ClientContext, timeoutMs: number):
   return { clusterId: first.clusterId, brokers, quorum, topics, groups, stuckQueues }
 }
 
-async function probe(context: ClientContext, broker: BrokerView, deadlineMs: number): Promise<Probe> {
+async function probe(call: Call, broker: BrokerView): Promise<Probe> {
   const failed = ({ code, message }: VltavaError): Probe => ({
     broker,
     contact: code === 'BROKER_FENCED' ? { kind: 'starting' } : { kind: 'silent', reason: message },
@@ -99,12 +98,8 @@ async function probe(context: ClientContext, broker: BrokerView, deadlineMs: num
     isRestricted: false,
   })
   const [metadata, permissions] = await Promise.all([
-    queryBroker(context, broker, { api: clusterMetadata, request: { topics: [] }, deadlineMs }),
-    queryBroker(context, broker, {
-      api: describePermissions,
-      request: { topics: [], groups: [] },
-      deadlineMs,
-    }),
+    queryBroker(call, broker, clusterMetadata, { topics: [] }),
+    queryBroker(call, broker, describePermissions, { topics: [], groups: [] }),
   ])
   if (metadata instanceof VltavaError) return failed(metadata)
   // Brokers without this API have no ACLs.
@@ -114,7 +109,7 @@ async function probe(context: ClientContext, broker: BrokerView, deadlineMs: num
   const stats =
     hasAcls && !permissions.cluster.includes('describe')
       ? 'denied'
-      : await queryBroker(context, broker, { api: surveyBroker, request: {}, deadlineMs })
+      : await queryBroker(call, broker, surveyBroker, {})
   if (stats instanceof VltavaError && stats.code !== 'UNSUPPORTED_VERSION') return failed(stats)
   return {
     broker,
@@ -129,66 +124,60 @@ async function probe(context: ClientContext, broker: BrokerView, deadlineMs: num
 }
 
 async function observeMetadata(
-  context: ClientContext,
+  call: Call,
   serving: readonly Probe[],
   check: Check,
 ): Promise<Pick<ObservedCluster, 'quorum' | 'topics'> & { readonly current: MetadataResponse | null }> {
-  const { calls } = context
-  const { quorum, source, committedOffset } = await readQuorum(context, serving, check)
+  const { quorum, source, committedOffset } = await readQuorum(call, serving, check)
   if (source === null) return { quorum, current: null, topics: null }
   const { broker } = source
-  const deadlineMs = calls.deadlineMs(check.stepMs)
+  const step = call.renewed(check.stepMs)
   const offsetMin = Math.max(committedOffset, ...serving.map(({ metadataOffset }) => metadataOffset))
   let current: MetadataResponse | null = null
-  await calls.pollUntilTrue(deadlineMs, async () => {
-    const read = await queryBroker(context, broker, {
-      api: clusterMetadata,
-      request: { topics: [] },
-      deadlineMs,
-    })
+  await step.pollUntilTrue(async () => {
+    const read = await queryBroker(step, broker, clusterMetadata, { topics: [] })
     if (!(read instanceof VltavaError) && read.metadataOffset >= offsetMin) current = read
     return current !== null
   })
-  calls.abort.throwIfAborted()
+  call.abort.throwIfAborted()
   if (current === null) return { quorum, current, topics: null }
   // The next check then does not take its list of brokers from one that lags.
-  calls.view.observeMetadataOffset(offsetMin)
-  const topics = await observeTopics(context, { broker, isRestricted: check.isRestricted, deadlineMs })
+  call.view.observeMetadataOffset(offsetMin)
+  const topics = await observeTopics(step, { broker, isRestricted: check.isRestricted })
   return { quorum, current, topics }
 }
 
 async function readQuorum(
-  context: ClientContext,
+  call: Call,
   serving: readonly Probe[],
   { startMs, stepMs, silentBrokers }: Check,
 ): Promise<QuorumRead> {
-  const { calls, environment } = context
+  const { environment } = call.context
   const noLeader = { quorum: 'no leader', source: null, committedOffset: 0 } as const
   const connected = serving.filter(({ contact }) => contact.kind === 'serving' && contact.hasController)
   if (connected[0] === undefined) return noLeader
   if (serving.some(({ contact }) => contact.kind === 'serving' && contact.stats === 'denied'))
     return { quorum: 'denied', source: connected[0], committedOffset: 0 }
-  const deadlineMs = calls.deadlineMs(stepMs)
+  const step = call.renewed(stepMs)
   const readVia = async (source: Probe): Promise<QuorumRead & { readonly quorum: ObservedQuorum }> => {
     const elapsedMs = environment.clock.monotonicMs() - startMs
-    const request = { timeoutMs: brokerTimeoutMs(remainingMs(context, deadlineMs)) }
-    const read = await queryBroker(context, source.broker, { api: describeQuorum, request, deadlineMs })
+    const read = await queryBroker(step, source.broker, describeQuorum, {})
     if (read instanceof VltavaError) throw read
     return { quorum: observedQuorum(read, elapsedMs), source, committedOffset: read.committedOffset }
   }
   let latest: QuorumRead = noLeader
-  let voterDeadlineMs: number | null = null
-  await calls.pollUntilTrue(deadlineMs, async () => {
+  let voterWait: Call | null = null
+  await step.pollUntilTrue(async () => {
     // Ask through several brokers, because one may have lost the controller without having noticed yet.
     const sources = latest.source === null ? connected : [latest.source]
     const read = await Promise.any(sources.map(readVia)).catch(() => null)
     if (read === null) return false
     latest = read
-    voterDeadlineMs ??= calls.deadlineMs(stepMs * VOTER_WAIT_FRACTION)
+    voterWait ??= call.renewed(stepMs * VOTER_WAIT_FRACTION)
     const isSettled = read.quorum.silentVoters.every((id) => silentBrokers.includes(id))
-    return isSettled || environment.clock.monotonicMs() >= voterDeadlineMs
+    return isSettled || voterWait.isExpired
   })
-  calls.abort.throwIfAborted()
+  call.abort.throwIfAborted()
   return latest
 }
 

@@ -3,13 +3,13 @@ import { VltavaError } from '../../../model/errors.ts'
 import { isProgressGroup } from '../../../model/group-names.ts'
 import { PERMISSION_QUERY_RESOURCES_MAX } from '../../../model/limits.ts'
 import { surveyLags } from '../../../protocol/surveys/surveys.ts'
-import type { ClientContext } from '../../cluster/client-context.ts'
+import type { Call } from '../../cluster/call.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
 import { findTransactionalIds } from '../../reads/transactional-ids.ts'
-import { queryBroker, remainingMs, unlessCallEnded } from '../admin-call.ts'
+import { queryBroker, unlessCallEnded } from '../admin-call.ts'
 import { TIMEOUT_MIN_MS } from '../admin-options.ts'
-import { GroupAdmin } from '../group-admin.ts'
-import { fetchPermissions } from '../permissions.ts'
+import { fetchGroups } from '../group-admin.ts'
+import { queryPermissions } from '../permissions.ts'
 import type { ObservedGroups } from './observation.ts'
 
 interface GroupCheck {
@@ -17,18 +17,12 @@ interface GroupCheck {
   /** Whether `brokers` has every broker that may coordinate groups. */
   readonly isComplete: boolean
   readonly isRestricted: boolean
-  readonly deadlineMs: number
 }
 
 /** Returns null if the brokers' release has no groups. */
-export async function observeGroups(
-  context: ClientContext,
-  check: GroupCheck,
-): Promise<ObservedGroups | null> {
-  const { brokers, isComplete, isRestricted, deadlineMs } = check
-  const results = await Promise.all(
-    brokers.map((broker) => queryBroker(context, broker, { api: surveyLags, request: {}, deadlineMs })),
-  )
+export async function observeGroups(call: Call, check: GroupCheck): Promise<ObservedGroups | null> {
+  const { brokers, isComplete, isRestricted } = check
+  const results = await Promise.all(brokers.map((broker) => queryBroker(call, broker, surveyLags, {})))
   const supported = results.filter(
     (one) => !(one instanceof VltavaError && one.code === 'UNSUPPORTED_VERSION'),
   )
@@ -43,13 +37,13 @@ export async function observeGroups(
   let gap: ObservedGroups['gap'] = null
   if (!isComplete || surveys.length < supported.length) gap = 'no response'
   else if (surveys.some(({ isTruncated }) => isTruncated)) gap = 'truncated'
-  else if (isRestricted) gap = await findHiddenGroups(context, new Set(byName.keys()), deadlineMs)
+  else if (isRestricted) gap = await findHiddenGroups(call, new Set(byName.keys()))
   const blocked = groups
     .flatMap(({ groupId: group, topics }) =>
       topics.flatMap(({ topic, stalledBy }) => (stalledBy === null ? [] : [{ ...stalledBy, group, topic }])),
     )
     .sort((a, b) => b.ageMs - a.ageMs)
-  const ids = await findTransactionalIds(context, blocked, deadlineMs)
+  const ids = await findTransactionalIds(call, blocked)
   return {
     blocked: blocked.map((one, i) => ({ ...one, transactionalId: ids[i] ?? null })),
     total: groups.length,
@@ -60,19 +54,13 @@ export async function observeGroups(
 }
 
 /** The survey omits hidden groups silently, but `describe` on the cluster lists their names. */
-async function findHiddenGroups(
-  context: ClientContext,
-  surveyed: ReadonlySet<string>,
-  deadlineMs: number,
-): Promise<ObservedGroups['gap']> {
-  const timeout = (): { timeoutMs: number } => ({
-    timeoutMs: Math.max(TIMEOUT_MIN_MS, remainingMs(context, deadlineMs)),
-  })
+async function findHiddenGroups(call: Call, surveyed: ReadonlySet<string>): Promise<ObservedGroups['gap']> {
+  const nextRequest = (): Call => call.renewed(Math.max(TIMEOUT_MIN_MS, call.remainingMs))
   try {
-    const listed = await new GroupAdmin(context).list(timeout())
+    const listed = await fetchGroups(nextRequest())
     const missing = listed.map(({ group }) => group).filter((group) => !surveyed.has(group))
     const groups = missing.slice(0, PERMISSION_QUERY_RESOURCES_MAX)
-    const allowed = await fetchPermissions(context, { groups, ...timeout() })
+    const allowed = await queryPermissions(nextRequest(), { topics: [], groups })
     const isAllowed = [allowed.cluster, ...allowed.groups.values()].every((ops) => ops.includes('describe'))
     return isAllowed ? null : 'hidden'
   } catch (thrown) {

@@ -1,7 +1,5 @@
-// The queues' part of a health check. A queue that cannot be checked is left out: a silent broker, an offline partition or an ACL
-// that hides groups is a finding of another part.
-import { abortableContext, type ClientContext } from '../../cluster/client-context.ts'
-import { attemptWithin, remainingMs } from '../admin-call.ts'
+import type { Call } from '../../cluster/call.ts'
+import { attemptWithin } from '../admin-call.ts'
 import { fetchQueue, fetchQueues } from '../queues/queue-admin.ts'
 import type { StuckQueue } from './observation.ts'
 
@@ -9,22 +7,17 @@ import type { StuckQueue } from './observation.ts'
 const CONCURRENT_DESCRIPTIONS = 16
 
 /** Returns the queues whose dead letters cannot be written, as far as they are found until the deadline. Sorted by name. */
-export async function observeQueues(
-  client: ClientContext,
-  deadlineMs: number,
-): Promise<readonly StuckQueue[]> {
+export async function observeQueues(call: Call): Promise<readonly StuckQueue[]> {
   const stuck: StuckQueue[] = []
-  await attemptWithin(client, remainingMs(client, deadlineMs), async (signal) => {
-    const context = abortableContext(client, signal, 'cluster.health')
-    const call = { context, calls: context.calls, deadlineMs }
+  await attemptWithin(call, call.remainingMs, async (part, signal) => {
     const check = async ({ queue }: { readonly queue: string }): Promise<void> => {
-      const { response } = await fetchQueue(call, queue)
+      const { response } = await fetchQueue(part, queue)
       const [error] = response.topics.flatMap(({ partitions }) =>
         partitions.flatMap(({ status }) => status?.deadLetterError ?? []),
       )
       if (error !== undefined) stuck.push({ queue, error })
     }
-    const queues = await fetchQueues(call)
+    const queues = await fetchQueues(part)
     for (let i = 0; i < queues.length && !signal.aborted; i += CONCURRENT_DESCRIPTIONS)
       await Promise.allSettled(queues.slice(i, i + CONCURRENT_DESCRIPTIONS).map(check))
   })

@@ -2,7 +2,7 @@
 import { VltavaError } from '../../../model/errors.ts'
 import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
 import { surveyTopics } from '../../../protocol/surveys/surveys.ts'
-import type { ClientContext } from '../../cluster/client-context.ts'
+import type { Call } from '../../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
 import { queryBroker } from '../admin-call.ts'
 import type { TopicCounts } from './conditions.ts'
@@ -10,23 +10,15 @@ import type { ObservedTopics } from './observation.ts'
 
 /** Returns null if the broker fails. The whole metadata is fetched only where the survey is missing, or may omit topics. */
 export async function observeTopics(
-  context: ClientContext,
-  check: { readonly broker: BrokerView; readonly isRestricted: boolean; readonly deadlineMs: number },
+  call: Call,
+  check: { readonly broker: BrokerView; readonly isRestricted: boolean },
 ): Promise<ObservedTopics | null> {
-  const { broker, isRestricted, deadlineMs } = check
-  const survey = await queryBroker(context, broker, {
-    api: surveyTopics,
-    request: { knownOffset: null },
-    deadlineMs,
-  })
+  const { broker, isRestricted } = check
+  const survey = await queryBroker(call, broker, surveyTopics, { knownOffset: null })
   if (survey instanceof VltavaError && survey.code !== 'UNSUPPORTED_VERSION') return null
   const surveyed = survey instanceof VltavaError ? null : survey.topics
   if (surveyed !== null && !isRestricted) return { topics: surveyed, hidesTopics: false }
-  const metadata = await queryBroker(context, broker, {
-    api: clusterMetadata,
-    request: { topics: null },
-    deadlineMs,
-  })
+  const metadata = await queryBroker(call, broker, clusterMetadata, { topics: null })
   if (metadata instanceof VltavaError) return null
   return { topics: surveyed ?? metadata.topics.map(countPartitions), hidesTopics: metadata.hidesTopics }
 }

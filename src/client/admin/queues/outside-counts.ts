@@ -1,8 +1,8 @@
 // Counts the records of a queue that are outside its topics: dead letters and timers. They have ACLs and leaders of their own, so
 // a count that fails is unknown, and the description stands.
 import { VltavaError } from '../../../model/errors.ts'
-import { abortableContext } from '../../cluster/client-context.ts'
-import { type AdminCall, attemptWithin, remainingMs } from '../admin-call.ts'
+import type { Call } from '../../cluster/call.ts'
+import { attemptWithin } from '../admin-call.ts'
 import { countPendingTimers } from '../timers/timer-queries.ts'
 import { type CountsByTopic, type DescribeQueueResponse, retrySources } from './queue-description.ts'
 
@@ -27,7 +27,7 @@ export interface OutsideCounts {
 export const NOT_COUNTED: OutsideCounts = { counts: new Map(), warnings: [] }
 
 export async function countDeadLetters(
-  call: AdminCall,
+  call: Call,
   queue: { readonly name: string; readonly response: DescribeQueueResponse },
   count: CountPendingLetters,
 ): Promise<OutsideCounts> {
@@ -38,7 +38,7 @@ export async function countDeadLetters(
       sources.set(policy.deadLetterTopic, [...(sources.get(policy.deadLetterTopic) ?? []), topic])
   const parts = await Promise.all(
     [...sources].map(([deadLetterTopic, topics]) =>
-      countOrWarn(call, `The dead letters in "${deadLetterTopic}"`, (signal) =>
+      countOrWarn(call, `The dead letters in "${deadLetterTopic}"`, (_part, signal) =>
         count({ deadLetterTopic, group: queue.name, topics, signal }),
       ),
     ),
@@ -49,22 +49,21 @@ export async function countDeadLetters(
   }
 }
 
-export function countDelayed(call: AdminCall, { topics }: DescribeQueueResponse): Promise<OutsideCounts> {
-  return countOrWarn(call, 'The timers', async (signal) => {
-    const context = abortableContext(call.context, signal, 'queues.describe')
-    const timers = await countPendingTimers({ ...call, context, calls: context.calls })
+export function countDelayed(call: Call, { topics }: DescribeQueueResponse): Promise<OutsideCounts> {
+  return countOrWarn(call, 'The timers', async (part) => {
+    const timers = await countPendingTimers(part)
     const pending = new Map(timers.map((one) => [one.topic, one.pending]))
     return new Map(topics.map(({ topic }) => [topic, pending.get(topic) ?? 0]))
   })
 }
 
 async function countOrWarn(
-  { context, deadlineMs }: AdminCall,
+  call: Call,
   subject: string,
-  count: (signal: AbortSignal) => Promise<CountsByTopic>,
+  count: (part: Call, signal: AbortSignal) => Promise<CountsByTopic>,
 ): Promise<OutsideCounts> {
-  const timeoutMs = Math.min(COUNT_TIMEOUT_MS, remainingMs(context, deadlineMs))
-  const counts = await attemptWithin(context, timeoutMs, count)
+  const timeoutMs = Math.min(COUNT_TIMEOUT_MS, call.remainingMs)
+  const counts = await attemptWithin(call, timeoutMs, count)
   return counts instanceof VltavaError
     ? { counts: new Map(), warnings: [`${subject} were not counted. ${counts.message}`] }
     : { counts, warnings: [] }

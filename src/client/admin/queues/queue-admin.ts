@@ -1,10 +1,11 @@
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { NodeId } from '../../../model/ids.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../../protocol/queues/queue-admin.ts'
+import type { Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { Coordinator } from '../../cluster/coordinator.ts'
 import { booleanOption, customOption, type OptionsInput, resolveOptions } from '../../common/options.ts'
-import { type AdminCall, coordinatorRequest, queryGroupCoordinators, startCall } from '../admin-call.ts'
+import { queryGroupCoordinators, startCall } from '../admin-call.ts'
 import { TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-options.ts'
 import { requireGroupId } from '../config-calls.ts'
 import type { MaybeStale } from '../metadata-freshness.ts'
@@ -111,29 +112,25 @@ export class QueueAdmin {
    */
   async reset(options: ResetQueueOptions): Promise<readonly QueuePartitionReset[]> {
     const { queue, to, topics, dryRun, ...rest } = resolveQueueReset(options)
-    const call = startCall(this.#context, rest, 'queues.reset')
-    const { context, calls, deadlineMs } = call
-    const current = await fetchQueue(call, requireGroupId(queue, 'queues.reset')).then(
-      ({ response }) => response,
-      (error: unknown) => {
-        if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
-        return { members: [], topics: [] }
-      },
-    )
-    const plan = await planQueueReset(calls, { queue, to, topics, current, deadlineMs })
-    const partitions = plan.map(({ topicId, partition, startOffset }) => ({
-      topicId,
-      partition,
-      startOffset,
-    }))
-    // The offsets are absolute, so the request is safe to retry.
-    const request = coordinatorRequest(resetQueue, { groupId: queue, partitions })
-    if (!dryRun)
-      await new Coordinator(context, queue, { create: true }).send(
-        (connection, timeoutMs) => calls.abort.change(() => request(connection, timeoutMs)),
-        deadlineMs,
+    return await startCall(this.#context, rest, 'queues.reset').run(async (call) => {
+      const current = await fetchQueue(call, requireGroupId(queue, 'queues.reset')).then(
+        ({ response }) => response,
+        (error: unknown) => {
+          if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
+          return { members: [], topics: [] }
+        },
       )
-    return plan.map(({ topicId: _topicId, ...reset }) => reset)
+      const plan = await planQueueReset(call, { queue, to, topics, current })
+      const partitions = plan.map(({ topicId, partition, startOffset }) => ({
+        topicId,
+        partition,
+        startOffset,
+      }))
+      const coordinator = new Coordinator(this.#context, queue, { create: true })
+      // The offsets are absolute, so the request is safe to retry.
+      if (!dryRun) await call.send(resetQueue, { groupId: queue, partitions }, coordinator)
+      return plan.map(({ topicId: _topicId, ...reset }) => reset)
+    })
   }
 
   /**
@@ -143,34 +140,28 @@ export class QueueAdmin {
    */
   async delete(queue: string, options: DeleteQueueOptions = {}): Promise<void> {
     const { topics, ...rest } = resolveOptions(DELETE_OPTIONS, options, 'queues.delete')
-    const call = startCall(this.#context, rest, 'queues.delete')
-    // Check that the queue exists first, so that GROUP_ID_NOT_FOUND below means that an earlier attempt deleted it.
-    const { response } = await fetchQueue(call, requireGroupId(queue, 'queues.delete'))
-    const foreign = topics?.find((name) => !response.topics.some(({ topic }) => topic === name))
-    if (foreign !== undefined) {
-      const detail = `Queue "${queue}" does not read the topic ${JSON.stringify(foreign)}. Nothing was deleted; "vltava queue describe" shows its topics.`
-      throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
-    }
-    const request = coordinatorRequest(deleteQueue, { groupId: queue, topics })
-    await new Coordinator(call.context, queue, { create: false })
-      .send(
-        (connection, timeoutMs) => call.calls.abort.change(() => request(connection, timeoutMs)),
-        call.deadlineMs,
-      )
-      .catch((error: unknown) => {
+    await startCall(this.#context, rest, 'queues.delete').run(async (call) => {
+      // Check that the queue exists first, so that GROUP_ID_NOT_FOUND below means that an earlier attempt deleted it.
+      const { response } = await fetchQueue(call, requireGroupId(queue, 'queues.delete'))
+      const foreign = topics?.find((name) => !response.topics.some(({ topic }) => topic === name))
+      if (foreign !== undefined) {
+        const detail = `Queue "${queue}" does not read the topic ${JSON.stringify(foreign)}. Nothing was deleted; "vltava queue describe" shows its topics.`
+        throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
+      }
+      const coordinator = new Coordinator(this.#context, queue, { create: false })
+      await call.send(deleteQueue, { groupId: queue, topics }, coordinator).catch((error: unknown) => {
         if (toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
       })
+    })
   }
 }
 
-export async function fetchQueues(call: AdminCall): Promise<readonly QueueListing[]> {
+export async function fetchQueues(call: Call): Promise<readonly QueueListing[]> {
   const { responses, ...staleness } = await queryGroupCoordinators(
     call,
     // A release without queues coordinates none.
-    (partition) => async (connection, timeoutMs) =>
-      connection.supports(listQueues)
-        ? coordinatorRequest(listQueues, { partition })(connection, timeoutMs)
-        : { queues: [] },
+    async ({ connection, send }, partition) =>
+      connection.supports(listQueues) ? send(listQueues, { partition }) : { queues: [] },
   )
   return responses
     .flatMap(({ queues }) =>
@@ -180,12 +171,12 @@ export async function fetchQueues(call: AdminCall): Promise<readonly QueueListin
 }
 
 export async function fetchQueue(
-  { context, deadlineMs }: AdminCall,
+  call: Call,
   groupId: string,
 ): Promise<{ readonly response: DescribeQueueResponse; readonly coordinator: NodeId }> {
-  const coordinator = new Coordinator(context, groupId, { create: false })
+  const coordinator = new Coordinator(call.context, groupId, { create: false })
   try {
-    const response = await coordinator.send(coordinatorRequest(describeQueue, { groupId }), deadlineMs)
+    const response = await call.send(describeQueue, { groupId }, coordinator)
     return { response, coordinator: coordinator.brokerId! }
   } catch (thrown) {
     const cause = toVltavaError(thrown)

@@ -1,6 +1,6 @@
 import { VltavaError } from '../../../model/errors.ts'
 import { type Offset, partitionKey } from '../../../model/ids.ts'
-import type { ClusterRequests } from '../../cluster/cluster-calls.ts'
+import type { Call } from '../../cluster/call.ts'
 import { isStartPosition } from '../../cluster/start-position.ts'
 import { type OptionsInput, requireObject, resolveOptions, showValue } from '../../common/options.ts'
 import type { TopicPartition } from '../../common/topic-partition.ts'
@@ -61,12 +61,11 @@ export function resolveQueueReset(input: ResetQueueOptions) {
 
 interface QueueResetRequest extends Pick<ReturnType<typeof resolveQueueReset>, 'queue' | 'to' | 'topics'> {
   readonly current: DescribeQueueResponse
-  readonly deadlineMs: number
 }
 
 export async function planQueueReset(
-  calls: ClusterRequests,
-  { queue, to, topics, current, deadlineMs }: QueueResetRequest,
+  call: Call,
+  { queue, to, topics, current }: QueueResetRequest,
 ): Promise<readonly (QueuePartitionReset & Pick<PlannedOffsetReset, 'topicId'>)[]> {
   if (current.members.length > 0) {
     const detail = `Queue "${queue}" has active members (${current.members.length}), which may hold its records. Stop them first.`
@@ -82,7 +81,7 @@ export async function planQueueReset(
       partitions.map(({ partition, status }) => [partitionKey(topicId, partition), status] as const),
     ),
   )
-  const plan = await planReset(calls, { to, selectors, committedOffsets: [], deadlineMs })
+  const plan = await planReset(call, { to, selectors, committedOffsets: [] })
   return plan.map(({ topic, topicId, partition, position, lag }) => {
     const status = statuses.get(partitionKey(topicId, partition))
     return {

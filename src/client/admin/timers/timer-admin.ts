@@ -1,9 +1,10 @@
 import { TIMER_PAGE_MAX } from '../../../model/limits.ts'
 import { checkTopicName } from '../../../model/topic-name.ts'
+import type { Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { resolveOptions } from '../../common/options.ts'
 import { requireTimerId } from '../../producer/timer-record.ts'
-import { type AdminCall, startCall } from '../admin-call.ts'
+import { startCall } from '../admin-call.ts'
 import { countPendingTimers, readPendingTimers } from './timer-queries.ts'
 import {
   COUNT_TIMERS_OPTIONS,
@@ -60,7 +61,7 @@ export class TimerAdmin {
   async *stream(options: StreamTimersOptions = {}): AsyncGenerator<PendingTimer, void> {
     const name = 'timers.stream'
     const { topic, timerId, ...rest } = resolveOptions(STREAM_TIMERS_OPTIONS, options, name)
-    const nextCall = (): AdminCall => startCall(this.#context, rest, name)
+    const nextCall = (): Call => startCall(this.#context, rest, name)
     yield* this.#read(nextCall, { topic, timerId, limit: TIMER_PAGE_MAX }, name)
   }
 
@@ -77,7 +78,7 @@ export class TimerAdmin {
   }
 
   #read(
-    nextCall: () => AdminCall,
+    nextCall: () => Call,
     query: { readonly topic: string | null; readonly timerId: string | null; readonly limit: number },
     name: string,
   ): AsyncGenerator<PendingTimer, void> {

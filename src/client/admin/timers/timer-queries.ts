@@ -5,35 +5,30 @@ import type { Api, RequestOf } from '../../../protocol/api.ts'
 import { fromWireError } from '../../../protocol/error-schema.ts'
 import { countTimers, listTimers } from '../../../protocol/timers/timers.ts'
 import { partitionForKey } from '../../../record/key-partition.ts'
+import type { Call } from '../../cluster/call.ts'
 import { COORDINATOR_TIMEOUT_MS } from '../../cluster/coordinator.ts'
-import { type AdminCall, coordinatorRequest } from '../admin-call.ts'
+import { toLeader } from '../../cluster/routes.ts'
 import { freshestMetadata } from '../metadata-freshness.ts'
 import type { PendingTimer, TimerCount } from './timer-types.ts'
 
 /** Empty before the first delayed record, and on a release without timers. */
-async function timerPartitions({ context, deadlineMs }: AdminCall): Promise<readonly PartitionIndex[]> {
-  const [topic] = (await freshestMetadata(context, [TIMERS_TOPIC], deadlineMs)).topics
+async function timerPartitions(call: Call): Promise<readonly PartitionIndex[]> {
+  const [topic] = (await freshestMetadata(call, [TIMERS_TOPIC])).topics
   const error = topic?.error ? fromWireError(topic.error) : null
   if (error?.retriable === true && error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
   return topic?.partitions.map(({ partition }) => partition) ?? []
 }
 
 function askLeader<Request extends { readonly partition: PartitionIndex }, Response>(
-  { calls, deadlineMs }: AdminCall,
+  call: Call,
   api: Api<Request, Response>,
   body: NoInfer<Request>,
 ): Promise<Response> {
-  return calls.sendToLeader({
-    topic: TIMERS_TOPIC,
-    partition: body.partition,
-    deadlineMs,
-    request: (connection, { timeoutMs }) =>
-      coordinatorRequest(api, body)(connection, Math.min(timeoutMs, COORDINATOR_TIMEOUT_MS)),
-  })
+  return call.send(api, body, toLeader(TIMERS_TOPIC, body.partition, COORDINATOR_TIMEOUT_MS))
 }
 
 /** The topics with pending timers, sorted by name. */
-export async function countPendingTimers(call: AdminCall): Promise<TimerCount[]> {
+export async function countPendingTimers(call: Call): Promise<TimerCount[]> {
   const partitions = await timerPartitions(call)
   const responses = await Promise.all(
     partitions.map((partition) => askLeader(call, countTimers, { partition })),
@@ -59,7 +54,7 @@ type PageRequest = Omit<RequestOf<typeof listTimers>, 'after'>
  * @param nextCall gives each request its deadline
  */
 export async function* readPendingTimers(
-  nextCall: () => AdminCall,
+  nextCall: () => Call,
   query: Omit<PageRequest, 'partition'>,
 ): AsyncGenerator<PendingTimer, void> {
   const call = nextCall()
@@ -80,7 +75,7 @@ export async function* readPendingTimers(
 }
 
 async function* readPartition(
-  nextCall: () => AdminCall,
+  nextCall: () => Call,
   request: PageRequest,
 ): AsyncGenerator<PendingTimer, undefined> {
   let after: RequestOf<typeof listTimers>['after'] = null

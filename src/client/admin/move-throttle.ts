@@ -1,7 +1,7 @@
 // The cluster-wide replication throttle of a reassignment or a balance.
-import { THROTTLE_SETTINGS, throttleConfigs } from '../../../model/reassignment-throttle.ts'
-import type { AlterBrokerConfigsOptions, ConfigDescription } from '../config-calls.ts'
-import type { OngoingReassignment } from '../reassign-calls.ts'
+import { THROTTLE_SETTINGS, throttleConfigs } from '../../model/reassignment-throttle.ts'
+import type { AlterBrokerConfigsOptions, ConfigDescription } from './config-calls.ts'
+import type { OngoingReassignment } from './reassign-calls.ts'
 
 /** In bytes per second. Below the minimum, a reassignment would never finish. */
 export const THROTTLE_RANGE = { min: 1_024, max: Number.MAX_SAFE_INTEGER - 1 } as const

@@ -1,0 +1,39 @@
+import { ERRORS } from '../../model/error-codes.ts'
+import type { MetadataOffset } from '../../model/ids.ts'
+import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
+import type { Call } from '../cluster/call.ts'
+import type { BrokerView } from '../cluster/cluster-view.ts'
+import { fetchMetadata, toBroker } from '../cluster/routes.ts'
+
+/** How long a call waits for its change to reach the brokers before it returns anyway. */
+const PROPAGATION_WAIT_MS = 5_000
+
+/**
+ * Waits up to 5 s until every reachable broker has applied the change. Errors, including ABORTED, only end the wait, since the
+ * change is already committed.
+ * @param awaitLeadersOf a topic whose partitions must also all have a leader
+ */
+export async function awaitPropagation(
+  call: Call,
+  metadataOffset: MetadataOffset,
+  awaitLeadersOf?: string,
+): Promise<void> {
+  const wait = call.within(PROPAGATION_WAIT_MS)
+  const topics = awaitLeadersOf === undefined ? [] : [awaitLeadersOf]
+  const isVisibleAt = async (broker: BrokerView): Promise<boolean> => {
+    const timeoutMs = Math.min(wait.remainingMs, call.context.settings.requestTimeoutMs)
+    const response = await wait.send(clusterMetadata, { topics }, toBroker(broker, timeoutMs))
+    if (response.metadataOffset < metadataOffset) return false
+    if (awaitLeadersOf === undefined) return true
+    const topic = response.topics.find(({ name }) => name === awaitLeadersOf)
+    // Permission to create a topic does not imply permission to describe it.
+    if (topic?.error?.code === ERRORS.TOPIC_AUTHORIZATION_FAILED.code) return true
+    return topic?.error === null && topic.partitions.every(({ leader }) => leader !== null)
+  }
+  await wait.pollUntilTrue(async () => {
+    const { brokers } = await fetchMetadata(wait, [])
+    const alive = brokers.filter(({ fenced }) => !fenced)
+    await Promise.all(alive.map((broker) => wait.pollUntilTrue(() => isVisibleAt(broker))))
+    return true
+  })
+}

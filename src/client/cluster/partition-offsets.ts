@@ -1,0 +1,132 @@
+// Looks up the offsets of partitions at their leaders.
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import { listOffsets } from '../../protocol/list-offsets.ts'
+import type { Call } from './call.ts'
+import { type BrokerView, leaderOf, type TopicView } from './cluster-view.ts'
+import type { TopicSnapshot } from './routes.ts'
+import { ATTEMPT_TIMEOUT_MS, fetchTopic, toBroker } from './routes.ts'
+import type { LogBounds, OffsetSpec } from './start-position.ts'
+
+/** The offsets of one partition, as its leader reports them. */
+export interface PartitionOffsets extends LogBounds {
+  /** Where read_committed consumers stop: the first offset of the oldest open transaction, or else the high watermark. */
+  readonly lastStableOffset: Offset
+  /** The current leader epoch. */
+  readonly leaderEpoch: LeaderEpoch
+  /** The offset after the leader's last record, committed or not. */
+  readonly logEndOffset: Offset
+}
+
+export type OffsetQueries = ReadonlyMap<PartitionIndex, OffsetSpec>
+export type OffsetResults = ReadonlyMap<PartitionIndex, PartitionOffsets | VltavaError>
+
+/** Queries the partition leaders once. Rejects only with ABORTED: each partition gets offsets or an error. */
+export async function queryOffsets(
+  call: Call,
+  snapshot: TopicSnapshot,
+  queries: OffsetQueries,
+  isolation?: IsolationLevel,
+): Promise<OffsetResults> {
+  const { view, topic } = snapshot
+  const results = new Map<PartitionIndex, PartitionOffsets | VltavaError>()
+  const byLeader = new Map<BrokerView, PartitionIndex[]>()
+  for (const partition of queries.keys()) {
+    const leader = leaderOf(view, topic, partition)
+    const outdated = staleLeaderError(call, topic, partition, topic.partitions[partition]?.leaderEpoch)
+    if (outdated !== null) {
+      results.set(partition, outdated)
+    } else if (leader === null) {
+      const detail = `Partition ${partition} of topic "${topic.name}" has no leader at the moment.`
+      results.set(partition, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+    } else {
+      byLeader.set(leader, [...(byLeader.get(leader) ?? []), partition])
+    }
+  }
+  await Promise.all(
+    [...byLeader].map(async ([leader, partitions]) => {
+      const responses = await queryLeader(call, leader, { snapshot, queries, partitions, isolation })
+      for (const [i, partition] of partitions.entries()) {
+        const response = responses[i]!
+        const epoch = response instanceof VltavaError ? undefined : response.leaderEpoch
+        results.set(partition, staleLeaderError(call, topic, partition, epoch) ?? response)
+      }
+    }),
+  )
+  call.abort.throwIfAborted()
+  return results
+}
+
+/**
+ * Retries `queryOffsets` with fresh metadata until all partitions succeed. Throws a non-retriable error, or the last attempt's.
+ * @param args `isolation`: default read_committed, with which `highWatermark` is the last stable offset
+ */
+export function fetchOffsets(
+  call: Call,
+  topic: string,
+  args: { readonly queriesFor: (topic: TopicView) => OffsetQueries; readonly isolation?: IsolationLevel },
+): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
+  return call.retry(async () => {
+    const snapshot = await fetchTopic(call, topic)
+    const results = await queryOffsets(call, snapshot, args.queriesFor(snapshot.topic), args.isolation)
+    const errors = [...results.values()].filter((result) => result instanceof VltavaError)
+    const error = errors.find(({ retriable }) => !retriable) ?? errors[0]
+    return error ?? (results as ReadonlyMap<PartitionIndex, PartitionOffsets>)
+  })
+}
+
+/** Returns FENCED_LEADER_EPOCH if the response's leader epoch is outdated, since a deposed leader may report stale offsets. */
+function staleLeaderError(
+  { view }: Call,
+  topic: TopicView,
+  partition: PartitionIndex,
+  epoch: LeaderEpoch | undefined,
+): VltavaError | null {
+  const known = view.topic(topic.name)
+  if (epoch === undefined || known === null || known.topicId !== topic.topicId) return null
+  const newest = known.partitions[partition]?.leaderEpoch ?? -1
+  if (epoch >= newest) return null
+  const detail = `Partition ${partition} of topic "${topic.name}" has a leader of epoch ${newest}; one of epoch ${epoch} does not count.`
+  return new VltavaError('FENCED_LEADER_EPOCH', detail)
+}
+
+async function queryLeader(
+  call: Call,
+  leader: BrokerView,
+  args: {
+    readonly snapshot: TopicSnapshot
+    readonly queries: OffsetQueries
+    readonly isolation: IsolationLevel | undefined
+    readonly partitions: readonly PartitionIndex[]
+  },
+): Promise<readonly (PartitionOffsets | VltavaError)[]> {
+  const { snapshot, queries, partitions, isolation } = args
+  const { topicId, partitions: views } = snapshot.topic
+  const body = {
+    partitions: partitions.map((partition) => ({
+      topicId,
+      partition,
+      currentLeaderEpoch: views[partition]!.leaderEpoch,
+      spec: queries.get(partition)!,
+    })),
+    isolation,
+  }
+  try {
+    const timeoutMs = Math.min(call.context.settings.requestTimeoutMs, ATTEMPT_TIMEOUT_MS)
+    const response = await call.send(listOffsets, body, toBroker(leader, timeoutMs))
+    if (response.partitions.length !== partitions.length) {
+      const detail = `The answer is about ${response.partitions.length} partitions, not ${partitions.length}.`
+      throw new VltavaError('PROTOCOL_VIOLATION', detail)
+    }
+    return response.partitions.map((result) =>
+      result.error === null
+        ? { ...result, lastStableOffset: result.lastStableOffset ?? result.highWatermark }
+        : fromWireError(result.error),
+    )
+  } catch (thrown) {
+    const error = toVltavaError(thrown)
+    return partitions.map(() => error)
+  }
+}
