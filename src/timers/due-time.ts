@@ -74,11 +74,7 @@ function parseTime(text: string): number | string {
 
 /** null if the date does not exist, or is before 1970. */
 function daysSince1970(year: number, month: number, day: number): number | null {
-  const leapYearsUpTo = (last: number): number =>
-    Math.floor(last / 4) - Math.floor(last / 100) + Math.floor(last / 400)
-  const februaryDays = 28 + leapYearsUpTo(year) - leapYearsUpTo(year - 1)
-  const monthDays = [31, februaryDays, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
-  if (year < 1970 || day < 1 || day > (monthDays[month - 1] ?? 0)) return null
-  const beforeYear = 365 * (year - 1970) + leapYearsUpTo(year - 1) - leapYearsUpTo(1969)
-  return monthDays.slice(0, month - 1).reduce((sum, each) => sum + each, beforeYear + day - 1)
+  const timeMs = Date.UTC(year, month - 1, day)
+  // Date.UTC carries a day or a month that is out of range into another month.
+  return year >= 1970 && new Date(timeMs).getUTCMonth() === month - 1 ? timeMs / DAY_MS : null
 }
