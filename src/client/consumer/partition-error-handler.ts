@@ -7,6 +7,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { retryAction } from '../cluster/retry.ts'
 import type { FetchOptions } from './consumer-options.ts'
+import { isFetchErrorFinal, isOutOfRangeFinal } from './fetch-error-rules.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
@@ -31,8 +32,8 @@ export class PartitionErrorHandler {
   }
 
   handleLeaderError(state: PartitionState, error: VltavaError): void {
-    const action = retryAction(error)
-    if (action === 'fail' || this.#isPersistentCorruption(state, error)) {
+    const nowMs = this.#context.environment.clock.monotonicMs()
+    if (isFetchErrorFinal(error, nowMs - (state.fetch.errorStreak?.sinceMs ?? nowMs), this.#options)) {
       this.#subscription.fail(state, withPartitionContext(this.#options.topic, state, error))
       return
     }
@@ -40,7 +41,7 @@ export class PartitionErrorHandler {
     // A leader that times out, or cannot tell whether an offset is committed, may have been deposed.
     if (['OFFSET_NOT_AVAILABLE', 'REPLICA_BEHIND', 'REQUEST_TIMED_OUT'].includes(error.code))
       this.#refreshLeader(state)
-    else if (action === 'refresh') this.#context.metadata.requestRefresh()
+    else if (retryAction(error) === 'refresh') this.#context.metadata.requestRefresh()
   }
 
   /** Falls back to the leader. OFFSET_NOT_AVAILABLE is first retried once, because a follower's high watermark lags. */
@@ -69,11 +70,6 @@ export class PartitionErrorHandler {
     this.#refreshLeader(state)
   }
 
-  /**
-   * Handles OFFSET_OUT_OF_RANGE from the leader. An offset below the log start is out of range for every leader, but one beyond
-   * the log end may be so only for a deposed leader. A position with a leader epoch is never sent to such a leader; without an
-   * epoch, the client refreshes metadata for `verifyOutOfRangeMs` before it trusts the error (REP-33).
-   */
   handleOffsetOutOfRange(
     state: PartitionState,
     response: { readonly error: VltavaError; readonly logStartOffset: Offset },
@@ -83,16 +79,14 @@ export class PartitionErrorHandler {
     const { partition, position, fetch } = state
     const { fetchOffset } = position
     const { error, logStartOffset } = response
-    if (position.lastFetchedEpoch < 0 && fetchOffset >= logStartOffset) {
-      const nowMs = clock.monotonicMs()
-      fetch.outOfRangeSinceMs ??= nowMs
-      if (this.#isOutOfRangeUnconfirmed(fetch.outOfRangeSinceMs, nowMs)) {
-        this.#scheduleRetry(state, error)
-        this.#refreshLeader(state)
-        return
-      }
-    }
-    if (autoOffsetReset === 'none') {
+    const nowMs = clock.monotonicMs()
+    const sinceMs = fetch.outOfRangeSinceMs ?? nowMs
+    const refreshedAtMs = this.#topic()?.refreshedAtMs
+    if (!isOutOfRangeFinal({ position, logStartOffset, sinceMs, nowMs, refreshedAtMs }, this.#options)) {
+      fetch.outOfRangeSinceMs = sinceMs
+      this.#scheduleRetry(state, error)
+      this.#refreshLeader(state)
+    } else if (autoOffsetReset === 'none') {
       this.#subscription.fail(state, offsetOutOfRangeError(topic, state, error))
     } else if (position.hasBufferedRecords) {
       this.#retryAfterBufferDrains(state)
@@ -137,16 +131,6 @@ export class PartitionErrorHandler {
     fetch.retry.backOffUntil(this.#context.environment.clock.monotonicMs() + this.#options.retryBackoffMs)
   }
 
-  /** OFFSET_OUT_OF_RANGE is trusted only after `verifyOutOfRangeMs` and a metadata refresh (awaited up to `requestTimeoutMs`). */
-  #isOutOfRangeUnconfirmed(sinceMs: number, nowMs: number): boolean {
-    const { verifyOutOfRangeMs, requestTimeoutMs } = this.#options
-    const elapsedMs = nowMs - sinceMs
-    if (elapsedMs < verifyOutOfRangeMs) return true
-    const refreshedAtMs = this.#topic()?.refreshedAtMs ?? Number.NEGATIVE_INFINITY
-    const isConfirmed = verifyOutOfRangeMs === 0 || refreshedAtMs >= sinceMs
-    return !isConfirmed && elapsedMs < verifyOutOfRangeMs + requestTimeoutMs
-  }
-
   #scheduleRetry({ partition, fetch }: PartitionState, error: VltavaError): void {
     const { clock, random, log } = this.#context.environment
     const { topic, problemAfterMs, onProblem } = this.#options
@@ -162,14 +146,6 @@ export class PartitionErrorHandler {
     if (onProblem !== null) queueMicrotask(() => onProblem(problem))
   }
 
-  /** Corruption is retried for `requestTimeoutMs`: usually a repair or a leader change fixes it within seconds. */
-  #isPersistentCorruption({ fetch: { errorStreak } }: PartitionState, error: VltavaError): boolean {
-    if (error.code !== 'CORRUPT_MESSAGE' || errorStreak === null) return false
-    return (
-      this.#context.environment.clock.monotonicMs() - errorStreak.sinceMs >= this.#options.requestTimeoutMs
-    )
-  }
-
   #refreshLeader(state: PartitionState): void {
     const leader = this.#topic()?.partitions[state.partition]?.leader ?? null
     this.#context.metadata.requestRefresh(leader)
@@ -178,12 +154,6 @@ export class PartitionErrorHandler {
   #topic(): TopicView | null {
     return this.#context.metadata.view.topic(this.#options.topic)
   }
-}
-
-/** Makes a broker's CORRUPT_MESSAGE retriable, since its replica may soon be repaired. */
-export function retriableIfCorrupt(error: VltavaError): VltavaError {
-  if (error.code !== 'CORRUPT_MESSAGE') return error
-  return new VltavaError(error.code, error.message, { retriable: true, cause: error })
 }
 
 export function withPartitionContext(

@@ -16,6 +16,7 @@ import {
   startingPositions,
   toOffsetSpec,
 } from '../cluster/start-position.ts'
+import { isFetchErrorFinal, isOutOfRangeFinal, retriableIfCorrupt } from '../consumer/fetch-error-rules.ts'
 import {
   type FetchedBatch,
   RefCountedResponseBuffer,
@@ -292,13 +293,13 @@ export class ReaderFetcher {
     this.#succeed(request)
   }
 
-  /** Without a leader epoch in the position, an offset beyond the log end may be so only for a deposed leader (REP-33). */
   #mayBeDeposedLeader(state: ReaderPartition, logStartOffset: Offset): boolean {
     const nowMs = this.#context.environment.clock.monotonicMs()
     const sinceMs = this.#outOfRangeSinceMs.get(state) ?? nowMs
     this.#outOfRangeSinceMs.set(state, sinceMs)
-    const { offset, leaderEpoch } = state.position
-    return leaderEpoch < 0 && offset >= logStartOffset && nowMs - sinceMs < this.#options.verifyOutOfRangeMs
+    const { position } = state
+    const refreshedAtMs = this.#metadata.view.topic(this.#options.topic)?.refreshedAtMs
+    return !isOutOfRangeFinal({ position, logStartOffset, sinceMs, nowMs, refreshedAtMs }, this.#options)
   }
 
   #succeed({ state }: PartitionRequest): void {
@@ -310,14 +311,13 @@ export class ReaderFetcher {
   /** Retries after the next metadata update, unless the error is permanent. */
   #retry(request: PartitionRequest, error: VltavaError): void {
     const { state } = request
-    const { topic, problemAfterMs, requestTimeoutMs, onProblem } = this.#options
+    const { topic, problemAfterMs, onProblem } = this.#options
     const { clock, log } = this.#context.environment
     const nowMs = clock.monotonicMs()
     state.errorStreak ??= { sinceMs: nowMs, reportedAtMs: nowMs, lastError: error }
     const streak = state.errorStreak
     const forMs = nowMs - streak.sinceMs
-    // A repair or a leader change usually fixes a broker's corrupt data within seconds.
-    if (!error.retriable && (error.code !== 'CORRUPT_MESSAGE' || forMs >= requestTimeoutMs)) {
+    if (isFetchErrorFinal(retriableIfCorrupt(error), forMs, this.#options)) {
       this.#fail(withPartitionContext(topic, state, error))
       return
     }

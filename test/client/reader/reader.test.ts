@@ -147,6 +147,22 @@ describe.each(['reader', 'client'] as const)('records() of a %s', (kind) => {
     expect(loop.end.error).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', retriable: false })
   })
 
+  it('REP-33: an offset beyond the end, and no fresh metadata -> OFFSET_OUT_OF_RANGE only after the request timeout', async () => {
+    const harness = await withOrders(kind, [1])
+    harness.cluster.broker(1).onFetch = () => {
+      for (const broker of harness.cluster.brokers.values())
+        broker.onMetadata = () => Promise.reject(new VltavaError('BROKER_FENCED'))
+      // The retry comes later than the last metadata.
+      harness.cluster.broker(1).onFetch = () => undefined
+      return Promise.reject(new VltavaError('SERVER_BUSY'))
+    }
+    const loop = harness.read({ from: 9 })
+    await harness.clock.run(20_000)
+    expect(loop.end.state).toBe('pending')
+    await harness.clock.run(20_000)
+    expect(loop.end.error).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', retriable: false })
+  })
+
   it.each([
     ['none', { code: 'LOG_TRUNCATED', divergence: { offset: 1, leaderEpoch: 0 } }, ['a', 'lost']],
     ['earliest', undefined, ['a', 'lost', 'x', 'y']],
