@@ -140,17 +140,6 @@ export class HistoryParser {
   }
 }
 
-/** @throws VltavaError INVALID_ARGUMENT naming the invalid line */
-export function parseHistory(text: string, options: HistoryFileOptions = {}): HistoryFile {
-  const parser = new HistoryParser(options)
-  parser.push(text)
-  return parser.finish()
-}
-
-export function formatHistory(events: Iterable<HistoryEvent>): string {
-  return HISTORY_HEADER + [...events].map(historyLine).join('')
-}
-
 function isBlank(line: string): boolean {
   return line.length < 100 && line.trim() === ''
 }

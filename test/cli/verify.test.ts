@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
 import { runCommand } from '../../src/cli/main.ts'
 import type { Terminal } from '../../src/cli/terminal/terminal.ts'
-import { formatHistory } from '../../src/history/history-file.ts'
+import { formatHistory } from '../history/history-text.ts'
 import { Script } from '../history/script.ts'
 
 interface Ran {

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import { checkHistory } from '../../src/history/check-history.ts'
-import { parseHistory } from '../../src/history/history-file.ts'
+import { parseHistory } from '../history/history-text.ts'
 import { makeDirectory, removeDirectory, runCommand, startCommand } from './command.ts'
 
 describe('vltava chaos run', () => {

@@ -2,13 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
 import type { HistoryEvent } from '../../src/history/history.ts'
-import {
-  formatHistory,
-  HISTORY_HEADER,
-  HistoryParser,
-  historyLine,
-  parseHistory,
-} from '../../src/history/history-file.ts'
+import { HISTORY_HEADER, HistoryParser, historyLine } from '../../src/history/history-file.ts'
+import { formatHistory, parseHistory } from './history-text.ts'
 import { MemoryLog } from './memory-log.ts'
 import { Script } from './script.ts'
 

@@ -70,7 +70,7 @@ export const CLIENT_OPTIONS = {
 export const TRANSACTIONAL_ID_PREFIX_DEFAULT = 'vltava-'
 
 /** The settings that `vltava/client/reader` does not have. */
-const WRITER_OPTIONS = {
+export const WRITER_OPTIONS = {
   /** Begins the transactional ids that the client generates, so that one prefixed ACL can cover them. Default `vltava-`. */
   transactionalIdPrefix: customOption<string>({
     fallback: TRANSACTIONAL_ID_PREFIX_DEFAULT,
@@ -143,8 +143,4 @@ export function resolveCreateClientOptions(
     settings,
     tracing,
   }
-}
-
-export function resolveClientSettings(options: ClientSettings): ResolvedClientSettings {
-  return resolveOptions({ ...CLIENT_OPTIONS, ...WRITER_OPTIONS }, options, 'client')
 }

@@ -3,15 +3,13 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { resolveCreateTopic, resolveListOffsets } from '../../../src/client/admin/admin-options.ts'
 import { createClient as createBrowserClient } from '../../../src/client/browser.ts'
 import { CLIENT_SOFTWARE } from '../../../src/client/cluster/client-init.ts'
-import {
-  resolveClientSettings,
-  resolveCreateClientOptions,
-} from '../../../src/client/common/client-options.ts'
+import { resolveCreateClientOptions } from '../../../src/client/common/client-options.ts'
 import { showValue } from '../../../src/client/common/options.ts'
 import { resolveConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { resolveProducerOptions } from '../../../src/client/producer/producer-options.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import { resolveClientSettings } from '../client-settings.ts'
 
 function errorOf(call: () => unknown): VltavaError {
   try {

@@ -2,12 +2,12 @@
 import { expect } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { Client } from '../../../src/client/client.ts'
-import { resolveClientSettings } from '../../../src/client/common/client-options.ts'
 import type { Channel, ChannelHandlers, Transport } from '../../../src/net/transport.ts'
 import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import type { SimulatedChannel } from '../../../src/testing/network/simulated-channel.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { SimulatedClock } from '../../../src/testing/simulation/simulated-clock.ts'
+import { resolveClientSettings } from '../../client/client-settings.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
 export const topic = 't'
