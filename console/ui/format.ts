@@ -1,15 +1,11 @@
 // Display formatting of numbers and times. null means an unknown value.
-import { count } from '../../src/client/common/number-text.ts'
+import { count } from '../../src/base/number-text.ts'
 
-export { byteSize, count, duration } from '../../src/client/common/number-text.ts'
+export { byteSize, count, duration, plural } from '../../src/base/number-text.ts'
 
 /** Like `count`, but keeps a small rate from reading 0. */
 export function rate(value: number): string {
   return value < 10 ? String(Number(value.toFixed(2))) : count(value)
-}
-
-export function plural(value: number, noun: string): string {
-  return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
 }
 
 /** Returns a formatter for `2026-12-10 09:30:00.123`. Reuse it: creating one is slow. */

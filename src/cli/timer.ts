@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
+import { duration } from '../base/number-text.ts'
 import type { PendingTimer, TimerCount } from '../client/admin/timers/timer-types.ts'
 import type { Client } from '../client/client.ts'
-import { duration } from '../client/common/number-text.ts'
 import type { Producer } from '../client/producer/producer.ts'
 import { toVltavaError } from '../model/errors.ts'
 import { checkTimerId } from './records/delay-options.ts'

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander'
+import { duration } from '../base/number-text.ts'
 import { printableLine } from '../base/printable.ts'
 import type { TransactionDescription, TransactionListing } from '../client/admin/transaction-types.ts'
-import { duration } from '../client/common/number-text.ts'
 import { TRANSACTIONS_PER_RESPONSE_MAX } from '../model/limits.ts'
 import {
   type CommonOptions,

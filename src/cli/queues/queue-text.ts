@@ -1,4 +1,6 @@
 // What `vltava queue` prints for people.
+
+import { duration } from '../../base/number-text.ts'
 import { printableLine } from '../../base/printable.ts'
 import {
   describePauseReason,
@@ -7,7 +9,6 @@ import {
   type QueueTotals,
 } from '../../client/admin/queues/queue-description.ts'
 import type { QueuePartitionReset } from '../../client/admin/queues/queue-reset.ts'
-import { duration } from '../../client/common/number-text.ts'
 import { formatCount, plural, table } from '../terminal/output.ts'
 
 const TOTALS = ['waiting', 'active', 'backoff', 'delayed', 'dead'] as const

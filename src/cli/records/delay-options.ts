@@ -1,6 +1,7 @@
 // The options with which `produce` sends delayed records.
+
+import { duration } from '../../base/number-text.ts'
 import { DURATION_FORMS, parseDurationMs } from '../../base/units.ts'
-import { duration } from '../../client/common/number-text.ts'
 import type { Delayed } from '../../client/producer/timer-record.ts'
 import { TIMER_DELAY_MAX_MS } from '../../model/limits.ts'
 import { timerIdValidationError } from '../../model/timers/timer-headers.ts'

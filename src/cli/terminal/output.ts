@@ -1,5 +1,7 @@
 import { printableLine } from '../../base/printable.ts'
 
+export { count as formatCount, fixedByteSize as formatByteSize, plural } from '../../base/number-text.ts'
+
 export function formatColumns(given: readonly (readonly string[])[]): string {
   const rows = given.map((row) => row.map(printableLine))
   const widths: number[] = []
@@ -12,30 +14,9 @@ export function formatColumns(given: readonly (readonly string[])[]): string {
     .join('\n')
 }
 
-export function formatCount(value: number): string {
-  return Math.round(value).toLocaleString('en-US')
-}
-
-/** Bytes with a binary unit: 1536 -> "1.5 KiB". */
-export function formatByteSize(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
-  let value = bytes
-  let unit = 0
-  while (value >= 1024 && unit < units.length - 1) {
-    value /= 1024
-    unit++
-  }
-  return unit === 0 ? `${value} B` : `${value.toFixed(1)} ${units[unit]}`
-}
-
 /** Formats a duration: 250 -> "250 ms", 1234 -> "1.23 s". */
 export function formatSeconds(ms: number): string {
   return ms < 1_000 ? `${Math.round(ms)} ms` : `${(ms / 1_000).toFixed(2)} s`
-}
-
-/** Formats a count with its noun: "1 record", "2 records". */
-export function plural(value: number, noun: string): string {
-  return `${formatCount(value)} ${noun}${value === 1 ? '' : 's'}`
 }
 
 export function table(header: string, rows: readonly (readonly (string | number | null)[])[]): string {

@@ -1,8 +1,9 @@
 // Topic configs and broker settings as people read and type them. Brokers store plain integers, and write "no limit" as
 // -1 or as the largest integer, depending on the config.
+
+import { byteSize, count, duration } from '../../base/number-text.ts'
 import type { QuantityUnit } from '../../base/units.ts'
 import { configUnit } from './config-units.ts'
-import { byteSize, count, duration } from './number-text.ts'
 
 export const NO_LIMIT = 'no limit'
 

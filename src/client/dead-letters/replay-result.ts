@@ -1,4 +1,4 @@
-import { plural } from '../common/plural.ts'
+import { plural } from '../../base/number-text.ts'
 import type { DeadLetterPosition } from './dead-letter-options.ts'
 
 /** What `deadLetters.replay()` or `deadLetters.skip()` did, or would do in a dry run. */

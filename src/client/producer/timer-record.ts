@@ -1,4 +1,6 @@
 // Delayed delivery: turns a record and its delay into an ordinary record of the timer topic.
+
+import { duration } from '../../base/number-text.ts'
 import type { Random } from '../../base/random.ts'
 import { isDate, isUint8Array } from '../../base/type-checks.ts'
 import { DURATION_FORMS, type Duration } from '../../base/units.ts'
@@ -11,7 +13,6 @@ import {
 } from '../../model/timers/timer-headers.ts'
 import { checkTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
-import { duration } from '../common/number-text.ts'
 import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
 import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
 import { toMs } from '../common/unit-options.ts'

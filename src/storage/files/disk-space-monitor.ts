@@ -2,6 +2,7 @@
 // the metadata log must stay writable so that retention and deletion can run (STO-16).
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
+import { fixedByteSize } from '../../base/number-text.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type DiskSpace, type FileSystem, isNotFound, isOutOfSpace } from './file-system.ts'
 import type { StorageFailure } from './storage-failure.ts'
@@ -224,12 +225,5 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
 }
 
 function formatBytes(bytes: number): string {
-  const units = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
-  let value = bytes
-  let unit = 0
-  while (value >= 1024 && unit < units.length - 1) {
-    value /= 1024
-    unit++
-  }
-  return `${unit === 0 ? Math.floor(value) : value.toFixed(1)} ${units[unit]!}`
+  return bytes < 1024 ? `${Math.floor(bytes)} bytes` : fixedByteSize(bytes)
 }

@@ -1,8 +1,9 @@
 // Turns what a health check saw into problems and a verdict. No I/O.
+
+import { plural } from '../../../base/number-text.ts'
 import { printableLine } from '../../../base/printable.ts'
 import type { VltavaError } from '../../../model/errors.ts'
 import { describeBlockingTransaction } from '../../common/blocking-transaction.ts'
-import { plural } from '../../common/plural.ts'
 import type { BrokerStats } from '../cluster-summary-admin.ts'
 import {
   DISK_SPACE_ADVICE,
