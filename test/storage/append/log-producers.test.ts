@@ -72,6 +72,7 @@ async function batchAt(log: PartitionLog, offset: number): Promise<Uint8Array[]>
 describe('the producers of a log', () => {
   it('TXN-03: a follower becomes leader -> it knows the retry, with the offset and epoch of the original', async () => {
     const promoted = await copyOf(await fiveBatches(new MemoryFileSystem()))
+    await promoted.beginEpoch(2)
     expect(await send(promoted, 3, { leaderEpoch: 2 })).toBe('duplicate of 3 in 1')
     expect(await send(promoted, 5, { leaderEpoch: 2 })).toBe('new at 5')
   })

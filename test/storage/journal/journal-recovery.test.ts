@@ -109,6 +109,13 @@ describe('replay', () => {
     expect(await recover(disk.afterPowerLoss())).toEqual({ texts: ['r4', 'r5'], health: 'intact' })
   })
 
+  it('entries of a sealed segment that is longer than the last one -> none is written into the last', async () => {
+    const disk = new MemoryFileSystem()
+    const log = await (await openJournaled(disk, { log: { segmentBytes: 150 } })).open(P0)
+    await appendEach(log, numbered('r', 3))
+    expect(await recover(disk.afterPowerLoss())).toEqual({ texts: numbered('r', 3), health: 'intact' })
+  })
+
   it('a segment that someone shortened below its entries -> that log is unelectable, the others are whole', async () => {
     const disk = new MemoryFileSystem()
     const { open, directory } = await openJournaled(disk)
