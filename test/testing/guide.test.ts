@@ -57,24 +57,27 @@ describe('the guide for tests', () => {
     await runScript('quiet', bookkeeper.text.replace('seeds: 20,', 'seeds: 1, faults: [],'))
   })
 
-  it('the bookkeeper: fails under a seed, which is the one that the guide shows', async () => {
+  it('the bookkeeper: fails under a seed, with the message that the guide shows', async () => {
     const error: unknown = await runScript('bookkeeper', bookkeeper.text).then(
       () => null,
       (thrown: unknown) => thrown,
     )
     expect(error).toBeInstanceOf(SimulationError)
-    const { seed, message, cause } = error as SimulationError
+    const { message, cause } = error as SimulationError
     expect(cause).toMatchObject({ name: 'AssertionError', expected: 500 })
+    const summary = message.split('\nwhat happened last')[0]!
     if (process.env['UPDATE_DOCS'] === '1') {
       const fence = '<!-- what the script says -->\n```text\n'
       const from = guide.indexOf(fence) + fence.length
       const to = guide.indexOf('```', from)
-      const [summary] = message.split('\nwhat happened last')
       writeFileSync(join(REPOSITORY_ROOT, GUIDE), `${guide.slice(0, from)}${summary}\n${guide.slice(to)}`)
       return
     }
-    const shown = /^seed (\d+),/.exec(said.text)?.[1]
-    expect(shown, `${GUIDE}: run the tests with UPDATE_DOCS=1`).toBe(String(seed))
+    // Any change of timing changes the seed, the time and the balance.
+    const withoutNumbers = (text: string): string => text.trim().replaceAll(/\d[\d.]*/g, 'N')
+    expect(withoutNumbers(said.text), `${GUIDE}: run the tests with UPDATE_DOCS=1`).toBe(
+      withoutNumbers(summary),
+    )
   })
 
   it('the bookkeeper: with the difference applied -> passes under all seeds', async () => {
