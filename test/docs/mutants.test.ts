@@ -4,7 +4,7 @@ import { mutantsTable } from '../simulation/mutants/mutants-table.ts'
 import { readRecordedSeeds } from '../simulation/mutants/recorded-seeds.ts'
 import { expectGenerated } from './documents.ts'
 
-it('docs/internals/mutants.md: the mutants as they are, with the seeds that kill them', () => {
+it('docs/internals/mutants.md: the mutants as they are, with the checks that kill them', () => {
   expectGenerated({
     path: 'docs/internals/mutants.md',
     name: 'mutants',

@@ -13,10 +13,12 @@ export const UNDER_PRESSURE: readonly string[] = ['--max-semi-space-size=4', '--
 export interface WorkerOptions {
   /** Flags for Node. */
   readonly execArgv: readonly string[]
+  /** The path of the program. Default: worker.js. */
+  readonly script?: string
 }
 
 /** One worker process; a new one takes its place when it dies or is stuck. */
-export class Worker {
+export class Worker<Request extends RunRequest = RunRequest> {
   readonly #options: WorkerOptions
   #child: ChildProcess | null = null
 
@@ -25,7 +27,7 @@ export class Worker {
   }
 
   /** Runs a seed; a process that dies or does not come to an end is a failure of the seed. */
-  run(request: RunRequest): Promise<RunReport> {
+  run(request: Request): Promise<RunReport> {
     const child = this.#running()
     return new Promise((resolve) => {
       const end = (report: RunReport): void => {
@@ -58,7 +60,7 @@ export class Worker {
   }
 
   #running(): ChildProcess {
-    this.#child ??= fork(WORKER, [], {
+    this.#child ??= fork(this.#options.script ?? WORKER, [], {
       execArgv: [...this.#options.execArgv],
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     })

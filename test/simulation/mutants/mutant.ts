@@ -2,7 +2,7 @@
 export interface SourceEdit {
   /** Below the repository, such as `src/replication/isr.ts`. */
   readonly file: string
-  /** The replaced text; it occurs exactly once in the file. */
+  /** The replaced text; it occurs exactly once in the file, inside a function. */
   readonly text: string
   readonly replacement: string
 }
@@ -32,16 +32,18 @@ export interface SimulationKiller {
    * which had another seed before it (SIM-4); with nothing real taken away, so that this rule alone can notice.
    */
   readonly rule?: 'once' | 'twice'
-  /** Whether a run that does not end counts as noticed. Default false. */
-  readonly mayHang?: boolean
 }
 
-/** Tests of a part, for what a whole cluster hides behind a second line of defence or has no fault for. */
-export interface TestKiller {
-  readonly kind: 'tests'
+/** Tests that spell out the events in which a mutant does harm. */
+export interface Scenario {
   readonly files: readonly string[]
   /** Name of a test that must fail. */
   readonly expected: RegExp
+}
+
+/** Tests of a part, for what a whole cluster hides behind a second line of defence or has no fault for. */
+export interface TestKiller extends Scenario {
+  readonly kind: 'tests'
   /** Why not the simulator. */
   readonly reason: string
 }

@@ -5,9 +5,11 @@ import { describe, expect, it } from 'vitest'
 import { compilerOptions, mutatedModule, mutatedSource } from './apply-mutant.ts'
 import { nameOf } from './judge.ts'
 import type { Mutant } from './mutant.ts'
+import { switchedSource } from './mutant-switch.ts'
 import { MUTANTS, mutantOf } from './mutants.ts'
 import { repositoryUrl } from './paths.ts'
 import { RECORDED_MAX, readRecordedSeeds } from './recorded-seeds.ts'
+import { SCENARIOS } from './scenarios.ts'
 
 const LAST_OF_CATALOGUE = 38
 
@@ -75,6 +77,7 @@ describe('mutants', () => {
       const source = readFileSync(new URL(mutant.edit.file, repositoryUrl), 'utf8')
       expect(mutatedSource(mutant)).not.toBe(source)
       expect(mutatedModule(mutant)).not.toContain("from './mutant")
+      expect(switchedSource([mutant])).toContain(mutant.edit.replacement)
     },
   )
 
@@ -104,6 +107,22 @@ describe('mutants', () => {
     )
   })
 
+  it('a text outside of any function -> refused, because no switch could select it', () => {
+    const edit = { file: 'test/simulation/seed-ranges.ts', text: 'plain: 0', replacement: 'plain: 1' }
+    expect(() => switchedSource([{ ...mutantOf('M1'), edit }])).toThrow(
+      /M1 must change the body of a function/,
+    )
+  })
+
+  // A scenario runs only when the hints miss, so a renamed test would otherwise go unnoticed until then.
+  it.each(Object.entries(SCENARIOS))(
+    '%s: its scenario -> names a test that exists',
+    (id, { files, expected }) => {
+      expect(mutantOf(id).killer.kind).toBe('simulation')
+      for (const file of files) expect(readFileSync(new URL(file, repositoryUrl), 'utf8')).toMatch(expected)
+    },
+  )
+
   it('an id that is none -> says which there are', () => {
     expect(() => mutantOf('M99')).toThrow(/There is no mutant M99; there are M1, /)
   })
@@ -112,10 +131,9 @@ describe('mutants', () => {
     const recorded = readRecordedSeeds()
     const bySimulation = MUTANTS.filter(({ killer }) => killer.kind === 'simulation').map(({ id }) => id)
     expect(Object.keys(recorded).sort()).toEqual([...bySimulation].sort())
-    for (const { seeds, needed } of Object.values(recorded)) {
+    for (const { seeds } of Object.values(recorded)) {
       expect(seeds.length).toBeGreaterThanOrEqual(1)
       expect(seeds.length).toBeLessThanOrEqual(RECORDED_MAX)
-      expect(needed).toBeGreaterThanOrEqual(1)
     }
   })
 

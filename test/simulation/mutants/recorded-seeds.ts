@@ -1,15 +1,13 @@
-// The seeds that are known to kill each mutant: killing-seeds.json beside this file.
+// killing-seeds.json: the seeds that killed each mutant before. They are hints that save a search, and may be stale.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { repositoryUrl } from './paths.ts'
 
-/** More would only make CI longer. */
+/** Each stale hint costs CI one run. */
 export const RECORDED_MAX = 3
 
 export interface RecordedKill {
-  /** At most three, each enough by itself. */
+  /** The latest first. An older one keeps its plan, so it is likelier to kill again than an arbitrary seed. */
   readonly seeds: readonly number[]
-  /** How many seeds the search had tried when it found the first of them. */
-  readonly needed: number
   /** The check that noticed. */
   readonly noticedBy: string
 }
@@ -28,6 +26,6 @@ export function writeRecordedSeeds(recorded: RecordedSeeds): void {
 }
 
 /** As the formatter of the repository has it. */
-function compact({ seeds, needed, noticedBy }: RecordedKill): string {
-  return `{ "seeds": [${seeds.join(', ')}], "needed": ${needed}, "noticedBy": ${JSON.stringify(noticedBy)} }`
+function compact({ seeds, noticedBy }: RecordedKill): string {
+  return `{ "seeds": [${seeds.join(', ')}], "noticedBy": ${JSON.stringify(noticedBy)} }`
 }

@@ -1,75 +1,79 @@
-// Runs seeds in a process of their own, with or without a mutant in it.
-import { spawn } from 'node:child_process'
-import { createInterface } from 'node:readline'
+// Runs seeds with a mutant switched on, in processes that all mutants share.
+import { mkdtempSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { mutatedModule } from './apply-mutant.ts'
-import { mutantOf } from './mutants.ts'
-import { compiledUrl, MODULE_VARIABLE } from './paths.ts'
-import type { SeedReport } from './run-seeds.ts'
+import { build } from 'rolldown'
+import { PLAIN, Worker } from '../worker-pool.ts'
+import type { Mutant, SimulationKiller } from './mutant.ts'
+import { mutantSwitchPlugin } from './mutant-switch.ts'
+import type { MutantRequest } from './mutant-worker.ts'
+import { compiledUrl, repositoryUrl } from './paths.ts'
 
-/** Seconds of processor time: a run takes about one, and a mutant can make one that never ends. */
-const START_CPU_S = 10
-const SEED_CPU_S = 60
+/** A mutant may allocate without end. */
 const HEAP_MB = 1_500
-const OUTPUT_CHARACTERS_MAX = 4_000
+/** For the rule `twice`: the seed that runs first in one of the two processes. */
+const SEED_BEFORE = 3_000_000_000
+/** For the rule `twice`: enough for an election and the first requests. */
+const COMPARED_EVENTS = 2_000
 
-export interface SeedRunOptions {
-  /** null for the product as it is. */
-  readonly mutantId: string | null
-  /** Run one after the other in one process, up to the first that fails. */
-  readonly seeds: readonly number[]
-  /** Leaves the real clock and randomness in place. Default false. */
-  readonly isReal?: boolean
-}
+export class SeedRunner {
+  readonly #mutants: readonly Mutant[]
+  /** Inside the checkout, where the bundle finds its packages. */
+  readonly #directory = mkdtempSync(fileURLToPath(new URL('mutants-', compiledUrl)))
+  readonly #script = join(this.#directory, 'worker.js')
+  readonly #workers: Worker<MutantRequest>[] = []
+  readonly #idle: Worker<MutantRequest>[] = []
+  #built: Promise<unknown> | null = null
 
-export interface SeedRun {
-  /** Of the seeds that came to an end. */
-  readonly reports: readonly SeedReport[]
-  /** `hung`: the seed behind the last report used up the processor time or the memory. */
-  readonly end: 'done' | 'hung'
-}
+  constructor(mutants: readonly Mutant[]) {
+    this.#mutants = mutants
+  }
 
-/** @throws Error when the process could not do its work, such as for a mutant whose text is no longer found. */
-export async function runSeeds({ mutantId, seeds, isReal = false }: SeedRunOptions): Promise<SeedRun> {
-  const script = fileURLToPath(new URL('./run-seeds.js', import.meta.url))
-  const node = [
-    process.execPath,
-    `--max-old-space-size=${HEAP_MB}`,
-    '--import',
-    new URL('./register.js', import.meta.url).href,
-    script,
-    ...(isReal ? ['--real'] : []),
-    ...seeds.map(String),
-  ]
-  // The limit holds also when this process is gone, so that nothing a mutant keeps busy is left behind.
-  const child = spawn('/bin/sh', ['-c', 'ulimit -t "$1"; shift; exec "$@"', 'sh', cpuLimit(seeds), ...node], {
-    stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...process.env, [MODULE_VARIABLE]: mutantId === null ? undefined : compileMutant(mutantId) },
-  })
-  let errors = ''
-  child.stderr.on('data', (text: Buffer) => {
-    errors = `${errors}${text.toString()}`.slice(-OUTPUT_CHARACTERS_MAX)
-  })
-  const ended = new Promise<{ code: number | null; signal: string | null }>((resolve, reject) => {
-    child.on('error', reject)
-    child.on('close', (code, signal) => resolve({ code, signal }))
-  })
-  const reports: SeedReport[] = []
-  for await (const line of createInterface(child.stdout)) reports.push(JSON.parse(line) as SeedReport)
-  const { code, signal } = await ended
-  if (code === 0) return { reports, end: 'done' }
-  // Out of processor time, or of memory.
-  if (signal === 'SIGXCPU' || signal === 'SIGKILL' || signal === 'SIGABRT') return { reports, end: 'hung' }
-  throw new Error(`The run of mutant ${mutantId ?? 'none'} ended with ${signal ?? code}:\n${errors}`)
-}
+  /**
+   * @param mutantId null for the unchanged product
+   * @returns null for a clean run
+   */
+  async failureOf(
+    mutantId: string | null,
+    seed: number,
+    rule: SimulationKiller['rule'],
+  ): Promise<string | null> {
+    this.#built ??= build({
+      input: fileURLToPath(new URL('test/simulation/mutants/mutant-worker.ts', repositoryUrl)),
+      platform: 'node',
+      external: /^[@\w][\w-]/,
+      plugins: [mutantSwitchPlugin(this.#mutants)],
+      output: { file: this.#script, codeSplitting: false },
+    })
+    await this.#built
+    const worker = this.#idle.pop() ?? this.#newWorker()
+    const request: MutantRequest = { mutantId, seed, invariants: true }
+    const failure =
+      rule === 'twice' ? await this.#compare(worker, request) : (await worker.run(request)).failure?.what
+    this.#idle.push(worker)
+    return failure ?? null
+  }
 
-/** Runs in this process, because loading the compiler in each child would cost as much as a seed. */
-function compileMutant(mutantId: string): string {
-  const mutant = mutantOf(mutantId)
-  const url = new URL(mutant.edit.file.replace(/\.ts$/, '.js'), compiledUrl).href
-  return JSON.stringify({ url, source: mutatedModule(mutant) })
-}
+  close(): void {
+    for (const worker of this.#workers) worker.stop()
+    rmSync(this.#directory, { recursive: true, force: true })
+  }
 
-function cpuLimit(seeds: readonly number[]): string {
-  return String(START_CPU_S + SEED_CPU_S + 3 * seeds.length)
+  async #compare(used: Worker<MutantRequest>, whole: MutantRequest): Promise<string | null> {
+    const request: MutantRequest = { ...whole, isReal: true, eventsMax: COMPARED_EVENTS }
+    const fresh = this.#newWorker()
+    const first = await fresh.run(request)
+    fresh.stop()
+    await used.run({ ...request, seed: SEED_BEFORE })
+    const second = await used.run(request)
+    const failure = first.failure ?? second.failure
+    return failure?.what ?? (first.digest === second.digest ? null : 'SIM-4: two runs differ')
+  }
+
+  #newWorker(): Worker<MutantRequest> {
+    const execArgv = [...PLAIN, `--max-old-space-size=${HEAP_MB}`]
+    const worker = new Worker<MutantRequest>({ execArgv, script: this.#script })
+    this.#workers.push(worker)
+    return worker
+  }
 }

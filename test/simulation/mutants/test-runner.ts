@@ -1,65 +1,79 @@
-// Runs tests of the product with a mutant in it: vitest itself transforms the one module (see vitest.config.ts here).
-import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+// Runs tests with a mutant switched on. One Vitest serves all mutants, so each module is transformed only once.
 import { fileURLToPath } from 'node:url'
-import type { Mutant, TestKiller } from './mutant.ts'
-import { MUTANT_VARIABLE, repositoryUrl } from './paths.ts'
+import { createVitest, type Vitest } from 'vitest/node'
+import type { Mutant, Scenario } from './mutant.ts'
+import { mutantSwitchPlugin } from './mutant-switch.ts'
+import { repositoryUrl } from './paths.ts'
 
-/** Seconds of processor time: tests of a mutant may never end. */
-const CPU_S = 120
+/** A deadline against a mutant that never ends, not a measure of speed. */
+const STUCK_AFTER_MS = 900_000
 
-interface VitestReport {
-  readonly testResults: readonly {
-    readonly message: string
-    readonly assertionResults: readonly { readonly status: string; readonly title: string }[]
-  }[]
-}
+export class TestRunner {
+  readonly #mutants: readonly Mutant[]
+  #vitest: Vitest | null = null
+  #lastRun: Promise<unknown> = Promise.resolve()
 
-/**
- * Runs the tests that are expected to kill the mutant.
- * @returns the titles of those that failed.
- * @throws Error when they could not be run.
- */
-export async function failedTests(
-  { id }: Mutant,
-  { files, expected }: TestKiller,
-): Promise<readonly string[]> {
-  const directory = mkdtempSync(join(tmpdir(), 'vltava-mutant-'))
-  try {
-    const output = join(directory, 'report.json')
+  constructor(mutants: readonly Mutant[]) {
+    this.#mutants = mutants
+  }
+
+  /**
+   * Calls run one after the other.
+   * @returns the titles of the tests that failed.
+   * @throws Error if a file does not load, or the tests do not end.
+   */
+  failedTests(mutantId: string, scenario: Scenario): Promise<readonly string[]> {
+    const run = this.#lastRun.then(() => withDeadline(mutantId, this.#run(mutantId, scenario)))
+    this.#lastRun = run
+    return run
+  }
+
+  async close(): Promise<void> {
+    await this.#vitest?.close()
+  }
+
+  async #run(mutantId: string, { files, expected }: Scenario): Promise<readonly string[]> {
+    this.#vitest ??= await this.#start()
+    const vitest = this.#vitest
+    vitest.provide('mutantId', mutantId)
     // Vitest matches the pattern against the full name, which begins with the names of the suites.
-    const pattern = expected.source.replace(/^\^/, '')
-    await runVitest(id, [
-      '--reporter=json',
-      `--outputFile=${output}`,
-      `--testNamePattern=${pattern}`,
-      ...files,
-    ])
-    const { testResults } = JSON.parse(readFileSync(output, 'utf8')) as VitestReport
-    for (const { message, assertionResults } of testResults)
-      if (assertionResults.length === 0)
-        throw new Error(`Mutant ${id}: a file of tests did not load: ${message}`)
-    return testResults.flatMap(({ assertionResults }) =>
-      assertionResults.filter(({ status }) => status === 'failed').map(({ title }) => title),
+    vitest.setGlobalTestNamePattern(expected.source.replace(/^\^/, ''))
+    const specifications = files.map((file) =>
+      vitest.getRootProject().createSpecification(fileURLToPath(new URL(file, repositoryUrl))),
     )
-  } finally {
-    rmSync(directory, { recursive: true, force: true })
+    await vitest.runTestSpecifications(specifications)
+    return specifications.flatMap(({ testModule, moduleId }) => {
+      if (testModule === undefined || testModule.children.size === 0)
+        throw new Error(`Mutant ${mutantId}: ${moduleId} did not load: ${testModule?.errors()[0]?.message}`)
+      return [...testModule.children.allTests('failed')].map(({ name }) => name)
+    })
+  }
+
+  async #start(): Promise<Vitest> {
+    const vitest = await createVitest(
+      'test',
+      {
+        // The module cache of the project's config could serve a module without its mutants.
+        config: false,
+        root: fileURLToPath(repositoryUrl),
+        setupFiles: ['test/simulation/mutants/vitest-setup.ts'],
+        watch: false,
+        reporters: [{}],
+        maxWorkers: 1,
+        // A timeout on a busy machine must not count as a kill.
+        testTimeout: 0,
+        hookTimeout: 0,
+      },
+      { plugins: [mutantSwitchPlugin(this.#mutants)] },
+    )
+    await vitest.standalone()
+    return vitest
   }
 }
 
-function runVitest(mutantId: string, args: readonly string[]): Promise<void> {
-  const vitest = fileURLToPath(new URL('node_modules/vitest/vitest.mjs', repositoryUrl))
-  const config = fileURLToPath(new URL('test/simulation/mutants/vitest.config.ts', repositoryUrl))
-  const command = [process.execPath, vitest, 'run', '--config', config, ...args]
-  const child = spawn('/bin/sh', ['-c', `ulimit -t ${CPU_S}; exec "$@"`, 'sh', ...command], {
-    cwd: fileURLToPath(repositoryUrl),
-    stdio: 'ignore',
-    env: { ...process.env, [MUTANT_VARIABLE]: mutantId },
-  })
+function withDeadline<T>(mutantId: string, run: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    child.on('error', reject)
-    child.on('close', () => resolve())
+    const timer = setTimeout(reject, STUCK_AFTER_MS, new Error(`Mutant ${mutantId}: its tests do not end.`))
+    run.finally(() => clearTimeout(timer)).then(resolve, reject)
   })
 }
