@@ -1,8 +1,11 @@
 // Rare branches that a set of runs must have reached, or it has tested nothing there (SIM-25). Marks are the names of
 // faults that took effect, of events that nodes logged, of outcomes that clients saw, and of what became of messages.
 import { FAULT_NAMES } from '../../src/testing/simulation/nemesis.ts'
+import type { RunReport } from './messages.ts'
 import { STORE_FAULTS } from './run/simulation-plan.ts'
-import type { LoadKind } from './seed-ranges.ts'
+import { LOAD_KINDS, type LoadKind, loadKindOf } from './seed-ranges.ts'
+
+const RAREST_SHOWN = 5
 
 export const REQUIRED_MARKS: readonly string[] = [
   'log log-retention',
@@ -167,7 +170,7 @@ const TIERING_MARKS: readonly string[] = [
   'restored without a store',
 ]
 
-/** For each kind of load: the marks, and the number of its runs from which on all of them have to be hit. */
+/** For each kind of load: the marks, and the number of seeds from which on a sweep must reach them all. CI always must. */
 export const COVERAGE: Readonly<
   Record<LoadKind, { readonly runs: number; readonly marks: readonly string[] }>
 > = {
@@ -182,4 +185,47 @@ export function missingMarks(
   required = REQUIRED_MARKS,
 ): readonly string[] {
   return required.filter((name) => !marks.has(name))
+}
+
+/** The marks that the seeds of each kind of load have reached. */
+export class Coverage {
+  readonly #reached = new Map(
+    LOAD_KINDS.map((kind) => [kind, { seeds: 0, marks: new Map<string, number>() }]),
+  )
+
+  /** Call it once for each seed. */
+  add({ seed, marks }: Pick<RunReport, 'seed' | 'marks'>): void {
+    const reached = this.#reached.get(loadKindOf(seed))!
+    reached.seeds++
+    for (const name of Object.keys(marks)) reached.marks.set(name, (reached.marks.get(name) ?? 0) + 1)
+  }
+
+  missing(kind: LoadKind): readonly string[] {
+    return missingMarks(this.#reached.get(kind)!.marks, COVERAGE[kind].marks)
+  }
+
+  /** One line for each kind of load that ran. A missing mark is named even where it is not required. */
+  report(
+    required: 'always' | 'with enough seeds' | 'never',
+  ): readonly { readonly text: string; readonly isProblem: boolean }[] {
+    return [...this.#reached].flatMap(([kind, { seeds, marks }]) => {
+      if (seeds === 0 && required !== 'always') return []
+      const { runs, marks: names } = COVERAGE[kind]
+      const missing = this.missing(kind)
+      if (missing.length === 0) {
+        const rarest = names.toSorted((a, b) => marks.get(a)! - marks.get(b)!).slice(0, RAREST_SHOWN)
+        const counts = rarest.map((name) => `${name} (${marks.get(name)})`).join(', ')
+        return {
+          text: `${kind}: ${seeds} seeds reached all ${names.length} marks; the fewest reached ${counts}`,
+          isProblem: false,
+        }
+      }
+      const isProblem = required === 'always' || (required === 'with enough seeds' && seeds >= runs)
+      const meaning = isProblem ? 'so not tested' : `which fails only from ${runs} seeds on, with all faults`
+      return {
+        text: `${kind}: never reached in ${seeds} seeds, ${meaning}: ${missing.join(', ')}`,
+        isProblem,
+      }
+    })
+  }
 }

@@ -4,6 +4,8 @@ import type { WorkerOptions } from './worker-pool.ts'
 export interface LanesOptions {
   /** In the order in which they begin. */
   readonly seeds: readonly number[]
+  /** Called whenever `seeds` are used up: one more seed, which is not compared, or null. */
+  readonly extraSeed?: () => number | null
   /** The ways in which each seed is run; what the seed does must not depend on them. */
   readonly flavours: readonly WorkerOptions[]
   /** Whether the seed runs in every flavour; if not, it runs only in the first. */
@@ -77,7 +79,8 @@ export class Lanes {
       this.#begun.add(seed)
       return { at, seed }
     }
-    return null
+    const seed = isOver ? null : (this.#options.extraSeed?.() ?? null)
+    return seed === null ? null : { at: 0, seed }
   }
 
   #ended(at: number, report: RunReport): void {

@@ -2,26 +2,18 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { FAULT_NAMES, type FaultName } from '../../src/testing/simulation/nemesis.ts'
-import { COVERAGE, missingMarks } from './coverage.ts'
+import { type ChosenSeeds, ciSeeds } from './ci-seeds.ts'
+import { Coverage } from './coverage.ts'
 import { Lanes } from './lanes.ts'
 import type { RunReport } from './messages.ts'
 import { commitOf, describeDivergence, describeFailure, Totals } from './report.ts'
 import { runSeed } from './run-seed.ts'
-import { FIRST_SEEDS, type LoadKind, loadKindOf, SEED_MAX } from './seed-ranges.ts'
-import { freshSeeds, regressionSeeds, seedsFrom } from './seeds.ts'
+import { FIRST_SEEDS, type LoadKind, SEED_MAX } from './seed-ranges.ts'
+import { freshSeeds, seedsFrom } from './seeds.ts'
 import { shrink } from './shrink.ts'
 import { orUsageError, reportUsageError, UsageError } from './usage.ts'
 import { PLAIN, UNDER_PRESSURE, Worker } from './worker-pool.ts'
 
-const FIXED_SEEDS = 270
-const FIXED_TRANSACTION_SEEDS = 60
-const FIXED_QUEUE_SEEDS = 20
-const FIXED_TIERING_SEEDS = 10
-const FRESH_SEEDS = 5
-const FRESH_QUEUE_SEEDS = 2
-const FRESH_TIERING_SEEDS = 2
-/** A second run only checks determinism and finds no other bug, so CI repeats only the first of its fixed seeds. */
-const FIXED_SEEDS_RUN_TWICE = 50
 /** Of the measurement of speed: enough that compiling does not count. */
 const MEASURED_SEEDS = 40
 
@@ -34,7 +26,7 @@ const USAGE = `npm run sim -- [options]
   --tiering         take fresh seeds that run tiered topics, backups and restores: those from ${FIRST_SEEDS.tiering} on
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
-  --ci              what CI runs: ${FIXED_SEEDS + FIXED_TRANSACTION_SEEDS + FIXED_QUEUE_SEEDS + FIXED_TIERING_SEEDS} fixed seeds, all regressions and ${2 * FRESH_SEEDS + FRESH_QUEUE_SEEDS + FRESH_TIERING_SEEDS} fresh ones; most fixed seeds once, the others twice
+  --ci              what CI runs: fixed and fresh seeds of each kind, until every required mark is reached
   --seed S          one seed, in this process
     --verbose       print its trace
     --until E       stop it after E events
@@ -155,41 +147,12 @@ function readFlags(args: readonly string[]): Flags | null {
   }
 }
 
-interface ChosenSeeds {
-  readonly seeds: readonly number[]
-  /** Whether the seed runs twice, so that its traces can be compared. */
-  readonly isCompared: (seed: number) => boolean
-  /** A description with which they can be run again. */
-  readonly described: string
-}
-
 /** The seeds to run, until they or the time are used up. */
-function chooseSeeds(flags: Flags): ChosenSeeds {
-  if (!flags.ci) {
-    const count = flags.seeds ?? 1_000_000
-    const seeds = flags.from === undefined ? freshSeeds(count, flags.kind) : seedsFrom(flags.from, count)
-    const described = `${flags.seeds ?? 'all'} seeds from ${seeds[0]} on${flags.twice ? ', each twice' : ''}`
-    return { seeds, isCompared: () => flags.twice, described }
-  }
-  const regressions = regressionSeeds().map(({ seed }) => seed)
-  const fresh = [
-    freshSeeds(FRESH_SEEDS),
-    freshSeeds(FRESH_SEEDS, 'transactions'),
-    freshSeeds(FRESH_QUEUE_SEEDS, 'queues'),
-    freshSeeds(FRESH_TIERING_SEEDS, 'tiering'),
-  ]
-  const fixed = [
-    ...seedsFrom(1, FIXED_SEEDS),
-    ...seedsFrom(FIRST_SEEDS.transactions, FIXED_TRANSACTION_SEEDS),
-    ...seedsFrom(FIRST_SEEDS.queues, FIXED_QUEUE_SEEDS),
-    ...seedsFrom(FIRST_SEEDS.tiering, FIXED_TIERING_SEEDS),
-  ]
-  const once = new Set(fixed.slice(FIXED_SEEDS_RUN_TWICE))
-  return {
-    seeds: [...new Set([...regressions, ...fixed, ...fresh.flat()])],
-    isCompared: (seed) => !once.has(seed),
-    described: `seeds 1 to ${FIXED_SEEDS}, ${FIXED_TRANSACTION_SEEDS} from ${FIRST_SEEDS.transactions} on, ${FIXED_QUEUE_SEEDS} from ${FIRST_SEEDS.queues} on, ${FIXED_TIERING_SEEDS} from ${FIRST_SEEDS.tiering} on, ${regressions.length} regressions, and fresh ones: ${fresh.map((seeds) => `${seeds.length} from ${seeds[0]} on`).join(', ')}; each twice except the fixed ones after ${FIXED_SEEDS_RUN_TWICE}`,
-  }
+function sweepSeeds(flags: Flags): ChosenSeeds {
+  const count = flags.seeds ?? 1_000_000
+  const seeds = flags.from === undefined ? freshSeeds(count, flags.kind) : seedsFrom(flags.from, count)
+  const described = `${flags.seeds ?? 'all'} seeds from ${seeds[0]} on${flags.twice ? ', each twice' : ''}`
+  return { seeds, isCompared: () => flags.twice, extraSeed: () => null, described }
 }
 
 class Runner {
@@ -200,14 +163,16 @@ class Runner {
   readonly #workers = new Set<Worker>()
   readonly #startMs = performance.now()
   #lastSaidMs = performance.now()
-  readonly #runs: Record<LoadKind, number> = { plain: 0, transactions: 0, queues: 0, tiering: 0 }
+  readonly #coverage = new Coverage()
 
   constructor(flags: Flags) {
     this.#flags = flags
   }
 
   async run(): Promise<boolean> {
-    const { seeds, isCompared, described } = chooseSeeds(this.#flags)
+    const { seeds, isCompared, extraSeed, described } = this.#flags.ci
+      ? ciSeeds(this.#coverage)
+      : sweepSeeds(this.#flags)
     const until =
       this.#flags.seeds === undefined && !this.#flags.ci
         ? this.#startMs + (this.#flags.minutes ?? 1) * 60_000
@@ -218,6 +183,8 @@ class Runner {
       seeds,
       flavours: (this.#flags.twice ? [PLAIN, UNDER_PRESSURE] : [PLAIN]).map((execArgv) => ({ execArgv })),
       isCompared,
+      // After a failure, more seeds would only delay the report.
+      extraSeed: () => (this.#problems.length === 0 && faults === undefined ? extraSeed() : null),
       lanes: availableParallelism(),
       isOver: () => performance.now() >= until,
       request: { invariants, ...(faults === undefined ? {} : { faults }) },
@@ -242,8 +209,7 @@ class Runner {
   #judge(reports: readonly RunReport[]): void {
     const failed = reports.find(({ failure }) => failure !== null)
     const [a, b] = reports
-    const kind = loadKindOf(a!.seed)
-    this.#runs[kind] += kind === 'plain' ? reports.length : 1
+    this.#coverage.add(a!)
     if (failed !== undefined) this.#problem(describeFailure(failed, this.#commit))
     else if (b !== undefined && a!.digest !== b.digest) this.#problem(describeDivergence(a!, b))
   }
@@ -263,16 +229,17 @@ class Runner {
   }
 
   #conclude(): boolean {
-    const required = Object.entries(COVERAGE).flatMap(([kind, { runs, marks }]) =>
-      this.#runs[kind as LoadKind] >= runs ? marks : [],
-    )
-    const missing = this.#flags.faults === undefined ? missingMarks(this.#totals.marks, required) : []
     if (this.#flags.marks) {
       const sorted = [...this.#totals.marks].sort(([a], [b]) => (a < b ? -1 : 1))
       for (const [name, count] of sorted) console.log(`  ${name}: ${count}`)
     }
-    if (missing.length > 0)
-      this.#problem(`never reached in ${this.#totals.runs} runs, so not tested: ${missing.join(', ')}`)
+    const required = this.#flags.ci ? 'always' : 'with enough seeds'
+    for (const { text, isProblem } of this.#coverage.report(
+      this.#flags.faults === undefined ? required : 'never',
+    )) {
+      if (isProblem) this.#problem(text)
+      else console.log(text)
+    }
     console.log(
       `${this.#totals.describe()}, ${Math.round((performance.now() - this.#startMs) / 1_000)} s in all`,
     )

@@ -1,6 +1,8 @@
 // Each kind of load has a range of seeds, so that a seed alone decides a run.
 
-export type LoadKind = 'plain' | 'transactions' | 'queues' | 'tiering'
+export const LOAD_KINDS = ['plain', 'transactions', 'queues', 'tiering'] as const
+
+export type LoadKind = (typeof LOAD_KINDS)[number]
 
 export const FIRST_SEEDS: Readonly<Record<LoadKind, number>> = {
   plain: 0,

@@ -1,0 +1,49 @@
+// The seeds of `npm run sim -- --ci`.
+import type { Coverage } from './coverage.ts'
+import { FIRST_SEEDS, LOAD_KINDS, type LoadKind } from './seed-ranges.ts'
+import { freshSeeds, seedsFrom } from './seeds.ts'
+
+/** From the start of each range. */
+const FIXED_SEEDS: Readonly<Record<LoadKind, number>> = {
+  plain: 100,
+  transactions: 40,
+  queues: 50,
+  tiering: 40,
+}
+/** Of each kind. They run twice, to check determinism. */
+const FRESH_SEEDS = 5
+/**
+ * Which seed reaches a rare mark changes with the code, so a kind goes on while it lacks one, up to this many fixed seeds. They miss
+ * a mark that one seed in a hundred reaches with a chance of 1 in 23,000.
+ */
+export const FIXED_SEEDS_MAX = 1_000
+
+export interface ChosenSeeds {
+  readonly seeds: readonly number[]
+  /** Whether the seed runs twice, so that its traces can be compared. */
+  readonly isCompared: (seed: number) => boolean
+  /** The next seed after `seeds`; null if no more are needed. */
+  readonly extraSeed: () => number | null
+  /** A description with which they can be run again. */
+  readonly described: string
+}
+
+export function ciSeeds(coverage: Coverage): ChosenSeeds {
+  const fresh = LOAD_KINDS.map((kind) => freshSeeds(FRESH_SEEDS, kind))
+  const fixed = LOAD_KINDS.map((kind) => seedsFrom(FIRST_SEEDS[kind], FIXED_SEEDS[kind]))
+  const compared = new Set(fresh.flat())
+  const taken = { ...FIXED_SEEDS }
+  return {
+    seeds: [...new Set([...compared, ...fixed.flat()])],
+    isCompared: (seed) => compared.has(seed),
+    extraSeed() {
+      const kind = LOAD_KINDS.find((one) => taken[one] < FIXED_SEEDS_MAX && coverage.missing(one).length > 0)
+      return kind === undefined ? null : FIRST_SEEDS[kind] + taken[kind]++
+    },
+    described: `at least ${describeRanges(fixed)}; twice ${describeRanges(fresh)}`,
+  }
+}
+
+function describeRanges(ranges: readonly (readonly number[])[]): string {
+  return ranges.map((seeds) => `${seeds.length} seeds from ${seeds[0]}`).join(', ')
+}
