@@ -1,7 +1,7 @@
 // npm runs this before it packs the package, for an installation from a git URL, and after `npm ci` in a checkout. A checkout needs
 // nothing from it: its npm scripts build dist themselves. VLTAVA_SKIP_BUILD=1 packs the existing dist.
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 
 const inNodeModules = (path) => new URL(`../node_modules/${path}`, import.meta.url)
 const npm = (...args) => execFileSync('npm', args, { stdio: 'inherit', shell: process.platform === 'win32' })
@@ -14,9 +14,10 @@ function dropMsgpackrAddon() {
   const file = inNodeModules('msgpackr/package.json')
   const { optionalDependencies, ...manifest } = JSON.parse(readFileSync(file, 'utf8'))
   if (optionalDependencies === undefined) return
-  // The file may be a hard link into a package store.
-  rmSync(file)
-  writeFileSync(file, `${JSON.stringify(manifest, null, 2)}\n`)
+  // Replace the file: it may be a hard link into a package store, and other processes may be reading it.
+  const draft = inNodeModules('msgpackr/package.json.new')
+  writeFileSync(draft, `${JSON.stringify(manifest, null, 2)}\n`)
+  renameSync(draft, file)
   // npm's cache of the installed manifests.
   rmSync(inNodeModules('.package-lock.json'), { force: true })
 }

@@ -132,6 +132,8 @@ async function mainJob(directory, { name, program }, { bundles = [], typedJob = 
 
 try {
   run('npm', ['pack', '--silent', '--pack-destination', work], { cwd: checkout })
+  // The variable applies only to the checkout. The clones of the git installs have no build yet.
+  delete process.env.VLTAVA_SKIP_BUILD
   const packed = join(
     work,
     readdirSync(work).find((name) => name.endsWith('.tgz')),
