@@ -1,0 +1,278 @@
+// Every public method that changes something, with arguments that the cluster accepts. The rows run in order on one cluster, and
+// build on what the earlier ones have changed.
+
+import { text } from '../../../src/client/typed/text-codecs.ts'
+import type { Client, Topic } from '../../../src/index.ts'
+import type { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { holdTransaction, withLostMarkers } from '../admin/held-transaction.ts'
+import { BILLING, DLQ, letter, RETRY, sendAll } from '../dead-letters/letters.ts'
+
+export interface Stage {
+  /** The client that loses a response. */
+  readonly client: Client
+  readonly admin: Client['admin']
+  /** A client with a healthy network, to prepare the change. */
+  readonly other: Client
+  readonly virtual: VirtualCluster
+}
+
+type Row = readonly [
+  method: string,
+  api: string,
+  call: (stage: Stage) => Promise<unknown>,
+  nthRequest?: number,
+]
+
+export const TIMEOUT_MS = 1_000
+/** The first commit of a replay moves no letter. */
+const LETTERS_COMMIT = 2
+const timeout = { timeoutMs: TIMEOUT_MS }
+const producer = { deliveryTimeoutMs: TIMEOUT_MS, requestTimeoutMs: TIMEOUT_MS / 2 }
+const topicOf = (client: Client, name: string): Topic<string> =>
+  client.topic(name, { value: text(), producer: client.producer(producer) })
+const record = { topic: 't', partition: 0, value: 'v' }
+const user = {
+  name: 'ada',
+  password: 'a long password',
+  mechanisms: ['SCRAM-SHA-256'],
+  iterations: 4_096,
+  ...timeout,
+} as const
+const acl = { principal: 'User:ada', operation: 'read', resource: 'topic', name: 't' } as const
+
+export const CHANGING_METHODS: readonly Row[] = [
+  ['admin.createTopic', 'create-topic', ({ admin }) => admin.createTopic({ name: 't', ...timeout })],
+  ['admin.createPartitions', 'create-partitions', ({ admin }) => admin.createPartitions('t', 2, timeout)],
+  [
+    'admin.alterConfigs',
+    'alter-configs',
+    ({ admin }) => admin.alterConfigs({ topic: 't', set: { 'retention.ms': '-1' }, ...timeout }),
+  ],
+  [
+    'topic.create',
+    'create-topic',
+    ({ client }) => topicOf(client, 'old').create({ timeout: `${TIMEOUT_MS}ms` }),
+  ],
+  ['admin.deleteTopic', 'delete-topic', ({ admin }) => admin.deleteTopic('old', timeout)],
+  [
+    'admin.demoteReplica',
+    'change-replica-role',
+    async ({ admin }) => admin.demoteReplica(await lastReplica(admin)),
+  ],
+  [
+    'admin.promoteReplica',
+    'change-replica-role',
+    async ({ admin }) => admin.promoteReplica(await lastReplica(admin)),
+  ],
+  [
+    'admin.electLeaders',
+    'elect-leaders',
+    async ({ admin }) => {
+      const election = { kind: 'replica', replica: (await lastReplica(admin)).broker } as const
+      throwFirstError(await admin.electLeaders({ topic: 't', partitions: [0], election, ...timeout }))
+    },
+  ],
+  ['admin.cluster.balance', 'elect-leaders', ({ admin }) => admin.cluster.balance(timeout)],
+  ['admin.users.create', 'alter-user', ({ admin }) => admin.users.create(user)],
+  ['admin.users.setPassword', 'alter-user', ({ admin }) => admin.users.setPassword(user)],
+  ['admin.users.delete', 'alter-user', ({ admin }) => admin.users.delete('ada', timeout)],
+  ['admin.acls.add', 'create-acls', ({ admin }) => admin.acls.add(acl, timeout)],
+  ['admin.acls.remove', 'delete-acls', ({ admin }) => admin.acls.remove(acl, timeout)],
+  [
+    'admin.quotas.set',
+    'alter-quotas',
+    ({ admin }) => admin.quotas.set({ user: 'ada' }, { producer_byte_rate: 1_000_000 }, timeout),
+  ],
+  [
+    'admin.brokers.alterConfigs',
+    'alter-configs',
+    ({ admin }) =>
+      admin.brokers.alterConfigs({
+        broker: null,
+        set: { 'leader.replication.throttled.rate': '9999999' },
+        ...timeout,
+      }),
+  ],
+  ['admin.brokers.cordon', 'cordon-broker', ({ admin }) => admin.brokers.cordon({ broker: 4, ...timeout })],
+  [
+    'admin.brokers.uncordon',
+    'cordon-broker',
+    ({ admin }) => admin.brokers.uncordon({ broker: 4, ...timeout }),
+  ],
+  [
+    'admin.reassignPartitions',
+    'alter-partition-reassignments',
+    async ({ admin }) =>
+      throwFirstError(
+        await admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [1, 2, 4] }], timeout),
+      ),
+  ],
+  ['admin.brokers.drain', 'cordon-broker', ({ admin }) => admin.brokers.drain({ broker: 4, ...timeout })],
+  [
+    'admin.reassignPartitions',
+    'alter-partition-reassignments',
+    // The retry of a cancellation is refused in the result.
+    async ({ admin, other, virtual }) => {
+      await other.admin.brokers.drain({ broker: 4 })
+      await until(virtual, async () => (await other.admin.listReassignments()).length === 0)
+      await other.admin.brokers.uncordon({ broker: 4 })
+      virtual.cluster.nodes[3]!.kill()
+      throwFirstError(
+        await other.admin.reassignPartitions([{ topic: 't', partition: 0, replicas: [1, 2, 4] }]),
+      )
+      throwFirstError(await admin.reassignPartitions([{ topic: 't', partition: 0, replicas: null }], timeout))
+    },
+  ],
+  [
+    'admin.brokers.unregister',
+    'unregister-broker',
+    async ({ admin, other, virtual }) => {
+      await until(virtual, async () => (await other.admin.brokers.list())[3]!.isFenced)
+      await admin.brokers.unregister({ broker: 4, ...timeout })
+    },
+  ],
+  [
+    'admin.quorum.transferController',
+    'transfer-controller',
+    async ({ admin }) => {
+      const { leaderId } = await admin.quorum.describe()
+      await admin.quorum.transferController({ nodeId: leaderId === 1 ? 2 : 1, ...timeout })
+    },
+  ],
+  [
+    'admin.quorum.removeVoter',
+    'remove-voter',
+    ({ admin }) => admin.quorum.removeVoter({ nodeId: 3, ...timeout }),
+  ],
+  ['admin.quorum.addVoter', 'add-voter', ({ admin }) => admin.quorum.addVoter({ nodeId: 3, ...timeout })],
+  ['producer.send', 'produce', ({ client }) => client.producer(producer).send(record)],
+  [
+    'producer.enqueue',
+    'produce',
+    ({ client }) =>
+      new Promise((resolve, reject) => {
+        client.producer(producer).enqueue(record, (error) => (error === null ? resolve(null) : reject(error)))
+      }),
+  ],
+  ['topic.send', 'produce', ({ client }) => topicOf(client, 't').send('v')],
+  ['topic.sendAll', 'produce', ({ client }) => topicOf(client, 't').sendAll([{ value: 'v' }])],
+  ['admin.backups.create', 'create-backup', ({ admin }) => admin.backups.create(timeout)],
+  ['admin.backups.start', 'create-backup', ({ admin }) => admin.backups.start(timeout)],
+  [
+    'admin.restores.start',
+    'start-restore',
+    ({ admin }) => admin.restores.start({ topic: 't', as: 'copy', ...timeout }),
+  ],
+  [
+    'admin.restores.cancel',
+    'cancel-restore',
+    async ({ admin, other }) => {
+      await other.admin.deleteTopic('copy')
+      await admin.restores.cancel((await admin.restores.list())[0]!.restoreId, timeout)
+    },
+  ],
+  [
+    'admin.backups.delete',
+    'delete-backup',
+    async ({ admin }) => admin.backups.delete((await admin.backups.list())[0]!.backupId, timeout),
+  ],
+  [
+    'admin.groups.alterConfigs',
+    'alter-configs',
+    ({ admin }) =>
+      admin.groups.alterConfigs({ group: 'g', set: { 'consumer.session.timeout.ms': '50s' }, ...timeout }),
+  ],
+  [
+    'admin.groups.reset',
+    'commit-positions',
+    ({ admin }) => admin.groups.reset({ group: 'g', to: 'end', topics: ['t'], ...timeout }),
+  ],
+  ['admin.groups.delete', 'delete-group', ({ admin }) => admin.groups.delete('g', timeout)],
+  [
+    'admin.queues.reset',
+    'reset-queue',
+    ({ admin }) => admin.queues.reset({ queue: 'q', to: 'end', topics: ['t'], ...timeout }),
+  ],
+  ['admin.queues.delete', 'delete-queue', ({ admin }) => admin.queues.delete('q', timeout)],
+  [
+    'consumer.commit',
+    'commit-positions',
+    async ({ client }) => {
+      const consumer = client.consumer({
+        group: 'c',
+        topics: ['t'],
+        from: 'beginning',
+        autoCommit: false,
+        requestTimeoutMs: TIMEOUT_MS,
+      })
+      for await (const _record of consumer) return await consumer.commit()
+    },
+  ],
+  [
+    'admin.deleteRecords',
+    'delete-records',
+    ({ admin }) => admin.deleteRecords({ topic: 't', partition: 0, before: 'end', ...timeout }),
+  ],
+  ['client.transaction', 'end-transaction', ({ client }) => client.transaction((tx) => tx.send(record))],
+  [
+    'admin.transactions.abort',
+    'abort-transaction',
+    async ({ admin, other }) => {
+      await holdTransaction(other, 'open', [record])
+      await admin.transactions.abort('open', timeout)
+    },
+  ],
+  [
+    'admin.transactions.abortHanging',
+    'abort-transaction',
+    async ({ admin, other, virtual }) => {
+      const commit = await holdTransaction(other, 'hanging', [record])
+      const { leader, lastStableOffset } = (await admin.describeTopic('t')).partitions[0]!
+      await withLostMarkers(virtual.cluster.nodes[leader! - 1]!.server!.broker!.services, async () => {
+        await commit()
+        await until(virtual, async () => (await admin.transactions.list()).transactions.length === 0)
+      })
+      await admin.transactions.abortHanging(
+        { topic: 't', partition: 0, firstOffset: lastStableOffset! },
+        timeout,
+      )
+    },
+  ],
+  [
+    'deadLetters.replay',
+    'end-transaction',
+    async ({ client, other }) => {
+      for (const name of [DLQ, RETRY]) await other.admin.createTopic({ name })
+      await sendAll(other, [letter('a'), letter('b')])
+      await client.deadLetters.replay({ ...BILLING, limit: 1 })
+    },
+    LETTERS_COMMIT,
+  ],
+  [
+    'deadLetters.skip',
+    'end-transaction',
+    ({ client }) => client.deadLetters.skip({ ...BILLING, limit: 1 }),
+    LETTERS_COMMIT,
+  ],
+  [
+    'producer.cancelTimer',
+    'produce',
+    ({ client }) => client.producer(producer).cancelTimer({ topic: 't', timerId: 'a' }),
+  ],
+  ['topic.cancelTimer', 'produce', ({ client }) => topicOf(client, 't').cancelTimer('a')],
+]
+
+async function lastReplica(admin: Stage['admin']): Promise<Parameters<Stage['admin']['demoteReplica']>[0]> {
+  const { replicas } = (await admin.describeTopic('t')).partitions[0]!
+  return { topic: 't', partition: 0, broker: replicas.at(-1)!, ...timeout }
+}
+
+/** Polls while the test runs virtual time, whose limit ends the loop. */
+async function until({ cluster }: VirtualCluster, holds: () => Promise<boolean>): Promise<void> {
+  while (!(await holds()))
+    await new Promise<void>((resolve) => cluster.clients[0]!.clock.setTimer(100, resolve))
+}
+
+function throwFirstError(results: readonly { readonly error: Error | null }[]): void {
+  for (const { error } of results) if (error !== null) throw error
+}

@@ -1,0 +1,174 @@
+// The network fails after the cluster has applied a change. No method may then report an error without effect.
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { Client } from '../../../src/client/client.ts'
+import { DeadLetters } from '../../../src/client/dead-letters/dead-letters.ts'
+import { GroupConsumer } from '../../../src/client/group/group-consumer.ts'
+import { Producer } from '../../../src/client/producer/producer.ts'
+import { Topic } from '../../../src/client/typed/topic.ts'
+import { toVltavaError, VltavaError } from '../../../src/model/errors.ts'
+import { Connection } from '../../../src/net/connection.ts'
+import { APIS } from '../../../src/protocol/wire/api-table.ts'
+import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { CHANGES } from '../admin/admin-methods.ts'
+import { CHANGING_METHODS, type Stage, TIMEOUT_MS } from './changing-methods.ts'
+
+/** Their effect is not what a method was called for, or no caller awaits them. */
+const BACKGROUND_APIS = [
+  ...['group-heartbeat', 'leave-group', 'queue-heartbeat', 'leave-queue'],
+  ...['share-fetch', 'share-acknowledge', 'close-share-session'],
+  ...['init-producer-id', 'init-transactions', 'prepare-timers'],
+]
+
+/** The methods outside `admin` that only read, wait, or start and stop a loop. */
+const OTHER_METHODS = [
+  ['client', Client, 'topic producer consumer read session close'],
+  ['producer', Producer, 'health writable flush close'],
+  ['topic', Topic, 'listTimers consume work records'],
+  [
+    'consumer',
+    GroupConsumer,
+    'batches run ready assignment positions endOffsets seek pause resume tokenOf health close',
+  ],
+  ['deadLetters', DeadLetters, 'topics describe list stream'],
+] as const
+
+interface Fault {
+  readonly losesResponse: boolean
+  readonly staysDown: boolean
+}
+
+const CLIENT_ID = 'unlucky'
+
+afterEach(() => {
+  vi.restoreAllMocks()
+})
+
+async function startCluster(): Promise<Pick<Stage, 'virtual' | 'other'>> {
+  const virtual = new VirtualCluster({
+    seed: 1,
+    nodes: 4,
+    voters: 3,
+    settings: {
+      'offsets.topic.num.partitions': 1,
+      'transaction.state.log.num.partitions': 1,
+      'timer.topic.num.partitions': 1,
+      'remote.storage.url': 'memory://store',
+    },
+  })
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  return { virtual, other: virtual.cluster.client().client }
+}
+
+/** Makes a call with a new client, whose connections break when a broker has accepted a request of this API. */
+async function callWithFault(
+  { virtual, other }: Pick<Stage, 'virtual' | 'other'>,
+  {
+    api,
+    nthRequest = 1,
+    losesResponse,
+    staysDown,
+  }: Fault & { readonly api: string; readonly nthRequest?: number | undefined },
+  call: (stage: Stage) => Promise<unknown>,
+): Promise<{ readonly wasAccepted: boolean; readonly error: VltavaError | null }> {
+  const { network, cluster } = virtual
+  const options = { clientId: CLIENT_ID, requestTimeoutMs: TIMEOUT_MS, connectTimeoutMs: 200 }
+  const { client, name } = cluster.client({ options })
+  const request = Reflect.get(Connection.prototype, 'request')
+  const ofClient = new Set<Connection>()
+  let accepted = 0
+  vi.spyOn(Connection.prototype, 'request').mockImplementation(async function (
+    this: Connection,
+    sent,
+    body,
+    times,
+  ) {
+    if (sent.name === 'hello' && Reflect.get(body as object, 'clientId') === CLIENT_ID) ofClient.add(this)
+    const response = await request.call(this, sent, body, times)
+    if (sent.name !== api || !ofClient.has(this) || ++accepted !== nthRequest) return response
+    for (const connection of ofClient) connection.close()
+    if (staysDown) for (const node of cluster.nodes) network.blockOneWay(name, node.name)
+    if (losesResponse) throw new VltavaError('CONNECTION_LOST')
+    return response
+  })
+  const error = await virtual.done(
+    call({ client, admin: client.admin, other, virtual }).then(() => null, toVltavaError),
+  )
+  vi.restoreAllMocks()
+  network.heal()
+  await virtual.done(client.close())
+  return { wasAccepted: accepted >= nthRequest, error }
+}
+
+describe('the table of changing methods', () => {
+  it('a public method -> has a row, or is known to change nothing', () => {
+    const others = OTHER_METHODS.flatMap(([prefix, { prototype }, known]) =>
+      Object.entries(Object.getOwnPropertyDescriptors(prototype))
+        .filter(
+          ([name, { value }]) => value !== undefined && !['constructor', ...known.split(' ')].includes(name),
+        )
+        .map(([name]) => `${prefix}.${name}`),
+    )
+    const admin = Object.keys(CHANGES).map((name) => `admin.${name}`)
+    expect(new Set(CHANGING_METHODS.map(([method]) => method))).toEqual(new Set([...admin, ...others]))
+  })
+
+  it('a changing API of clients -> has a row, or is sent in the background', () => {
+    const changing = APIS.filter(({ caller, effect }) => caller !== 'peer' && effect === 'change')
+    const covered = [...CHANGING_METHODS.map(([, api]) => api), ...BACKGROUND_APIS]
+    expect(new Set(covered)).toEqual(new Set(changing.map(({ name }) => name)))
+  })
+})
+
+describe('a change that the cluster has applied', () => {
+  it.each<[string, Fault]>([
+    ['its response is lost, and the network returns', { losesResponse: true, staysDown: false }],
+    ['its response is lost, and the network stays down', { losesResponse: true, staysDown: true }],
+    ['the network goes down after its response', { losesResponse: false, staysDown: true }],
+  ])('CHK-0: %s -> no method reports a definite error', async (_name, fault) => {
+    const stage = await startCluster()
+    for (const [method, api, call, nthRequest] of CHANGING_METHODS) {
+      const { wasAccepted, error } = await callWithFault(stage, { api, nthRequest, ...fault }, call).catch(
+        (cause: unknown) => {
+          throw new Error(`${method} did not end`, { cause })
+        },
+      )
+      const where = `${method}: ${error?.code} ${error?.message}`
+      expect.soft(wasAccepted, where).toBe(true)
+      if (error !== null || (fault.losesResponse && fault.staysDown))
+        expect.soft(error?.definite, where).toBe(false)
+      await stage.virtual.pass(300)
+    }
+    expect([...stage.virtual.failures, ...stage.virtual.logged]).toEqual([])
+  })
+})
+
+describe('a call that has changed nothing', () => {
+  it('a refusal, a lost lookup or a lost validation -> definite', async () => {
+    const stage = await startCluster()
+    await stage.virtual.done(stage.other.admin.createTopic({ name: 't' }))
+    const target = { topic: 't', timeoutMs: TIMEOUT_MS }
+    const calls: readonly (readonly [string, string, (stage: Stage) => Promise<unknown>])[] = [
+      ['none', 'TOPIC_ALREADY_EXISTS', ({ admin }) => admin.createTopic({ name: 't' })],
+      [
+        'none',
+        'OFFSET_OUT_OF_RANGE',
+        ({ admin }) => admin.deleteRecords({ ...target, partition: 0, before: 9 }),
+      ],
+      [
+        'list-offsets',
+        'CONNECTION_FAILED',
+        ({ admin }) => admin.deleteRecords({ ...target, partition: 0, before: 'end' }),
+      ],
+      [
+        'alter-configs',
+        'BOOTSTRAP_UNREACHABLE',
+        ({ admin }) => admin.alterConfigs({ ...target, set: { 'retention.ms': '-1' }, validateOnly: true }),
+      ],
+    ]
+    for (const [api, code, call] of calls) {
+      const { error } = await callWithFault(stage, { api, losesResponse: true, staysDown: true }, call)
+      expect(error).toMatchObject({ code, definite: true })
+    }
+  })
+})
