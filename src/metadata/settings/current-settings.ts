@@ -67,7 +67,7 @@ export class CurrentSettings {
     const dynamic = this.#dynamicOverrides.get(name)
     if (dynamic !== undefined) return dynamic
     const { integers, texts, named } = this.#staticSettings
-    const values: Readonly<Record<string, number | string | null>> = { ...integers, ...texts }
+    const values: Readonly<Record<string, number | string | null>> = name in texts ? texts : integers
     const value = values[name] ?? null
     return {
       value: name === 'cluster.secret' && value !== null ? MASKED_VALUE : value,
