@@ -20,8 +20,10 @@ async function scriptFor(shell: string): Promise<{ readonly code: number; readon
   return { code, text }
 }
 
+const hasBash = spawnSync('bash', ['--version']).status === 0
+
 describe('vltava completion', () => {
-  it.each([
+  it.runIf(hasBash).each([
     [['vltava', 'pro'], 'profile produce'],
     [['vltava', 'ver'], 'verify version'],
     [['vltava', 'profile', 'u'], 'use'],

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { execPath } from 'node:process'
 import { createNodeProcess } from '../../src/platform/node/node-process.ts'
 import { MemoryMachine, MemoryProcess } from '../../src/testing/process/memory-process.ts'
 import { processContract } from './process-contract.ts'
@@ -21,7 +22,7 @@ processContract('node', () => {
   return {
     process,
     async startOther() {
-      const child = spawn('cat', { stdio: ['pipe', 'ignore', 'ignore'] })
+      const child = spawn(execPath, ['-e', 'process.stdin.resume()'], { stdio: ['pipe', 'ignore', 'ignore'] })
       await once(child, 'spawn')
       // The name of the command has no parenthesis, so the plain split is right here.
       const startTime = readFileSync(`/proc/${child.pid}/stat`, 'utf8').split(' ')[21]!
