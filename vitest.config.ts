@@ -10,6 +10,8 @@ interface Group {
   readonly slow: readonly string[]
   /** Whether each file gets a new process. Otherwise a worker loads and compiles the source only once. */
   readonly isolate?: true
+  /** Whether the files call `vi.mock`, which needs Vite's module runner on Node 20. */
+  readonly mocksModules?: true
 }
 
 const GROUPS: readonly Group[] = [
@@ -31,21 +33,24 @@ const GROUPS: readonly Group[] = [
     isolate: true,
   },
   {
-    // These mock modules, measure the heap or count the handles of their process.
+    name: 'mocked',
+    files: ['simulation/worker-pool'],
+    slow: ['simulation/worker-pool'],
+    isolate: true,
+    mocksModules: true,
+  },
+  {
+    // These replace globals, measure the heap or count the handles of their process.
     name: 'isolated',
     files: [
       'client/{entries,typed/tracing}',
       'platform/{node-fence,node-heap,node-poison}',
       'server/{memory-limit,setting-paths}',
-      'simulation/{main,report,run-seed,worker-pool}',
+      'simulation/{main,report,run-seed}',
       'storage/segment/tail-cache',
       'testing/{handles,sandboxes}',
     ],
-    slow: [
-      'server/memory-limit',
-      'simulation/{main,report,run-seed,worker-pool}',
-      'testing/{handles,sandboxes}',
-    ],
+    slow: ['server/memory-limit', 'simulation/{main,report,run-seed}', 'testing/{handles,sandboxes}'],
     isolate: true,
   },
   {
@@ -108,6 +113,15 @@ const GROUPS: readonly Group[] = [
 
 const toPaths = (globs: readonly string[]): string[] => globs.map((glob) => `test/${glob}.test.ts`)
 
+/**
+ * Lets Node load the modules. Vite's module runner takes several times as long to transform them, keeps them all in the main process,
+ * and turns each use of an import into a call of a getter.
+ */
+const NATIVE_MODULES = {
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+  execArgv: ['--import', new URL('scripts/register-typescript.mjs', import.meta.url).href],
+}
+
 const DEPLOY_FILES = 'deploy/**/*'
 
 /** Runs the files of deploy/ in namespaces. Its prefix differs because it is a step of its own in `npm run test:rest`. */
@@ -136,11 +150,20 @@ const ENGINE_PROJECT: TestProjectInlineConfiguration = {
   },
 }
 
-function projectsOf({ name, files, slow, isolate }: Group, index: number): TestProjectInlineConfiguration[] {
+function projectsOf(
+  { name, files, slow, isolate, mocksModules }: Group,
+  index: number,
+): TestProjectInlineConfiguration[] {
   const earlier = [DEPLOY_FILES, ENGINE_FILES, ...GROUPS.slice(0, index).flatMap((group) => group.files)]
   const project = (title: string, include: readonly string[], exclude: readonly string[]) => ({
     extends: true as const,
-    test: { name: title, include: toPaths(include), exclude: toPaths(exclude), isolate: isolate === true },
+    test: {
+      name: title,
+      include: toPaths(include),
+      exclude: toPaths(exclude),
+      isolate: isolate === true,
+      ...(mocksModules ? {} : NATIVE_MODULES),
+    },
   })
   const quick = project(name, files, [...earlier, ...slow])
   return slow.length === 0 ? [quick] : [quick, project(`slow:${name}`, slow, earlier)]
@@ -150,6 +173,8 @@ export default defineConfig({
   test: {
     projects: [...GROUPS.flatMap(projectsOf), DEPLOY_PROJECT, ENGINE_PROJECT],
     pool: 'forks',
+    setupFiles: ['test/support/setup.ts'],
+    reporters: ['./scripts/progress-reporter.mjs', 'minimal'],
     // Vitest's default leaves one core to its main process, which is idle most of the time.
     maxWorkers: availableParallelism(),
     // Without it, every project would transform the source again.

@@ -26,7 +26,9 @@ afterAll(() => removeDirectory(directory))
 async function runScript(name: string, text: string): Promise<void> {
   const path = join(directory, `${name}.ts`)
   expect(text).toContain("'vltava/testing'")
-  const source = text.replaceAll(/'(vltava\/\w+)'/g, (_, entry: string) => JSON.stringify(ENTRIES.get(entry)))
+  const source = text
+    .replaceAll(/'(vltava\/\w+)'/g, (_, entry: string) => JSON.stringify(ENTRIES.get(entry)))
+    .replace("'vitest'", JSON.stringify(import.meta.resolve('vitest')))
   writeFileSync(path, `${source}\nexport {}\n`)
   await import(path)
 }

@@ -1,3 +1,4 @@
+import { pathToFileURL } from 'node:url'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { runCommand } from '../../../src/cli/main.ts'
 import { REMOTE_STORAGE_METRICS } from '../../../src/server/metrics/remote-storage-metrics.ts'
@@ -68,7 +69,7 @@ describe('what operators see of object storage', () => {
   })
 
   it('a store that is a file -> not ready, and the health check warns with the reason', async () => {
-    const { admin, metric } = await start({ 'remote.storage.url': import.meta.url })
+    const { admin, metric } = await start({ 'remote.storage.url': pathToFileURL(import.meta.filename).href })
     const warning = {
       code: 'object-store-unavailable',
       severity: 'warning',

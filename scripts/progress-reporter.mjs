@@ -1,0 +1,28 @@
+// Complements Vitest's `minimal` reporter, which prints only failures and totals: a line for each tenth of the run, and the slowest files.
+const PROGRESS_LINES = 10
+const SLOWEST_FILES = 5
+
+export default class ProgressReporter {
+  #fileCount = 0
+  #finishedCount = 0
+
+  onTestRunStart(specifications) {
+    this.#fileCount = specifications.length
+    this.#finishedCount = 0
+  }
+
+  onTestModuleEnd() {
+    this.#finishedCount++
+    if (this.#fileCount <= PROGRESS_LINES) return
+    if (this.#finishedCount % Math.ceil(this.#fileCount / PROGRESS_LINES) === 0)
+      console.log(`${this.#finishedCount} of ${this.#fileCount} test files done`)
+  }
+
+  onTestRunEnd(modules) {
+    if (modules.length <= SLOWEST_FILES) return
+    const seconds = (module) => module.diagnostic().duration / 1_000
+    console.log('\nSlowest files:')
+    for (const module of modules.toSorted((a, b) => seconds(b) - seconds(a)).slice(0, SLOWEST_FILES))
+      console.log(`${seconds(module).toFixed(1).padStart(7)} s  ${module.relativeModuleId}`)
+  }
+}
