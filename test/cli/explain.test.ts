@@ -56,5 +56,5 @@ describe('vltava explain', () => {
     await admin.deleteTopic('orders')
     const after = await loadHistory(cluster.client(), 'orders', 1)
     expect(after.history.events.at(-1)?.what).toBe('Topic orders was deleted.')
-  }, 60_000)
+  })
 })

@@ -164,7 +164,7 @@ export function describeTransportContract(subject: TransportUnderTest): void {
       }
       await Promise.all([dialer.received(3), acceptor.received(3)])
       for (const message of [...dialer.messages, ...acceptor.messages]) {
-        expect(equalBytes(message, big)).toBe(true)
+        expect(Buffer.compare(message, big)).toBe(0)
       }
     })
 

@@ -44,7 +44,7 @@ describe('vltava chaos run', () => {
     expect(valid).toBe(true)
     expect(statistics).toMatchObject({ acknowledged: report.acknowledged, unread: 0, open: 0 })
     expect((await runCommand(['verify', history])).code).toBe(0)
-  }, 180_000)
+  })
 
   it('Ctrl-C in the middle -> exit 130, no node is left, the history is readable', async () => {
     const [history, dataDir] = [join(scratch, 'interrupted.jsonl'), join(scratch, 'interrupted')]
@@ -70,7 +70,7 @@ describe('vltava chaos run', () => {
     expect(await command.done).toMatchObject({ code: 130 })
     expect(running(dataDir)).toEqual([])
     expect(parseHistory(readFileSync(history, 'utf8')).events.length).toBeGreaterThan(0)
-  }, 180_000)
+  })
 
   it('two Ctrl-C -> the command ends at once and takes the nodes with it, also one that is stopped', async () => {
     const dataDir = join(scratch, 'impatient')
@@ -98,7 +98,7 @@ describe('vltava chaos run', () => {
     const cluster = LocalCluster.load(dataDir)
     // SIGKILL has been sent; the kernel may take a moment.
     for (const { id } of cluster.nodes) expect(await cluster.whenStopped(id, 30_000)).toBe(true)
-  }, 180_000)
+  })
 
   it('wrong usage -> exit 2 and what is allowed, nothing is started', async () => {
     const { code, stderr } = await runCommand(['chaos', 'run', '--faults', 'kill,meteor'])

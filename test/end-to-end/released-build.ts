@@ -26,7 +26,7 @@ export function buildRelease(commit: string): string {
   const archive = join(unfinished, 'archive.tar')
   succeed('git', ['archive', '--output', archive, commit, ...PARTS])
   succeed('tar', ['-xf', archive, '-C', unfinished])
-  const compiler = join(CHECKOUT, 'node_modules', 'typescript', 'bin', 'tsc')
+  const compiler = join(CHECKOUT, 'node_modules', 'typescript-native', 'bin', 'tsc')
   // Its types were checked when it was released.
   succeed(process.execPath, [compiler, '-p', join(unfinished, 'tsconfig.build.json'), '--noCheck'])
   // From 0.2.0 on the launcher loads a bundle, which only saves startup time.

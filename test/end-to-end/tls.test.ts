@@ -35,4 +35,4 @@ it('SEC-06: cluster up --tls without other programs -> commands find the authori
   expect(String((await vltava('cluster status')).stdout)).toMatch(
     /wss:.* up\n.*Warning: broker 1: The certificate expires/s,
   )
-}, 120_000)
+})

@@ -47,6 +47,7 @@ describe('producer table', () => {
 
   it('producers with one batch each -> less than 50 bytes for each', () => {
     const table = new ProducerTable()
+    let worstBytes = 0
     for (let i = 0; i < 20_000; i++) {
       const batches = [{ baseSequence: 0, count: 1, baseOffset: 5_000_000 + i, leaderEpoch: 3 }]
       table.set(2 ** 30 + i, {
@@ -56,7 +57,8 @@ describe('producer table', () => {
         maxTimestampMs: 1.8e12,
         batches,
       })
-      if (i >= 100) expect(table.sizeBytes / table.size).toBeLessThan(50)
+      if (i >= 100) worstBytes = Math.max(worstBytes, table.sizeBytes / table.size)
     }
+    expect(worstBytes).toBeLessThan(50)
   })
 })

@@ -37,7 +37,7 @@ describe('any sequence of commands', () => {
   it('INV-3, INV-11, INV-12: every image obeys the rules of leaders and ISRs', () => {
     fc.assert(
       fc.property(commands, (list) => {
-        for (const image of walk(list)) expect(violations(image)).toEqual([])
+        expect([...new Set(walk(list))].flatMap((image) => violations(image))).toEqual([])
       }),
       runs,
     )
@@ -47,18 +47,21 @@ describe('any sequence of commands', () => {
     fc.assert(
       fc.property(commands, (list) => {
         const images = walk(list)
+        const unregistered: number[] = []
+        const cordoned: number[] = []
         for (const [i, image] of images.entries()) {
           const before = images[i - 1]
           for (const { topic, partition } of partitionsOf(image)) {
             const { replicas } = partition
-            expect(replicas.filter((id) => !image.brokers.has(id))).toEqual([])
+            unregistered.push(...replicas.filter((id) => !image.brokers.has(id)))
             const had = before?.topics.get(topic.topicId)?.partitions[partition.partition]?.replicas ?? []
             const isNew = (id: number): boolean => before !== undefined && !had.includes(id)
-            expect(replicas.filter((id) => isNew(id) && before?.brokers.get(id)?.cordoned !== false)).toEqual(
-              [],
+            cordoned.push(
+              ...replicas.filter((id) => isNew(id) && before?.brokers.get(id)?.cordoned !== false),
             )
           }
         }
+        expect({ unregistered, cordoned }).toEqual({ unregistered: [], cordoned: [] })
       }),
       runs,
     )
@@ -71,10 +74,11 @@ describe('any sequence of commands', () => {
         for (const [i, image] of images.entries()) {
           if (i === 0) continue
           const before = epochs(images[i - 1]!)
-          for (const [what, now] of epochs(image)) {
+          const lowered = [...epochs(image)].filter(([what, now]) => {
             const past = before.get(what) ?? now
-            expect(now.every((epoch, j) => epoch >= past[j]!)).toBe(true)
-          }
+            return !now.every((epoch, j) => epoch >= past[j]!)
+          })
+          expect(lowered).toEqual([])
           for (const { before: old, after } of imageDeltaForBroker(0, images[i - 1]!, image)
             .newOrChangedPartitions) {
             if (old === null) continue

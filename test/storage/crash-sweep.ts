@@ -52,10 +52,30 @@ async function checkAll<State>(
   }
   await check('killed', disk.afterKill())
   await check('power lost', disk.afterPowerLoss())
+  // At most operations little is unsynced, so several seeds leave the same disk. The empty key is that of the total loss above.
+  const checked = new Set([''])
   for (let seed = 1; seed <= (sweep.randomLosses ?? 3); seed++) {
-    await check(
-      `power lost with seed ${seed}`,
-      disk.afterPowerLoss(randomPowerLoss(seededRandom(1000 * crashAt + seed))),
-    )
+    const { after, key } = afterRandomPowerLoss(disk, 1000 * crashAt + seed)
+    if (!checked.has(key)) await check(`power lost with seed ${seed}`, after)
+    checked.add(key)
   }
+}
+
+/** `key` lists the unsynced changes that survived, so equal keys mean equal disks. */
+function afterRandomPowerLoss(
+  disk: MemoryFileSystem,
+  seed: number,
+): { after: MemoryFileSystem; key: string } {
+  const loss = randomPowerLoss(seededRandom(seed))
+  let key = ''
+  const record = <T extends string | number>(what: string, outcome: T, ifLost: T): T => {
+    if (outcome !== ifLost) key += `${what}: ${outcome}\n`
+    return outcome
+  }
+  const after = disk.afterPowerLoss({
+    sector: (path, index) => record(`sector ${index} of ${path}`, loss.sector!(path, index), 'lost'),
+    size: (path, durable, written) => record(`size of ${path}`, loss.size!(path, durable, written), durable),
+    names: (path, changes) => record(`names in ${path}`, loss.names!(path, changes), 0),
+  })
+  return { after, key }
 }

@@ -3,7 +3,7 @@ import { type Log, silentLog } from '../../src/base/log.ts'
 import { type Random, seededRandom } from '../../src/base/random.ts'
 import { ProducerBudget } from '../../src/log/producer-budget.ts'
 import type { Offset } from '../../src/model/ids.ts'
-import { createWebCpu } from '../../src/platform/web/web-cpu.ts'
+import { createNodeCpu } from '../../src/platform/node/node-cpu.ts'
 import { BatchBuilder } from '../../src/record/batch-builder.ts'
 import {
   baseOffsetOf,
@@ -27,7 +27,7 @@ import { TailCacheBudget } from '../../src/storage/segment/tail-cache.ts'
 import type { LogStartCheckpoint } from '../../src/storage/upkeep/log-start-trimmer.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 
-export const cpu = createWebCpu()
+export const cpu = createNodeCpu()
 
 export const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAA'
 export const LOG_PATH = '/data/log'
@@ -213,7 +213,7 @@ export function segmentPath(baseOffset: Offset, suffix = 'log', directory = LOG_
 }
 
 export function joined(parts: readonly Uint8Array[]): Uint8Array {
-  return Uint8Array.from(parts.flatMap((part) => [...part]))
+  return new Uint8Array(Buffer.concat(parts))
 }
 
 /** An integer from min to max, both inclusive. */

@@ -316,7 +316,7 @@ describe('ws listener', () => {
     await raw.closed()
     clearInterval(drip)
     expect(raw.text).toContain(' 408 ')
-  }, 30_000)
+  })
 
   it('SEC-07: silence after the handshake -> closed by the hello timeout', async () => {
     const manual = new ManualClock()

@@ -2,6 +2,7 @@
 import { seededRandom } from '../../../src/base/random.ts'
 import type { AbortedTransaction } from '../../../src/log/aborted-index.ts'
 import { emptyRange, type RemoteRange } from '../../../src/model/tiering/remote-log.ts'
+import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import { nextOffsetOf } from '../../../src/record/batch-format.ts'
 import {
   type ManifestContext,
@@ -21,7 +22,7 @@ import { TailCacheBudget } from '../../../src/storage/segment/tail-cache.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { partitionDirectory, type WriterTag } from '../../../src/tiering/object-names.ts'
 import { id128, TOPIC } from '../../metadata/cluster-fixture.ts'
-import { batchOf, cpu, TIME_MS } from '../../record/batches.ts'
+import { batchOf, TIME_MS } from '../../record/batches.ts'
 
 export const KIB = 1024
 export const MIB = 1024 * KIB
@@ -41,7 +42,7 @@ class ScrubbedBuffers extends ReadBuffers {
 export class StoredLog {
   readonly buffers = new ScrubbedBuffers(new TailCacheBudget(64 * MIB))
   readonly clock = new ManualClock()
-  readonly environment = { cpu, clock: this.clock, random: seededRandom(1) }
+  readonly environment = { cpu: createNodeCpu(), clock: this.clock, random: seededRandom(1) }
   readonly store = new MemoryObjectStore({ clock: this.clock })
   readonly bucket = this.store.bucket
   readonly batches: Uint8Array[] = []

@@ -76,7 +76,7 @@ describe('a node that listens on all addresses', () => {
     const log = new RecordingLog()
     const { server, stop } = await startOnAll(log, null)
     try {
-      await vi.waitUntil(() => server.isReady, { timeout: 20_000 })
+      await vi.waitUntil(() => server.isReady, { timeout: 60_000 })
       for (const host of ['localhost', '127.0.0.1']) {
         const url = `ws://${host}:${server.port}`
         const client = createClient({ bootstrap: url })

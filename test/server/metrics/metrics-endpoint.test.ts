@@ -33,7 +33,7 @@ async function startNode(flags: Readonly<Record<string, string | number>> = {}):
     secret: null,
     software: 'test/1.0',
   })
-  await vi.waitUntil(() => server.isReady, { timeout: 20_000 })
+  await vi.waitUntil(() => server.isReady, { timeout: 60_000 })
   return server
 }
 

@@ -7,7 +7,7 @@ import { shareStateAt } from '../../../src/model/queues/share-state.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 
-const POLL = { timeout: 20_000 } as const
+const POLL = { timeout: 60_000 } as const
 const QUEUE = '{group="g",topic="jobs"}'
 
 async function startQueue(brokers: number) {

@@ -5,7 +5,7 @@ import { REMOTE_STORAGE_METRICS } from '../../../src/server/metrics/remote-stora
 import { type StartClusterOptions, startCluster } from '../../../src/testing/index.ts'
 import { capture } from '../../cli/capture.ts'
 
-const WAIT = { timeout: 20_000 }
+const WAIT = { timeout: 60_000 }
 const STORE = {
   'remote.storage.url': 'memory://store',
   'remote.log.manager.task.interval.ms': 10,

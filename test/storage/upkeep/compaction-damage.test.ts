@@ -12,6 +12,7 @@ import type { FetchRepairBatches } from '../../../src/storage/upkeep/log-repair.
 import { sweepCrashes } from '../crash-sweep.ts'
 import {
   cpu,
+  joined,
   LOG_PATH,
   openTestLog,
   readFile,
@@ -65,7 +66,7 @@ function sourceOf(log: PartitionLog, end = COUNT): FetchRepairBatches {
     const read = { offset, maxBytes: 1, atLeastOneBatch: true }
     const within = await log.read({ ...read, endOffset: end })
     const parts = within.length > 0 ? within : await log.read({ ...read, endOffset: log.logEndOffset })
-    const bytes = Uint8Array.from(parts.flatMap((part) => [...part]))
+    const bytes = joined(parts)
     return { bytes, compactedBelow: log.compaction.compactedBelow }
   }
 }
@@ -135,7 +136,7 @@ describe('damage in a compacted log', () => {
       expect(await readFile(disk, path), what).toEqual(bytes)
       await log.close()
     }
-  }, 60_000)
+  })
 
   it('STO-05: another replica was compacted less, more, or not at all -> what it has is taken, the latest values stay', async () => {
     const { log: notAtAll } = await open(await writtenDisk(), { recoveryPoint: COUNT })
@@ -163,7 +164,7 @@ describe('damage in a compacted log', () => {
         }
       }
     }
-  }, 60_000)
+  })
 
   it('STO-05: the copy of another replica does not fit into the active segment -> the next one begins, and it is repaired', async () => {
     const written = await writtenDisk()
@@ -389,5 +390,5 @@ describe('retention of a compacted log', () => {
       },
     })
     expect(operations).toBeGreaterThan(20)
-  }, 60_000)
+  })
 })

@@ -58,7 +58,9 @@ const maxTimestampsOf = async (log: PartitionLog) =>
   (await segmentsOf(log)).slice(0, 2).map(({ maxTimestampMs }) => maxTimestampMs)
 
 async function expectIntact(log: PartitionLog, what: string) {
-  for (const time of TIMES) expect(await lookUp(log, time), what).toEqual(expected(time))
+  const found: unknown[] = []
+  for (const time of TIMES) found.push(await lookUp(log, time))
+  expect(found, what).toEqual(TIMES.map((time) => expected(time)))
   expect(await maxTimestampsOf(log), what).toEqual([2047, 4095])
 }
 
@@ -71,8 +73,9 @@ describe.each([0, 3, 4, 8, 12, 15].flatMap((offset) => ['kept', 'lost'].map((ind
   'a flipped bit in any byte of batch $offset, with the time index $index',
   ({ offset, index }) => {
     async function* corruptLogs() {
+      const written = await writtenLog()
       for (let byte = 0; byte < BATCH_BYTES; byte++) {
-        const disk = await writtenLog()
+        const disk = written.afterKill()
         await flip(disk, offset, byte)
         if (index === 'lost') for (const base of [0, 8]) await disk.remove(segmentPath(base, 'timeindex'))
         yield { disk, log: await reopen(disk), what: `byte ${byte}` }

@@ -15,6 +15,7 @@ import { GatedDisk } from '../append/gated-disk.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import {
   batchOf,
+  joined,
   LOG_PATH,
   openTestLog,
   readFile,
@@ -88,7 +89,7 @@ async function copySource(end = END): Promise<FetchRepairBatches> {
   const { log } = await openTestLog(await writtenLog(), { ...OPTIONS, toleratesCorruption: false })
   return async (offset) => {
     const parts = await log.read({ offset, endOffset: end, maxBytes: 100, atLeastOneBatch: true })
-    return { bytes: Uint8Array.from(parts.flatMap((part) => [...part])), compactedBelow: 0 }
+    return { bytes: joined(parts), compactedBelow: 0 }
   }
 }
 
@@ -287,7 +288,7 @@ describe('segments that are missing or do not fit', () => {
   it('STO-08: a segment that reaches into the next one -> each offset is read once, from the right one', async () => {
     const disk = await writtenLog()
     const both = [await readFile(disk, segmentPath(2)), await readFile(disk, segmentPath(4))]
-    await writeFile(disk, segmentPath(2), Uint8Array.from(both.flatMap((bytes) => [...bytes])))
+    await writeFile(disk, segmentPath(2), joined(both))
     const { log } = await openTestLog(disk, OPTIONS)
     expect(await readEach(log)).toEqual(TEXTS)
     expect(await textsOf(log)).toEqual(TEXTS)
@@ -478,7 +479,7 @@ describe('damage about the log start', () => {
     const other = await trimmedLog(intact)
     const source: FetchRepairBatches = async (offset) => {
       const parts = await other.read({ offset, endOffset: 12, maxBytes: 1, atLeastOneBatch: true })
-      return { bytes: Uint8Array.from(parts.flatMap((part) => [...part])), compactedBelow: 0 }
+      return { bytes: joined(parts), compactedBelow: 0 }
     }
     const path = segmentPath(0, 'log')
     const bytes = await readFile(intact, path)
@@ -499,7 +500,7 @@ describe('damage about the log start', () => {
       const parts = await log.read({ offset: START, endOffset: 12, maxBytes: 1_000, atLeastOneBatch: true })
       expect(parts.length, `position ${position}`).toBeGreaterThan(0)
     }
-  }, 60_000)
+  })
 })
 
 describe('the scrub beside a truncation', () => {
