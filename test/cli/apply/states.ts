@@ -22,6 +22,7 @@ import {
   toQuotaValueList,
 } from '../../../src/model/quotas.ts'
 import { topicNameValidationError } from '../../../src/model/topic-name.ts'
+import { anyCharacter } from '../../support/unicode.ts'
 
 export const EMPTY_CLUSTER: ActualState = {
   brokersCount: 3,
@@ -120,7 +121,7 @@ const oddNames = fc.oneof(
     'a\ufffd',
     '# End of vltava export.',
   ),
-  fc.string({ unit: 'binary', minLength: 1, maxLength: 4 }),
+  fc.string({ unit: anyCharacter, minLength: 1, maxLength: 4 }),
   fc.string({ minLength: 1, maxLength: 6 }),
 )
 const optional = <Value>(values: fc.Arbitrary<Value>): fc.Arbitrary<Value | null> =>

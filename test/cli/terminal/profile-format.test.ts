@@ -6,6 +6,7 @@ import {
   withoutProfile,
   withProfile,
 } from '../../../src/cli/terminal/profile-format.ts'
+import { anyCharacter } from '../../support/unicode.ts'
 
 const parse = (text: string): ReturnType<typeof parseProfiles> => parseProfiles('p.ini', text)
 
@@ -37,7 +38,7 @@ describe('the profiles file', () => {
   it('any user and password -> read back unchanged, and cannot add a line', () => {
     const unit = fc.oneof(
       fc.constantFrom(...' "\\\n\r\t#;=[]\0\ufffd\ufeff\u2028'.split('')),
-      fc.string({ unit: 'binary', maxLength: 1 }),
+      fc.string({ unit: anyCharacter, maxLength: 1 }),
     )
     const text = fc.string({ unit, minLength: 1 }).filter((value) => value !== '')
     fc.assert(

@@ -4,6 +4,7 @@ import * as reference from '../../../src/protocol/wire/msgpack.ts'
 import { pack, unpack } from '../../../src/protocol/wire/small-msgpack.ts'
 import { scanStructure } from '../../../src/protocol/wire/structure-scan.ts'
 import type { Wire } from '../../../src/schema/schema.ts'
+import { anyCharacter } from '../../support/unicode.ts'
 
 const fromHex = (hex: string): Uint8Array => new Uint8Array(Buffer.from(hex, 'hex'))
 const toHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
@@ -43,7 +44,7 @@ describe('small msgpack', () => {
         fc.constantFrom(null, true, false, '\ufeffmark'),
         fc.maxSafeInteger(),
         fc.integer(),
-        fc.string({ unit: 'binary', maxLength: 80 }),
+        fc.string({ unit: anyCharacter, maxLength: 80 }),
         fc.uint8Array({ maxLength: 40 }),
         fc.array(tie('value'), { maxLength: 20 }),
       ),
