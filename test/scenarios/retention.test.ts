@@ -8,6 +8,12 @@ import { VirtualCluster } from './virtual-cluster.ts'
 const TOPIC = 'trimmed'
 const INTERVAL_MS = 500
 const SMALL = { 'segment.bytes': '16384', 'file.delete.delay.ms': '1000' }
+/** Heartbeats and empty fetches are most of the work in a long stretch of virtual time. */
+const RARE_HEARTBEATS = {
+  'controller.quorum.heartbeat.interval.ms': 1_000,
+  'controller.quorum.election.timeout.ms': 5_000,
+  'replica.fetch.wait.max.ms': 2_000,
+}
 
 interface Started {
   readonly virtual: VirtualCluster
@@ -18,10 +24,15 @@ interface Started {
   readonly wait: <T>(work: Promise<T>) => Promise<T>
 }
 
-async function started(nodes: number, configs: Readonly<Record<string, string>>): Promise<Started> {
+async function started(
+  nodes: number,
+  configs: Readonly<Record<string, string>>,
+  overrides: Readonly<Record<string, number>> = {},
+): Promise<Started> {
   const settings = {
     'log.retention.check.interval.ms': INTERVAL_MS,
     'replica.high.watermark.checkpoint.interval.ms': 500,
+    ...overrides,
   }
   const ofClocks: string[] = []
   const onTrace = (line: string): void => {
@@ -138,7 +149,7 @@ describe('STO-25: retention on a broker whose clock is wrong', () => {
   }
 
   it('it starts an hour ahead -> nothing goes early; with the clock right again it deletes what is due', async () => {
-    const three = await started(3, RETENTION)
+    const three = await started(3, RETENTION, RARE_HEARTBEATS)
     await fill(three, 40)
     const { virtual } = three
     const node = await restartLeader(three, 60 * MINUTE_MS)

@@ -80,5 +80,4 @@ it.each(['files', 'objects'])(
     expect(matches).toEqual(Array.from({ length: PARTITIONS.length * (RECORDS + 1) }, () => true))
     expect(recycle).toHaveBeenCalled()
   },
-  60_000,
 )

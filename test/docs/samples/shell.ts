@@ -19,8 +19,8 @@ function argumentsOfVltava(words: readonly string[]): readonly string[] | null {
   return VLTAVA.test(words[start] ?? '') ? words.slice(start + 1) : null
 }
 
-/** The real commands, with actions that do nothing. */
-async function inertProgram(): Promise<Command> {
+/** The real commands, with actions that do nothing. Defining them all for each call is slow, so a known name gets only its own. */
+async function inertProgram(name: string | undefined): Promise<Command> {
   const terminal: Terminal = {
     stdin: new PassThrough(),
     stdout: new PassThrough(),
@@ -36,13 +36,15 @@ async function inertProgram(): Promise<Command> {
     .version('', '-V, --version')
     .configureOutput({ writeOut: () => {}, writeErr: () => {} })
     .exitOverride()
-  for (const { usage, load } of COMMANDS) (await load())(program.command(usage), terminal, async () => {})
+  const named = COMMANDS.filter(({ usage }) => usage.split(' ')[0] === name)
+  for (const { usage, load } of named.length > 0 ? named : COMMANDS)
+    (await load())(program.command(usage), terminal, async () => {})
   return program
 }
 
 async function problemOfCall(args: readonly string[]): Promise<string | null> {
   try {
-    await (await inertProgram()).parseAsync([...args], { from: 'user' })
+    await (await inertProgram(args[0])).parseAsync([...args], { from: 'user' })
     return null
   } catch (error) {
     if (!(error instanceof CommanderError)) return isValueUnknown(args) ? null : String(error)

@@ -38,13 +38,22 @@ function moduleName({ path, line, language }: Sample): string {
   return join(REPOSITORY_ROOT, `${path}.${line}.m${language}`)
 }
 
-function compile(samples: readonly Sample[], options: ts.CompilerOptions): readonly string[] {
+function compile(
+  samples: readonly Sample[],
+  options: ts.CompilerOptions,
+  parsed: Map<string, ts.SourceFile | undefined>,
+): readonly string[] {
   if (samples.length === 0) return []
   const modules = new Map(samples.map((sample) => [moduleName(sample), sample]))
   const host = ts.createCompilerHost(options)
   host.jsDocParsingMode = ts.JSDocParsingMode.ParseForTypeErrors
   host.fileExists = (path) => modules.has(path) || ts.sys.fileExists(path)
   host.readFile = (path) => modules.get(path)?.text ?? ts.sys.readFile(path)
+  const parse = host.getSourceFile.bind(host)
+  host.getSourceFile = (path, version) => {
+    if (modules.has(path) || !parsed.has(path)) parsed.set(path, parse(path, version))
+    return parsed.get(path)
+  }
   const program = ts.createProgram([...modules.keys()], options, host)
   return [...modules].flatMap(([name, sample]) => {
     const file = program.getSourceFile(name)!
@@ -62,11 +71,14 @@ function compile(samples: readonly Sample[], options: ts.CompilerOptions): reado
 /** Compiles each sample as a module of its own. */
 export function problemsOfPrograms(samples: readonly Sample[]): readonly string[] {
   const withDom = { ...COMPILER_OPTIONS, lib: [...COMPILER_OPTIONS.lib!, 'lib.dom.d.ts'] }
+  // Both programs import most of src.
+  const parsed = new Map<string, ts.SourceFile | undefined>()
   return [
     ...compile(
       samples.filter((sample) => !isForBrowsers(sample)),
       COMPILER_OPTIONS,
+      parsed,
     ),
-    ...compile(samples.filter(isForBrowsers), withDom),
+    ...compile(samples.filter(isForBrowsers), withDom, parsed),
   ]
 }

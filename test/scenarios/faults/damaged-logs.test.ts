@@ -12,7 +12,12 @@ import { TOPIC, WITHOUT_JOURNAL, waitingOn } from '../text-topic.ts'
 const NODES: readonly NodeId[] = [1, 2, 3]
 const TEXTS = Array.from({ length: 40 }, (_, i) => `record ${i} ${'x'.repeat(900)}`)
 
-describe('a flipped bit in one replica of three', () => {
+const CASES = (['running', 'clean restart', 'unclean restart', 'power loss'] as const).flatMap((stop) =>
+  (['leader', 'follower'] as const).map((role) => ({ stop, role })),
+)
+
+// Each case has its own cluster, and mostly waits for real timers.
+describe.concurrent.each(CASES)('$role, $stop: a flipped bit in one replica of three', ({ stop, role }) => {
   let cluster: TestCluster
   afterEach(async () => {
     await cluster.stop()
@@ -93,40 +98,32 @@ describe('a flipped bit in one replica of three', () => {
     await until('a full ISR', async () => (await partition(client)).isr.length === NODES.length)
   }
 
-  const CASES = (['running', 'clean restart', 'unclean restart', 'power loss'] as const).flatMap((stop) =>
-    (['leader', 'follower'] as const).map((role) => ({ stop, role })),
-  )
-
-  it.each(CASES)(
-    'STO-05: of the $role, $stop -> consumers read the same, and the replicas end equal',
-    async ({ stop, role }) => {
-      const client = await start()
-      const directory = await directoryOf()
-      await until('a full ISR', async () => (await partition(client)).isr.length === NODES.length)
-      const content = await contentOf(1, directory)
+  it('STO-05: in any segment -> consumers read the same, and the replicas end equal', async () => {
+    const client = await start()
+    const directory = await directoryOf()
+    await until('a full ISR', async () => (await partition(client)).isr.length === NODES.length)
+    const content = await contentOf(1, directory)
+    await whole(client, directory, content)
+    const random = seededRandom(CASES.findIndex((one) => one.stop === stop && one.role === role) + 1)
+    for (let round = 0; round < 6; round++) {
+      const { leader } = await partition(client)
+      const id = role === 'leader' ? leader! : NODES.find((one) => one !== leader)!
+      if (stop === 'clean restart') await cluster.stopNode(id)
+      if (stop === 'unclean restart') await cluster.kill(id)
+      if (stop === 'power loss') await cluster.losePower(id)
+      const files = [...(await logsOf(cluster.fileSystem(id), directory))].filter(
+        ([, bytes]) => bytes.length > 0,
+      )
+      // The active one in every other round, and a header in two of three: most bytes are payload.
+      const [name, bytes] = round % 2 === 0 ? files.at(-1)! : files[random.below(files.length)]!
+      const position = round % 3 === 0 ? random.below(bytes.length) : random.below(61)
+      await flip(id, { directory, name, position })
+      if (stop !== 'running') await cluster.restart(id)
+      const what = `node ${id}, ${name} at ${position}`
+      expect(await readAll(client), what).toEqual(TEXTS)
       await whole(client, directory, content)
-      const random = seededRandom(CASES.findIndex((one) => one.stop === stop && one.role === role) + 1)
-      for (let round = 0; round < 6; round++) {
-        const { leader } = await partition(client)
-        const id = role === 'leader' ? leader! : NODES.find((one) => one !== leader)!
-        if (stop === 'clean restart') await cluster.stopNode(id)
-        if (stop === 'unclean restart') await cluster.kill(id)
-        if (stop === 'power loss') await cluster.losePower(id)
-        const files = [...(await logsOf(cluster.fileSystem(id), directory))].filter(
-          ([, bytes]) => bytes.length > 0,
-        )
-        // The active one in every other round, and a header in two of three: most bytes are payload.
-        const [name, bytes] = round % 2 === 0 ? files.at(-1)! : files[random.below(files.length)]!
-        const position = round % 3 === 0 ? random.below(bytes.length) : random.below(61)
-        await flip(id, { directory, name, position })
-        if (stop !== 'running') await cluster.restart(id)
-        const what = `node ${id}, ${name} at ${position}`
-        expect(await readAll(client), what).toEqual(TEXTS)
-        await whole(client, directory, content)
-        expect(await readAll(client), what).toEqual(TEXTS)
-        expect(NODES.flatMap((one) => cluster.failures(one))).toEqual([])
-      }
-    },
-    60_000,
-  )
+      expect(await readAll(client), what).toEqual(TEXTS)
+      expect(NODES.flatMap((one) => cluster.failures(one))).toEqual([])
+    }
+  })
 })

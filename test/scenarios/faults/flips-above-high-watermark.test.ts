@@ -27,7 +27,12 @@ const FIELDS: readonly (readonly [field: string, at: number, bit: number])[] = [
   ['a record', HEADER_BYTES + 40, 5],
 ]
 
-describe('a flipped bit above the high watermark of one replica of three', () => {
+const CASES = (['running', 'clean restart', 'unclean restart'] as const).flatMap((stop) =>
+  (['leader', 'follower'] as const).map((role) => ({ stop, role })),
+)
+
+// Each case has its own cluster, and mostly waits for real timers.
+describe.concurrent.each(CASES)('$role, $stop: a flipped bit above the high watermark', ({ stop, role }) => {
   let cluster: TestCluster
   afterEach(async () => {
     await cluster.stop()
@@ -106,51 +111,43 @@ describe('a flipped bit above the high watermark of one replica of three', () =>
     return values
   }
 
-  const CASES = (['running', 'clean restart', 'unclean restart'] as const).flatMap((stop) =>
-    (['leader', 'follower'] as const).map((role) => ({ stop, role })),
-  )
-
-  it.each(CASES)(
-    'STO-05: of the $role, $stop -> the replicas end equal, with everything that was acknowledged',
-    async ({ stop, role }) => {
-      const seed = CASES.findIndex((one) => one.stop === stop && one.role === role)
-      const { client, path, absent } = await start(100 + seed)
-      const present = NODES.filter((id) => id !== absent)
-      const content = (await bytesOf(present[0]!, path)).toString('hex')
-      const equal = async (ids: readonly NodeId[]): Promise<boolean> => {
-        for (const id of ids) if ((await bytesOf(id, path)).toString('hex') !== content) return false
-        return true
+  it('STO-05: in any field -> the replicas end equal, with everything that was acknowledged', async () => {
+    const seed = CASES.findIndex((one) => one.stop === stop && one.role === role)
+    const { client, path, absent } = await start(100 + seed)
+    const present = NODES.filter((id) => id !== absent)
+    const content = (await bytesOf(present[0]!, path)).toString('hex')
+    const equal = async (ids: readonly NodeId[]): Promise<boolean> => {
+      for (const id of ids) if ((await bytesOf(id, path)).toString('hex') !== content) return false
+      return true
+    }
+    await until('the same on both', () => equal(present))
+    const above = positionsAbove(await bytesOf(present[0]!, path), COMMITTED)
+    expect(above).toHaveLength(ABOVE)
+    const batches = { first: above[0]!, middle: above[2]!, last: above.at(-1)! }
+    for (const [f, [field, at, bit]] of FIELDS.entries()) {
+      for (const [batch, position] of Object.entries(batches)) {
+        // Each field in one batch for each role and stop, but the last batch always: its end is the end of the log.
+        if (batch !== 'last' && f % 2 !== (batch === 'first' ? 0 : 1)) continue
+        const { leader } = await partition(client)
+        const id = role === 'leader' ? leader! : present.find((one) => one !== leader)!
+        const what = `node ${id}: ${field} of the ${batch} batch`
+        if (stop === 'clean restart') await cluster.stopNode(id)
+        if (stop === 'unclean restart') await cluster.kill(id)
+        await flip(id, { path, position: position + at, bit })
+        if (stop !== 'running') await cluster.restart(id)
+        await until(`equal after ${what}`, () => equal(present))
+        await until(`an ISR of two after ${what}`, async () => {
+          const { isr, leader: leads } = await partition(client)
+          return isr.length === 2 && leads !== null
+        })
+        for (const one of present) expect(hosted(one).highWatermark, what).toBeLessThanOrEqual(COMMITTED)
       }
-      await until('the same on both', () => equal(present))
-      const above = positionsAbove(await bytesOf(present[0]!, path), COMMITTED)
-      expect(above).toHaveLength(ABOVE)
-      const batches = { first: above[0]!, middle: above[2]!, last: above.at(-1)! }
-      for (const [f, [field, at, bit]] of FIELDS.entries()) {
-        for (const [batch, position] of Object.entries(batches)) {
-          // Each field in one batch for each role and stop, but the last batch always: its end is the end of the log.
-          if (batch !== 'last' && f % 2 !== (batch === 'first' ? 0 : 1)) continue
-          const { leader } = await partition(client)
-          const id = role === 'leader' ? leader! : present.find((one) => one !== leader)!
-          const what = `node ${id}: ${field} of the ${batch} batch`
-          if (stop === 'clean restart') await cluster.stopNode(id)
-          if (stop === 'unclean restart') await cluster.kill(id)
-          await flip(id, { path, position: position + at, bit })
-          if (stop !== 'running') await cluster.restart(id)
-          await until(`equal after ${what}`, () => equal(present))
-          await until(`an ISR of two after ${what}`, async () => {
-            const { isr, leader: leads } = await partition(client)
-            return isr.length === 2 && leads !== null
-          })
-          for (const one of present) expect(hosted(one).highWatermark, what).toBeLessThanOrEqual(COMMITTED)
-        }
-      }
-      await cluster.restart(absent)
-      await until('equal at last', () => equal(NODES))
-      const end = COMMITTED + ABOVE
-      await until('the same high watermark', () => NODES.every((id) => hosted(id).highWatermark === end))
-      expect(await readAll(client)).toEqual(Array.from({ length: end }, (_, i) => text(i)))
-      expect(NODES.flatMap((id) => cluster.failures(id))).toEqual([])
-    },
-    60_000,
-  )
+    }
+    await cluster.restart(absent)
+    await until('equal at last', () => equal(NODES))
+    const end = COMMITTED + ABOVE
+    await until('the same high watermark', () => NODES.every((id) => hosted(id).highWatermark === end))
+    expect(await readAll(client)).toEqual(Array.from({ length: end }, (_, i) => text(i)))
+    expect(NODES.flatMap((id) => cluster.failures(id))).toEqual([])
+  })
 })

@@ -30,6 +30,7 @@ class Afflicted {
   /** The changes of links: `from>to` to the last of each setting. */
   readonly links = new Map<string, Record<string, unknown>>()
   mayStrikeAfterWipe = true
+  readonly #searches = new Map<string, { readonly searchedCount: number; readonly found: string[] }>()
 
   constructor(
     faults: readonly FaultName[],
@@ -109,8 +110,12 @@ class Afflicted {
     })
   }
 
+  /** Conditions call this after every event, so it searches only the lines that are new. */
   lines(pattern: RegExp): string[] {
-    return this.trace.filter((line) => pattern.test(line))
+    const { searchedCount, found } = this.#searches.get(String(pattern)) ?? { searchedCount: 0, found: [] }
+    found.push(...this.trace.slice(searchedCount).filter((line) => pattern.test(line)))
+    this.#searches.set(String(pattern), { searchedCount: this.trace.length, found })
+    return [...found]
   }
 
   #note(line: string): void {
