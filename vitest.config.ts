@@ -36,7 +36,6 @@ const GROUPS: readonly Group[] = [
     name: 'mocked',
     files: ['simulation/worker-pool'],
     slow: ['simulation/worker-pool'],
-    isolate: true,
     mocksModules: true,
   },
   {
@@ -66,29 +65,36 @@ const GROUPS: readonly Group[] = [
     ],
   },
   {
-    // Nodes, clients and whole clusters inside the test's process, mostly on virtual time.
-    name: 'cluster',
-    files: [
-      '{broker,cli,client,controller,guard,kafka,scenarios,server,simulation,testing}/**/*',
-      'raft/simulation',
-    ],
+    // Like `cluster`, but with workers of its own: a worker keeps the top-level variables of every file that it has run.
+    name: 'client',
+    files: ['{cli,client}/**/*'],
     slow: [
-      'broker/{coordinator/group-coordinator,coordinator/offset-transactions,coordinator/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
-      'broker/{backup/*,restore/restore,tiering/uploads}',
-      'broker/share/share-manager',
-      'broker/timers/faults',
       'cli/{access/access,apply/apply,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
       'cli/{kafka-client/reading,migrate/commands,queue}',
       'client/group/{fetching,fetching-isolation,model,patterns,retries,topics}',
       'client/{dead-letters,transactions}/exactly-once',
       'client/producer/producer-idempotence',
       'client/queue/{processes,worker}',
+      'client/{bundled,typed/under-faults}',
+    ],
+  },
+  {
+    // Nodes, clients and whole clusters inside the test's process, mostly on virtual time.
+    name: 'cluster',
+    files: ['{broker,controller,guard,kafka,scenarios,server,simulation,testing}/**/*', 'raft/simulation'],
+    slow: [
+      'broker/{coordinator/group-coordinator,coordinator/offset-transactions,coordinator/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
+      'broker/{backup/*,restore/restore,tiering/uploads}',
+      'broker/fetch/recycled-buffers',
+      'broker/share/share-manager',
+      'broker/timers/faults',
       'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
       'guard/{acl/clients,authentication/locked-cluster,quotas/clients}',
-      'kafka/{listener/bad-input,share/share-fetch}',
+      'kafka/{data/fetch-session-model,listener/bad-input,share/share-fetch}',
       'raft/simulation',
       'scenarios/faults/{controller-link,damaged-logs,dropped-tails,flips-above-high-watermark,gray-failures}',
       'scenarios/faults/{last-node-stops,restart-order,starting-cluster,storage-faults}',
+      'scenarios/{history/many-readers,random-faults}',
       'scenarios/links/*',
       'scenarios/operations/!(reassignment|topic-settings)',
       'scenarios/{compacted-transactions,reads/causal,reads/point-reads,retention,virtual-time}',
@@ -101,26 +107,19 @@ const GROUPS: readonly Group[] = [
     name: 'unit',
     files: ['**/*'],
     slow: [
+      'history/large-history',
       'remote/node/minio',
       'share/share-partition',
+      'storage/directory-sweep',
       'storage/partition-log/tiered-log',
       'storage/journal/journal-sweep',
       'storage/transactions/transaction-properties',
-      'storage/upkeep/compaction-replicas',
+      'storage/upkeep/{compaction-replicas,corrupt-timestamps,damage-before-tail}',
     ],
   },
 ]
 
 const toPaths = (globs: readonly string[]): string[] => globs.map((glob) => `test/${glob}.test.ts`)
-
-/**
- * Lets Node load the modules. Vite's module runner takes several times as long to transform them, keeps them all in the main process,
- * and turns each use of an import into a call of a getter.
- */
-const NATIVE_MODULES = {
-  experimental: { viteModuleRunner: false, nodeLoader: false },
-  execArgv: ['--import', new URL('scripts/register-typescript.mjs', import.meta.url).href],
-}
 
 const DEPLOY_FILES = 'deploy/**/*'
 
@@ -150,23 +149,37 @@ const ENGINE_PROJECT: TestProjectInlineConfiguration = {
   },
 }
 
-function projectsOf(
-  { name, files, slow, isolate, mocksModules }: Group,
-  index: number,
-): TestProjectInlineConfiguration[] {
-  const earlier = [DEPLOY_FILES, ENGINE_FILES, ...GROUPS.slice(0, index).flatMap((group) => group.files)]
-  const project = (title: string, include: readonly string[], exclude: readonly string[]) => ({
-    extends: true as const,
-    test: {
-      name: title,
-      include: toPaths(include),
-      exclude: toPaths(exclude),
-      isolate: isolate === true,
-      ...(mocksModules ? {} : NATIVE_MODULES),
-    },
-  })
-  const quick = project(name, files, [...earlier, ...slow])
-  return slow.length === 0 ? [quick] : [quick, project(`slow:${name}`, slow, earlier)]
+const SHARED_WORKER_FLAGS = [
+  // By default V8 lets the heap grow to four times its live size.
+  '--heap-growing-percent=100',
+  // Node 20 spends much of a worker's CPU time optimizing code for clusters that are about to stop. Later versions lack this flag.
+  ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=1000000'] : []),
+]
+
+/**
+ * Node loads the modules itself. Vite's module runner takes several times as long to transform them, and turns each use of an import
+ * into a call of a getter.
+ */
+function workerOptions({ isolate, mocksModules }: Group): TestProjectInlineConfiguration['test'] {
+  if (mocksModules) return { isolate: true }
+  const loader = new URL('scripts/register-typescript.mjs', import.meta.url).href
+  return {
+    isolate: isolate === true,
+    experimental: { viteModuleRunner: false, nodeLoader: false },
+    execArgv: ['--import', loader, ...(isolate ? [] : SHARED_WORKER_FLAGS)],
+  }
+}
+
+/** Many slow tests wait for real timers and processes, and one more worker uses that time. Vitest wants an order for each count. */
+const SLOW_WORKERS = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 1 } }
+
+function projectsOf(group: Group, index: number): TestProjectInlineConfiguration[] {
+  const { name, files, slow } = group
+  const earlier = [DEPLOY_FILES, ENGINE_FILES, ...GROUPS.slice(0, index).flatMap((other) => other.files)]
+  return [
+    { name, include: toPaths(files), exclude: toPaths([...earlier, ...slow]) },
+    { name: `slow:${name}`, include: toPaths(slow), exclude: toPaths(earlier), ...SLOW_WORKERS },
+  ].map((project) => ({ extends: true, test: { ...project, ...workerOptions(group) } }))
 }
 
 export default defineConfig({
@@ -177,7 +190,7 @@ export default defineConfig({
     reporters: ['./scripts/progress-reporter.mjs', 'minimal'],
     // Vitest's default leaves one core to its main process, which is idle most of the time.
     maxWorkers: availableParallelism(),
-    // Without it, every project would transform the source again.
+    // Without it, every project on Vite's module runner would transform the source again.
     experimental: { fsModuleCache: true },
     // A deadline against hangs, not a measure of speed: the end-to-end tests start real processes on two shared cores.
     testTimeout: 180_000,

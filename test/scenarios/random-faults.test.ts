@@ -1,4 +1,4 @@
-// A sample of the whole-cluster simulation for `npm test`. `npm run sim -- --ci` runs several hundred other seeds.
+// A sample of the whole-cluster simulation. `npm run sim -- --ci` runs several hundred other seeds.
 import { describe, expect, it } from 'vitest'
 import { runSimulation } from '../simulation/run/simulation-run.ts'
 
