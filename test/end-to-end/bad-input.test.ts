@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import type { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import { Nodes } from '../kafka/nodes.ts'
@@ -123,7 +123,8 @@ describe('one broker: wrong input gets a clear error', () => {
   })
 })
 
-describe('addresses that are no broker', () => {
+// Most of these wait for the deadline of a command.
+describe.concurrent('addresses that are no broker', () => {
   it('nothing listens -> exit 1 and the address, not a hang', async () => {
     const [port] = await freePorts(1)
     const { code, stderr } = await runCommand(['topic', 'list', '-b', `127.0.0.1:${port}`])
@@ -151,7 +152,9 @@ describe('addresses that are no broker', () => {
     server.close()
   })
 
-  it("the port for Kafka's clients -> exit 1, and it says that this may be the reason", async () => {
+  it("the port for Kafka's clients -> exit 1, and it says that this may be the reason", async ({
+    onTestFinished,
+  }) => {
     const nodes = new Nodes()
     onTestFinished(() => nodes.stop())
     const { kafka } = await nodes.start()

@@ -28,7 +28,14 @@ export function buildRelease(commit: string): string {
   succeed('tar', ['-xf', archive, '-C', unfinished])
   const compiler = join(CHECKOUT, 'node_modules', 'typescript-native', 'bin', 'tsc')
   // Its types were checked when it was released.
-  succeed(process.execPath, [compiler, '-p', join(unfinished, 'tsconfig.build.json'), '--noCheck'])
+  succeed(process.execPath, [
+    compiler,
+    '-p',
+    join(unfinished, 'tsconfig.build.json'),
+    '--noCheck',
+    '--declaration',
+    'false',
+  ])
   // From 0.2.0 on the launcher loads a bundle, which only saves startup time.
   mkdirSync(join(unfinished, 'dist', 'commands'), { recursive: true })
   writeFileSync(join(unfinished, 'dist', 'commands', 'main.js'), "export * from '../cli/main.js'\n")
