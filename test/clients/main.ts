@@ -31,7 +31,7 @@ const between =
 const command = new Command('npm run test:clients --')
   .addArgument(new Argument('[clients...]', 'default: all').choices(Object.keys(CLIENTS)))
   .option('--records <count>', 'keyed records of each client', between(500, 1_000_000), 100_000)
-  .option('--jobs <count>', 'clients at a time, each with three brokers', between(1, 8), 3)
+  .option('--jobs <count>', 'scenarios at a time, each with up to three brokers', between(1, 8), 3)
   .option('--step-seconds <seconds>', 'the deadline of each step', between(1, 3_600), 300)
   .addOption(new Option('--only <scenario>', 'default: all').choices(Object.keys(SCENARIOS)))
   .option('--verbose', 'print the logs of the clients')
@@ -81,31 +81,27 @@ async function play(name: string, installed: Installed, scenario: Scenario): Pro
   return steps
 }
 
-async function run(name: string, installed: Installed): Promise<Result> {
-  const steps = new Map<string, Outcome>()
-  for (const scenario of options.only ? [SCENARIOS[options.only]] : Object.values(SCENARIOS))
-    for (const [step, outcome] of await play(name, installed, scenario)) steps.set(step, outcome)
-  return { client: CLIENTS[name]!, version: installed.version, steps }
-}
-
 // The stages end their processes at the exit.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1))
 
 // The tools start forty JVMs and take longest, so they go first.
 const inTurn = names.toSorted((a, b) => Number(b === 'java-tools') - Number(a === 'java-tools'))
-const waiting = inTurn.map((name) => ({
+const runs = inTurn.map((name) => ({
   name,
+  played: new Map<Scenario, Result['steps']>(),
   installing: CLIENTS[name]!.install().catch((error: Error) => {
     console.log(`skipped ${name}: ${error.message.replaceAll(/\s+/g, ' ')}`)
     return null
   }),
 }))
-const byName = new Map<string, Result>()
+const scenarios = options.only ? [SCENARIOS[options.only]] : Object.values(SCENARIOS)
+// A job takes one scenario, so that the slowest client does not run alone at the end.
+const waiting = runs.flatMap((run) => scenarios.map((scenario) => ({ ...run, scenario })))
 await Promise.all(
   Array.from({ length: options.jobs }, async () => {
     for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
       const installed = await next.installing
-      if (installed !== null) byName.set(next.name, await run(next.name, installed))
+      if (installed !== null) next.played.set(next.scenario, await play(next.name, installed, next.scenario))
     }
   }),
 )
@@ -113,6 +109,13 @@ await Promise.all(
 // It blocks the event loop, so it runs after the clients.
 const codecsAgree = isPart || (await compareCodecs())
 
+const byName = new Map<string, Result>()
+for (const { name, installing, played } of runs) {
+  const installed = await installing
+  if (installed === null) continue
+  const steps = new Map(scenarios.flatMap((scenario) => [...played.get(scenario)!]))
+  byName.set(name, { client: CLIENTS[name]!, version: installed.version, steps })
+}
 const results = names.flatMap((name) => byName.get(name) ?? [])
 const failed = results.filter(({ steps }) => [...steps.values()].includes('FAILS')).length
 const skipped = names.length - results.length
