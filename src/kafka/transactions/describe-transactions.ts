@@ -98,7 +98,7 @@ async function matchingTransactions(
         (producerIds.size === 0 || producerIds.has(producerId)) &&
         (durationFilter < 0 || (startedAtMs >= 0 && clock.wallMs() - startedAtMs > durationFilter)) &&
         permissions.may('describe', 'transactional-id', transactionalId) &&
-        pattern?.testExact(transactionalId)
+        (pattern?.testExact(transactionalId) ?? true)
       if (isMatch) matches.push({ transactionalId, producerId, transactionState: STATE_NAMES[state] })
       if (clock.monotonicMs() - sliceStartMs < LISTING_SLICE_MS) continue
       await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
