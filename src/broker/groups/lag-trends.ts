@@ -1,3 +1,4 @@
+// Samples the lag of active groups periodically, so that a single describe request can report a trend.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import {

@@ -1,3 +1,4 @@
+// What the produce path needs from the timers: a batch for the timer topic is checked and converted before it is appended.
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { TransactionVersion } from '../../model/transactions/transaction.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'

@@ -1,3 +1,4 @@
+// What a transactional batch needs before a leader appends it.
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TransactionVersion } from '../../model/transactions/transaction.ts'

@@ -1,3 +1,6 @@
+// Writes the dead letters of one share partition, with the broker's own rights (KIP-1191). The order is: store the records as
+// archiving, write their letters, store them as finished. So a failover can repeat a letter, but not lose one. Unlike Kafka, the
+// writer never gives up.
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'

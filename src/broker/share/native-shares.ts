@@ -1,3 +1,4 @@
+// The native protocol's handlers for the share partitions that this broker leads.
 import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import { checkShareFetch } from '../../guard/acl/share-policies.ts'

@@ -1,3 +1,4 @@
+// A partition leader's requests to the coordinators that store its share partitions.
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, TopicPartition } from '../../model/ids.ts'
 import { HEADER_MAX_BYTES } from '../../model/limits.ts'

@@ -1,3 +1,7 @@
+// The transactional ids with which one partition of the timer topic publishes. There are several, because an id cannot begin a
+// transaction until every partition of its last one has the marker, and one unavailable target must not stop the others.
+//
+// No id needs to be fenced for safety: a deposed leader cannot commit its tombstones, and so never writes to a target.
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import { VltavaError } from '../../model/errors.ts'

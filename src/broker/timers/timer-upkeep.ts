@@ -1,3 +1,5 @@
+// The background writes to one partition of the timer topic, one small step at a time. None of them changes a pending timer of an
+// existing target.
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'

@@ -1,3 +1,5 @@
+// Appends what clients produce to one partition of the timer topic, in the order of arrival. A batch may wait briefly: for the
+// index to load, for the time from which delays count, or for the metadata of a target that was created a moment ago.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'

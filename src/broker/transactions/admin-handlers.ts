@@ -1,3 +1,4 @@
+// The native APIs that list, describe and abort transactions.
 import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'

@@ -1,3 +1,4 @@
+// Carries out stored decisions: sends a marker to each partition's current leader until that has committed it.
 import type { Task, TaskScope } from '../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'

@@ -1,3 +1,5 @@
+// The transaction coordinator (docs/adr/0056-the-stored-decision-ends-a-transaction.md). It has one shard per partition of
+// __transaction_state that this broker leads. It is protocol-neutral: native-transactions.ts and kafka/transactions translate.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -1,3 +1,5 @@
+// Compacts the logs of compacted topics one at a time, the largest dirty ratio first. Each replica compacts independently, below
+// its own last stable offset. The work is done in small steps that yield to the rest of the broker.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'

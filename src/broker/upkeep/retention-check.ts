@@ -1,3 +1,6 @@
+// Periodically rolls old active segments, and deletes records beyond retention.ms or retention.bytes from the logs that this
+// broker leads. Followers trim their logs to the leader's log start offset. So only the leader's clock decides, and a replica
+// without a leader deletes nothing.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { PeriodicTask, TaskScope } from '../../base/async/task-scope.ts'
 import { isExpired, planRetention, type RetentionClockReading } from '../../log/retention-plan.ts'

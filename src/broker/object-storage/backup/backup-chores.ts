@@ -1,3 +1,5 @@
+// On the active broker with the lowest id: starts scheduled backups, runs them, writes their manifests, and deletes backups. Each
+// chore follows from the metadata and can be repeated, so another broker takes over at any point.
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'

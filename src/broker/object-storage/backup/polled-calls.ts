@@ -1,3 +1,5 @@
+// Work that can take longer than a request may. The caller repeats its request until the result is there, so it notices a dead
+// broker as quickly as with any other request, and a timeout wastes no work.
 import { settledWithin } from '../../../base/async/settled-within.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'

@@ -1,3 +1,5 @@
+// Carries out this broker's share of the running restores. One broker creates the metadata, and removes the pin at the end. In
+// between, each leader copies or downloads its partitions. All work follows from the metadata, so it resumes after any failure.
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'

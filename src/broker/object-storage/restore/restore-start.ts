@@ -1,3 +1,4 @@
+// Checks everything that could refuse a restore, pins the backup, and only then commits the restore.
 import type { Permissions } from '../../../guard/acl/permissions.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { newTopicId } from '../../../metadata/decisions/decide-create-topic.ts'

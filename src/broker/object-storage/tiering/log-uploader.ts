@@ -1,3 +1,4 @@
+// Copies a range of a replica's log into one object, for tiering and for backups. All uploads of a broker share one rate limit.
 import type { AbortedTransaction } from '../../../log/aborted-index.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
