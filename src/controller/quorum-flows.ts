@@ -105,8 +105,12 @@ export class QuorumHandlers {
       if (clock.monotonicMs() >= deadlineMs) {
         throw new VltavaError('REQUEST_TIMED_OUT', `Node ${nodeId} did not lead within ${timeoutMs} ms.`)
       }
+      // SHUTTING_DOWN would mean that the request had no effect.
       if (this.#leaderTransferPollSleeper.isStopped)
-        throw new VltavaError('SHUTTING_DOWN', 'The controller is stopping.')
+        throw new VltavaError(
+          'REQUEST_TIMED_OUT',
+          `The controller is stopping; node ${nodeId} may still take over.`,
+        )
       await this.#leaderTransferPollSleeper.sleep(LEADER_TRANSFER_POLL_MS)
     }
     return { body: { controllerId: nodeId, term: driver.term } }

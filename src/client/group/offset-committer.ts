@@ -7,6 +7,7 @@ import { type EpochPosition, toVltavaError, VltavaError } from '../../model/erro
 import type { Connection } from '../../net/connection.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { commitPositions } from '../../protocol/groups/positions.ts'
+import { indefinite } from '../cluster/call.ts'
 import type { Assignment } from './assignment.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import { isFenced, type Membership } from './membership.ts'
@@ -192,7 +193,9 @@ export class OffsetCommitter {
     const isReassigned = isFenced(error) || error.code === 'STALE_MEMBER_EPOCH'
     if (owned.commitError === null)
       log.warn('commit-refused', { group, ...owned.topicPartition, code: error.code, detail: error.message })
-    owned.commitError = isReassigned ? notOwnedError(owned) : error
+    // The refusal of a retry says nothing about the attempt before it.
+    const refusal = this.#retryState === null ? error : indefinite(error)
+    owned.commitError = isReassigned ? notOwnedError(owned) : refusal
     if (isReassigned) this.#membership.heartbeatNow()
   }
 }

@@ -1,5 +1,6 @@
 // The network fails after the cluster has applied a change. No method may then report an error without effect.
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { GroupCoordinator } from '../../../src/broker/groups/group-coordinator.ts'
 import { Client } from '../../../src/client/client.ts'
 import { DeadLetters } from '../../../src/client/dead-letters/dead-letters.ts'
 import { GroupConsumer } from '../../../src/client/group/group-consumer.ts'
@@ -7,6 +8,7 @@ import { Producer } from '../../../src/client/producer/producer.ts'
 import { Topic } from '../../../src/client/typed/topic.ts'
 import { toVltavaError, VltavaError } from '../../../src/model/errors.ts'
 import { Connection } from '../../../src/net/connection.ts'
+import { transferController } from '../../../src/protocol/quorum-admin.ts'
 import { APIS } from '../../../src/protocol/wire/api-table.ts'
 import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
 import { CHANGES } from '../admin/admin-methods.ts'
@@ -140,6 +142,45 @@ describe('a change that the cluster has applied', () => {
       await stage.virtual.pass(300)
     }
     expect([...stage.virtual.failures, ...stage.virtual.logged]).toEqual([])
+  })
+})
+
+describe('a refusal after a change has begun', () => {
+  it('an offset commit loses its response, and its retry is refused -> not definite', async () => {
+    const stage = await startCluster()
+    const { virtual, other } = stage
+    await virtual.done(other.admin.createTopic({ name: 't' }))
+    await virtual.done(other.producer().send({ topic: 't', value: 'a' }))
+    const fault = { api: 'commit-positions', losesResponse: true, staysDown: false }
+    const { error } = await callWithFault(stage, fault, async ({ client }) => {
+      const consumer = client.consumer({ group: 'c', topics: ['t'], from: 'beginning', autoCommit: false })
+      for await (const _record of consumer) {
+        vi.spyOn(GroupCoordinator.prototype, 'commit')
+          .mockResolvedValueOnce([null])
+          .mockRejectedValue(new VltavaError('GROUP_AUTHORIZATION_FAILED'))
+        return await consumer.commit()
+      }
+    })
+    expect(error).toMatchObject({ code: 'GROUP_AUTHORIZATION_FAILED', definite: false })
+  })
+
+  it('the controller stops during its transfer -> not definite', async () => {
+    const { virtual } = await startCluster()
+    const { cluster } = virtual
+    const leaderId = cluster.node(1).server!.controller!.controllerId!
+    const nodeId = leaderId === 1 ? 2 : 1
+    const { peers } = cluster.node(4).server!.broker!.services
+    cluster.node(nodeId).pause()
+    const timeout = { timeoutMs: 5_000 }
+    const result = peers
+      .toBroker(leaderId, transferController, { nodeId, ...timeout }, timeout)
+      .catch(toVltavaError)
+    await virtual.pass(50)
+    await virtual.done(cluster.node(leaderId).server!.controller!.stop())
+    expect(await virtual.done(result)).toMatchObject({
+      message: expect.stringContaining('stopping'),
+      definite: false,
+    })
   })
 })
 
