@@ -1,5 +1,5 @@
 // Module hooks with which Node runs the TypeScript of this checkout. They are synchronous, so that both of Node's hook APIs take them.
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 import { transformSync } from 'rolldown/utils'
@@ -19,6 +19,11 @@ const USING_HELPER_URL = `data:text/javascript,${encodeURIComponent(output[0].co
 
 export function resolve(specifier, context, nextResolve) {
   if (specifier === USING_HELPER) return { url: USING_HELPER_URL, shortCircuit: true }
+  // The benchmarks import each other by their compiled names.
+  if (/^\.\.?\/.*\.js$/.test(specifier) && context.parentURL?.endsWith('.ts')) {
+    const source = new URL(specifier.replace(/js$/, 'ts'), context.parentURL)
+    if (existsSync(source)) return { url: source.href, format: 'module', shortCircuit: true }
+  }
   if (!/^\.\.?\/.*\.ts$/.test(specifier)) return nextResolve(specifier, context)
   // Relative imports name their file exactly, so thousands of them can skip Node's lookups on disk.
   return { url: new URL(specifier, context.parentURL).href, format: 'module', shortCircuit: true }
