@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { BlockSizeCache, NodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
 
 const MIB = 1024 * 1024
@@ -39,8 +39,15 @@ describe('block sizes of a disk', () => {
   })
 
   it('STO-16: the space of a disk -> in blocks of that size', async () => {
-    const small = await new NodeFileSystem(new BlockSizeCache(async () => 1)).space('.')
-    const large = await new NodeFileSystem(new BlockSizeCache(async () => 1_000)).space('.')
+    const spaceWith = (blockBytes: number) => {
+      const sizes = new BlockSizeCache(async () => blockBytes)
+      const blockSizeOf = sizes.blockSizeOf.bind(sizes)
+      // Recent versions of Node report the real `frsize`, which would win.
+      vi.spyOn(sizes, 'blockSizeOf').mockImplementation((path, { bsize }) => blockSizeOf(path, { bsize }))
+      return new NodeFileSystem(sizes).space('.')
+    }
+    const small = await spaceWith(1)
+    const large = await spaceWith(1_000)
     // Others use the disk meanwhile.
     expect(large.totalBytes / small.totalBytes).toBeGreaterThan(900)
     expect(large.totalBytes / small.totalBytes).toBeLessThan(1_100)
