@@ -65,7 +65,7 @@ const GROUPS: readonly Group[] = [
     ],
   },
   {
-    // Like `cluster`, but with workers of its own: a worker keeps the top-level variables of every file that it has run.
+    // `client` and `server` are apart from `cluster` to get new workers: a worker keeps the top-level variables of all its files.
     name: 'client',
     files: ['{cli,client}/**/*'],
     slow: [
@@ -79,9 +79,18 @@ const GROUPS: readonly Group[] = [
     ],
   },
   {
+    name: 'server',
+    files: ['{guard,kafka,server}/**/*'],
+    slow: [
+      'guard/{acl/clients,authentication/locked-cluster,quotas/clients}',
+      'kafka/{data/fetch-session-model,listener/bad-input,share/share-fetch}',
+      'server/secured-network',
+    ],
+  },
+  {
     // Nodes, clients and whole clusters inside the test's process, mostly on virtual time.
     name: 'cluster',
-    files: ['{broker,controller,guard,kafka,scenarios,server,simulation,testing}/**/*', 'raft/simulation'],
+    files: ['{broker,controller,scenarios,simulation,testing}/**/*', 'raft/simulation'],
     slow: [
       'broker/{coordinator/group-coordinator,coordinator/offset-transactions,coordinator/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
       'broker/{backup/*,restore/restore,tiering/uploads}',
@@ -89,8 +98,6 @@ const GROUPS: readonly Group[] = [
       'broker/share/share-manager',
       'broker/timers/faults',
       'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
-      'guard/{acl/clients,authentication/locked-cluster,quotas/clients}',
-      'kafka/{data/fetch-session-model,listener/bad-input,share/share-fetch}',
       'raft/simulation',
       'scenarios/faults/{controller-link,damaged-logs,dropped-tails,flips-above-high-watermark,gray-failures}',
       'scenarios/faults/{last-node-stops,restart-order,starting-cluster,storage-faults}',
@@ -98,7 +105,6 @@ const GROUPS: readonly Group[] = [
       'scenarios/links/*',
       'scenarios/operations/!(reassignment|topic-settings)',
       'scenarios/{compacted-transactions,reads/causal,reads/point-reads,retention,virtual-time}',
-      'server/secured-network',
       'simulation/**/*',
       'testing/{cluster/start-cluster,scenario/simulate,simulation/nemesis}',
     ],
@@ -152,6 +158,8 @@ const ENGINE_PROJECT: TestProjectInlineConfiguration = {
 const SHARED_WORKER_FLAGS = [
   // By default V8 lets the heap grow to four times its live size.
   '--heap-growing-percent=100',
+  // The default of Node 20. That of Node 24 costs each worker over 100 MB more.
+  '--max-semi-space-size=16',
   // Node 20 spends much of a worker's CPU time optimizing code for clusters that are about to stop. Later versions lack this flag.
   ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=1000000'] : []),
 ]
@@ -166,6 +174,8 @@ function workerOptions({ isolate, mocksModules }: Group): TestProjectInlineConfi
   return {
     isolate: isolate === true,
     experimental: { viteModuleRunner: false, nodeLoader: false },
+    // With a fixed threshold, glibc returns the memory of large buffers to the system.
+    env: isolate ? {} : { MALLOC_MMAP_THRESHOLD_: String(256 * 1024) },
     execArgv: ['--import', loader, ...(isolate ? [] : SHARED_WORKER_FLAGS)],
   }
 }

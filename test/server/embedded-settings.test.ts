@@ -1,6 +1,7 @@
 // A program that embeds a node gets the same checks of its settings as `vltava serve`.
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { readConfig } from '../../src/server/config.ts'
+import { SMALL_JOURNAL } from '../../src/testing/cluster/node-lifecycle.ts'
 import { Nodes } from '../kafka/nodes.ts'
 
 describe('the settings of an embedded node', () => {
@@ -19,7 +20,13 @@ describe('the settings of an embedded node', () => {
     const flags = { 'log.dir': '/node', 'listener.port': 0, authoriser: 'on' }
     await nodes.start(
       {},
-      { config: readConfig({ flags, environment: { VLTAVA_PEERS: '1@a:1' }, file: null }) },
+      {
+        config: readConfig({
+          flags: { ...SMALL_JOURNAL, ...flags },
+          environment: { VLTAVA_PEERS: '1@a:1' },
+          file: null,
+        }),
+      },
     )
     expect(nodes.log.named('variable-unknown')).toMatchObject([
       { fields: { name: 'authoriser', reason: expect.stringContaining('authorizer may be meant') } },
