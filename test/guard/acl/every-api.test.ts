@@ -15,8 +15,15 @@ const EVERYTHING = RESOURCES.flatMap((resource) =>
 )
 const NEEDED = [...new Set([...nativeCases(''), ...kafkaCases('')].flatMap(([, needs]) => needs))]
 
+/** Otherwise the one broker cannot create these topics, and each request that needs them waits for two seconds. */
+const settings = {
+  'transaction.state.log.replication.factor': 1,
+  'timer.topic.replication.factor': 1,
+  'timer.topic.num.partitions': 1,
+}
+
 const cluster = new RuledCluster()
-beforeAll(() => cluster.start({ isCombined: false }))
+beforeAll(() => cluster.start({ isCombined: false, settings }))
 afterAll(() => cluster.stop())
 
 /** The refusals anywhere in an answer. A lag has no error, so its absence counts. */
