@@ -167,6 +167,8 @@ describe('a refusal after a change has begun', () => {
   it('the controller stops during its transfer -> not definite', async () => {
     const { virtual } = await startCluster()
     const { cluster } = virtual
+    // A transfer needs a target that has responded since the election.
+    await virtual.pass(2_000)
     const leaderId = cluster.node(1).server!.controller!.controllerId!
     const nodeId = leaderId === 1 ? 2 : 1
     const { peers } = cluster.node(4).server!.broker!.services
