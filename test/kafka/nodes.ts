@@ -17,7 +17,12 @@ export class Nodes {
     fileSystem: new MemoryFileSystem(),
   }
   readonly #servers: NodeServer[] = []
+  readonly #journal: ConfigSource
   #startsCount = 0
+
+  constructor({ hasDefaultJournal = false } = {}) {
+    this.#journal = hasDefaultJournal ? {} : SMALL_JOURNAL
+  }
 
   /** Resolves when the node serves. */
   async start(given: ConfigSource = {}, options: Partial<NodeServerOptions> = {}): Promise<NodeServer> {
@@ -29,7 +34,7 @@ export class Nodes {
       'broker.heartbeat.interval.ms': 50,
       // The controller would undo a test's elections 5 s after the start, in whichever test runs then.
       'leader.imbalance.check.interval.seconds': 0,
-      ...SMALL_JOURNAL,
+      ...this.#journal,
       ...given,
     }
     const config = readConfig({ flags, environment: {}, file: null })

@@ -26,7 +26,7 @@ import { Nodes } from '../kafka/nodes.ts'
 const MIB = 2 ** 20
 const { NONE, GROUP_MAX_SIZE_REACHED } = KAFKA_ERRORS
 
-const nodes = new Nodes()
+const nodes = new Nodes({ hasDefaultJournal: true })
 afterEach(() => nodes.stop())
 
 const until = (isMet: () => unknown): Promise<unknown> =>
