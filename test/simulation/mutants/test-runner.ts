@@ -56,7 +56,7 @@ export class TestRunner {
         // The module cache of the project's config could serve a module without its mutants.
         config: false,
         root: fileURLToPath(repositoryUrl),
-        setupFiles: ['test/simulation/mutants/vitest-setup.ts'],
+        setupFiles: ['test/support/setup.ts', 'test/simulation/mutants/vitest-setup.ts'],
         watch: false,
         reporters: [{}],
         maxWorkers: 1,
