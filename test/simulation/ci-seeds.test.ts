@@ -31,7 +31,7 @@ async function runCi(lucky: number | null): Promise<{ lastSeed: number; problems
   }).run()
   return {
     lastSeed,
-    problems: coverage.report('always').flatMap(({ isProblem, text }) => (isProblem ? text : [])),
+    problems: coverage.report('in CI').flatMap(({ isProblem, text }) => (isProblem ? text : [])),
   }
 }
 
@@ -66,4 +66,15 @@ it('SIM-25: a sweep misses marks -> always named, and a failure only with enough
     ])
   }
   expect(coverage.report('never')).toEqual([{ text, isProblem: false }])
+})
+
+it('SIM-25: CI misses a mark that only sweeps require -> named, without a failure or more seeds', () => {
+  const coverage = new Coverage()
+  const names = COVERAGE.tiering.marks.filter((name) => name !== 'log backup-cut-repeated')
+  coverage.add({ seed: FIRST_SEEDS.tiering, marks: Object.fromEntries(names.map((name) => [name, 1])) })
+  expect(coverage.missingForCi('tiering')).toEqual([])
+  expect(coverage.report('in CI')).toContainEqual({
+    text: expect.stringContaining('cut-repeated'),
+    isProblem: false,
+  })
 })

@@ -37,7 +37,9 @@ export function ciSeeds(coverage: Coverage): ChosenSeeds {
     seeds: [...new Set([...compared, ...fixed.flat()])],
     isCompared: (seed) => compared.has(seed),
     extraSeed() {
-      const kind = LOAD_KINDS.find((one) => taken[one] < FIXED_SEEDS_MAX && coverage.missing(one).length > 0)
+      const kind = LOAD_KINDS.find(
+        (one) => taken[one] < FIXED_SEEDS_MAX && coverage.missingForCi(one).length > 0,
+      )
       return kind === undefined ? null : FIRST_SEEDS[kind] + taken[kind]++
     },
     described: `at least ${describeRanges(fixed)}; twice ${describeRanges(fresh)}`,

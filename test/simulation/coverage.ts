@@ -170,7 +170,10 @@ const TIERING_MARKS: readonly string[] = [
   'restored without a store',
 ]
 
-/** For each kind of load: the marks, and the number of seeds from which on a sweep must reach them all. CI always must. */
+/** Too rare for CI to wait for. */
+const SWEEP_ONLY_MARKS: readonly string[] = ['log backup-cut-repeated']
+
+/** For each kind of load: the marks, and the number of seeds from which on a sweep must reach them all. */
 export const COVERAGE: Readonly<
   Record<LoadKind, { readonly runs: number; readonly marks: readonly string[] }>
 > = {
@@ -200,18 +203,20 @@ export class Coverage {
     for (const name of Object.keys(marks)) reached.marks.set(name, (reached.marks.get(name) ?? 0) + 1)
   }
 
-  missing(kind: LoadKind): readonly string[] {
-    return missingMarks(this.#reached.get(kind)!.marks, COVERAGE[kind].marks)
+  missingForCi(kind: LoadKind): readonly string[] {
+    return missingMarks(this.#reached.get(kind)!.marks, COVERAGE[kind].marks).filter(
+      (name) => !SWEEP_ONLY_MARKS.includes(name),
+    )
   }
 
   /** One line for each kind of load that ran. A missing mark is named even where it is not required. */
   report(
-    required: 'always' | 'with enough seeds' | 'never',
+    required: 'in CI' | 'with enough seeds' | 'never',
   ): readonly { readonly text: string; readonly isProblem: boolean }[] {
     return [...this.#reached].flatMap(([kind, { seeds, marks }]) => {
-      if (seeds === 0 && required !== 'always') return []
+      if (seeds === 0 && required !== 'in CI') return []
       const { runs, marks: names } = COVERAGE[kind]
-      const missing = this.missing(kind)
+      const missing = missingMarks(marks, names)
       if (missing.length === 0) {
         const rarest = names.toSorted((a, b) => marks.get(a)! - marks.get(b)!).slice(0, RAREST_SHOWN)
         const counts = rarest.map((name) => `${name} (${marks.get(name)})`).join(', ')
@@ -220,8 +225,13 @@ export class Coverage {
           isProblem: false,
         }
       }
-      const isProblem = required === 'always' || (required === 'with enough seeds' && seeds >= runs)
-      const meaning = isProblem ? 'so not tested' : `which fails only from ${runs} seeds on, with all faults`
+      const isProblem =
+        required === 'in CI'
+          ? this.missingForCi(kind).length > 0
+          : required === 'with enough seeds' && seeds >= runs
+      const meaning = isProblem
+        ? 'so not tested'
+        : `which fails only a sweep of ${runs} seeds with all faults`
       return {
         text: `${kind}: never reached in ${seeds} seeds, ${meaning}: ${missing.join(', ')}`,
         isProblem,

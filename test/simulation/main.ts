@@ -233,7 +233,7 @@ class Runner {
       const sorted = [...this.#totals.marks].sort(([a], [b]) => (a < b ? -1 : 1))
       for (const [name, count] of sorted) console.log(`  ${name}: ${count}`)
     }
-    const required = this.#flags.ci ? 'always' : 'with enough seeds'
+    const required = this.#flags.ci ? 'in CI' : 'with enough seeds'
     for (const { text, isProblem } of this.#coverage.report(
       this.#flags.faults === undefined ? required : 'never',
     )) {
