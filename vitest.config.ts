@@ -92,8 +92,8 @@ const GROUPS: readonly Group[] = [
     name: 'cluster',
     files: ['{broker,controller,scenarios,simulation,testing}/**/*', 'raft/simulation'],
     slow: [
-      'broker/{coordinator/group-coordinator,coordinator/offset-transactions,coordinator/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
-      'broker/{backup/*,restore/restore,tiering/uploads}',
+      'broker/{groups/group-coordinator,groups/offset-transactions,groups/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
+      'broker/object-storage/{backup/*,restore/restore}',
       'broker/fetch/recycled-buffers',
       'broker/share/share-manager',
       'broker/timers/faults',

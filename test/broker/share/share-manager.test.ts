@@ -3,7 +3,7 @@ import { parseDeadLetter } from '../../../src/model/queues/dead-letter-format.ts
 import { resetQueue } from '../../../src/protocol/queues/queue-admin.ts'
 import { closeShareSession } from '../../../src/protocol/queues/share-fetch.ts'
 import { lines, VirtualTopic } from '../../scenarios/virtual-topic.ts'
-import { groupId } from '../coordinator/wired-group.ts'
+import { groupId } from '../groups/wired-group.ts'
 import { type Member, WiredQueue } from './wired-queue.ts'
 
 const textOf = (bytes: Uint8Array | null) => bytes && new TextDecoder().decode(bytes)

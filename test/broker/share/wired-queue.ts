@@ -8,7 +8,7 @@ import { shareAcknowledge, shareFetch } from '../../../src/protocol/queues/share
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { lines, VirtualTopic } from '../../scenarios/virtual-topic.ts'
 import { offsetsOf } from '../../share/partitions.ts'
-import { groupId, Wire, WiredGroup } from '../coordinator/wired-group.ts'
+import { groupId, Wire, WiredGroup } from '../groups/wired-group.ts'
 
 const OPTIONS = {
   deliveryCountLimit: 2,

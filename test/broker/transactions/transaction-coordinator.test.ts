@@ -6,7 +6,7 @@ import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
 import { alterConfigs } from '../../../src/protocol/configs.ts'
 import { electLeaders } from '../../../src/protocol/elect-leaders.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
-import { expectRefusal } from '../coordinator/wired-group.ts'
+import { expectRefusal } from '../groups/wired-group.ts'
 import { servicesOf, transactionalId, WiredTransaction } from './wired-transaction.ts'
 
 const DAY_MS = 86_400_000

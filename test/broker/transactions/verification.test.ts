@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { expectRefusal } from '../coordinator/wired-group.ts'
+import { expectRefusal } from '../groups/wired-group.ts'
 import { batchOf, WiredTransaction } from './wired-transaction.ts'
 
 describe.each([1, 2] as const)('transaction version %d', (version) => {

@@ -5,7 +5,7 @@ import { deleteGroupsApi, describeGroupsApi } from '../../../src/kafka-wire/apis
 import { offsetDeleteApi, offsetFetchApi } from '../../../src/kafka-wire/apis/group-offsets.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
-import { groupId, WiredGroup } from '../../broker/coordinator/wired-group.ts'
+import { groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
 import { KafkaGroup } from './kafka-group.ts'
 
 const COORDINATOR_LOAD_IN_PROGRESS = 14

@@ -6,7 +6,7 @@ import {
   incrementalAlterConfigsApi,
 } from '../../../src/kafka-wire/apis/configs.ts'
 import { groupHeartbeat } from '../../../src/protocol/groups/membership.ts'
-import { groupId, WiredGroup } from '../../broker/coordinator/wired-group.ts'
+import { groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
 import { JOIN_848, KafkaGroup } from './kafka-group.ts'
 
 const SESSION = 'consumer.session.timeout.ms'

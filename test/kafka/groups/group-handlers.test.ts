@@ -22,7 +22,7 @@ import {
   offsetFetchApi,
 } from '../../../src/kafka-wire/apis/group-offsets.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
-import { expectRefusal, groupId, WiredGroup } from '../../broker/coordinator/wired-group.ts'
+import { expectRefusal, groupId, WiredGroup } from '../../broker/groups/wired-group.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 import { ASSIGNMENT, JOIN, JOIN_848, KafkaGroup, SUBSCRIPTION } from './kafka-group.ts'
 

@@ -16,7 +16,7 @@ import {
   encodeResponse,
 } from '../../../src/kafka-wire/codec/frame.ts'
 import { ANONYMOUS } from '../../../src/model/login.ts'
-import { groupId, type WiredGroup } from '../../broker/coordinator/wired-group.ts'
+import { groupId, type WiredGroup } from '../../broker/groups/wired-group.ts'
 import type { Received, Sent } from '../kafka-socket.ts'
 
 export const SUBSCRIPTION = encodeSubscription({ topics: ['orders'] })

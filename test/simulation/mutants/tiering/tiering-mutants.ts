@@ -101,7 +101,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     },
     killer: {
       kind: 'tests',
-      files: ['test/broker/backup/cut.test.ts'],
+      files: ['test/broker/object-storage/backup/cut.test.ts'],
       expected: /OBJ-25: a commit has reached only one partition/,
       reason: 'whole clusters find it (BACKUP-CUT), but at about one seed in a hundred',
     },

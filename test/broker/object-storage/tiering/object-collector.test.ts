@@ -1,20 +1,24 @@
 import { expect, test } from 'vitest'
-import { TaskScope } from '../../../src/base/async/task-scope.ts'
-import { ObjectCollector } from '../../../src/broker/object-storage/tiering/object-collector.ts'
-import { type ClusterImage, EMPTY_IMAGE, type PartitionImage } from '../../../src/metadata/cluster-image.ts'
-import { VltavaError } from '../../../src/model/errors.ts'
-import type { BackupState } from '../../../src/model/tiering/backup-state.ts'
-import type { RemoteRange } from '../../../src/model/tiering/remote-log.ts'
-import { BackupCatalog } from '../../../src/remote/backups/backup-catalog.ts'
-import { CONTENTS_FILE } from '../../../src/remote/backups/backup-format.ts'
-import { loadManifest, walkManifests } from '../../../src/remote/log/object-loads.ts'
-import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
-import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
-import { rootOf } from '../../../src/tiering/manifest.ts'
-import { indexNameOf } from '../../../src/tiering/object-names.ts'
-import { clusterOf, id128, partition, TOPIC, withTopic } from '../../metadata/cluster-fixture.ts'
-import { cpu } from '../../record/batches.ts'
-import { CLUSTER, DIRECTORY, StoredLog, toArray } from '../../remote/log/stored-log.ts'
+import { TaskScope } from '../../../../src/base/async/task-scope.ts'
+import { ObjectCollector } from '../../../../src/broker/object-storage/tiering/object-collector.ts'
+import {
+  type ClusterImage,
+  EMPTY_IMAGE,
+  type PartitionImage,
+} from '../../../../src/metadata/cluster-image.ts'
+import { VltavaError } from '../../../../src/model/errors.ts'
+import type { BackupState } from '../../../../src/model/tiering/backup-state.ts'
+import type { RemoteRange } from '../../../../src/model/tiering/remote-log.ts'
+import { BackupCatalog } from '../../../../src/remote/backups/backup-catalog.ts'
+import { CONTENTS_FILE } from '../../../../src/remote/backups/backup-format.ts'
+import { loadManifest, walkManifests } from '../../../../src/remote/log/object-loads.ts'
+import { MemoryProcess } from '../../../../src/testing/process/memory-process.ts'
+import { RecordingLog } from '../../../../src/testing/process/recording-log.ts'
+import { rootOf } from '../../../../src/tiering/manifest.ts'
+import { indexNameOf } from '../../../../src/tiering/object-names.ts'
+import { clusterOf, id128, partition, TOPIC, withTopic } from '../../../metadata/cluster-fixture.ts'
+import { cpu } from '../../../record/batches.ts'
+import { CLUSTER, DIRECTORY, StoredLog, toArray } from '../../../remote/log/stored-log.ts'
 
 const INTERVAL_MS = 10_000
 const DELAY_MS = 2_000

@@ -1,31 +1,31 @@
 // The races and limits that whole clusters rarely reach. test/scenarios/history/ has the rest.
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
-import { TaskScope } from '../../../src/base/async/task-scope.ts'
-import { silentLog } from '../../../src/base/log.ts'
-import { seededRandom } from '../../../src/base/random.ts'
+import { deferred } from '../../../../src/base/async/deferred.ts'
+import { TaskScope } from '../../../../src/base/async/task-scope.ts'
+import { silentLog } from '../../../../src/base/log.ts'
+import { seededRandom } from '../../../../src/base/random.ts'
 import {
   RemoteReads,
   type RemoteReadsOptions,
-} from '../../../src/broker/object-storage/reads/remote-reads.ts'
-import { type Replica, readReplica } from '../../../src/broker/partition/replica-read.ts'
-import { findTimestamp } from '../../../src/broker/partition/timestamp-search.ts'
-import { VltavaError } from '../../../src/model/errors.ts'
+} from '../../../../src/broker/object-storage/reads/remote-reads.ts'
+import { type Replica, readReplica } from '../../../../src/broker/partition/replica-read.ts'
+import { findTimestamp } from '../../../../src/broker/partition/timestamp-search.ts'
+import { VltavaError } from '../../../../src/model/errors.ts'
 import {
   REMOTE_LOADING_POSITIONS_MAX,
   REMOTE_WAITING_MAX_BYTES,
-} from '../../../src/model/tiering/read-limits.ts'
-import { emptyRange } from '../../../src/model/tiering/remote-log.ts'
-import { baseOffsetOf } from '../../../src/record/batch-format.ts'
-import { updateRange } from '../../../src/remote/log/manifest-writer.ts'
-import { writeObject } from '../../../src/remote/log/object-writer.ts'
-import { PartitionObjects } from '../../../src/remote/log/partition-objects.ts'
-import { RemoteLogReader } from '../../../src/remote/log/remote-log-reader.ts'
-import { MemoryObjectStore } from '../../../src/remote/store/memory-store.ts'
-import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
-import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
-import { MemoryProcess } from '../../../src/testing/process/memory-process.ts'
-import { batchOf, cpu, record } from '../../record/batches.ts'
+} from '../../../../src/model/tiering/read-limits.ts'
+import { emptyRange } from '../../../../src/model/tiering/remote-log.ts'
+import { baseOffsetOf } from '../../../../src/record/batch-format.ts'
+import { updateRange } from '../../../../src/remote/log/manifest-writer.ts'
+import { writeObject } from '../../../../src/remote/log/object-writer.ts'
+import { PartitionObjects } from '../../../../src/remote/log/partition-objects.ts'
+import { RemoteLogReader } from '../../../../src/remote/log/remote-log-reader.ts'
+import { MemoryObjectStore } from '../../../../src/remote/store/memory-store.ts'
+import type { PartitionLog } from '../../../../src/storage/partition-log/partition-log.ts'
+import { ManualClock } from '../../../../src/testing/process/manual-clock.ts'
+import { MemoryProcess } from '../../../../src/testing/process/memory-process.ts'
+import { batchOf, cpu, record } from '../../../record/batches.ts'
 
 const END = 20
 const BATCHES = Array.from({ length: END }, (_, offset) => {

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { deferred } from '../../../src/base/async/deferred.ts'
-import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
-import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
-import { createPartitions } from '../../../src/protocol/topics.ts'
-import { lines } from '../../scenarios/virtual-topic.ts'
+import { deferred } from '../../../../src/base/async/deferred.ts'
+import { OFFSETS_TOPIC } from '../../../../src/model/group-names.ts'
+import { TRANSACTIONS_TOPIC } from '../../../../src/model/topic-name.ts'
+import { createPartitions } from '../../../../src/protocol/topics.ts'
+import { lines } from '../../../scenarios/virtual-topic.ts'
 import { BackupStage } from './backup-stage.ts'
 
 /** Writes the value to `a` and `b` in one transaction. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { lines } from '../../scenarios/virtual-topic.ts'
+import { lines } from '../../../scenarios/virtual-topic.ts'
 import { BackupStage } from './backup-stage.ts'
 
 /** Four objects. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { topicNamed } from '../../../src/metadata/cluster-image.ts'
+import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
 import { NEW, OLD, Site, TIERED } from './site.ts'
 
 const COMPACTED = { 'cleanup.policy': 'compact' }

@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { text } from '../../../src/client/node.ts'
-import { MemoryBuckets } from '../../../src/remote/store/memory-bucket.ts'
-import { STORE_OPERATIONS } from '../../../src/remote/store/store-checks.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { text } from '../../../../src/client/node.ts'
+import { MemoryBuckets } from '../../../../src/remote/store/memory-bucket.ts'
+import { STORE_OPERATIONS } from '../../../../src/remote/store/store-checks.ts'
+import { VirtualCluster } from '../../../scenarios/virtual-cluster.ts'
 
 const STORE = 'memory://store'
 const OTHER = 'memory://other'

@@ -1,15 +1,15 @@
 // Clusters on virtual time that share their object stores. Each has its own clock, so only one of them runs at a time.
 import { expect } from 'vitest'
-import type { Admin } from '../../../src/client/admin/admin.ts'
+import type { Admin } from '../../../../src/client/admin/admin.ts'
 import type {
   RestoreDescription,
   StartRestoreOptions,
-} from '../../../src/client/admin/backups/restore-types.ts'
-import type { Client } from '../../../src/client/client.ts'
-import { text } from '../../../src/client/typed/text-codecs.ts'
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
-import { type MemoryBucket, MemoryBuckets } from '../../../src/remote/store/memory-bucket.ts'
-import { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+} from '../../../../src/client/admin/backups/restore-types.ts'
+import type { Client } from '../../../../src/client/client.ts'
+import { text } from '../../../../src/client/typed/text-codecs.ts'
+import type { ClusterImage } from '../../../../src/metadata/cluster-image.ts'
+import { type MemoryBucket, MemoryBuckets } from '../../../../src/remote/store/memory-bucket.ts'
+import { VirtualCluster } from '../../../scenarios/virtual-cluster.ts'
 
 export const OLD = 'memory://old'
 export const NEW = 'memory://new'

@@ -1,17 +1,17 @@
 // The steps of a restore, through the controller's decisions.
 import { describe, expect, it } from 'vitest'
-import { seededRandom } from '../../../src/base/random.ts'
-import { planRestore } from '../../../src/broker/object-storage/restore/restore-plan.ts'
-import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
-import { decideOffsetsTopic } from '../../../src/metadata/decisions/decide-coordinator-topic.ts'
-import { decideCreateTopic } from '../../../src/metadata/decisions/decide-create-topic.ts'
-import { type MetadataRecord, metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
-import { decideRestoreChange } from '../../../src/metadata/tiering/decide-restore.ts'
-import { emptyRange } from '../../../src/model/tiering/remote-log.ts'
-import { type RestoreChange, restoreChangeSchema } from '../../../src/model/tiering/restore-change.ts'
-import { RESTORES_MAX, type RestoreState } from '../../../src/model/tiering/restore-state.ts'
-import { decodeWire, encodeWire } from '../../../src/protocol/wire/codec.ts'
-import { RAFT_DEFAULTS } from '../../../src/raft/config.ts'
+import { seededRandom } from '../../../../src/base/random.ts'
+import { planRestore } from '../../../../src/broker/object-storage/restore/restore-plan.ts'
+import type { ClusterImage } from '../../../../src/metadata/cluster-image.ts'
+import { decideOffsetsTopic } from '../../../../src/metadata/decisions/decide-coordinator-topic.ts'
+import { decideCreateTopic } from '../../../../src/metadata/decisions/decide-create-topic.ts'
+import { type MetadataRecord, metadataBatchSchema } from '../../../../src/metadata/metadata-records.ts'
+import { decideRestoreChange } from '../../../../src/metadata/tiering/decide-restore.ts'
+import { emptyRange } from '../../../../src/model/tiering/remote-log.ts'
+import { type RestoreChange, restoreChangeSchema } from '../../../../src/model/tiering/restore-change.ts'
+import { RESTORES_MAX, type RestoreState } from '../../../../src/model/tiering/restore-state.ts'
+import { decodeWire, encodeWire } from '../../../../src/protocol/wire/codec.ts'
+import { RAFT_DEFAULTS } from '../../../../src/raft/config.ts'
 import {
   apply,
   CAUSE,
@@ -21,7 +21,7 @@ import {
   id128,
   TOPIC,
   withTopic,
-} from '../../metadata/cluster-fixture.ts'
+} from '../../../metadata/cluster-fixture.ts'
 
 const RESTORE: RestoreState = {
   restoreId: 'r'.repeat(32),
