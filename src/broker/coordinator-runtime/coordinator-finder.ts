@@ -2,8 +2,7 @@
 
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { MetadataOffset, TopicPartition } from '../../model/ids.ts'
-import type { ControllerChannel } from '../cluster/controller-channel.ts'
+import type { TopicPartition } from '../../model/ids.ts'
 import {
   type CoordinatorTopic,
   coordinatorIn,
@@ -11,16 +10,13 @@ import {
   findCoordinatorTopic,
   partitionForCoordinatorKey,
 } from '../cluster/coordinator-topic.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 
 /** The timeout for creating the topic, and again for seeing it in the local metadata. */
 const CREATE_TOPIC_TIMEOUT_MS = 2_000
 
-export interface CoordinatorFinderOptions {
+export interface CoordinatorFinderOptions extends Omit<BrokerContext, 'settings'> {
   readonly settings: { readonly topicPartitions: number; readonly topicReplicationFactor: number }
-  readonly registry: Pick<PartitionRegistry, 'appliedImage' | 'areStartupLogsOpen'>
-  readonly controllerChannel: Pick<ControllerChannel, 'request'>
-  readonly whenApplied: (metadataOffset: MetadataOffset, timeoutMs: number) => Promise<void>
 }
 
 export class CoordinatorFinder {

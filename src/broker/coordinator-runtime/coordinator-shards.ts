@@ -10,9 +10,8 @@ import {
   findCoordinatorTopic,
   partitionForCoordinatorKey,
 } from '../cluster/coordinator-topic.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { ShardLoader } from './shard-loader.ts'
 
 export interface Shard {
@@ -22,10 +21,7 @@ export interface Shard {
   stop?(): void
 }
 
-export interface CoordinatorShardsOptions<S extends Shard> {
-  readonly environment: BrokerEnvironment
-  readonly tasks: TaskScope
-  readonly registry: PartitionRegistry
+export interface CoordinatorShardsOptions<S extends Shard> extends Omit<BrokerContext, 'settings'> {
   readonly topic: CoordinatorTopic
   readonly createShard: (loader: ShardLoader) => S
 }

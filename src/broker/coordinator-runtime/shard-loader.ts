@@ -7,7 +7,7 @@ import { nextOffsetOf } from '../../record/batch-format.ts'
 import { forEachBatch } from '../../record/batch-reader.ts'
 import { validateBatch } from '../../record/batch-validation.ts'
 import type { CoordinatorTopic } from '../cluster/coordinator-topic.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { whenOffsetCommitted } from './shard-writer.ts'
 
@@ -24,9 +24,7 @@ export interface Replay {
   flush(): void
 }
 
-export interface ShardLoaderOptions {
-  readonly environment: BrokerEnvironment
-  readonly tasks: TaskScope
+export interface ShardLoaderOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
   readonly topic: CoordinatorTopic
   readonly role: LeaderRole
   readonly onAttemptEnded: () => void

@@ -2,7 +2,6 @@
 // leader never truncates, and rejected appends are retried in order. Responses wait for `whenStored`, so no client sees state
 // that a failover could lose.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import type { TaskScope } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -16,7 +15,7 @@ import { type AssignedBatchHeaderFields, BatchBuilder } from '../../record/batch
 import { writeBaseOffsetAndEpoch } from '../../record/batch-format.ts'
 import type { AppendResult } from '../../storage/append/append-queue.ts'
 import type { CoordinatorTopic } from '../cluster/coordinator-topic.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 const APPEND_RETRY_MS = 100
@@ -47,9 +46,7 @@ interface BufferedWrite<R> {
   readonly committed: Deferred<boolean>
 }
 
-export interface ShardWriterOptions<R> {
-  readonly environment: BrokerEnvironment
-  readonly tasks: TaskScope
+export interface ShardWriterOptions<R> extends Pick<BrokerContext, 'environment' | 'tasks'> {
   readonly topic: CoordinatorTopic
   readonly role: LeaderRole
   readonly commitTimeoutMs: number

@@ -2,7 +2,7 @@
 // that this broker leads. It is protocol-neutral: native-groups.ts and kafka/groups translate requests.
 
 import type { TaskRun } from '../../base/async/task-monitor.ts'
-import { NEVER, type PeriodicTask, type TaskScope } from '../../base/async/task-scope.ts'
+import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import type {
   JoinRequest,
   JoinResult,
@@ -29,15 +29,11 @@ import type {
 } from '../../model/transactions/transaction.ts'
 import { type FoundCoordinator, GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
-import {
-  CoordinatorFinder,
-  type CoordinatorFinderOptions,
-} from '../coordinator-runtime/coordinator-finder.ts'
+import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
-import type { LagMeter, LeaderQueryOptions } from '../requests/lag-meter.ts'
-import type { ClockCheck } from '../upkeep/clock-check.ts'
+import type { LagMeter } from '../requests/lag-meter.ts'
 import { GroupMemory } from './group-memory.ts'
 import { type GroupCounts, GroupShard, type ListedGroup } from './group-shard.ts'
 import { heartbeatDelayMs } from './heartbeat-delay.ts'
@@ -49,13 +45,10 @@ import { ShareGroupCoordinator } from './share-group-coordinator.ts'
 /** A healthy transaction ends milliseconds after it commits offsets. A longer wait would delay a Kafka connection's heartbeats. */
 const STABLE_OFFSETS_WAIT_MS = 500
 
-export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LeaderQueryOptions {
+export interface GroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
   readonly settings: GroupSettings
-  readonly tasks: TaskScope
-  readonly registry: PartitionRegistry
   readonly verifier: TransactionVerification
   readonly lagMeter: Pick<LagMeter, 'measure'>
-  readonly clockCheck: Pick<ClockCheck, 'now'>
 }
 
 /** Request methods can throw VltavaError synchronously or reject with it. */

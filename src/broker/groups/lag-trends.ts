@@ -1,5 +1,4 @@
 // Samples the lag of active groups periodically, so that a single describe request can report a trend.
-import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import {
   type GroupOffset,
@@ -16,14 +15,10 @@ import {
   withSample,
 } from '../../model/lag-trend.ts'
 import { LAG_METRIC_PARTITIONS_MAX, LAG_SCAN_PARTITIONS_MAX } from '../../model/limits.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LagMeter } from '../requests/lag-meter.ts'
 
-export interface LagTrendsOptions {
-  readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
-  readonly tasks: TaskScope
-  readonly registry: Pick<PartitionRegistry, 'appliedImage'>
+export interface LagTrendsOptions extends Omit<BrokerContext, 'settings'> {
   readonly lagMeter: Pick<LagMeter, 'measure'>
   readonly groups: () => Iterable<GroupView>
 }

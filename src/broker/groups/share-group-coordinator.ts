@@ -1,6 +1,6 @@
 // The group coordinator's requests for share groups. It is protocol-neutral: native-queues.ts and kafka/share translate them.
 
-import { NEVER, type PeriodicTask, type TaskScope } from '../../base/async/task-scope.ts'
+import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import type { TopicCatalog } from '../../groups/context.ts'
 import type { ShareGroupView } from '../../groups/share/share-views.ts'
 import type { LoadedShareState, QueueHeartbeat, ShareHeartbeat } from '../../groups/share-group.ts'
@@ -15,11 +15,12 @@ import type { QueueConfig, QueueProtocol } from '../../model/queues/queue-config
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import { DEAD_LETTER_REMINDER_INTERVAL_MS, remindOfDeadLetters } from './dead-letter-reminder.ts'
 import type { GroupShard } from './group-shard.ts'
 import { heartbeatDelayMs } from './heartbeat-delay.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
-import { ShareGroupGate, type ShareGroupGateOptions } from './share-group-gate.ts'
+import { ShareGroupGate } from './share-group-gate.ts'
 import {
   measureShareGroups,
   type SharePartitionProgress,
@@ -31,9 +32,8 @@ const PENDING_ASSIGNMENT_HEARTBEAT_MS = 250
 /** Admin clients do not retry a config change that a loading coordinator fails. */
 const LOAD_WAIT_MS = 3_000
 
-export interface ShareGroupCoordinatorOptions extends ShareGroupGateOptions, ShareProgressOptions {
-  readonly registry: ShareProgressOptions['registry']
-  readonly tasks: TaskScope
+export interface ShareGroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
+  readonly lagMeter: ShareProgressOptions['lagMeter']
   readonly shards: CoordinatorShards<GroupShard>
   readonly catalog: () => TopicCatalog
   readonly settingsFor: (groupId: string) => GroupSettings

@@ -4,7 +4,7 @@
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
+import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -15,8 +15,7 @@ import { DeadLetterBatch } from '../../share/dead-letter-batch.ts'
 import type { OffsetRange } from '../../share/read-batch.ts'
 import type { RecordRange } from '../../share/record-ranges.ts'
 import type { SharePartition } from '../../share/share-partition.ts'
-import type { Peers } from '../cluster/peers.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { ShareLogReader } from './share-log-reader.ts'
 import type { SharePartitionId } from './share-state-client.ts'
@@ -28,12 +27,8 @@ const READ_POLL_MS = 100
 /** Records are decoded this many at a time, since a range can be longer than a batch of letters. */
 const RECORDS_PER_READ_MAX = 256
 
-export interface DeadLetterWriterOptions {
-  readonly environment: BrokerEnvironment
+export interface DeadLetterWriterOptions extends BrokerContext {
   readonly warnings: RateLimitedLog
-  readonly newestImage: () => ClusterImage
-  readonly peers: Peers
-  readonly tasks: TaskScope
   readonly id: SharePartitionId
   readonly role: LeaderRole
   readonly core: SharePartition

@@ -8,7 +8,7 @@ export function queuesFeature(
   context: BrokerContext,
   parts: Pick<ShareManagerOptions, 'budget' | 'listOffsets'> & { readonly groups: GroupCoordinator },
 ): BrokerFeature & { readonly shares: ShareManager } {
-  const shares = new ShareManager({ ...context, ...parts, settings: context.settings.groups })
+  const shares = new ShareManager({ ...context, ...parts })
   return {
     shares,
     addHandlers(router) {

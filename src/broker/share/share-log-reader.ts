@@ -1,12 +1,11 @@
 // Reads a log for one share partition, and keeps the last reads. Members take a few records each, so without them a large batch
 // would be read and decompressed again for every fetch. Acquiring is synchronous; a read from a file only fills this cache.
 
-import type { TaskScope } from '../../base/async/task-scope.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { type ReadBatch, toReadBatches } from '../../share/read-batch.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import { retainedBytes } from '../fetch/response-memory-reservation.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { consumerBound, type ReadResult } from '../partition/replica-read.ts'
@@ -77,9 +76,7 @@ export class ShareReadBudget {
   }
 }
 
-export interface ShareLogReaderOptions {
-  readonly environment: BrokerEnvironment
-  readonly tasks: TaskScope
+export interface ShareLogReaderOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
   readonly role: LeaderRole
   readonly budget: ShareReadBudget
   /** Called when `batchAt` may have a new result. */

@@ -5,20 +5,17 @@ import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
-import type { GroupSettings } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { memberKey } from '../groups/member-connection-tracker.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { MemberSession } from './member-session.ts'
 import { ShareReadBudget } from './share-log-reader.ts'
 import { type ShareContext, SharePartitionHost } from './share-partition-host.ts'
 import type { LoadedSharePartition, ShareCounts, ShareMember, ShareSessions } from './share-sessions-api.ts'
 import { type SharePartitionId, ShareStateClient } from './share-state-client.ts'
 
-export interface ShareManagerOptions
-  extends Pick<ShareContext, 'environment' | 'newestImage' | 'peers' | 'listOffsets' | 'tasks'> {
-  readonly settings: GroupSettings
-  readonly registry: PartitionRegistry
+export interface ShareManagerOptions extends BrokerContext {
+  readonly listOffsets: ShareContext['listOffsets']
   readonly budget: ResponseMemoryBudget
 }
 
@@ -42,17 +39,13 @@ export class ShareManager implements ShareSessions {
   #lockCount = 0
 
   constructor(options: ShareManagerOptions) {
-    const { environment, newestImage, peers, listOffsets, settings } = options
+    const { environment, peers, settings } = options
     const { memoryMaxBytes } = environment.process
     this.#options = options
     this.#context = {
-      environment,
-      newestImage,
-      peers,
-      listOffsets,
-      tasks: options.tasks,
+      ...options,
       warnings: new RateLimitedLog(environment),
-      stateClient: new ShareStateClient(peers, settings.commitTimeoutMs),
+      stateClient: new ShareStateClient(peers, settings.groups.commitTimeoutMs),
       readBudget: new ShareReadBudget(budgetBytes('share_reads', memoryMaxBytes)),
       counts: this.counts,
       memory: { usedBytes: 0, limitBytes: budgetBytes('share_partitions', memoryMaxBytes) },
@@ -77,7 +70,7 @@ export class ShareManager implements ShareSessions {
     const earlier = this.#sessions.get(key)
     if (earlier?.connection === connection) return earlier
     checkGroupId(groupId)
-    if (earlier === undefined && this.#sessions.size >= settings.shareSessionsMax)
+    if (earlier === undefined && this.#sessions.size >= settings.groups.shareSessionsMax)
       throw new VltavaError(
         'SHARE_SESSION_LIMIT_REACHED',
         `This broker has ${this.#sessions.size} share sessions. Stop other workers, or raise group.share.max.share.sessions.`,

@@ -3,6 +3,7 @@
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
@@ -13,12 +14,13 @@ import { withinLog } from '../../share/log-divergence.ts'
 import { ResponseBatches, type ResponseBatchesOptions } from '../../share/response-batches.ts'
 import { type AcquiredRecords, type AcquireRequest, SharePartition } from '../../share/share-partition.ts'
 import { decodeShareState, encodeShareState, type SnapshotContext } from '../../share/snapshot-format.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import { consumerBound } from '../partition/replica-read.ts'
 import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
-import { DeadLetterWriter, type DeadLetterWriterOptions } from './dead-letter-writer.ts'
+import { DeadLetterWriter } from './dead-letter-writer.ts'
 import { FetchTurns } from './fetch-turns.ts'
 import { ShareLogReader, type ShareReadBudget } from './share-log-reader.ts'
 import type { ShareCounts, SharePartitionStatus } from './share-sessions-api.ts'
@@ -32,8 +34,8 @@ const UNLOAD_AFTER_MS = 2_000
 const RANGES_MAX_UNDER_PRESSURE = 100
 
 /** What all share partitions of a broker have in common. */
-export interface ShareContext
-  extends Pick<DeadLetterWriterOptions, 'environment' | 'warnings' | 'newestImage' | 'peers' | 'tasks'> {
+export interface ShareContext extends BrokerContext {
+  readonly warnings: RateLimitedLog
   readonly stateClient: ShareStateClient
   readonly readBudget: ShareReadBudget
   readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>

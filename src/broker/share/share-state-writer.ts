@@ -5,12 +5,12 @@
 // acknowledgement until the last lease of its predecessor has run out.
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import { NEVER, type TaskScope } from '../../base/async/task-scope.ts'
+import { NEVER } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 
 /** Counted from the start of a write. */
 const LEASE_MS = 1_000
@@ -26,9 +26,7 @@ const CONFIRMATION_TIMEOUT_MS = 5_000
 /** Writes are spaced to stay below this rate, since a partition with many unfinished ranges has a large snapshot. */
 const WRITE_BYTES_PER_MS = 2_000
 
-export interface ShareStateWriterOptions {
-  readonly environment: BrokerEnvironment
-  readonly tasks: TaskScope
+export interface ShareStateWriterOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
   readonly revision: () => number
   readonly snapshot: () => ShareState
   readonly send: (sequence: number, state: ShareState | null) => Promise<QueuePolicy>

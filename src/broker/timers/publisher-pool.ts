@@ -12,8 +12,7 @@ import type { TransactionalProducerIdentity } from '../../model/transactions/tra
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { endTransaction, initTransactions } from '../../protocol/transactions/transactions.ts'
 import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import type { Peers } from '../cluster/peers.ts'
-import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TransactionCoordinator } from '../transactions/transaction-coordinator.ts'
 
 /** Above the longest wait for a target. It matters only if a leader dies and its successor does not know of the transaction. */
@@ -26,11 +25,7 @@ const SLOW_COMMIT_MS = 1_500
 const INIT_PATIENCE_MS = 500
 const BACKOFF: Backoff = { baseMs: 50, maxMs: 1_000 }
 
-export interface PublisherPoolOptions {
-  readonly environment: BrokerEnvironment
-  readonly settings: BrokerSettings
-  readonly peers: Peers
-  readonly tasks: TaskScope
+export interface PublisherPoolOptions extends BrokerContext {
   readonly transactions: Pick<TransactionCoordinator, 'find'>
 }
 

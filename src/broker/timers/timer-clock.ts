@@ -1,13 +1,11 @@
 // The time by which timers become due. It is the earlier of this broker's clock and that of most controllers, and there is none while
 // the clock is in doubt: a timer may be late, but never early. The controllers are asked only when a timer needs the time.
 
-import type { TaskScope } from '../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import type { VoterWallClockReply } from '../../log/wall-clock-validator.ts'
 import { quorumTimeBounds, type TimeBounds } from '../../timers/quorum-time.ts'
 import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { ClockCheck } from '../upkeep/clock-check.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 
 const REFRESH_INTERVAL_MS = 1_000
 /** A broker without records distrusts its clock, which ends with the first timer. */
@@ -17,10 +15,7 @@ const READING_LIFETIME_MS = 5_000
 /** If the wall clock and the monotonic clock part by more, the wall clock was set or the machine was suspended. */
 const JUMP_MIN_MS = 1_000
 
-export interface TimerClockOptions {
-  readonly environment: Pick<BrokerEnvironment, 'clock'>
-  readonly tasks: TaskScope
-  readonly clockCheck: Pick<ClockCheck, 'now'>
+export interface TimerClockOptions extends BrokerContext {
   readonly voterClockReader: Pick<VoterClockReader, 'query' | 'isStopped'>
 }
 

@@ -8,14 +8,9 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { countTimers, listTimers, prepareTimers } from '../../protocol/timers/timers.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import { TIMER_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import type { BrokerSettings } from '../common/broker-environment.ts'
-import {
-  CoordinatorFinder,
-  type CoordinatorFinderOptions,
-} from '../coordinator-runtime/coordinator-finder.ts'
+import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { TimerAppend, TimerAppends } from '../requests/timer-append.ts'
 import { TimerClock, type TimerClockOptions } from './timer-clock.ts'
 import type { TimerCounts } from './timer-dispatcher.ts'
@@ -25,8 +20,7 @@ import { type TargetCount, TimerShard, type TimerShardOptions } from './timer-sh
 const HOLD_MAX_MS = 2_000
 
 export type TimerCoordinatorOptions = Omit<TimerShardOptions, 'timerClock' | 'counts' | 'memory'> &
-  Omit<CoordinatorFinderOptions, 'settings'> &
-  TimerClockOptions & { readonly settings: BrokerSettings; readonly registry: PartitionRegistry }
+  TimerClockOptions
 
 export class TimerCoordinator implements TimerAppends {
   readonly counts: TimerCounts = { published: 0, latenessMs: 0, dropped: 0 }

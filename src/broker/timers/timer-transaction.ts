@@ -1,19 +1,14 @@
 // Publishes due timers in one transaction. Their tombstones are committed in the timer topic before any target is written, which
 // proves that this broker still leads it. The marker then ends the timers, or releases them: the index needs no other outcome.
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import { fillBatch, type PartitionWrite } from '../../timers/publication.ts'
 import { buildTombstones } from '../../timers/stored-timer.ts'
-import type { Peers } from '../cluster/peers.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 import type { Publisher } from './publisher-pool.ts'
 import type { TimerLog } from './timer-log.ts'
 
-export interface TimerTransactionOptions {
-  readonly environment: BrokerEnvironment
-  readonly newestImage: () => ClusterImage
-  readonly peers: Peers
+export interface TimerTransactionOptions extends BrokerContext {
   readonly verifier: TransactionVerification
 }
 

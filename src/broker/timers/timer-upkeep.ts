@@ -1,15 +1,14 @@
 // The background writes to one partition of the timer topic, one small step at a time. None of them changes a pending timer of an
 // existing target.
-import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
+import { NEVER, type TaskLoop } from '../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, TIMER_BATCH_BYTES, TIMER_ROUND_MAX } from '../../model/limits.ts'
 import { BatchBuilder } from '../../record/batch-builder.ts'
 import { buildTombstones, toStoredRecord } from '../../timers/stored-timer.ts'
 import { TimerSelection } from '../../timers/timer-table.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TimerClock } from './timer-clock.ts'
 import type { TimerCounts } from './timer-dispatcher.ts'
 import type { TimerLog } from './timer-log.ts'
@@ -21,12 +20,8 @@ const COMMIT_POLL_MS = 100
 const CLOCK_RECORD_INTERVAL_MS = 24 * 3_600_000
 const CLOCK_RECORD_KEY = 'clock'
 
-export interface TimerUpkeepOptions {
-  readonly environment: BrokerEnvironment
-  /** It includes the election of this leader, and so the creation of every target in its log. */
-  readonly newestImage: () => ClusterImage
+export interface TimerUpkeepOptions extends BrokerContext {
   readonly timerClock: TimerClock
-  readonly tasks: TaskScope
   readonly counts: TimerCounts
 }
 
@@ -63,6 +58,7 @@ export class TimerUpkeep {
   async #step(): Promise<number> {
     const { index, role } = this.#log
     const { topics } = this.#options.newestImage()
+    // The image includes the election of this leader, and so the creation of every target in its log.
     const deleted = [...index.tables].filter(([topicId]) => !topics.has(topicId))
     let hasWorked = false
     for (const [topicId] of deleted) hasWorked = (await this.#dropTimers(topicId)) || hasWorked

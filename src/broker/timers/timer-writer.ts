@@ -14,9 +14,8 @@ import { refusedRecordsOf } from '../../record/record-rules.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import type { TimerIndex } from '../../timers/timer-index.ts'
 import { toStoredBatch } from '../../timers/timer-intake.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TimerAppend } from '../requests/timer-append.ts'
 import { toTargetTopic } from './target-topics.ts'
 import type { TimerClock } from './timer-clock.ts'
@@ -27,9 +26,7 @@ const LOAD_WAIT_MAX_MS = 2_000
 const CLOCK_WAIT_MAX_MS = 500
 const TARGET_WAIT_MAX_MS = 250
 
-export interface TimerWriterOptions {
-  readonly environment: BrokerEnvironment
-  readonly registry: Pick<PartitionRegistry, 'appliedImage'>
+export interface TimerWriterOptions extends BrokerContext {
   readonly timerClock: TimerClock
   readonly memory: () => MemoryUse
 }

@@ -9,14 +9,12 @@ import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { listHangingTransactions } from '../../protocol/transactions/transaction-admin.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { MarkerWriter } from './marker-writer.ts'
 import { identifyInCluster, type LookupOptions } from './transaction-lookup.ts'
 
 const OPERATOR_COORDINATOR_EPOCH = -1
 
 export interface HangingOptions extends LookupOptions {
-  readonly registry: PartitionRegistry
   readonly markers: Pick<MarkerWriter, 'write'>
 }
 

@@ -2,17 +2,17 @@
 import type { Task, TaskScope } from '../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
+import { partitionOf } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
+import type { NodeId } from '../../model/ids.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { writeMarkers } from '../../protocol/transactions/peer-apis.ts'
 import type { TransactionMetadata, TransactionPartition } from '../../transactions/transaction-metadata.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
-import { type Peers, RESPONSE_GRACE_MS } from '../cluster/peers.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import { RESPONSE_GRACE_MS } from '../cluster/peers.ts'
 import type { ShardLoader } from '../coordinator-runtime/shard-loader.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { MarkerRequest } from './marker-writer.ts'
 
 const TASK: Task<VltavaError> = {
@@ -24,14 +24,7 @@ const TIMEOUT: Backoff = { baseMs: 1_000, maxMs: 16_000 }
 /** Longer than an ordinary failover. */
 const WARN_AFTER_MS = 10_000
 
-export interface MarkerSenderOptions {
-  readonly environment: BrokerEnvironment
-  /** It includes the coordinator's election, and so the creation of every topic in its transactions. */
-  readonly newestImage: () => ClusterImage
-  readonly peers: Peers
-  readonly tasks: TaskScope
-  readonly brokerEpoch: () => BrokerEpoch | null
-}
+type MarkerSenderOptions = Omit<BrokerContext, 'settings'>
 
 type Leadership = Pick<ShardLoader, 'hasEnded' | 'role'>
 
@@ -80,7 +73,8 @@ export class MarkerSender {
     await this.#tasks.retry(TASK, async (run) => {
       if (leadership.hasEnded) return run.skip()
       const current = partitionOf(newestImage(), target)
-      // The topic was deleted. A new topic with its name has another id (TX-27).
+      // The image includes the coordinator's election, and so the creation of every topic in its transactions.
+      // So a missing topic was deleted. A new topic with its name has another id (TX-27).
       if (!current) return
       const { leader, leaderEpoch } = current
       try {

@@ -5,7 +5,6 @@
 // later request; the delayed one is refused in each case.
 
 import { settledWithin } from '../../base/async/settled-within.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
@@ -15,20 +14,16 @@ import { type WireError, wireError } from '../../protocol/error-schema.ts'
 import type { writeMarkers } from '../../protocol/transactions/peer-apis.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import { findCoordinatorTopic, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import { whenOffsetCommitted } from '../coordinator-runtime/shard-writer.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { GroupCoordinator } from '../groups/group-coordinator.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
 type Request = RequestOf<typeof writeMarkers>
 export type MarkerRequest = Request['markers'][number]
 
-export interface MarkerWriterOptions {
-  readonly environment: BrokerEnvironment
-  readonly registry: PartitionRegistry
-  readonly newestImage: () => ClusterImage
+export interface MarkerWriterOptions extends Omit<BrokerContext, 'settings'> {
   readonly groups: Pick<GroupCoordinator, 'writeMarker'>
   /** Called right after a marker was appended to a partition that clients write to. */
   readonly onAppended: (role: LeaderRole, marker: TransactionMarker, appended: LeaderAppendResult) => void

@@ -24,17 +24,13 @@ import {
 } from '../../transactions/transitions.ts'
 import { type FoundCoordinator, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { TransactionSettings } from '../common/broker-environment.ts'
-import {
-  CoordinatorFinder,
-  type CoordinatorFinderOptions,
-} from '../coordinator-runtime/coordinator-finder.ts'
+import { CoordinatorFinder } from '../coordinator-runtime/coordinator-finder.ts'
 import { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { VerifyRequest } from '../coordinator-runtime/transaction-verifier.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { ProducerIdAllocator } from '../requests/producer-id-flow.ts'
-import type { ClockCheck } from '../upkeep/clock-check.ts'
 import { MarkerGate } from './marker-gate.ts'
-import { MarkerSender, type MarkerSenderOptions } from './marker-sender.ts'
+import { MarkerSender } from './marker-sender.ts'
 import { TransactionMemory } from './transaction-memory.ts'
 import { type TransactionCounts, type TransactionOperation, TransactionShard } from './transaction-shard.ts'
 
@@ -44,11 +40,9 @@ import { type TransactionCounts, type TransactionOperation, TransactionShard } f
  */
 const HOLD_MAX_MS = 2_000
 
-export interface TransactionCoordinatorOptions extends CoordinatorFinderOptions, MarkerSenderOptions {
+export interface TransactionCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
   readonly settings: TransactionSettings
-  readonly registry: PartitionRegistry
   readonly producerIds: Pick<ProducerIdAllocator, 'handle'>
-  readonly clockCheck: Pick<ClockCheck, 'now'>
 }
 
 export class TransactionCoordinator {

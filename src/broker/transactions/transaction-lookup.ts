@@ -7,8 +7,7 @@ import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { identifyTransactions } from '../../protocol/transactions/transaction-admin.ts'
 import { findCoordinatorTopic, TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
-import type { Peers } from '../cluster/peers.ts'
-import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TransactionCoordinator } from './transaction-coordinator.ts'
 
 const LOOKUP_TIMEOUT_MS = 2_000
@@ -16,12 +15,8 @@ const LOOKUP_TIMEOUT_MS = 2_000
 type Request = RequestOf<typeof identifyTransactions>
 type StatePartitions = NonNullable<Request['statePartitions']>
 
-export interface LookupOptions {
-  readonly nodeId: NodeId
-  readonly environment: BrokerEnvironment
-  readonly image: () => ClusterImage
-  readonly newestImage: () => ClusterImage
-  readonly peers: Peers
+export interface LookupOptions
+  extends Pick<BrokerContext, 'nodeId' | 'environment' | 'image' | 'newestImage' | 'peers' | 'registry'> {
   readonly transactions: Pick<TransactionCoordinator, 'loadedPartitions' | 'openTransactions'>
 }
 

@@ -13,7 +13,7 @@ import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 function start() {
   const clock = new ManualClock()
   const dial = deferred<Connection>()
-  const request = vi.fn((..._: unknown[]) => new Promise(() => {}))
+  const request = vi.fn((..._args: unknown[]) => new Promise(() => {}))
   const peers = new Peers({ clock, connectPeer: () => dial.promise, newestImage: () => EMPTY_IMAGE })
   const send = () =>
     peers

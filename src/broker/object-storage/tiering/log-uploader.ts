@@ -15,8 +15,6 @@ import { UploadPacer } from '../../../tiering/upload-pacer.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { Replica } from '../../partition/replica-read.ts'
 
-export type LogUploaderOptions = Pick<BrokerContext, 'environment' | 'settings' | 'tasks'>
-
 /** Without its own `read` and `abortedIn`, an upload must end at or below the last stable offset. */
 export interface Upload
   extends Pick<WriteContext, 'objects' | 'tag'>,
@@ -30,11 +28,11 @@ export interface Upload
 const PIECE = { maxBytes: UPLOAD_READ_BYTES, atLeastOneBatch: true, waitsForStore: true } as const
 
 export class LogUploader {
-  readonly #options: LogUploaderOptions
+  readonly #options: BrokerContext
   readonly #buffers: ReadBuffers
   readonly #pacer = new UploadPacer()
 
-  constructor(options: LogUploaderOptions, buffers: ReadBuffers) {
+  constructor(options: BrokerContext, buffers: ReadBuffers) {
     this.#buffers = buffers
     this.#options = options
   }

@@ -5,8 +5,6 @@ import { commitRemoteLog } from '../../../protocol/tiering/commit-remote-log.ts'
 import { PeerRequestBatcher } from '../../cluster/peer-request-batcher.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 
-export type CommitterOptions = Pick<BrokerContext, 'controllerChannel' | 'whenApplied'>
-
 type CommitResult = ResponseOf<typeof commitRemoteLog>['partitions'][number]
 
 const TIMEOUT_MS = 5_000
@@ -15,19 +13,14 @@ const TIMEOUT_MS = 5_000
 export type RemoteLogCommitter = (commit: RemoteLogCommit) => Promise<CommitResult>
 
 /** At most two commits of each partition wait: one of its uploads or retention, and one of DeleteRecords. */
-export function createRemoteLogCommitter({
-  controllerChannel,
-  whenApplied,
-}: CommitterOptions): RemoteLogCommitter {
+export function createRemoteLogCommitter(context: BrokerContext): RemoteLogCommitter {
+  const { controllerChannel, whenApplied } = context
+  const timeout = { timeoutMs: TIMEOUT_MS }
   const batcher = new PeerRequestBatcher<RemoteLogCommit, CommitResult, 'controller'>({
     inFlightMax: 1,
     itemsMax: REMOTE_LOG_COMMITS_MAX,
     async send(_, partitions) {
-      const response = await controllerChannel.request(
-        commitRemoteLog,
-        { partitions },
-        { timeoutMs: TIMEOUT_MS },
-      )
+      const response = await controllerChannel.request(commitRemoteLog, { partitions }, timeout)
       await whenApplied(response.metadataOffset, TIMEOUT_MS)
       return response.partitions
     },

@@ -20,8 +20,7 @@ import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import type { LogUploader } from './log-uploader.ts'
 import type { RemoteLogCommitter } from './remote-log-committer.ts'
 
-export interface RemoteLogServices
-  extends Pick<BrokerContext, 'environment' | 'settings' | 'clockCheck' | 'newestImage'> {
+export interface RemoteLogServices extends BrokerContext {
   readonly stores: ObjectStores
   readonly reader: RemoteLogReader
   readonly uploader: LogUploader

@@ -8,17 +8,14 @@ import type { RetentionClockReading } from '../../../log/retention-plan.ts'
 import { type ConfigMap, isTiered, localRetentionOf } from '../../../metadata/settings/topic-configs.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { SegmentRemovedError } from '../../../storage/segment/pooled-file.ts'
-import type { BrokerContext, FeatureProblem } from '../../feature/broker-feature.ts'
+import type { FeatureProblem } from '../../feature/broker-feature.ts'
 import type { Partition } from '../../partition/partition.ts'
-import { type CommitterOptions, createRemoteLogCommitter } from './remote-log-committer.ts'
+import { createRemoteLogCommitter } from './remote-log-committer.ts'
 import type { RemoteLogServices } from './remote-log-writer.ts'
 import { TieredLeader, type TieredLeaderServices, type UploadCounters } from './tiered-leader.ts'
 import { planLocalRetention } from './tiered-retention.ts'
 
-export type TieringManagerOptions = Omit<RemoteLogServices, 'commit'> &
-  CommitterOptions &
-  Pick<BrokerContext, 'registry' | 'tasks'>
-
+export type TieringManagerOptions = Omit<RemoteLogServices, 'commit'>
 /** The sum of the bytes, and the highest of the times, of the partitions that this broker leads. */
 export interface TieringStats extends Readonly<UploadCounters> {
   readonly lagBytes: number
