@@ -185,6 +185,7 @@ export class BrokerNode {
     )
     const { remoteReads, history } = remoteReaders
     const registry = new PartitionRegistry({
+      tasks,
       nodeId,
       environment,
       settings,

@@ -1,4 +1,6 @@
 // One partition of a broker with a real log and real cores, without the broker around it.
+
+import { TaskScope } from '../../src/base/async/task-scope.ts'
 import { silentLog } from '../../src/base/log.ts'
 import { FollowerLivenessTracker } from '../../src/broker/cluster/follower-liveness-tracker.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../src/broker/common/broker-environment.ts'
@@ -87,6 +89,7 @@ export async function hostedPartition(
     nodeId: 1,
     environment,
     settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,
+    tasks: new TaskScope(environment),
     isrProposer: { propose: ignore },
     followerLiveness: contacts,
     followerNotifier: { notify: ignore },

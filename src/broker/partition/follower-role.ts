@@ -20,9 +20,8 @@ import type { LocalStart } from '../../storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { LeaderCompaction } from '../../storage/upkeep/log-compaction.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
-import { LocalStartLoader } from './local-start-loader.ts'
+import type { LocalStartLoader } from './local-start-loader.ts'
 import { ReadableFollower, type ReadableFollowerOptions } from './readable-replica.ts'
 import { type WriteListener, WriteWatcher } from './write-watcher.ts'
 
@@ -43,7 +42,7 @@ export interface LeaderBatches extends LeaderCompaction {
 export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'clock'> {
   readonly environment: BrokerEnvironment
   /** Called only for a partition with objects. */
-  readonly history: () => PartitionHistory
+  readonly createStartLoader: () => LocalStartLoader
 }
 
 export class FollowerRole implements TopicPartition, WriteListener {
@@ -53,7 +52,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   readonly replica: ReadableFollower
   readonly #environment: BrokerEnvironment
   readonly #highWatermarkWaiters: ParkedFetches
-  readonly #history: () => PartitionHistory
+  readonly #createStartLoader: () => LocalStartLoader
   #localStartLoader: LocalStartLoader | null = null
   #hasGap: boolean
   #hasEnded = false
@@ -71,7 +70,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
     this.stateMachine = options.stateMachine
     this.log = options.log
     this.#environment = options.environment
-    this.#history = options.history
+    this.#createStartLoader = options.createStartLoader
     this.#hasGap = options.log.hasGap
     this.#highWatermarkWaiters = options.highWatermarkWaiters
     this.replica = new ReadableFollower({ ...options, clock: options.environment.clock })
@@ -206,11 +205,7 @@ export class FollowerRole implements TopicPartition, WriteListener {
   #localStartFor(response: FetchResponse<LeaderBatches>): LocalStart | null {
     if (response.kind !== 'error' || response.code !== 'OFFSET_MOVED_TO_TIERED_STORAGE') return null
     if (response.logStartOffset! <= this.log.logEndOffset && !this.hasGap) return null
-    this.#localStartLoader ??= new LocalStartLoader({
-      environment: this.#environment,
-      log: this.log,
-      history: this.#history,
-    })
+    this.#localStartLoader ??= this.#createStartLoader()
     return this.#localStartLoader.poll(response.logStartOffset!)
   }
 

@@ -1,6 +1,6 @@
 // Loads the state with which a follower starts at an object border, once its leader no longer has the fetch offset on disk. The
 // follower keeps fetching meanwhile, so each response tells whether the loaded border is still of use.
-import { AssertionError } from '../../base/assert.ts'
+import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { RemoteRange } from '../../model/tiering/remote-log.ts'
 import type { LocalStart } from '../../storage/partition-log/log-truncation.ts'
@@ -8,7 +8,7 @@ import { isWorthLogging, type RemoteReplicaOptions } from './remote-replica.ts'
 
 const RETRY_MS = 2_000
 
-type LocalStartLoaderOptions = Pick<RemoteReplicaOptions, 'environment' | 'log' | 'history'>
+type LocalStartLoaderOptions = Pick<RemoteReplicaOptions, 'environment' | 'tasks' | 'log' | 'history'>
 
 export class LocalStartLoader {
   readonly #options: LocalStartLoaderOptions
@@ -24,7 +24,7 @@ export class LocalStartLoader {
 
   /** Returns a start from which the leader can serve, or null while there is none yet. */
   poll(leaderLocalStartOffset: Offset): LocalStart | null {
-    const { environment, log } = this.#options
+    const { environment, tasks, log } = this.#options
     const loaded = this.#loaded
     this.#loaded = null
     if (loaded !== null && loaded.offset >= leaderLocalStartOffset) return loaded
@@ -39,19 +39,17 @@ export class LocalStartLoader {
       return null
     // Every second attempt takes the newest border: local retention may outrun the oldest, or its object may be damaged.
     const offset = this.#loadCount++ % 2 === 0 ? leaderLocalStartOffset : range.endOffset
-    this.#load(range, offset).catch((error: unknown) =>
-      environment.process.fail('a follower could not start from the object store', error),
-    )
+    tasks.spawn({ name: 'tiering-local-start', onError: 'fatal' }, (run) => this.#load(range, offset, run))
     return null
   }
 
-  async #load(range: RemoteRange, offset: Offset): Promise<void> {
+  async #load(range: RemoteRange, offset: Offset, run: TaskRun): Promise<void> {
     const { environment, log, history } = this.#options
     this.#isLoading = true
     try {
       this.#loaded = await history().localStartFrom(range, offset)
     } catch (error) {
-      if (error instanceof AssertionError) throw error
+      run.recordFailure(error)
       const { topicId, partition } = log
       if (this.#failureCount > 0) this.#retryAtMs = environment.clock.monotonicMs() + RETRY_MS
       if (isWorthLogging(++this.#failureCount))

@@ -1,5 +1,6 @@
 // A hosted partition. It owns its log and its current role (LeaderRole or FollowerRole), and changes roles with the metadata.
 import { assert } from '../../base/assert.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import { rangeInPlace } from '../../log/remote-part.ts'
 import type { PartitionImage } from '../../metadata/cluster-image.ts'
@@ -28,6 +29,7 @@ import { ParkedFetches } from './delayed-requests.ts'
 import { FollowerRole } from './follower-role.ts'
 import type { Tickable } from './lag-check.ts'
 import { LeaderRole, type LeaderRoleOptions } from './leader-role.ts'
+import { LocalStartLoader } from './local-start-loader.ts'
 import type { ReadableReplica } from './readable-replica.ts'
 import { RemoteReplica } from './remote-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
@@ -67,6 +69,7 @@ export interface PartitionServices
   readonly settings: BrokerSettings
   readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
   readonly fetchers: LeaderFetchers
+  readonly tasks: TaskScope
 }
 
 export class Partition implements TopicPartition, Tickable {
@@ -324,7 +327,7 @@ export class Partition implements TopicPartition, Tickable {
 
   #useRemoteReplica(): RemoteReplica {
     this.#remoteReplica ??= new RemoteReplica({
-      environment: this.#services.environment,
+      ...this.#services,
       log: this.log,
       remoteLog: () => this.#requireRemote().remoteLog,
       history: () => this.#requireRemote().history(),
@@ -438,7 +441,8 @@ export class Partition implements TopicPartition, Tickable {
       highWatermarkWaiters,
       servesConsumers: servesConsumers(image, nodeId),
       remoteReads: this.#services.remoteReads,
-      history: () => this.#requireRemote().history(),
+      createStartLoader: () =>
+        new LocalStartLoader({ ...this.#services, log, history: () => this.#requireRemote().history() }),
     })
     this.#role = role
     this.#services.fetchers.follow(this, role)

@@ -2,7 +2,8 @@
 // change waits only for its local disk operation. So a slow store delays neither the metadata nor other partitions.
 
 import { AssertionError } from '../../base/assert.ts'
-import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import type { TaskScope } from '../../base/async/task-scope.ts'
+import type { Backoff } from '../../base/backoff.ts'
 import { lacksRemoteEpochs, leaderPreparation } from '../../log/remote-part.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -13,11 +14,11 @@ import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 
-const INITIAL_BACKOFF_MS = 100
-const BACKOFF_MAX_MS = 2_000
+const BACKOFF: Backoff = { baseMs: 100, maxMs: 2_000 }
 
 export interface RemoteReplicaOptions {
   readonly environment: BrokerEnvironment
+  readonly tasks: TaskScope
   readonly log: PartitionLog
   /** The applied metadata, which can change during a task. */
   readonly remoteLog: () => RemoteLog
@@ -31,13 +32,14 @@ type TaskName = 'prepare-to-lead' | 'load-epochs' | 'trim'
 /** Serves one role, or the preparation for it. */
 export class RemoteReplica {
   readonly #options: RemoteReplicaOptions
-  readonly #runningTasks = new Map<TaskName, InterruptibleSleep>()
+  readonly #runningTasks = new Set<TaskName>()
+  readonly #tasks: TaskScope
   readonly #logOperations = new Set<Promise<unknown>>()
   #preparationProblem: string | null = null
-  #isStopped = false
 
   constructor(options: RemoteReplicaOptions) {
     this.#options = options
+    this.#tasks = options.tasks.child()
   }
 
   get isPreparing(): boolean {
@@ -87,7 +89,7 @@ export class RemoteReplica {
 
   /** Runs an operation for which the next role must wait. Skips it after `stop`. */
   async changeLog(change: () => Promise<unknown>): Promise<void> {
-    if (this.#isStopped) return
+    if (this.#tasks.isStopped) return
     const operation = change()
     this.#logOperations.add(operation)
     try {
@@ -99,8 +101,7 @@ export class RemoteReplica {
 
   /** Once this resolves, the log is no longer changed from here. */
   async stop(): Promise<void> {
-    this.#isStopped = true
-    for (const sleeper of this.#runningTasks.values()) sleeper.stop()
+    this.#tasks.cancel()
     await Promise.allSettled(this.#logOperations)
   }
 
@@ -124,7 +125,7 @@ export class RemoteReplica {
       const fromOffset = Math.max(logEndOffset, range.startOffset)
       for await (const batches of history().download(range, fromOffset)) {
         await this.changeLog(() => this.#appendDownloaded(batches, fromOffset, range.endOffset))
-        if (this.#isStopped) return
+        if (this.#tasks.isStopped) return
         this.#preparationProblem = null
       }
       await this.changeLog(() => log.flush())
@@ -154,34 +155,23 @@ export class RemoteReplica {
   }
 
   #startTask(name: TaskName, work: () => Promise<void>, onDone?: () => void): void {
-    if (this.#isStopped || this.#runningTasks.has(name)) return
-    const { clock, process } = this.#options.environment
-    const sleeper = new InterruptibleSleep(clock)
-    this.#runningTasks.set(name, sleeper)
-    this.#retry(name, work, sleeper)
-      .then(() => {
-        this.#runningTasks.delete(name)
-        if (!this.#isStopped) onDone?.()
-      })
-      .catch((error: unknown) => process.fail('a log could not be aligned with its objects', error))
-  }
-
-  async #retry(task: TaskName, work: () => Promise<void>, sleeper: InterruptibleSleep): Promise<void> {
+    if (this.#tasks.isStopped || this.#runningTasks.has(name)) return
     const { environment, log } = this.#options
     const { topicId, partition } = log
-    for (let failures = 0; !this.#isStopped; failures++) {
-      try {
-        await work()
-        return
-      } catch (error) {
-        rethrowBug(error)
-        if (this.#isStopped) return
-        if (task === 'prepare-to-lead') this.#preparationProblem = toVltavaError(error).message
-        if (isWorthLogging(failures + 1))
-          environment.log.warn('tiered-replica-waits', { topicId, partition, task, error })
-        await sleeper.sleep(Math.min(BACKOFF_MAX_MS, INITIAL_BACKOFF_MS * 2 ** failures))
-      }
+    let failures = 0
+    const onFailure = (error: Error): void => {
+      if (name === 'prepare-to-lead') this.#preparationProblem = toVltavaError(error).message
+      if (isWorthLogging(++failures))
+        environment.log.warn('tiered-replica-waits', { topicId, partition, task: name, error })
     }
+    const task = { name: `tiering-${name}`, onError: { retry: Error, backoff: BACKOFF, onFailure } }
+    this.#runningTasks.add(name)
+    // An error in `onDone` must not repeat the work.
+    this.#tasks.spawn({ ...task, onError: 'fatal' }, async () => {
+      await this.#tasks.retry(task, work)
+      this.#runningTasks.delete(name)
+      if (!this.#tasks.isStopped) onDone?.()
+    })
   }
 }
 

@@ -96,7 +96,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     item: 'OBJ-25',
     edit: {
       file: 'src/broker/object-storage/backup/cluster-cut.ts',
-      text: '[...groupByLeader(coordinators)]',
+      text: '[...groupBy(coordinators, ({ leader }) => leader)]',
       replacement: '[...groupByLeader(coordinators.slice(0, 0))]',
     },
     killer: {
