@@ -2,6 +2,7 @@
 // because markers and share states carry epochs and sequence numbers that a retry must renew.
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
@@ -125,8 +126,7 @@ export class Peers {
     { timeoutMs, transactionalId }: Pick<RequestOf<typeof produce>, 'timeoutMs' | 'transactionalId'>,
   ): Promise<readonly (VltavaError | null)[]> {
     const errors = new Map<PeerWrite, VltavaError | null>()
-    const send = async (leader: NodeId | null): Promise<void> => {
-      const led = writes.filter((write) => this.#leaderOf(write) === leader)
+    const send = async (led: readonly PeerWrite[]): Promise<void> => {
       const partitions = led.map(({ batch, topicId, partition }) => ({
         topicId,
         partition,
@@ -137,12 +137,8 @@ export class Peers {
       }))
       const options = { timeoutMs: timeoutMs + RESPONSE_GRACE_MS, payload: led.map(({ batch }) => batch) }
       try {
-        const { body } = await this.toLeader(
-          led[0]!,
-          produce,
-          { acks: -1, timeoutMs, partitions, transactionalId },
-          options,
-        )
+        const request = { acks: -1, timeoutMs, partitions, transactionalId } as const
+        const { body } = await this.toLeader(led[0]!, produce, request, options)
         for (const [i, write] of led.entries()) {
           const { error } = body.partitions[i]!
           errors.set(write, error && fromWireError(error))
@@ -152,7 +148,7 @@ export class Peers {
         for (const write of led) errors.set(write, error)
       }
     }
-    await Promise.all([...new Set(writes.map((write) => this.#leaderOf(write)))].map(send))
+    await Promise.all([...groupBy(writes, (write) => this.#leaderOf(write)).values()].map(send))
     return writes.map((write) => errors.get(write)!)
   }
 

@@ -44,7 +44,7 @@ export class CoordinatorShards<S extends Shard> {
   /** Call after the local partitions have taken their roles from a new metadata image. */
   onMetadataImageApplied(): void {
     const topic = this.#topicImage()
-    if (topic === null || this.#isStopped) return
+    if (topic === null || this.#options.tasks.isStopped) return
     for (const { partition } of topic.partitions) {
       const role = this.#options.registry.find(partitionKey(topic.topicId, partition))?.leader ?? null
       if (this.#byPartition.get(partition)?.loader.role === role) continue
@@ -109,7 +109,7 @@ export class CoordinatorShards<S extends Shard> {
   /** Whether the shard of a key or partition is loading or about to load, or the topic is not in the metadata yet. */
   isLoading(target: string | PartitionIndex): boolean {
     const topic = this.#topicImage()
-    if (topic === null) return !this.#isStopped
+    if (topic === null) return !this.#options.tasks.isStopped
     const partition = typeof target === 'string' ? this.partitionFor(target) : target
     const found = this.#byPartition.get(partition)
     if (found !== undefined) return found.loader.isLoading
@@ -123,10 +123,6 @@ export class CoordinatorShards<S extends Shard> {
     const deadlineMs = clock.monotonicMs() + timeoutMs
     while (this.isLoading(target) && clock.monotonicMs() < deadlineMs)
       await this.#loadWaiters.sleep(Math.ceil(deadlineMs - clock.monotonicMs()))
-  }
-
-  get #isStopped(): boolean {
-    return this.#loadWaiters.isStopped
   }
 
   #topicImage(): TopicImage | null {
@@ -158,7 +154,7 @@ export class CoordinatorShards<S extends Shard> {
   #isAboutToLoad(partition: PartitionIndex): boolean {
     const { registry } = this.#options
     const topic = this.#topicImage()
-    if (topic === null || this.#isStopped) return false
+    if (topic === null || this.#options.tasks.isStopped) return false
     const key = partitionKey(topic.topicId, partition)
     return registry.isAboutToLead(key) || (registry.find(key)?.leader ?? null) !== null
   }

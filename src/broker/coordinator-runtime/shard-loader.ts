@@ -49,13 +49,9 @@ export class ShardLoader {
     return !this.#isLoaded && this.#loadError === null
   }
 
-  get isStopped(): boolean {
-    return this.tasks.isStopped
-  }
-
   /** Whether the shard's leadership has ended. Check this after every `await`. */
   get hasEnded(): boolean {
-    return this.role.hasEnded || this.isStopped
+    return this.role.hasEnded || this.tasks.isStopped
   }
 
   /** Calls `install` with a complete replay, unless the leadership ends first. The shard gets requests only afterwards. */

@@ -331,7 +331,7 @@ export class GroupShard {
     }
     const haveMembersChanged = records.some(({ type }) => type !== 'offset' && type !== 'share-partition')
     // `stop` has already released the memory of a stopped shard.
-    if (group.exists && !loader.isStopped) memory.update(group, haveMembersChanged)
+    if (group.exists && !loader.tasks.isStopped) memory.update(group, haveMembersChanged)
     else memory.release(group)
     this.#writer.write(groupId, records)
     this.#scheduleMemberExpiry(group.members.assignorRunDueMs)

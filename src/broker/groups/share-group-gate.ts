@@ -4,14 +4,11 @@
 import { VltavaError } from '../../model/errors.ts'
 import { SHARE_GROUPS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
-import type { CoordinatorFinderOptions } from '../coordinator-runtime/coordinator-finder.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { BrokerContext } from '../feature/broker-feature.ts'
 
 const ENABLE_TIMEOUT_MS = 2_000
 
-export interface ShareGroupGateOptions extends Pick<CoordinatorFinderOptions, 'controllerChannel'> {
-  readonly registry: Pick<PartitionRegistry, 'appliedImage'>
-}
+type ShareGroupGateOptions = Pick<BrokerContext, 'controllerChannel' | 'registry'>
 
 export class ShareGroupGate {
   readonly #options: ShareGroupGateOptions

@@ -1,7 +1,8 @@
 // Measures consumer lag. The lag in offsets needs no I/O. Subtracting markers and the lag in time need reads, within a time budget.
 import { settledWithin } from '../../base/async/settled-within.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
-import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
+import { type Offset, partitionKey } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { Peers } from '../cluster/peers.ts'
@@ -59,14 +60,13 @@ export class LagMeter {
     const { environment, registry, peers } = this.#options
     const local = positions.map((position) => this.#measureLocally(position))
     const lags: (Lag | null)[] = local.map((entry) => entry?.result ?? null)
-    const byLeader = new Map<NodeId, number[]>()
-    for (const [i, position] of positions.entries()) {
-      const leaderId = partitionOf(registry.appliedImage, position)?.leader ?? null
-      if (!relay || local[i] !== null || leaderId === null) continue
-      if (!byLeader.has(leaderId)) byLeader.set(leaderId, [])
-      byLeader.get(leaderId)!.push(i)
-    }
+    const relayed = relay ? [...positions.keys()].filter((i) => local[i] === null) : []
+    const byLeader = groupBy(
+      relayed,
+      (i) => partitionOf(registry.appliedImage, positions[i]!)?.leader ?? null,
+    )
     const relays = [...byLeader].map(async ([leaderId, indexes]) => {
+      if (leaderId === null) return
       const request = { relay: false, positions: indexes.map((i) => positions[i]!), skipsAges }
       const { body } = await peers.toBroker(leaderId, measureLag, request, {
         timeoutMs: MEASUREMENT_TIMEOUT_MS,

@@ -1,8 +1,9 @@
 // Matches transactions that are open in partitions with those that coordinators have.
 import { settledWithin } from '../../base/async/settled-within.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type NodeId, partitionKey } from '../../model/ids.ts'
+import { partitionKey } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { identifyTransactions } from '../../protocol/transactions/transaction-admin.ts'
@@ -55,11 +56,7 @@ export async function identifyInCluster(
   options: LookupOptions,
   transactions: Request['transactions'],
 ): Promise<{ readonly transactionalIds: readonly (string | null)[]; readonly isComplete: boolean }> {
-  const byLeader = new Map<NodeId | null, StatePartitions[number][]>()
-  for (const { leader, partition, leaderEpoch } of statePartitionsIn(options.newestImage())) {
-    if (!byLeader.has(leader)) byLeader.set(leader, [])
-    byLeader.get(leader)!.push({ partition, leaderEpoch })
-  }
+  const byLeader = groupBy(statePartitionsIn(options.newestImage()), ({ leader }) => leader)
   const responses: (readonly (string | null)[])[] = []
   const queries = [...byLeader].map(async ([leader, statePartitions]) => {
     if (leader === options.nodeId) responses.push(identifyLocally(options, transactions, statePartitions))

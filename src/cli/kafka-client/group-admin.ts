@@ -1,7 +1,8 @@
+import { groupBy } from '../../base/group-by.ts'
 import { findCoordinatorApi } from '../../kafka-wire/apis/classic-groups.ts'
 import { describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
 import { offsetCommitApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
-import { groupedBy, type KafkaCluster } from './kafka-cluster.ts'
+import type { KafkaCluster } from './kafka-cluster.ts'
 
 export interface GroupListing {
   readonly name: string
@@ -76,7 +77,7 @@ export function commitOffsets(
   groupId: string,
   offsets: readonly CommittedOffset[],
 ): Promise<void> {
-  const topics = [...groupedBy(offsets, ({ topic }) => topic)].map(([name, ofTopic]) => ({
+  const topics = [...groupBy(offsets, ({ topic }) => topic)].map(([name, ofTopic]) => ({
     name,
     partitions: ofTopic.map(({ partition, offset, metadata }) => ({
       partitionIndex: partition,

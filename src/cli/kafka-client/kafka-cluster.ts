@@ -200,13 +200,3 @@ export function chunksOf<T>(items: readonly T[], size: number): T[][] {
     items.slice(i * size, (i + 1) * size),
   )
 }
-
-export function groupedBy<T, Key>(items: Iterable<T>, keyOf: (item: T) => Key): Map<Key, T[]> {
-  const groups = new Map<Key, T[]>()
-  for (const item of items) {
-    const group = groups.get(keyOf(item))
-    if (group === undefined) groups.set(keyOf(item), [item])
-    else group.push(item)
-  }
-  return groups
-}

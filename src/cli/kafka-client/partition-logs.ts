@@ -1,11 +1,12 @@
 // Offsets and records of partitions, always from their leaders.
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi } from '../../kafka-wire/apis/log-offsets.ts'
 import { produceApi } from '../../kafka-wire/apis/produce.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { committedBatches, type FetchedBatch } from './committed-records.ts'
-import { chunksOf, groupedBy, type KafkaCluster } from './kafka-cluster.ts'
+import { chunksOf, type KafkaCluster } from './kafka-cluster.ts'
 
 export interface TopicPartition {
   readonly topic: string
@@ -62,7 +63,7 @@ async function listOffsets(
 ): Promise<ReadonlyMap<string, number>> {
   const offsets = new Map<string, number>()
   const listAt = async (leader: number, led: readonly TopicPartition[]): Promise<void> => {
-    const topics = [...groupedBy(led, ({ topic }) => topic)].map(([name, ofTopic]) => ({
+    const topics = [...groupBy(led, ({ topic }) => topic)].map(([name, ofTopic]) => ({
       name,
       partitions: ofTopic.map(({ partition }) => ({ partitionIndex: partition, timestamp })),
     }))
@@ -80,7 +81,7 @@ async function listOffsets(
   }
   for (const chunk of chunksOf(partitions, PARTITIONS_PER_REQUEST)) {
     await cluster.retrying(async () => {
-      const byLeader = groupedBy(chunk, ({ topic, partition }) => cluster.leaderOf(topic, partition))
+      const byLeader = groupBy(chunk, ({ topic, partition }) => cluster.leaderOf(topic, partition))
       for (const [leader, led] of byLeader) await listAt(leader, led)
       const missing = chunk.map(partitionName).find((name) => !offsets.has(name))
       if (missing !== undefined)

@@ -1,10 +1,11 @@
 // Completes a verified copy. Every step can be repeated, so a run that fails halfway is simply run again.
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { shellQuote } from '../../base/printable.ts'
 import { createNodeClientCpu } from '../../platform/node/node-cpu.ts'
 import { BatchBuilder } from '../../record/batch-builder.ts'
 import { commitOffsets } from '../kafka-client/group-admin.ts'
-import { chunksOf, groupedBy } from '../kafka-client/kafka-cluster.ts'
+import { chunksOf } from '../kafka-client/kafka-cluster.ts'
 import { appendBatch, partitionName } from '../kafka-client/partition-logs.ts'
 import { createTopics, setTopicConfigs } from '../kafka-client/topic-admin.ts'
 import { plural } from '../terminal/output.ts'
@@ -61,7 +62,7 @@ export function runSwitch(options: SwitchOptions, terminal: Terminal): Promise<n
 }
 
 async function commitExactOffsets({ sides, verdict }: Verification): Promise<Verdict> {
-  const groups = [...groupedBy(verdict.offsets, ({ group }) => group)]
+  const groups = [...groupBy(verdict.offsets, ({ group }) => group)]
   await forEachConcurrently(groups, GROUPS_AT_ONCE, ([group, offsets]) =>
     commitOffsets(
       sides.target.cluster,

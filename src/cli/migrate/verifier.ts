@@ -1,10 +1,11 @@
 // Reads both clusters and judges them, in rounds. A later round reads only what has changed.
 import { setTimeout as delay } from 'node:timers/promises'
 import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { MIGRATE_PARTITIONS_AT_ONCE_MAX } from '../../model/limits.ts'
 import { createNodeClientCpu } from '../../platform/node/node-cpu.ts'
-import { groupedBy, type KafkaCluster } from '../kafka-client/kafka-cluster.ts'
+import type { KafkaCluster } from '../kafka-client/kafka-cluster.ts'
 import {
   type LogOffsets,
   partitionName,
@@ -68,7 +69,7 @@ export class Verifier {
     const partitions = partitionsOf(before.source.topics.values()).filter((one) =>
       before.target.logs.has(partitionName(one)),
     )
-    const committed = groupedBy(
+    const committed = groupBy(
       [...before.source.groups.values()].flatMap(({ offsets }) => offsets),
       partitionName,
     )

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { groupedBy } from '../kafka-client/kafka-cluster.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { formatCount, plural, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, printJson, type Terminal } from '../terminal/terminal.ts'
@@ -127,7 +127,7 @@ export function verdictTables({ partitions, offsets }: Verdict): string {
       ...(one.trimmed > 0 ? [`${plural(one.trimmed, 'old record')} on one side only`] : []),
     ].join(', '),
   ])
-  const groupRows = [...groupedBy(offsets, ({ group }) => group)].map(([group, ofGroup]) => [
+  const groupRows = [...groupBy(offsets, ({ group }) => group)].map(([group, ofGroup]) => [
     group,
     ofGroup.length,
     groupSummary(ofGroup),
@@ -141,7 +141,7 @@ export function verdictTables({ partitions, offsets }: Verdict): string {
 }
 
 function groupSummary(offsets: readonly OffsetVerdict[]): string {
-  const byStatus = groupedBy(offsets, ({ status }) => status)
+  const byStatus = groupBy(offsets, ({ status }) => status)
   const parts = [...byStatus].map(([status, ofStatus]) => {
     const distance = ofStatus.reduce((sum, one) => sum + Math.abs(one.exactOffset! - one.targetOffset!), 0)
     if (status === 'rereads' || status === 'skips') return `${status} up to ${plural(distance, 'record')}`

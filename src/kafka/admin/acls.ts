@@ -1,4 +1,6 @@
 // The ACL APIs also work while the authorizer is off, so that ACLs can be set up before it is enabled.
+
+import { groupBy } from '../../base/group-by.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
@@ -23,7 +25,6 @@ import { createAcls, deleteAcls } from '../../protocol/security/access-admin.ts'
 import {
   describeSecurityMetadata,
   type EntryResult,
-  groupBy,
   SUCCESS,
   TOO_MANY_ENTRIES,
   toEntryResult,

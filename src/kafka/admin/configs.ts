@@ -1,4 +1,5 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { splitList } from '../../base/text-list.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
@@ -28,7 +29,7 @@ import {
   toKafkaConfigs,
   toNativeConfigChanges,
 } from './config-mapping.ts'
-import { groupBy, processEntries } from './entries.ts'
+import { processEntries } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 import { describeGroupConfigs } from './group-configs.ts'
 import { withOlderControllerFallback } from './topic-config-changes.ts'

@@ -1,4 +1,6 @@
 // Kafka's admin requests are lists of entries that succeed or fail independently.
+
+import { groupBy } from '../../base/group-by.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import {
   type AccessImage,
@@ -132,16 +134,4 @@ export function partitionFilter(
     wanted.set(name, new Set(lists.flatMap(({ partitions }) => partitions)))
   }
   return (topic, partitionIndex) => wanted.get(topic)?.has(partitionIndex) ?? false
-}
-
-/** Like Map.groupBy, which Node 20 lacks. */
-export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>()
-  for (const item of items) {
-    const key = keyOf(item)
-    const group = groups.get(key)
-    if (group === undefined) groups.set(key, [item])
-    else group.push(item)
-  }
-  return groups
 }

@@ -1,3 +1,4 @@
+import { groupBy } from '../../base/group-by.ts'
 import type { Hashing } from '../../base/hashing.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type {
@@ -17,7 +18,7 @@ import {
 import { keysFromSaltedPassword, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { describeSecurityMetadata, type EntryResult, groupBy, processEntries, SUCCESS } from './entries.ts'
+import { describeSecurityMetadata, type EntryResult, processEntries, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 const UNKNOWN_USER_ERROR: EntryResult = {

@@ -1,9 +1,10 @@
 // Handles the web console's statistics requests, from the same sources as the metrics.
 
 import type { Clock } from '../../base/clock.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
+import type { GroupDescription } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
@@ -188,13 +189,8 @@ function lagsByTopic(
   { image }: BrokerNode,
   { kind, partitions }: GroupDescription,
 ): GroupLagsResponse['groups'][number]['topics'] {
-  const byTopic = new Map<string, GroupPartition[]>()
-  for (const partition of partitions) {
-    if (partition.isFormerTopic || !isIncludedInLag(kind, partition)) continue
-    if (!byTopic.has(partition.topic)) byTopic.set(partition.topic, [])
-    byTopic.get(partition.topic)!.push(partition)
-  }
-  return [...byTopic].map(([topic, counted]) => {
+  const included = partitions.filter((each) => !each.isFormerTopic && isIncludedInLag(kind, each))
+  return [...groupBy(included, ({ topic }) => topic)].map(([topic, counted]) => {
     const seconds = largestLag(counted.map(({ lagSeconds }) => lagSeconds))
     const topicId = image.topicIds.get(topic)
     const [stalledBy = null] = counted

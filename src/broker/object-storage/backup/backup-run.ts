@@ -4,6 +4,7 @@ import { forEachConcurrently } from '../../../base/async/for-each-concurrently.t
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../../base/async/task-scope.ts'
 import type { Backoff } from '../../../base/backoff.ts'
+import { groupBy } from '../../../base/group-by.ts'
 import { partitionOf } from '../../../metadata/cluster-image.ts'
 import { topicConfigOf } from '../../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -21,13 +22,7 @@ import {
   problemText,
   readyCatalog,
 } from './backup-context.ts'
-import {
-  type ClusterCut,
-  ClusterCutter,
-  type CutPartition,
-  groupByLeader,
-  partitionName,
-} from './cluster-cut.ts'
+import { type ClusterCut, ClusterCutter, type CutPartition, partitionName } from './cluster-cut.ts'
 
 export const UPLOADS_PER_LEADER = 4
 /** Each cut leaves less to upload than the one before. A log that outruns this many will do so for ever. */
@@ -123,7 +118,8 @@ export class BackupRun {
       progress.pausesCompaction = compacted.size > 0
       progress.finishedPartitionCount++
     }
-    const byLeader = groupByLeader(partitions.toSorted((a, b) => rank(a) - rank(b)))
+    const ranked = partitions.toSorted((a, b) => rank(a) - rank(b))
+    const byLeader = groupBy(ranked, ({ leader }) => leader)
     await Promise.all(
       [...byLeader.values()].map((led) => forEachConcurrently(led, UPLOADS_PER_LEADER, upload)),
     )

@@ -4,6 +4,8 @@
 // 2. The leaders of `__consumer_offsets` note their high watermarks, and then all others. So no committed offset is ahead of its data.
 // 3. The coordinators go on, and confirm that their holds have lasted.
 // 4. The quorum confirms that no leader was deposed, and that no partition was missed.
+
+import { groupBy } from '../../../base/group-by.ts'
 import { type ClusterImage, partitionOf, type TopicImage } from '../../../metadata/cluster-image.ts'
 import { requireNoRestoreInProgress } from '../../../metadata/tiering/decide-backup.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -90,7 +92,7 @@ export class ClusterCutter {
   async #whileMarkersHeld<T>(coordinators: readonly Leadership[], work: () => Promise<T>): Promise<T> {
     const context = this.#context
     const { clock, random } = context.environment
-    const brokers = [...groupByLeader(coordinators)]
+    const brokers = [...groupBy(coordinators, ({ leader }) => leader)]
     const holdId = newBackupToken(random)
     const leaseMs = this.#leaseMs
     const startedMs = clock.monotonicMs()
@@ -131,18 +133,8 @@ export class ClusterCutter {
       }
       return noted
     }
-    return (await Promise.all([...groupByLeader(leaderships)].map(noteAt))).flat()
+    return (await Promise.all([...groupBy(leaderships, ({ leader }) => leader)].map(noteAt))).flat()
   }
-}
-
-export function groupByLeader<T extends Leadership>(partitions: readonly T[]): Map<NodeId, T[]> {
-  const groups = new Map<NodeId, T[]>()
-  for (const partition of partitions) {
-    const group = groups.get(partition.leader)
-    if (group === undefined) groups.set(partition.leader, [partition])
-    else group.push(partition)
-  }
-  return groups
 }
 
 export function partitionName({ topic, partition }: Pick<Leadership, 'topic' | 'partition'>): string {

@@ -1,6 +1,7 @@
 // Finds the garbage among listed keys, by walking the manifests of the partitions and of all backups.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import { groupBy } from '../../../base/group-by.ts'
 import { type ClusterImage, partitionOf } from '../../../metadata/cluster-image.ts'
 import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
 import { VltavaError } from '../../../model/errors.ts'
@@ -91,15 +92,9 @@ function groupByPartition(
   { clusterId, image }: GarbageSearch,
   keys: readonly string[],
 ): Map<string, ListedPartition> {
-  const namesByDirectory = new Map<string, string[]>()
-  for (const key of keys) {
-    const directory = key.slice(0, key.lastIndexOf('/') + 1)
-    const names = namesByDirectory.get(directory) ?? []
-    names.push(key.slice(directory.length))
-    namesByDirectory.set(directory, names)
-  }
   const listed = new Map<string, ListedPartition>()
-  for (const [directory, names] of namesByDirectory) {
+  for (const [directory, inside] of groupBy(keys, (key) => key.slice(0, key.lastIndexOf('/') + 1))) {
+    const names = inside.map((key) => key.slice(directory.length))
     const partition = parsePartitionDirectory(clusterId, directory)
     const owner = partition && findOwner(image, partition)
     if (partition && owner)
