@@ -97,7 +97,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     edit: {
       file: 'src/broker/object-storage/backup/cluster-cut.ts',
       text: '[...groupBy(coordinators, ({ leader }) => leader)]',
-      replacement: '[...groupByLeader(coordinators.slice(0, 0))]',
+      replacement: '[...groupBy(coordinators.slice(0, 0), ({ leader }) => leader)]',
     },
     killer: {
       kind: 'tests',
