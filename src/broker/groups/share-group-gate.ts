@@ -8,7 +8,7 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 
 const ENABLE_TIMEOUT_MS = 2_000
 
-type ShareGroupGateOptions = Pick<BrokerContext, 'controllerChannel' | 'registry'>
+export type ShareGroupGateOptions = Pick<BrokerContext, 'controllerChannel' | 'registry'>
 
 export class ShareGroupGate {
   readonly #options: ShareGroupGateOptions
