@@ -103,10 +103,15 @@ export class OffsetCommitter {
       const cause = this.#retryState?.error ?? new VltavaError('REQUEST_TIMED_OUT')
       throw new VltavaError(cause.code, `${detail} ${cause.message}`, { cause, definite: false })
     }
-    for (const owned of uncommitted) {
-      if (owned.commitError !== null) throw owned.commitError
-      if (owned.phase === 'released' && owned.hasUncommittedOffset) throw notOwnedError(owned)
-    }
+    const errors = uncommitted.flatMap((owned) => {
+      const isLost = owned.phase === 'released' && owned.hasUncommittedOffset
+      return owned.commitError ?? (isLost ? notOwnedError(owned) : [])
+    })
+    const [first] = errors
+    if (first === undefined) return
+    // The coordinator judges each partition separately, so it may have stored the other offsets.
+    const areAllRefused = errors.length === uncommitted.length && errors.every(({ definite }) => definite)
+    throw first.definite && !areAllRefused ? indefinite(first) : first
   }
 
   async #runCommitLoop(): Promise<void> {
@@ -154,7 +159,7 @@ export class OffsetCommitter {
       const { body } = await connection.request(commitPositions, request, { timeoutMs: COMMIT_TIMEOUT_MS })
       if (body.positions.length !== due.length) {
         const detail = `The answer is about ${body.positions.length} positions, not ${due.length}.`
-        throw new VltavaError('PROTOCOL_VIOLATION', detail)
+        throw new VltavaError('PROTOCOL_VIOLATION', detail, { definite: false })
       }
       return body.positions.map(({ error }, i) => ({
         ...due[i]!,

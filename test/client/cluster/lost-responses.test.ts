@@ -164,6 +164,23 @@ describe('a refusal after a change has begun', () => {
     expect(error).toMatchObject({ code: 'GROUP_AUTHORIZATION_FAILED', definite: false })
   })
 
+  it('an offset commit is refused -> definite only if no partition can have been committed', async () => {
+    const { virtual, other } = await startCluster()
+    await virtual.done(other.admin.createTopic({ name: 't', partitions: 2 }))
+    for (const partition of [0, 1])
+      await virtual.done(other.producer().send({ topic: 't', partition, value: 'a' }))
+    const consumer = other.consumer({ group: 'c', topics: ['t'], from: 'beginning', autoCommit: false })
+    await virtual.done(consumer.ready())
+    const commitAt = (...offsets: readonly number[]): Promise<VltavaError | null> => {
+      for (const [partition, offset] of offsets.entries()) consumer.seek({ topic: 't', partition }, offset)
+      return virtual.done(consumer.commit().then(() => null, toVltavaError))
+    }
+    expect.soft(await commitAt(9, 9)).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', definite: true })
+    expect.soft(await commitAt(9, 1)).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', definite: false })
+    vi.spyOn(GroupCoordinator.prototype, 'commit').mockResolvedValue([])
+    expect.soft(await commitAt(1, 0)).toMatchObject({ code: 'PROTOCOL_VIOLATION', definite: false })
+  })
+
   it('the controller stops during its transfer -> not definite', async () => {
     const { virtual } = await startCluster()
     const { cluster } = virtual
