@@ -131,8 +131,7 @@ export class TaskScope {
   /** Runs the work an interval from now, and then an interval after each run has ended. */
   every<E>(task: Task<E>, intervalMs: () => number, work: Work<void>): PeriodicTask {
     let waitMs = NEVER
-    const loop = this.#loop(task, async (run) => {
-      await work(run)
+    const loop = this.#loop(task, work, () => {
       waitMs = intervalMs()
       return waitMs
     })
@@ -147,7 +146,7 @@ export class TaskScope {
 
   /** The work returns the time after which it runs again without being woken. After a failed run, a backoff replaces that time. */
   whenWoken<E>(task: Task<E>, work: Work<number>): TaskLoop {
-    return this.#loop(task, work)
+    return this.#loop(task, work, (delayMs) => delayMs)
   }
 
   /** Stops this scope and its children without waiting. The parent's `stop` still waits for their tasks. */
@@ -167,7 +166,12 @@ export class TaskScope {
     await this.#drained.promise
   }
 
-  #loop<E>(task: Task<E>, work: Work<number>): TaskLoop & { runAfter(delayMs: number): void } {
+  /** `delayAfter` is called in the tick that sets the timer, so that a change of the interval cannot fall between the two. */
+  #loop<T, E>(
+    task: Task<E>,
+    work: Work<T>,
+    delayAfter: (result: T) => number,
+  ): TaskLoop & { runAfter(delayMs: number): void } {
     const { clock } = this.#environment
     const run = new TaskRun(task.name, this, clock)
     let timer: Timer | null = null
@@ -187,7 +191,7 @@ export class TaskScope {
         skipsBackoff = false
         run.outcome = null
         try {
-          delayMs = await work(run)
+          delayMs = delayAfter(await work(run))
           if (run.outcome === null) run.recordSuccess()
         } catch (error) {
           this.#onError(task, run, error)

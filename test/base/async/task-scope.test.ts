@@ -109,6 +109,28 @@ describe('task scope', () => {
   })
 
   it.each([0, 1, 2, 3, 4, 5])(
+    'every: rescheduled %d microtasks after a run without an interval -> the new interval applies',
+    async (ticks) => {
+      const { clock, tasks, runs, noteRun, pass } = start()
+      let intervalMs = 1
+      const task = tasks.every(
+        FATAL,
+        () => intervalMs,
+        () => {
+          noteRun()
+          intervalMs = NEVER
+        },
+      )
+      clock.advance(1)
+      for (let i = 0; i < ticks; i++) await Promise.resolve()
+      intervalMs = 2
+      task.reschedule()
+      await pass(5)
+      expect(runs).toEqual([1, 3])
+    },
+  )
+
+  it.each([0, 1, 2, 3, 4, 5])(
     'whenWoken: woken %d microtasks after a run began -> it runs once more',
     async (ticks) => {
       const { tasks, runs, noteRun, pass } = start()
