@@ -253,7 +253,7 @@ export class TransactionCoordinator {
   async #expireIds(run: TaskRun): Promise<void> {
     const { wallMs, isTrusted } = await this.#options.clockCheck.now()
     if (!isTrusted) return run.skip()
-    await Promise.all([...this.#shards.active()].map((shard) => shard.expireIds(wallMs)))
+    for (const shard of this.#shards.active()) shard.expireIds(wallMs)
   }
 }
 

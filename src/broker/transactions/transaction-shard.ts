@@ -170,7 +170,14 @@ export class TransactionShard {
     return listed
   }
 
-  async expireIds(trustedWallMs: number): Promise<void> {
+  /** Runs in the background: while this partition cannot commit, the ids of the others must still expire. */
+  expireIds(trustedWallMs: number): void {
+    this.#options.loader.tasks.spawn({ name: 'transactional-id-deletion', onError: 'fatal' }, () =>
+      this.#deleteExpiredIds(trustedWallMs),
+    )
+  }
+
+  async #deleteExpiredIds(trustedWallMs: number): Promise<void> {
     const { loader, memory, settings } = this.#options
     let count = 0
     for (const [transactionalId, metadata] of this.#transactions) {

@@ -1,5 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
+import { partitionForCoordinatorKey } from '../../../src/broker/cluster/coordinator-topic.ts'
 import { errorNameForCode } from '../../../src/model/error-codes.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { TRANSACTIONS_TOPIC } from '../../../src/model/topic-name.ts'
@@ -247,6 +248,33 @@ describe('the coordinator', () => {
     await tx.replaceCoordinator()
     await expectRefusal(tx.end(false), 'INVALID_PRODUCER_ID_MAPPING', 'transactional.id.expiration.ms')
     expect([await tx.write('x'), await tx.state()]).toEqual(['INVALID_PRODUCER_ID_MAPPING', 'ongoing'])
+  })
+
+  it('a partition cannot store the deletion of many idle ids -> those of another partition still expire', async () => {
+    const tx = await new WiredTransaction(2, {
+      'transaction.state.log.num.partitions': 6,
+      'transactional.id.expiration.ms': 1_000,
+      'transaction.remove.expired.transaction.cleanup.interval.ms': 10_000,
+    }).startCluster()
+    const { coordinator, virtual } = tx
+    await virtual.until(() => coordinator.loadedPartitions().length === 2)
+    const healthy = coordinator.loadedPartitions().find((partition) => partition !== 0)!
+    const ids = Array.from({ length: 7_000 }, (_, i) => `idle-${i}`)
+    const idsOf = (partition: number) => ids.filter((id) => partitionForCoordinatorKey(id, 6) === partition)
+    const request = { transactionTimeoutMs: 60_000, current: null, automatic: false }
+    const inits = idsOf(0)
+      .slice(0, 1_000)
+      .map((id) => coordinator.initProducer({ ...request, transactionalId: id }))
+    await virtual.done(Promise.all(inits))
+    vi.spyOn(tx.store.replicaOn(tx.coordinatorNode)!.requireLeader(), 'appendValidated').mockImplementation(
+      () => {
+        throw new VltavaError('DISK_FULL')
+      },
+    )
+    await virtual.until(() => coordinator.idCount === 0, 30_000)
+    await tx.init({ transactionalId: idsOf(healthy)[0]! })
+    expect(coordinator.idCount).toBe(1)
+    await virtual.until(() => coordinator.idCount === 0, 30_000)
   })
 
   it('SEC-44: the memory budget is used up -> new ids are refused, and existing ones go on', async () => {

@@ -48,6 +48,13 @@ export class WiredTransaction {
   }
 
   async start(transactionTimeoutMs = 60_000): Promise<this> {
+    await this.startCluster()
+    await this.init({ transactionTimeoutMs })
+    return this
+  }
+
+  /** Creates the topics, but no transactional id. */
+  async startCluster(): Promise<this> {
     const { virtual } = this
     await virtual.untilAllReady()
     this.orders = await VirtualTopic.create(virtual, { name: 'orders', partitions: 2 })
@@ -57,7 +64,6 @@ export class WiredTransaction {
     await virtual.pass(200)
     this.store = await VirtualTopic.find(virtual, TRANSACTIONS_TOPIC)
     if (this.orders.leaders[0] === this.coordinatorNode) this.orders.partition = 1
-    await this.init({ transactionTimeoutMs })
     return this
   }
 
