@@ -1,4 +1,4 @@
-import type { TaskScope } from '../../base/async/task-scope.ts'
+import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import type { Log } from '../../base/log.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -33,10 +33,11 @@ export interface PeerProberOptions {
 export class PeerProber {
   readonly #options: PeerProberOptions
   readonly #unreachablePeers = new Set<NodeId>()
-  #isRunning = false
+  readonly #loop: TaskLoop
 
   constructor(options: PeerProberOptions) {
     this.#options = options
+    this.#loop = options.tasks.whenWoken({ name: 'peer-probe', onError: 'fatal' }, () => this.#probeAll())
   }
 
   get unreachablePeers(): ReadonlySet<NodeId> {
@@ -44,21 +45,19 @@ export class PeerProber {
   }
 
   start(): void {
-    if (this.#isRunning) return
-    this.#isRunning = true
-    this.#options.tasks.spawn({ name: 'peer-probe', onError: 'fatal' }, () => this.#run())
+    this.#loop.wake()
   }
 
-  async #run(): Promise<void> {
-    do {
-      const peers = this.#options.brokerIds()
-      this.#forgetFormerPeers(peers)
-      await Promise.all(
-        peers.map(async (nodeId) => this.#recordReachability(nodeId, await this.#probe(nodeId))),
-      )
-      await this.#options.tasks.sleep(PROBE_PAUSE_MS)
-    } while (this.#unreachablePeers.size > 0 && !this.#options.tasks.isStopped)
-    this.#isRunning = false
+  async #probeAll(): Promise<number> {
+    const peers = this.#options.brokerIds()
+    this.#forgetFormerPeers(peers)
+    await Promise.all(
+      peers.map(async (nodeId) => this.#recordReachability(nodeId, await this.#probe(nodeId))),
+    )
+    // The pause is part of the run, so that `start` cannot cut it short.
+    await this.#options.tasks.sleep(PROBE_PAUSE_MS)
+    if (this.#unreachablePeers.size > 0) this.#loop.wake()
+    return NEVER
   }
 
   /** Forgets brokers that stopped serving, without logging them as reachable. */

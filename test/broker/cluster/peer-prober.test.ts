@@ -34,6 +34,8 @@ function survey() {
   asked.start()
   return {
     clock,
+    start: () => asked.start(),
+    kill: (nodeId: NodeId) => dead.add(nodeId),
     revive: (nodeId: NodeId) => dead.delete(nodeId),
     fence: (nodeId: NodeId) => {
       peers = peers.filter((peer) => peer !== nodeId)
@@ -64,4 +66,18 @@ it('a dead broker is fenced -> forgotten without a word, and the controller hear
   expect(state()).toEqual({ unreachable: [], changes: 4, logged: [...lost, 'broker-reachable 3'] })
   await round()
   expect(clock.pendingTimers).toBe(0)
+})
+
+it('a sign of a lost connection during the last pause -> another round follows, but not before the pause ends', async () => {
+  const { start, kill, revive, round, state } = survey()
+  await setImmediate()
+  revive(2)
+  revive(3)
+  await round()
+  kill(2)
+  start()
+  await setImmediate()
+  expect(state().unreachable).toEqual([])
+  await round()
+  expect(state().unreachable).toEqual([2])
 })
