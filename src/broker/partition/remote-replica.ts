@@ -166,9 +166,8 @@ export class RemoteReplica {
     }
     const task = { name: `tiering-${name}`, onError: { retry: Error, backoff: BACKOFF, onFailure } }
     this.#runningTasks.add(name)
-    // An error in `onDone` must not repeat the work.
-    this.#tasks.spawn({ ...task, onError: 'fatal' }, async () => {
-      await this.#tasks.retry(task, work)
+    this.#tasks.spawn(task, async () => {
+      await work()
       this.#runningTasks.delete(name)
       if (!this.#tasks.isStopped) onDone?.()
     })
