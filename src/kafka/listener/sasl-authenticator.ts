@@ -24,7 +24,6 @@ export class SaslAuthenticator {
   readonly #connection: KafkaConnection
   readonly #handlers: Pick<Dispatcher, 'serve'>
   /** A separate dispatcher, because ACLs and quotas do not apply to SASL requests. */
-  /** Serves only the steps of a login, to which no ACL applies. */
   readonly #saslDispatcher = new Dispatcher(
     (_api, handler) => (call) => handler({ ...call, permissions: UNRESTRICTED }),
   )
