@@ -248,6 +248,11 @@ describe('uploads', () => {
     const { virtual, topic, client, bucket, replicas, stats, localStarts, untilLocalStart } = await started()
     await topic.send(['a'])
     await untilLocalStart(1)
+    const uploadProblems = () =>
+      replicas.map((node) =>
+        node.server!.broker!.featureProblems.filter(({ code }) => code === 'uploads-failing'),
+      )
+    expect(uploadProblems()).toEqual([[], []])
     bucket.faults.outage = 'down'
     await topic.send(large('b', 40))
     for (const {
@@ -260,6 +265,10 @@ describe('uploads', () => {
     const { errors } = await topic.send(['refused'], { deliveryTimeoutMs: 2_000 })
     expect(errors[0]?.message).toContain('DISK_FULL')
     expect(localStarts()).toEqual([1, 1])
+    expect(uploadProblems()).toMatchObject([
+      [{ topic: 't', message: expect.stringContaining('memory://store') }],
+      [],
+    ])
     expect(stats().lagBytes).toBeGreaterThan(200_000)
     expect(stats().overdueMs).toBeGreaterThan(0)
     const create = (name: string) => virtual.done(client.admin.createTopic({ name, configs: CONFIGS }))
@@ -268,6 +277,7 @@ describe('uploads', () => {
 
     bucket.heal()
     await untilLocalStart(41)
+    expect(uploadProblems()).toEqual([[], []])
     expect(stats()).toMatchObject({ lagBytes: 0, lagMs: 0 })
     await topic.send(['c'])
     expect(await topic.readAll()).toEqual(['a', ...large('b', 40), 'c'])

@@ -225,6 +225,22 @@ describe('the restore of a cluster', () => {
     expect([await site.read('plain'), await site.read('table'), site.pins]).toEqual([plain, table, []])
   })
 
+  it('the copies fail, and later succeed -> the broker reports restore-stalled in between', async () => {
+    const { old } = await backedUp()
+    const site = await Site.start({ url: NEW, after: old })
+    const broker = site.virtual.cluster.node(1).server!.broker!
+    blockCopies(site, NEW)
+    const { restoreId } = await site.restore({ from: OLD }, 'usable')
+    await site.virtual.until(() => broker.featureProblems.length > 0)
+    expect(broker.featureProblems).toEqual([
+      { code: 'restore-stalled', message: expect.stringMatching(/(plain|table).*memory:\/\/new/) },
+    ])
+    site.bucket(NEW).heal()
+    await site.virtual.until(() => broker.featureProblems.length === 0)
+    expect(await site.done(site.admin.restores.wait(restoreId))).toMatchObject({ status: 'complete' })
+    expect(broker.featureProblems).toEqual([])
+  })
+
   it('OBJ-26: a cluster with a topic, no backup, or a broker that cannot see it -> refused, and nothing changes', async () => {
     const { old } = await backedUp()
     const site = await Site.start({ url: NEW, nodes: 2, after: old })
