@@ -158,8 +158,7 @@ describe('package: the command', () => {
 
 describe('package: dependencies', () => {
   const bareImports = new Set<string>()
-  for (const [path, module] of readRealTree().modules) {
-    if (!path.startsWith('src/')) continue
+  for (const module of readRealTree(['src']).modules.values()) {
     for (const { specifier } of loadsOf(module)) {
       if (specifier === null || isRelative(specifier) || specifier.startsWith('node:')) continue
       bareImports.add(packageNameOf(specifier))

@@ -64,7 +64,7 @@ const REQUIRED: readonly string[] = [
   ]),
 ]
 
-const tree = readRealTree()
+const tree = readRealTree(['src', 'test'])
 const files = filesByHazard(tree)
 const isHazard = (name: string): boolean => /^(?:REP|TXN?|RAFT|STO|SEC|Q|OBJ)-/.test(name)
 

@@ -48,7 +48,7 @@ describe('vltava/testing: fake timers', () => {
 
   it('the client and the transports -> use no global that Jest fakes', () => {
     const names = new Set(['queueMicrotask', 'setImmediate', 'setTimeout', 'setInterval'])
-    const tree = readRealTree()
+    const tree = readRealTree(['src'])
     const uses = [...tree.modules]
       .filter(([path]) => /^src\/(client|net|broker|controller|storage|guard|kafka)\//.test(path))
       .flatMap(([path, module]) =>

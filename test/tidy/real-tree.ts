@@ -8,9 +8,9 @@ const DIRECTORIES = ['src', 'console', 'test', 'bin', 'benchmarks', 'scripts', '
 /** What installing and running an example project leaves behind. */
 const LEFT_BY_EXAMPLES = /^examples\/[^/]+\/(?:node_modules|dist|\.vltava|package-lock\.json)$/
 
-/** Reads and parses this repository's files from disk. */
-export function readRealTree(): SourceTree {
-  const files = DIRECTORIES.flatMap(readFiles)
+/** Reads and parses this repository's files from disk. Parsing takes seconds, so name the directories if you need only some. */
+export function readRealTree(directories: readonly string[] = DIRECTORIES): SourceTree {
+  const files = directories.flatMap(readFiles)
   files.sort((a, b) => (a.path < b.path ? -1 : 1))
   return parseTree(files)
 }

@@ -39,6 +39,11 @@ const OPTIONS: ts.CompilerOptions = {
   types: [],
 }
 
+const PARSE_OPTIONS: ts.CreateSourceFileOptions = {
+  languageVersion: ts.ScriptTarget.ES2023,
+  jsDocParsingMode: ts.JSDocParsingMode.ParseNone,
+}
+
 const VALUE_MEANING = ts.SymbolFlags.Value | ts.SymbolFlags.Alias
 const TYPE_MEANING = ts.SymbolFlags.Type | ts.SymbolFlags.Namespace | ts.SymbolFlags.Alias
 
@@ -50,24 +55,37 @@ export function parseTree(files: readonly SourceText[]): SourceTree {
   const modules = new Map<string, ts.SourceFile>()
   for (const { path, text } of files) {
     if (isTypeScript(path)) {
-      modules.set(path, ts.createSourceFile(path, text, ts.ScriptTarget.ES2023, true))
+      modules.set(path, ts.createSourceFile(path, text, PARSE_OPTIONS, true))
     }
   }
+  // A checker binds all files of its program, and few modules ever need one.
+  const checkers = new Map<ts.SourceFile, ts.TypeChecker>()
+  return {
+    files,
+    modules,
+    declarationsOf(reference) {
+      const module = reference.getSourceFile()
+      if (!checkers.has(module)) checkers.set(module, checkerOf(module))
+      return declarationsOf(checkers.get(module)!, reference)
+    },
+  }
+}
+
+function checkerOf(module: ts.SourceFile): ts.TypeChecker {
   const host: ts.CompilerHost = {
-    getSourceFile: (path) => modules.get(path),
+    getSourceFile: () => module,
     getDefaultLibFileName: () => '',
     getCurrentDirectory: () => '',
     getCanonicalFileName: (path) => path,
     useCaseSensitiveFileNames: () => true,
     getNewLine: () => '\n',
-    fileExists: (path) => modules.has(path),
-    readFile: (path) => modules.get(path)?.text,
+    fileExists: () => false,
+    readFile: () => undefined,
     writeFile: () => {
       throw new Error('the tidy test writes nothing')
     },
   }
-  const checker = ts.createProgram([...modules.keys()], OPTIONS, host).getTypeChecker()
-  return { files, modules, declarationsOf: (reference) => declarationsOf(checker, reference) }
+  return ts.createProgram([module.fileName], OPTIONS, host).getTypeChecker()
 }
 
 /** Uses scope lookup only; type resolution would need the lib files. */
