@@ -1,7 +1,9 @@
 // Module hooks with which Node runs the TypeScript of this checkout. They are synchronous, so that both of Node's hook APIs take them.
-import { existsSync, readFileSync } from 'node:fs'
+import { hash } from 'node:crypto'
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { build } from 'rolldown'
+import { build, VERSION } from 'rolldown'
 import { transformSync } from 'rolldown/utils'
 
 /** The sources have only erasable syntax and verbatim imports, so nothing else in tsconfig.json affects the output. */
@@ -11,6 +13,12 @@ const OPTIONS = {
   sourcemap: true,
   typescript: { onlyRemoveTypeImports: true },
 }
+
+const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
+/** Without it, each of the many test processes would compile the whole source again. */
+const CACHE = join(CHECKOUT, 'node_modules', '.cache', 'typescript-hooks')
+const COMPILER_STAMP = hash('sha1', VERSION + readFileSync(new URL(import.meta.url), 'utf8'))
+mkdirSync(CACHE, { recursive: true })
 
 /** Node 20 has no `await using`. The code that replaces it imports this helper, which exists only inside the bundler. */
 const USING_HELPER = '@oxc-project/runtime/helpers/usingCtx'
@@ -31,10 +39,27 @@ export function resolve(specifier, context, nextResolve) {
 
 export function load(url, context, nextLoad) {
   if (!/^file:.*\.ts(\?|$)/.test(url)) return nextLoad(url, context)
-  const path = fileURLToPath(url)
-  const { code, map, errors } = transformSync(path, readFileSync(path, 'utf8'), OPTIONS)
+  return { format: 'module', source: compileWithCache(fileURLToPath(url)), shortCircuit: true }
+}
+
+/** Each file has one entry, which begins with a hash of everything that its output depends on. */
+function compileWithCache(path) {
+  const source = readFileSync(path, 'utf8')
+  if (!path.startsWith(CHECKOUT)) return compile(path, source)
+  const entry = join(CACHE, hash('sha1', path))
+  const stamp = hash('sha1', COMPILER_STAMP + source)
+  const cached = existsSync(entry) ? readFileSync(entry, 'utf8') : ''
+  if (cached.startsWith(stamp)) return cached.slice(stamp.length)
+  const output = compile(path, source)
+  // Other processes may be reading the entry.
+  writeFileSync(`${entry}.${process.pid}`, stamp + output)
+  renameSync(`${entry}.${process.pid}`, entry)
+  return output
+}
+
+function compile(path, source) {
+  const { code, map, errors } = transformSync(path, source, OPTIONS)
   if (errors.length > 0) throw new SyntaxError(errors.map(({ message }) => message).join('\n'))
   const encodedMap = Buffer.from(JSON.stringify({ ...map, sourcesContent: undefined })).toString('base64')
-  const source = `${code}\n//# sourceMappingURL=data:application/json;base64,${encodedMap}`
-  return { format: 'module', source, shortCircuit: true }
+  return `${code}\n//# sourceMappingURL=data:application/json;base64,${encodedMap}`
 }
