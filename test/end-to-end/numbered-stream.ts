@@ -1,4 +1,4 @@
-// Numbered records that are sent without pause while something happens to a cluster, and read back afterwards.
+// Numbered records that are sent continuously while something happens to a cluster, and read back afterwards.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../../src/client/client.ts'
 import type { Producer } from '../../src/client/producer/producer.ts'
@@ -17,7 +17,12 @@ export async function eventually<T>(what: string, condition: () => Promise<T | n
   }
 }
 
-/** Sends numbered records without pause and remembers which were acknowledged. */
+/** Between two bursts, while `progress` waits. Tests inject a fault right after that, so it meets the full load. */
+const BUSY_PAUSE_MS = 2
+/** At other times, when the full load would take the CPU from the restart that the test waits for. */
+const QUIET_PAUSE_MS = 25
+
+/** Keeps sending numbered records and remembers which were acknowledged. */
 export class NumberedStream {
   readonly acknowledged: number[] = []
   readonly failures: string[] = []
@@ -25,6 +30,7 @@ export class NumberedStream {
   readonly #topic: string
   readonly #done: Promise<void>
   #stopped = false
+  #pauseMs = QUIET_PAUSE_MS
 
   constructor(producer: Producer, topic: string) {
     this.#producer = producer
@@ -41,9 +47,11 @@ export class NumberedStream {
   /** Resolves when this many more records were acknowledged than now. */
   async progress(records: number): Promise<void> {
     const target = this.acknowledged.length + records
+    this.#pauseMs = BUSY_PAUSE_MS
     await eventually(`${records} more acknowledged records`, async () =>
       this.acknowledged.length >= target ? true : null,
     )
+    this.#pauseMs = QUIET_PAUSE_MS
   }
 
   async #run(): Promise<void> {
@@ -59,7 +67,7 @@ export class NumberedStream {
         )
         if (!taken) break
       }
-      await delay(2)
+      await delay(this.#pauseMs)
     }
   }
 }

@@ -2,9 +2,10 @@ import { pack, unpack } from 'msgpackr'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
 import type { LocalCluster } from '../../src/cli/local/local-cluster.ts'
+import { type Client, createClient } from '../../src/client/node.ts'
 import { ERRORS } from '../../src/model/error-codes.ts'
 import { APIS } from '../../src/protocol/wire/api-table.ts'
-import { describeTopic, destroyCluster, runCommand, startCluster } from './command.ts'
+import { destroyCluster, runCommand, startCluster } from './command.ts'
 
 /** A client made by hand: a bare WebSocket and msgpack, nothing of ours. */
 class HandMadeClient {
@@ -54,18 +55,21 @@ class HandMadeClient {
 describe('a hand-made client without the cluster secret', () => {
   let cluster: LocalCluster
   let client: HandMadeClient
+  let observer: Client
   let topicId: string
 
   beforeAll(async () => {
     cluster = await startCluster('peer-apis')
     await runCommand(['topic', 'create', 'guarded', '-b', cluster.bootstrap])
     await runCommand(['produce', 'guarded', '-b', cluster.bootstrap], { input: 'a\nb\n' })
-    topicId = (await describeTopic(cluster.bootstrap, 'guarded')).id
+    observer = createClient({ bootstrap: cluster.bootstrap })
+    topicId = (await observer.admin.describeTopic('guarded')).id
     client = await HandMadeClient.connect(cluster.nodes[0]!.url)
     expect((await client.request(18, ['hand-made', null, null])).error).toBe(0)
   })
   afterAll(async () => {
     client.close()
+    await observer.close()
     await destroyCluster(cluster)
   })
 
@@ -78,24 +82,24 @@ describe('a hand-made client without the cluster secret', () => {
   it.each(peerApis.filter((api) => !api.oneWay).map((api) => [api.name, api.key] as const))(
     'SEC-30 SEC-31: %s -> refused, whatever the body says',
     async (_name, key) => {
-      const before = await describeTopic(cluster.bootstrap, 'guarded')
+      const before = await observer.admin.describeTopic('guarded')
       const forged = [1, 0, 1024, [[topicId, 0, 0, 2, 2, 0, 1024]]]
       for (const body of [forged, [], null, [1, 2, 3]]) {
         expect((await client.request(key, body)).error).toBe(ERRORS.CLUSTER_AUTHORIZATION_FAILED.code)
       }
-      expect(await describeTopic(cluster.bootstrap, 'guarded')).toEqual(before)
+      expect(await observer.admin.describeTopic('guarded')).toEqual(before)
     },
   )
 
   it('SEC-31: one-way peer messages -> dropped, the cluster stays as it is', async () => {
-    const before = await describeTopic(cluster.bootstrap, 'guarded')
+    const before = await observer.admin.describeTopic('guarded')
     const other = await HandMadeClient.connect(cluster.nodes[1]!.url)
     await other.request(18, ['hand-made', null, null])
     for (const api of peerApis.filter(({ oneWay }) => oneWay)) {
       other.send(2, api.key, [[1, 1, 2, 1_000_000, 1, 0]])
       other.send(2, api.key, [99, [[topicId, 0, 0, 1_000_000]]])
     }
-    expect(await describeTopic(cluster.bootstrap, 'guarded')).toEqual(before)
+    expect(await observer.admin.describeTopic('guarded')).toEqual(before)
     other.close()
   })
 

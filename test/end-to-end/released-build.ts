@@ -1,8 +1,9 @@
 // An earlier release, built from the history of this repository, to run beside the present one.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { isAbsolute, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { build } from 'rolldown'
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
 /** Inside of the checkout, so that the packages of this one are found. */
@@ -18,7 +19,7 @@ export function hasCommit(commit: string): boolean {
  * The directory of a release with its `dist`. The first call builds it, the others find it.
  * @throws Error with what git or the compiler said
  */
-export function buildRelease(commit: string): string {
+export async function buildRelease(commit: string): Promise<string> {
   const path = join(BUILDS, commit)
   if (existsSync(path)) return path
   mkdirSync(BUILDS, { recursive: true })
@@ -36,9 +37,7 @@ export function buildRelease(commit: string): string {
     '--declaration',
     'false',
   ])
-  // From 0.2.0 on the launcher loads a bundle, which only saves startup time.
-  mkdirSync(join(unfinished, 'dist', 'commands'), { recursive: true })
-  writeFileSync(join(unfinished, 'dist', 'commands', 'main.js'), "export * from '../cli/main.js'\n")
+  await bundleCommands(join(unfinished, 'dist'))
   try {
     renameSync(unfinished, path)
   } catch (error) {
@@ -47,6 +46,19 @@ export function buildRelease(commit: string): string {
     rmSync(unfinished, { recursive: true })
   }
   return path
+}
+
+/** The tests start dozens of nodes, and without a bundle each would spend seconds on loading its modules. */
+async function bundleCommands(dist: string): Promise<void> {
+  const entry = join(dist, 'cli', 'main.js')
+  await build({
+    input: entry,
+    platform: 'node',
+    external: (id) => !id.startsWith('.') && !isAbsolute(id),
+    output: { dir: join(dist, 'commands') },
+  })
+  // Later launchers load the bundle themselves, but that of 0.1.0 loads this file.
+  writeFileSync(entry, "export * from '../commands/main.js'\n")
 }
 
 function succeed(command: string, args: readonly string[]): void {

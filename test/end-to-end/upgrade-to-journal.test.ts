@@ -24,8 +24,8 @@ describe.skipIf(!isThere)(`an upgrade from 0.2.0${isThere ? '' : WITHOUT}`, () =
   let client: Client
   let stream: NumberedStream
 
-  beforeAll(() => {
-    old = buildRelease(RELEASE)
+  beforeAll(async () => {
+    old = await buildRelease(RELEASE)
   }, 300_000)
 
   afterEach(async () => {

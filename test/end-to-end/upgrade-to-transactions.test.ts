@@ -49,7 +49,7 @@ describe.skipIf(!isThere).each(RELEASES)(
     let oldClient: Client
 
     beforeAll(async () => {
-      old = buildRelease(commit)
+      old = await buildRelease(commit)
       cluster = await MixedCluster.create('upgrade-to-transactions', 3)
       const { bootstrap } = cluster
       client = createClient({ bootstrap, log: null })

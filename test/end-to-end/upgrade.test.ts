@@ -31,8 +31,8 @@ describe.skipIf(!isThere)(`0.1.0 and this release in one cluster${isThere ? '' :
   let stream: NumberedStream
   let newStream: NumberedStream
 
-  beforeAll(() => {
-    old = buildRelease(FIRST_RELEASE)
+  beforeAll(async () => {
+    old = await buildRelease(FIRST_RELEASE)
   }, 300_000)
 
   afterEach(async () => {
