@@ -1,4 +1,3 @@
-// Changes the source of one module, and makes of it what the compiler would have made.
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
@@ -16,29 +15,6 @@ export function mutatedSource({ id, edit }: Mutant): string {
     )
   }
   return parts.join(replacement)
-}
-
-/** The module as JavaScript. @throws Error where the text is not there exactly once, or the result does not parse. */
-export function mutatedModule(mutant: Mutant): string {
-  const source = mutatedSource(mutant)
-  const { outputText, diagnostics = [] } = ts.transpileModule(source, {
-    fileName: mutant.edit.file,
-    reportDiagnostics: true,
-    compilerOptions: {
-      ...compilerOptions(),
-      // Without the package's type at hand, `nodenext` would make it CommonJS.
-      module: ts.ModuleKind.ESNext,
-      moduleResolution: ts.ModuleResolutionKind.Bundler,
-      sourceMap: false,
-      declaration: false,
-      noEmit: false,
-    },
-  })
-  if (diagnostics.length > 0) {
-    const problems = diagnostics.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))
-    throw new Error(`Mutant ${mutant.id} does not compile: ${problems.join('; ')}`)
-  }
-  return outputText
 }
 
 /** The options of tsconfig.json. */

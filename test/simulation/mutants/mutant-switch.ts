@@ -2,6 +2,7 @@
 // process than in one whose code is already optimised, so the mutants must share their processes.
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { parseSync } from 'rolldown/utils'
 import ts from 'typescript'
 import { ACTIVE_MUTANT } from './active-mutant.ts'
 import { mutatedSource } from './apply-mutant.ts'
@@ -29,7 +30,7 @@ export function mutantSwitchPlugin(mutants: readonly Mutant[]): SwitchPlugin {
 
 /**
  * The source of one module, in which each mutated function begins with a branch to a mutated copy of its body.
- * @throws Error if the text of a mutant is not inside a function.
+ * @throws Error if the text of a mutant is not inside a function, or its replacement does not parse.
  */
 export function switchedSource(mutants: readonly Mutant[]): string {
   const { file } = mutants[0]!.edit
@@ -37,6 +38,8 @@ export function switchedSource(mutants: readonly Mutant[]): string {
   const tree = ts.createSourceFile(file, source, ts.ScriptTarget.Latest)
   const branches = mutants.map((mutant) => {
     const mutated = mutatedSource(mutant)
+    const [error] = parseSync(file, mutated).errors
+    if (error !== undefined) throw new Error(`Mutant ${mutant.id} does not compile: ${error.message}`)
     const start = source.indexOf(mutant.edit.text)
     const body = innermostBody(tree, start, start + mutant.edit.text.length)
     if (body === undefined)

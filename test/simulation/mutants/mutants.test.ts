@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
-import { compilerOptions, mutatedModule, mutatedSource } from './apply-mutant.ts'
+import { compilerOptions, mutatedSource } from './apply-mutant.ts'
 import { nameOf } from './judge.ts'
 import type { Mutant } from './mutant.ts'
 import { switchedSource } from './mutant-switch.ts'
@@ -31,6 +31,7 @@ function typeProblems(
   )
   const options = { ...compilerOptions(), noUnusedLocals: false, noUnusedParameters: false }
   const host = ts.createCompilerHost(options)
+  host.jsDocParsingMode = ts.JSDocParsingMode.ParseForTypeErrors
   const program = ts.createProgram([...byPath.keys()], options, {
     ...host,
     readFile(path) {
@@ -76,8 +77,9 @@ describe('mutants', () => {
     (_, mutant) => {
       const source = readFileSync(new URL(mutant.edit.file, repositoryUrl), 'utf8')
       expect(mutatedSource(mutant)).not.toBe(source)
-      expect(mutatedModule(mutant)).not.toContain("from './mutant")
-      expect(switchedSource([mutant])).toContain(mutant.edit.replacement)
+      const switched = switchedSource([mutant])
+      expect(switched).toContain(mutant.edit.replacement)
+      expect(switched).not.toContain("from './mutant")
     },
   )
 
@@ -102,7 +104,7 @@ describe('mutants', () => {
 
   it('a replacement that does not parse -> refused', () => {
     const { edit, ...mutant } = mutantOf('M1')
-    expect(() => mutatedModule({ ...mutant, edit: { ...edit, replacement: 'if (' } })).toThrow(
+    expect(() => switchedSource([{ ...mutant, edit: { ...edit, replacement: 'if (' } }])).toThrow(
       /M1 does not compile/,
     )
   })
