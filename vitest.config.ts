@@ -8,29 +8,30 @@ interface Group {
   readonly files: readonly string[]
   /** The files that `npm test` leaves out. They take several seconds each, need more than Node, or test the simulation. */
   readonly slow: readonly string[]
+  /** For slow files that are a step of their own in `npm run test:rest`. Default: `slow:<name>`. */
+  readonly slowName?: string
   /** Whether each file gets a new process. Otherwise a worker loads and compiles the source only once. */
   readonly isolate?: true
   /** Whether the files call `vi.mock`, which needs Vite's module runner on Node 20. */
   readonly mocksModules?: true
+  /** Replaces the environment variables that tune a shared worker. */
+  readonly env?: Record<string, string>
 }
 
+const BROWSER_FILES = [
+  'browser/*',
+  'console/{access-views,backup-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
+]
+
 const GROUPS: readonly Group[] = [
+  { name: 'browser', files: BROWSER_FILES, slow: BROWSER_FILES },
   {
     name: 'end-to-end',
-    files: [
-      'browser/*',
-      'end-to-end/**/*',
-      'remote/node/real-broker',
-      'console/{access-views,backup-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
-    ],
-    slow: [
-      'browser/*',
-      'end-to-end/!(one-failover)',
-      'end-to-end/backups/*',
-      'remote/node/real-broker',
-      'console/{access-views,backup-views,broker-views,cluster-views,layout-and-json,queue-views,records-and-groups,transaction-views}',
-    ],
-    isolate: true,
+    files: ['end-to-end/**/*', 'remote/node/real-broker'],
+    slow: ['end-to-end/!(one-failover)', 'end-to-end/backups/*', 'remote/node/real-broker'],
+    slowName: 'slow-end-to-end',
+    // Brokers inherit it. Node 20 parses all CA certificates at each start if it is set, and these processes stay on loopback.
+    env: { NODE_EXTRA_CA_CERTS: '' },
   },
   {
     name: 'mocked',
@@ -171,14 +172,14 @@ const SHARED_WORKER_FLAGS = [
  * Node loads the modules itself. Vite's module runner takes several times as long to transform them, and turns each use of an import
  * into a call of a getter.
  */
-function workerOptions({ isolate, mocksModules }: Group): TestProjectInlineConfiguration['test'] {
+function workerOptions({ isolate, mocksModules, env }: Group): TestProjectInlineConfiguration['test'] {
   if (mocksModules) return { isolate: true }
   const loader = new URL('scripts/register-typescript.mjs', import.meta.url).href
   return {
     isolate: isolate === true,
     experimental: { viteModuleRunner: false, nodeLoader: false },
     // With a fixed threshold, glibc returns the memory of large buffers to the system.
-    env: isolate ? {} : { MALLOC_MMAP_THRESHOLD_: String(256 * 1024) },
+    env: env ?? (isolate ? {} : { MALLOC_MMAP_THRESHOLD_: String(256 * 1024) }),
     execArgv: ['--import', loader, ...(isolate ? [] : SHARED_WORKER_FLAGS)],
   }
 }
@@ -187,11 +188,11 @@ function workerOptions({ isolate, mocksModules }: Group): TestProjectInlineConfi
 const SLOW_WORKERS = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 1 } }
 
 function projectsOf(group: Group, index: number): TestProjectInlineConfiguration[] {
-  const { name, files, slow } = group
+  const { name, files, slow, slowName = `slow:${name}` } = group
   const earlier = [DEPLOY_FILES, ENGINE_FILES, ...GROUPS.slice(0, index).flatMap((other) => other.files)]
   return [
     { name, include: toPaths(files), exclude: toPaths([...earlier, ...slow]) },
-    { name: `slow:${name}`, include: toPaths(slow), exclude: toPaths(earlier), ...SLOW_WORKERS },
+    { name: slowName, include: toPaths(slow), exclude: toPaths(earlier), ...SLOW_WORKERS },
   ].map((project) => ({ extends: true, test: { ...project, ...workerOptions(group) } }))
 }
 

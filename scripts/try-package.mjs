@@ -5,6 +5,7 @@ import { deepStrictEqual } from 'node:assert'
 import { execFileSync, spawn } from 'node:child_process'
 import {
   copyFileSync,
+  cpSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -142,7 +143,8 @@ try {
   const gitUrl = `git+file://${checkout.replace(/\/$/, '')}`
   const [fromPack, fromGit] = [projectWith('packed', packed), projectWith('by-git-url', gitUrl)]
   // Use a separate project, because the tools bring packages that could hide a missing dependency.
-  const withTools = projectWith('with-tools', packed)
+  const withTools = join(work, 'with-tools')
+  cpSync(fromPack, withTools, { recursive: true, verbatimSymlinks: true })
   installTools(withTools)
   const bundles = await bundleMainJob(withTools, join(work, 'bundles'))
   const typedJob = compileTypedJob(withTools)
