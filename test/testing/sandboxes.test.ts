@@ -63,6 +63,8 @@ describe('vltava/testing: fake timers', () => {
 describe('vltava/testing: a sandbox', () => {
   it('built-ins of another realm, and no TextEncoder or setImmediate -> records and users survive a restart', async () => {
     const output = await outputOf(`
+      // A real sandbox leaves Node's own modules their globals. This one does not, so those that need them load first.
+      import 'node:http'
       import { runInNewContext } from 'node:vm'
       Object.assign(globalThis, runInNewContext('({ Error, Uint8Array, ArrayBuffer, DataView })'))
       for (const name of ['TextEncoder', 'TextDecoder', 'setImmediate']) delete globalThis[name]
