@@ -143,6 +143,7 @@ export class QueueLoad implements ModelledLoad {
       ),
     )
     while (!context.isStopping()) await sleep(driver.process.clock, POLL_MS)
+    await driver.settle('DRAIN', () => this.#whyUncommitted())
     const aheadMs = this.#clocks.synchronize()
     if (aheadMs > CLOCK_JUMP_THRESHOLD_MS)
       await driver.settle('DRAIN', () => this.#asking(() => this.#confirmTime(aheadMs)))
@@ -177,6 +178,16 @@ export class QueueLoad implements ModelledLoad {
     } finally {
       await producer.close()
     }
+  }
+
+  /** A send that timed out can still be committed, and the workers must not leave before that job or timer exists. */
+  #whyUncommitted(): string | null {
+    for (const { node, model, partition } of this.#logs.replicas(this.#context.cluster.runningNodes())) {
+      const isSentTo = model.topic === JOBS || model.topic === TIMERS_TOPIC
+      if (isSentTo && partition.log.logEndOffset > partition.highWatermark)
+        return `${model.name}: node ${node.id} has records above its high watermark`
+    }
+    return null
   }
 
   async #whyTimers(): Promise<string | null> {
