@@ -9,8 +9,8 @@ const checkout = fileURLToPath(new URL('..', import.meta.url))
 const results = []
 
 /**
- * `npm test` and the steps with real broker processes run on this Node, which in CI is the oldest supported one. The others run on
- * Node 24, which needs much less CPU time for code that runs only for seconds.
+ * Node 24 needs much less CPU time for code that runs only for seconds. The end-to-end tests, the demo, the benchmarks and the engines
+ * stay on this Node, which in CI is the oldest supported one.
  */
 const node24 = execFileSync('npx', ['-y', '-p', 'node@24', '-c', 'node -p process.execPath'], {
   cwd: checkout,
