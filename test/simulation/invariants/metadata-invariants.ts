@@ -29,7 +29,6 @@ export class MetadataInvariants {
   readonly #entries = new Map<number, number | null>()
   /** The image after each offset, as text. */
   readonly #images = new Map<number, string>()
-  readonly #texts = new WeakMap<object, string>()
   readonly #leaders = new Map<number, number>()
   readonly #nodes = new Map<number, MetadataState>()
   readonly #placements = new Placements()
@@ -145,7 +144,7 @@ export class MetadataInvariants {
 
   #checkImage(image: ClusterImage, who: string): void {
     if (image.metadataOffset === 0) return
-    const text = show(image, this.#texts)
+    const text = showImage(image)
     const known = this.#images.get(image.metadataOffset)
     if (known !== undefined) {
       demand(
@@ -268,22 +267,13 @@ function checkForward(before: ClusterImage, after: ClusterImage, who: string): v
   }
 }
 
-/**
- * Sorts fields and maps, because images from a snapshot fill them in another order.
- * @param texts of the objects shown so far. Images are immutable, and share most of their parts with the previous one.
- */
-function show(value: unknown, texts: WeakMap<object, string>): string {
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value ?? null)
-  let text = texts.get(value)
-  if (text !== undefined) return text
-  if (Array.isArray(value)) text = `[${value.map((item) => show(item, texts)).join()}]`
-  else {
-    const entries = value instanceof Map ? [...(value as Map<string, unknown>)] : Object.entries(value)
-    const defined = entries.filter(([, field]) => field !== undefined).sort(byName)
-    text = `{${defined.map(([name, field]) => `${name}:${show(field, texts)}`).join()}}`
-  }
-  texts.set(value, text)
-  return text
+/** Sorts fields and maps, because images from a snapshot fill them in another order. */
+function showImage(image: ClusterImage): string {
+  return JSON.stringify(image, (_, value: unknown) => {
+    if (value instanceof Map) return [...(value as Map<string, unknown>)].sort(byName)
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
+    return Object.fromEntries(Object.entries(value).sort(byName))
+  })
 }
 
 function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {
