@@ -86,7 +86,6 @@ export class LogMaintenance {
 
   stop(): void {
     this.#scrub.stop()
-    this.voterClockReader.stop()
   }
 
   /** Call after `stop`. Waits for the work in flight, so that no older checkpoint can overwrite this one. */

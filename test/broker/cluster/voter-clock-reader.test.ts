@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
+import { TaskScope } from '../../../src/base/async/task-scope.ts'
 import { VoterClockReader } from '../../../src/broker/cluster/voter-clock-reader.ts'
 import type { ConnectPeer } from '../../../src/broker/common/broker-environment.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -23,10 +24,11 @@ function asking(kinds: readonly Voter[]) {
   }) as unknown as ConnectPeer
   const controllers = () =>
     kinds.map((kind, i) => ({ nodeId: i + 1, url: null, isVoter: kind !== 'no-voter' }))
-  const voterTimes = new VoterClockReader({ clock, connectPeer, controllers })
+  const tasks = new TaskScope({ clock, process: { fail: (reason) => expect.unreachable(reason) } })
+  const voterTimes = new VoterClockReader({ clock, tasks, connectPeer, controllers })
   const told = async (asking: ReturnType<VoterClockReader['query']>) =>
     (await asking).map(({ nodeId, response }) => [nodeId, response?.wallMs ?? null])
-  return { clock, asked, voterTimes, told }
+  return { clock, tasks, asked, voterTimes, told }
 }
 
 describe('the times of the voters', () => {
@@ -62,10 +64,10 @@ describe('the times of the voters', () => {
   })
 
   it('the broker stops -> the wait ends, and no voter is asked any more', async () => {
-    const { clock, asked, voterTimes, told } = asking(['silent'])
+    const { clock, tasks, asked, voterTimes, told } = asking(['silent'])
     const waiting = told(voterTimes.query(() => false))
     await setImmediate()
-    voterTimes.stop()
+    await tasks.stop()
     expect(await waiting).toEqual([[1, null]])
     expect(await told(voterTimes.query(() => false))).toEqual([[1, null]])
     expect([asked, clock.pendingTimers]).toEqual([[1], 0])
