@@ -1,5 +1,4 @@
 // Creates the first user of a cluster from a password file, so that a cluster can require authentication from its first start.
-import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { makeScramCredential } from '../client/common/auth.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -60,14 +59,12 @@ function readPasswordFile(path: string): Uint8Array {
 export class BootstrapAdmin {
   readonly #environment: Environment
   readonly #login: AdminLogin
-  readonly #sleeper: InterruptibleSleep
   #broker: BrokerNode | null = null
   #hasSeenUser = false
 
   constructor(environment: Environment, login: AdminLogin) {
     this.#environment = environment
     this.#login = login
-    this.#sleeper = new InterruptibleSleep(environment.clock)
   }
 
   /** The node is not ready until it knows a user, because clients treat a failed login as fatal. */
@@ -78,26 +75,18 @@ export class BootstrapAdmin {
 
   start(broker: BrokerNode): void {
     this.#broker = broker
-    this.#run(broker).catch((error: unknown) =>
-      this.#environment.process.fail('creating the bootstrap admin stopped', error),
-    )
+    const { tasks } = broker
+    const onFailure = ({ message }: VltavaError): void =>
+      this.#environment.log.warn('bootstrap-admin-failed', { user: this.#login.name, reason: message })
+    const onError = { retry: VltavaError, backoff: RETRY_BACKOFF_MS, onFailure }
+    tasks.spawn({ name: 'bootstrap-admin', onError }, async () => {
+      // Only a ready broker has current metadata, and so knows that the cluster has no users.
+      while (!tasks.isStopped && !broker.isReady) await tasks.sleep(POLL_INTERVAL_MS)
+      if (!tasks.isStopped && this.isPending) await this.#create(broker)
+    })
   }
 
-  stop(): void {
-    this.#sleeper.stop()
-  }
-
-  async #run(broker: BrokerNode): Promise<void> {
-    // Only a ready broker has current metadata, and so knows that the cluster has no users.
-    while (!this.#sleeper.isStopped && !broker.isReady) await this.#sleeper.sleep(POLL_INTERVAL_MS)
-    while (!this.#sleeper.isStopped && this.isPending) {
-      if (await this.#tryCreate(broker)) return
-      await this.#sleeper.sleep(RETRY_BACKOFF_MS)
-    }
-  }
-
-  /** Resolves to whether the user exists now. */
-  async #tryCreate(broker: BrokerNode): Promise<boolean> {
+  async #create(broker: BrokerNode): Promise<void> {
     const { name, password } = this.#login
     const { log } = this.#environment
     const credentials = await Promise.all(
@@ -107,12 +96,8 @@ export class BootstrapAdmin {
     try {
       await broker.services.forward(alterUser, request)
       log.info('bootstrap-admin-created', { user: name })
-      return true
     } catch (error) {
-      if (!(error instanceof VltavaError)) throw error
-      if (error.code === 'DUPLICATE_RESOURCE') return true
-      if (!this.#sleeper.isStopped) log.warn('bootstrap-admin-failed', { user: name, reason: error.message })
-      return false
+      if (!(error instanceof VltavaError && error.code === 'DUPLICATE_RESOURCE')) throw error
     }
   }
 }

@@ -226,7 +226,6 @@ export class NodeServer {
     const { broker, controller, guard, peers, ports, directory, heapTuning } = this.#components
     heapTuning?.cancel()
     this.#components.traffic?.stop()
-    this.#components.bootstrapAdmin?.stop()
     this.#network?.stop()
     const failures: unknown[] = []
     const attempt = async (step: () => Promise<unknown> | undefined): Promise<void> => {

@@ -1,10 +1,13 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, describe, expect, it } from 'vitest'
+import { afterAll, describe, expect, it, vi } from 'vitest'
+import { ControllerChannel } from '../../src/broker/cluster/controller-channel.ts'
+import { VltavaError } from '../../src/model/errors.ts'
 import { readBootstrapAdmin } from '../../src/server/bootstrap-admin.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
+import { VirtualCluster } from '../scenarios/virtual-cluster.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'vltava-admin-'))
 afterAll(() => rmSync(directory, { recursive: true }))
@@ -58,6 +61,26 @@ describe('a cluster with a bootstrap admin', () => {
 
   const userNames = async (cluster: TestCluster, user: string, password: string) =>
     (await cluster.client({ auth: { user, password } }).admin.users.list()).map(({ name }) => name)
+
+  it('the first attempt fails -> the task counts a failure, and its retry creates the user', async () => {
+    const request = Reflect.get(ControllerChannel.prototype, 'request')
+    let attempts = 0
+    using _spy = vi.spyOn(ControllerChannel.prototype, 'request').mockImplementation(function (
+      this: ControllerChannel,
+      api,
+      ...rest
+    ) {
+      if (api.name === 'alter-user' && ++attempts === 1)
+        return Promise.reject(new VltavaError('REQUEST_TIMED_OUT'))
+      return request.call(this, api, ...rest)
+    })
+    const virtual = new VirtualCluster({ seed: 1, nodes: 1, voters: 1, settings: settingsWith('first') })
+    virtual.cluster.node(1).start()
+    await virtual.untilAllReady()
+    const { image, tasks } = virtual.cluster.node(1).server!.broker!
+    expect([...image.users.keys()]).toEqual(['admin'])
+    expect(tasks.monitor.totals.get('bootstrap-admin')?.failures).toBe(1)
+  })
 
   it('three brokers start at once -> each knows the user when it is ready, and later changes survive restarts', async () => {
     await using cluster = await startCluster({
