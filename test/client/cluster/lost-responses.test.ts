@@ -1,6 +1,7 @@
 // The network fails after the cluster has applied a change. No method may then report an error without effect.
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { GroupCoordinator } from '../../../src/broker/groups/group-coordinator.ts'
+import { PolledCalls } from '../../../src/broker/object-storage/backup/polled-calls.ts'
 import { Client } from '../../../src/client/client.ts'
 import { DeadLetters } from '../../../src/client/dead-letters/dead-letters.ts'
 import { GroupConsumer } from '../../../src/client/group/group-consumer.ts'
@@ -179,6 +180,22 @@ describe('a refusal after a change has begun', () => {
     expect.soft(await commitAt(9, 1)).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE', definite: false })
     vi.spyOn(GroupCoordinator.prototype, 'commit').mockResolvedValue([])
     expect.soft(await commitAt(1, 0)).toMatchObject({ code: 'PROTOCOL_VIOLATION', definite: false })
+  })
+
+  it('a poll for a restore is refused -> definite only if it was the first, or the restore itself is refused', async () => {
+    const { virtual, other } = await startCluster()
+    const poll = vi.spyOn(PolledCalls.prototype, 'poll')
+    for (const [isFirst, code, definite] of [
+      [true, 'CLUSTER_AUTHORIZATION_FAILED', true],
+      [false, 'CLUSTER_AUTHORIZATION_FAILED', false],
+      [false, 'RESTORE_REFUSED', true],
+      [false, 'BACKUP_NOT_FOUND', true],
+    ] as const) {
+      if (!isFirst) poll.mockResolvedValueOnce(null)
+      poll.mockRejectedValueOnce(new VltavaError(code))
+      const error = await virtual.done(other.admin.restores.start().catch(toVltavaError))
+      expect.soft(error).toMatchObject({ code, definite })
+    }
   })
 
   it('the controller stops during its transfer -> not definite', async () => {

@@ -1,3 +1,4 @@
+import type { ErrorName } from '../../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { MetadataOffset } from '../../../model/ids.ts'
 import { newBackupToken } from '../../../model/tiering/backup-state.ts'
@@ -8,8 +9,7 @@ import {
   type RestoreReport,
   startRestore,
 } from '../../../protocol/tiering/restore-apis.ts'
-import type { Call } from '../../cluster/call.ts'
-import { indefinite } from '../../cluster/call.ts'
+import { type Call, indefinite } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { ANY_BROKER } from '../../cluster/routes.ts'
 import { resolveOptions, showValue } from '../../common/options.ts'
@@ -28,6 +28,13 @@ const POLL_MIN_MS = 50
 const POLL_MAX_MS = 1_000
 /** A wrong URL or key looks like an outage, and should not take the whole timeout to be reported. */
 const STORE_RETRY_MS = 5_000
+/** These end the start itself. Any other error may concern only one poll, while the start goes on. */
+const START_REFUSALS: readonly ErrorName[] = [
+  'RESTORE_REFUSED',
+  'TOPIC_ALREADY_EXISTS',
+  'BACKUP_NOT_FOUND',
+  'INVALID_CONFIG',
+]
 
 /**
  * Restores a whole cluster or one topic from a backup: `client.admin.restores`. Every call needs `alter` on the cluster.
@@ -146,9 +153,8 @@ function requestRestore(call: Call, request: RequestOf<typeof startRestore>): Pr
         if (result !== null) return result
       } catch (thrown) {
         const error = toVltavaError(thrown)
-        // A poll that did not get through says nothing about the start that an earlier one has set going.
         if (error.code !== 'REMOTE_STORAGE_UNAVAILABLE')
-          throw polls > 0 && error.retriable ? indefinite(error) : error
+          throw polls > 0 && !START_REFUSALS.includes(error.code) ? indefinite(error) : error
         storeWait ??= call.renewed(STORE_RETRY_MS)
         throw storeWait.isExpired
           ? new VltavaError('RESTORE_REFUSED', error.message, { cause: error })
