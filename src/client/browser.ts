@@ -30,7 +30,6 @@ export type { AclAdmin, AclFilter, NewAcl } from './admin/acl-admin.ts'
 export type {
   Admin,
   ClusterDescription,
-  CreatedTopic,
   MetadataLogPart,
   PartitionDescription,
   PartitionOffsets,
@@ -91,6 +90,7 @@ export type {
   AlterGroupConfigsOptions,
   ConfigDescription,
 } from './admin/config-calls.ts'
+export type { CreatedTopic } from './admin/create-topic.ts'
 export type { DrainPlan, StuckPartition } from './admin/drain-plan.ts'
 export type { GroupAdmin, GroupListing } from './admin/group-admin.ts'
 export type {

@@ -1,4 +1,4 @@
-import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type {
   ClusterId,
   LeaderEpoch,
@@ -13,7 +13,7 @@ import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { readMetadataLog } from '../../protocol/metadata-log.ts'
 import { changeReplicaRole } from '../../protocol/replica-role.ts'
-import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
+import { createPartitions, deleteTopic } from '../../protocol/topics.ts'
 import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
@@ -24,7 +24,6 @@ import type { TopicSnapshot } from '../cluster/routes.ts'
 import { CONTROLLER, fetchTopic } from '../cluster/routes.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
 import { resolveSignal } from '../common/abort.ts'
-import { withPlainNumbers } from '../common/config-units.ts'
 import { requireTopicName, showValue } from '../common/options.ts'
 import { AclAdmin } from './acl-admin.ts'
 import { startCall } from './admin-call.ts'
@@ -58,6 +57,7 @@ import {
   fetchConfigs,
   resolveAlterConfigs,
 } from './config-calls.ts'
+import { type CreatedTopic, requestTopicCreation } from './create-topic.ts'
 import { deletePartitionRecords } from './delete-records.ts'
 import { GroupAdmin } from './group-admin.ts'
 import { freshestMetadata, type MaybeStale, readWithFreshMetadata, staleFlag } from './metadata-freshness.ts'
@@ -130,16 +130,6 @@ export interface TopicDescription extends TopicListing {
   readonly configs: Readonly<Record<string, string>>
   /** The leader, the replicas and the offsets of each partition. */
   readonly partitions: readonly PartitionDescription[]
-}
-
-/** The result of `admin.createTopic`. With `ifNotExists`, it may describe a topic that already existed. */
-export interface CreatedTopic {
-  /** The id of the topic. */
-  readonly topicId: TopicId
-  /** The number of partitions. */
-  readonly partitions: number
-  /** Replicas per partition, not counting observers. */
-  readonly replicationFactor: number
 }
 
 /** A part of the committed metadata log. */
@@ -245,31 +235,9 @@ export class Admin {
    * INVALID_TOPIC, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_CONFIG, INVALID_ARGUMENT
    */
   async createTopic(options: CreateTopicOptions): Promise<CreatedTopic> {
-    const { timeoutMs, signal, ifNotExists, configs, ...topic } = resolveCreateTopic(options)
-    const { name } = topic
-    const configEntries = Object.entries(withPlainNumbers(configs)).map(([key, value]) => ({
-      name: key,
-      value,
-    }))
-    const request = { ...topic, configs: configEntries, isAutomatic: false }
-    return await startCall(this.#context, { timeoutMs, signal }, 'createTopic').run(async (call) => {
-      try {
-        const { metadataOffset, topicId, partitions, replicationFactor } = await call.send(
-          createTopic,
-          request,
-          CONTROLLER,
-        )
-        call.context.metadata.invalidateTopic(name)
-        await awaitPropagation(call, metadataOffset, name)
-        return { topicId, partitions, replicationFactor }
-      } catch (error) {
-        if (!(ifNotExists && toVltavaError(error).code === 'TOPIC_ALREADY_EXISTS')) throw error
-        const { topicId, partitions } = (await fetchTopic(call, name)).topic
-        const [first] = partitions
-        const replicationFactor = first === undefined ? 0 : first.replicas.length - first.observers.length
-        return { topicId, partitions: partitions.length, replicationFactor }
-      }
-    }, 'TOPIC_ALREADY_EXISTS')
+    const { timeoutMs, signal, ...topic } = resolveCreateTopic(options)
+    const call = startCall(this.#context, { timeoutMs, signal }, 'createTopic')
+    return await call.run(() => requestTopicCreation(call, topic), 'TOPIC_ALREADY_EXISTS')
   }
 
   /**

@@ -3,7 +3,9 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { deadLetterTopicName, retryTopicName } from '../../model/queues/dead-letter-format.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import type { Admin } from '../admin/admin.ts'
+import { startCall } from '../admin/admin-call.ts'
+import { resolveCreateTopic } from '../admin/admin-options.ts'
+import { requestTopicCreation } from '../admin/create-topic.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { fetchMetadata, fetchTopic } from '../cluster/routes.ts'
@@ -41,7 +43,7 @@ export function resolveFailureTopics(
 
 /** Existing topics are left as they are, so a worker needs neither a controller nor the permission to create them. */
 export async function createFailureTopics(
-  { context, admin }: { readonly context: ClientContext; readonly admin: Admin },
+  context: ClientContext,
   failureTopics: FailureTopics | null,
   options: {
     readonly signal: AbortSignal
@@ -56,13 +58,15 @@ export async function createFailureTopics(
   const lookup = new Call(context, requestTimeoutMs)
   const { topics } = await fetchMetadata(lookup, names)
   const missing = names.filter((name) => !topics.some((one) => one.name === name && one.error === null))
+  if (missing.length === 0) return
   // A misspelled source must not leave topics behind.
-  if (missing.length > 0 && !waitForTopics) await fetchTopic(lookup, source)
+  if (!waitForTopics) await fetchTopic(lookup, source)
+  const creation = startCall(context, { signal }, call)
   const create = async (name: string): Promise<void> => {
     try {
-      await admin.createTopic({ name, configs: CONFIGS, ifNotExists: true, signal })
+      await requestTopicCreation(creation, resolveCreateTopic({ name, configs: CONFIGS, ifNotExists: true }))
       // The permission to create a topic does not include the permission to use it.
-      await fetchTopic(lookup, name)
+      await fetchTopic(creation, name)
     } catch (thrown) {
       const cause = toVltavaError(thrown)
       const detail =
@@ -72,5 +76,9 @@ export async function createFailureTopics(
       throw new VltavaError(cause.code, `${detail} ${cause.message}`, { cause, definite: cause.definite })
     }
   }
-  await Promise.all(missing.map(create))
+  await creation.run(async () => {
+    // Whether a refusal is definite depends on the other topic too.
+    for (const result of await Promise.allSettled(missing.map(create)))
+      if (result.status === 'rejected') throw result.reason
+  })
 }

@@ -1,4 +1,5 @@
-import type { Admin, CreatedTopic } from '../admin/admin.ts'
+import type { Admin } from '../admin/admin.ts'
+import type { CreatedTopic } from '../admin/create-topic.ts'
 import type { ListTimersOptions, TimerList } from '../admin/timers/timer-types.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { AbortOptions } from '../common/abort.ts'
@@ -228,7 +229,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     return new Worker({
       createConsumer: (onClosed) => client.createGroupConsumer(resolved.consumer, onClosed),
       createTopics: (signal) =>
-        createFailureTopics(client, resolved.failureTopics, { signal, requestTimeoutMs, waitForTopics }),
+        createFailureTopics(context, resolved.failureTopics, { signal, requestTimeoutMs, waitForTopics }),
       handler: toRecordHandler({
         handler: checked,
         options: resolved,
@@ -258,7 +259,7 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
       log: context.environment.log,
     })
     const prepare = (signal: AbortSignal): Promise<void> =>
-      createFailureTopics(client, resolved.failureTopics, { signal })
+      createFailureTopics(context, resolved.failureTopics, { signal })
     const consumer = client.addQueueConsumer(
       () => new QueueConsumer(context, { ...resolved.consumer, ...callbacks, prepare }),
     )

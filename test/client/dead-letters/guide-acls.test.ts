@@ -112,3 +112,18 @@ it.each([
     )
   },
 )
+
+it.each([
+  ['creates neither topic', /^worker,create/, true],
+  ['creates only the retry topic', /^worker,create,topic,dlq/, false],
+  ['creates only the dead-letter topic', /^worker,create,topic,retry/, false],
+  ['creates both topics but may not use one', /^worker,read,topic,retry/, false],
+])(
+  'a worker that %s -> its error is definite only if nothing was created',
+  async (_name, missing, definite) => {
+    await expect(run(ROWS.filter((row) => !missing.test(row.join())))).rejects.toMatchObject({
+      code: 'TOPIC_AUTHORIZATION_FAILED',
+      definite,
+    })
+  },
+)
