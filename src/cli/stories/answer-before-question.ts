@@ -1,5 +1,6 @@
 import type { Consumer } from '../../client/consumer/consumer.ts'
-import { recordKeyText, suppressUnhandledRejection } from './labels.ts'
+import { mayBeUnawaited } from '../../client/typed/maybe-async.ts'
+import { recordKeyText } from './labels.ts'
 import { disconnectReplicaFromLeader, READ_TIMEOUT_MS, REPLICA_DISCONNECTED_MS } from './lagging-replica.ts'
 import type { DemoScenarioCluster } from './stage.ts'
 import type { DemoAssertion, DemoScenario } from './story.ts'
@@ -79,5 +80,5 @@ function collectFirstTwoKeys(consumer: Consumer): {
   const collect = async (): Promise<void> => {
     for await (const record of consumer) if (keys.push(recordKeyText(record)) === 2) return
   }
-  return { keys, done: suppressUnhandledRejection(collect()) }
+  return { keys, done: mayBeUnawaited(collect()) }
 }

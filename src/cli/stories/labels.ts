@@ -3,6 +3,7 @@
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import type { ReadResult } from '../../client/session/one-shot-reader.ts'
+import { mayBeUnawaited } from '../../client/typed/maybe-async.ts'
 import { toVltavaError } from '../../model/errors.ts'
 
 export function numberedRecordKeys(first: number, last: number): readonly string[] {
@@ -50,11 +51,5 @@ export function sendRecordsWithKeys(
       return receipt
     }),
   )
-  return { acknowledgedKeys, done: suppressUnhandledRejection(done) }
-}
-
-/** Marks a promise as handled. If an interrupted demo never awaits it, its rejection would exit the process before cleanup. */
-export function suppressUnhandledRejection<T>(promise: Promise<T>): Promise<T> {
-  promise.catch(() => {})
-  return promise
+  return { acknowledgedKeys, done: mayBeUnawaited(done) }
 }

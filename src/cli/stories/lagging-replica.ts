@@ -1,5 +1,5 @@
 // Shared setup for the demos of stale reads: broker 3 is an observer that stops receiving records from the leader, broker 1.
-import { suppressUnhandledRejection } from './labels.ts'
+import { mayBeUnawaited } from '../../client/typed/maybe-async.ts'
 import type { DemoScenarioCluster } from './stage.ts'
 import type { TopicInspector } from './topic-watch.ts'
 
@@ -28,7 +28,7 @@ export async function readFromLaggingReplica<T>(
   read: () => Promise<T>,
 ): Promise<T> {
   const before = topic.counters(3).fetchRequests
-  const reading = suppressUnhandledRejection(read())
+  const reading = mayBeUnawaited(read())
   await Promise.race([
     reading,
     stage.waitUntil('the read reaches broker 3', () => topic.counters(3).fetchRequests > before),

@@ -1,6 +1,7 @@
 import type { LeaderElected } from '../../client/admin/admin.ts'
+import { mayBeUnawaited } from '../../client/typed/maybe-async.ts'
 import { formatCount, formatSeconds } from '../terminal/output.ts'
-import { sendRecordsWithKeys, suppressUnhandledRejection } from './labels.ts'
+import { sendRecordsWithKeys } from './labels.ts'
 import type { DemoScenarioCluster } from './stage.ts'
 import type { DemoAssertion, DemoScenario } from './story.ts'
 
@@ -30,7 +31,7 @@ interface WriterState {
 async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
   const topic = await stage.createTopic('orders')
   const writer: WriterState = { acknowledgedCount: 0, slowestWriteMs: 0, shouldStop: false }
-  const writing = suppressUnhandledRejection(keepWriting(stage, topic.name, writer))
+  const writing = mayBeUnawaited(keepWriting(stage, topic.name, writer))
   const moreWrites = (): Promise<void> => {
     const wanted = writer.acknowledgedCount + RECORDS_BETWEEN_ADMIN_CALLS
     return Promise.race([writing, stage.waitUntil('writes go on', () => writer.acknowledgedCount >= wanted)])
