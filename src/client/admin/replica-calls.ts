@@ -2,8 +2,7 @@ import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
 import type { Call } from '../cluster/call.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
-import type { TopicSnapshot } from '../cluster/routes.ts'
-import { toBroker } from '../cluster/routes.ts'
+import { type TopicSnapshot, toBroker } from '../cluster/routes.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 

@@ -6,8 +6,7 @@ import { fromWireError } from '../../protocol/error-schema.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
 import type { Call } from './call.ts'
 import { type BrokerView, leaderOf, type TopicView } from './cluster-view.ts'
-import type { TopicSnapshot } from './routes.ts'
-import { ATTEMPT_TIMEOUT_MS, fetchTopic, toBroker } from './routes.ts'
+import { ATTEMPT_TIMEOUT_MS, fetchTopic, type TopicSnapshot, toBroker } from './routes.ts'
 import type { LogBounds, OffsetSpec } from './start-position.ts'
 
 /** The offsets of one partition, as its leader reports them. */

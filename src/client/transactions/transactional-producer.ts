@@ -8,8 +8,7 @@ import type {
   TransactionalProducerIdentity,
 } from '../../model/transactions/transaction.ts'
 import { endTransaction, initTransactions } from '../../protocol/transactions/transactions.ts'
-import type { Attempt } from '../cluster/call.ts'
-import { Call } from '../cluster/call.ts'
+import { type Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
 import { closedError } from '../common/options.ts'

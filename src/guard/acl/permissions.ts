@@ -5,8 +5,7 @@ import {
   type Operation,
   operationBitsOfScopes,
 } from '../../access/operations.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import { type Acl, type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/acls.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'
