@@ -79,8 +79,7 @@ export const WRITER_OPTIONS = {
   }),
 } as const
 
-/** Connection and retry settings of a client. All are optional. */
-export type ClientSettings = OptionsInput<typeof CLIENT_OPTIONS & typeof WRITER_OPTIONS>
+/** Connection and retry settings of a client. */
 export type ResolvedClientSettings = ResolvedOptions<typeof CLIENT_OPTIONS> &
   OptionsInput<typeof WRITER_OPTIONS>
 

@@ -1,11 +1,10 @@
 import { seededRandom } from '../../../src/base/random.ts'
-import type { ClientSettings } from '../../../src/client/common/client-options.ts'
 import { Reader, type ReaderRecordsOptions } from '../../../src/client/reader/reader.ts'
 import type { ReaderInit } from '../../../src/client/reader/reader-context.ts'
 import type { RecordStream } from '../../../src/client/typed/record-stream.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
 import { createWebCpu } from '../../../src/platform/web/web-cpu.ts'
-import { resolveClientSettings } from '../client-settings.ts'
+import { type ClientSettings, resolveClientSettings } from '../client-settings.ts'
 import type { FakeTopic } from '../fake-cluster.ts'
 import { type Harness, makeHarness, type Watched, watch } from '../harness.ts'
 
