@@ -117,7 +117,7 @@ async function main(options: Options): Promise<boolean> {
   const stale = [...verdicts].flatMap(([{ id }, verdict]) =>
     verdict.kind === 'killed' && id in recorded && verdict.seed !== recorded[id]!.seeds[0] ? [id] : [],
   )
-  if (stale.length > 0 && !options.onlyScenarios)
+  if (stale.length > 0 && !options.onlyScenarios && !options.records)
     console.log(
       `Stale hints, which only cost time. To renew them: npm run mutants -- --prove --record ${stale.join(' ')}`,
     )
