@@ -43,7 +43,7 @@ describe('vltava/testing: fake timers', () => {
       mock.timers.reset()
       await (await startCluster({ brokers: 1 })).stop()
       console.log('works')`)
-    expect(output).toMatch(/^startCluster: fake timers were enabled before vltava was imported.*\nworks\n/)
+    expect(output).toMatch(/^startCluster: fake timers were enabled before Vltava was imported.*\nworks\n/)
   })
 
   it('the client and the transports -> use no global that Jest fakes', () => {

@@ -126,7 +126,7 @@ function begin(
         'BROKER_FENCED',
         `${shortage} Nodes ${expectedBrokers.ids.join(', ')} may still be starting.`,
       )
-    warnings.push(`${shortage} After adding brokers, add replicas with \`vltava reassign\`.`)
+    warnings.push(`${shortage} After adding brokers, add replicas with \`vltava partition reassign\`.`)
   }
   const records: MetadataRecord[] = [
     { type: 'tiering-enabled' },

@@ -6,6 +6,6 @@ export function checkRealTimers(call: string): void {
   if (hasRealTimers()) return
   throw new VltavaError(
     'INVALID_ARGUMENT',
-    `${call}: fake timers were enabled before vltava was imported, and they hide the real ones. Import vltava/testing first, or enable the fake timers later.`,
+    `${call}: fake timers were enabled before Vltava was imported, and they hide the real ones. Import vltava/testing first, or enable the fake timers later.`,
   )
 }

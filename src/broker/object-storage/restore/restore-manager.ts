@@ -123,7 +123,7 @@ function describe(image: ClusterImage, restore: RestoreState, all: BrokerReports
     ({ topic, partition, source }) =>
       partition.leader === null || (source.download && partition.isr.length < minIsrOf(topic, partition)),
   )
-  const outage = blocked && `${labelOf(blocked)} has too few in-sync replicas. \`vltava health\` shows why.`
+  const outage = blocked && `${labelOf(blocked)} has too few in-sync replicas. \`vltava cluster health\` shows why.`
   return {
     restore,
     downloadingPartitionCount: unfinished.filter(({ source }) => source.download).length,
