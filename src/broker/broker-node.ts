@@ -12,6 +12,7 @@ import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset } from '../model/ids.ts'
 import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
+import type { NodeFinding } from '../model/problems.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import { describeQuorum } from '../protocol/quorum-admin.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
@@ -33,7 +34,7 @@ import type {
   ConnectPeer,
 } from './common/broker-environment.ts'
 import { TransactionVerifier } from './coordinator-runtime/transaction-verifier.ts'
-import type { BrokerContext, BrokerFeature, FeatureMemory, FeatureProblem } from './feature/broker-feature.ts'
+import type { BrokerContext, BrokerFeature, FeatureMemory } from './feature/broker-feature.ts'
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
 import { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
@@ -383,7 +384,7 @@ export class BrokerNode {
   }
 
   /** What the features report. `tasks.monitor` has the background tasks that are failing. */
-  get featureProblems(): readonly FeatureProblem[] {
+  get featureProblems(): readonly NodeFinding[] {
     return this.#features.flatMap((feature) => [...(feature.problems?.() ?? [])])
   }
 

@@ -111,6 +111,7 @@ export type {
   BrokerHealth,
   ClusterHealth,
   ClusterHealthStatus,
+  ClusterNotice,
   ClusterProblem,
   ClusterProblemCode,
   GroupCounts,

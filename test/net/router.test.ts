@@ -333,6 +333,7 @@ describe('router', () => {
         'survey-logs': client,
         'survey-lags': client,
         'survey-traffic': client,
+        'survey-problems': client,
         'describe-permissions': client,
         'list-groups': client,
         'describe-group': client,

@@ -5,6 +5,7 @@ import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { BrokerEpoch, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { MemoryBudgetName, MemoryUse } from '../../model/memory-budgets.ts'
+import type { NodeFinding } from '../../model/problems.ts'
 import type { ControllerChannel } from '../cluster/controller-channel.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
@@ -34,16 +35,6 @@ export interface BrokerContext {
 
 export type FeatureMemory = Readonly<Partial<Record<MemoryBudgetName, MemoryUse>>>
 
-/** Something that keeps a feature from doing its work on this broker now. */
-export interface FeatureProblem {
-  /** From a fixed set, in kebab-case. */
-  readonly code: string
-  /** The cause, and the remedy if one is known. */
-  readonly message: string
-  readonly topic?: string | null | undefined
-  readonly groupId?: string
-}
-
 export interface BrokerFeature {
   addHandlers?(router: AuthorizingRouter): void
   start?(): void
@@ -52,6 +43,6 @@ export interface BrokerFeature {
   /** Called right after the feature's scope was stopped. Must close whatever else its tasks may be waiting for. */
   stop?(): void
   memory(): FeatureMemory
-  /** Does no I/O. */
-  problems?(): Iterable<FeatureProblem>
+  /** Does no I/O: every health check calls it. */
+  problems?(): Iterable<NodeFinding>
 }

@@ -3,14 +3,10 @@
 
 import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { PartitionKey } from '../../model/ids.ts'
+import type { NodeFinding } from '../../model/problems.ts'
 import { RemoteLogReader } from '../../remote/log/remote-log-reader.ts'
 import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
-import type {
-  BrokerContext,
-  BrokerFeature,
-  FeatureMemory,
-  FeatureProblem,
-} from '../feature/broker-feature.ts'
+import type { BrokerContext, BrokerFeature, FeatureMemory } from '../feature/broker-feature.ts'
 import { Backups, type BackupsOptions } from './backup/backups.ts'
 import { ObjectStores } from './reads/object-stores.ts'
 import { partitionObjectsOf } from './reads/partition-objects-of.ts'
@@ -85,11 +81,17 @@ export class RemoteStorage implements BrokerFeature {
     }
   }
 
-  *problems(): Iterable<FeatureProblem> {
-    if (this.probe.hasFailed) yield { code: 'object-store-unusable', message: this.probe.problem! }
+  *problems(): Iterable<NodeFinding> {
     yield* this.tiering.problems()
     for (const { problem } of this.restores.localProgress)
-      if (problem !== null) yield { code: 'restore-stalled', message: problem }
+      if (problem !== null)
+        yield {
+          code: 'restore-stalled',
+          message: `A restore cannot go on: ${problem}`,
+          advice: 'Fix the cause. The restore then continues by itself.',
+          command: 'restore --status',
+          mayNameAnything: true,
+        }
   }
 
   start(): void {

@@ -17,12 +17,5 @@ export function queuesFeature(
     },
     stop: () => shares.stop(),
     memory: () => ({ share_partitions: shares.memory, share_reads: shares.readMemory }),
-    *problems() {
-      for (const { groupId, topicId, status } of shares.loadedPartitions()) {
-        if (status.deadLetterError === null) continue
-        const topic = context.image().topics.get(topicId)?.name
-        yield { code: 'dead-letters-not-written', groupId, topic, message: status.deadLetterError }
-      }
-    },
   }
 }

@@ -20,8 +20,15 @@ export function timersFeature(
     onImage: () => timers.onMetadataImageApplied(),
     memory: () => ({ timers: timers.memory }),
     *problems() {
-      for (const { topic, blockedReason } of timers.localCounts())
-        if (blockedReason !== null) yield { code: 'timers-blocked', topic, message: blockedReason }
+      for (const { topic, blockedReason } of timers.localCounts()) {
+        if (blockedReason === null) continue
+        yield {
+          code: 'timers-blocked',
+          message: `Topic ${topic} does not take its delayed records: ${blockedReason}`,
+          advice: 'Fix the cause. The delayed records are kept, and are delivered then.',
+          topics: topic === null ? [] : [topic],
+        }
+      }
     },
   }
 }

@@ -6,6 +6,7 @@ import type {
   BrokerHealth,
   ClusterHealth,
   ClusterHealthStatus,
+  ClusterNotice,
   ClusterProblem,
 } from '../../client/admin/health/health-report.ts'
 import {
@@ -121,7 +122,7 @@ export function clusterArguments(options: CommonOptions): string {
 }
 
 function formatHealth(health: ClusterHealth, commandSuffix: string): string {
-  const { status, problems, clusterId, brokers } = health
+  const { status, problems, notices, clusterId, brokers } = health
   const details =
     clusterId === null
       ? []
@@ -132,7 +133,7 @@ function formatHealth(health: ClusterHealth, commandSuffix: string): string {
   return [
     `${HEADLINES[status]}\n`,
     ...details,
-    ...problems.map((one) => formatProblem(one, commandSuffix)),
+    ...[...problems, ...notices].map((one) => formatProblem(one, commandSuffix)),
   ].join('\n')
 }
 
@@ -184,7 +185,7 @@ function brokerRow({
 }
 
 function formatProblem(
-  { severity, message, advice, command }: ClusterProblem,
+  { severity, message, advice, command }: ClusterProblem | ClusterNotice,
   commandSuffix: string,
 ): string {
   const lines = [

@@ -32,6 +32,7 @@ import {
 import { createToken } from '../../protocol/security/create-token.ts'
 import { logIn } from '../../protocol/security/login.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
+import { surveyProblems } from '../../protocol/surveys/problems.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
 import { surveyTraffic } from '../../protocol/surveys/traffic.ts'
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
@@ -194,6 +195,7 @@ const CLUSTER_POLICIES: readonly Policy[] = [
     describeQuorum,
     listPartitionReassignments,
     surveyBroker,
+    surveyProblems,
   ]),
   ...policiesWithoutTarget(ACTIONS.describeCluster, [describeUsers, describeAcls]),
   ...policiesWithoutTarget(ACTIONS.alterCluster, [

@@ -52,6 +52,7 @@ import {
 import { createToken } from '../security/create-token.ts'
 import { logIn } from '../security/login.ts'
 import { describePermissions } from '../security/permissions.ts'
+import { surveyProblems } from '../surveys/problems.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../surveys/surveys.ts'
 import { surveyTraffic } from '../surveys/traffic.ts'
 import { BACKUP_APIS } from '../tiering/backup-apis.ts'
@@ -125,6 +126,7 @@ export const APIS: readonly AnyApi[] = [
   surveyLogs,
   surveyLags,
   surveyTraffic,
+  surveyProblems,
   listGroups,
   describeGroup,
   deleteGroup,

@@ -304,7 +304,6 @@ describe('dead letters', () => {
       archivingCount: 1,
       deadLetterError: expect.stringContaining('dlq.jobs does not exist'),
     })
-    expect(queue.leader.server!.broker!.featureProblems).toMatchObject([{ code: 'dead-letters-not-written' }])
     const old = queue.leader
     old.kill()
     await virtual.pass(2_000)

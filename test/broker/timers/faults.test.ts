@@ -246,7 +246,7 @@ describe('a target', () => {
       blockedReason: expect.stringContaining('"large" makes a batch'),
     })
     expect(stage.leader.server!.broker!.featureProblems).toMatchObject([
-      { code: 'timers-blocked', topic: 'jobs' },
+      { code: 'timers-blocked', topics: ['jobs'] },
     ])
     await stage.virtual.done(stage.admin.alterConfigs({ topic: 'jobs', delete: ['max.message.bytes'] }))
     await stage.virtual.pass(200)

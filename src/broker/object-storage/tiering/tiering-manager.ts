@@ -7,8 +7,8 @@ import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import type { RetentionClockReading } from '../../../log/retention-plan.ts'
 import { type ConfigMap, isTiered, localRetentionOf } from '../../../metadata/settings/topic-configs.ts'
 import type { Offset } from '../../../model/ids.ts'
+import type { NodeFinding } from '../../../model/problems.ts'
 import { SegmentRemovedError } from '../../../storage/segment/pooled-file.ts'
-import type { FeatureProblem } from '../../feature/broker-feature.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { createRemoteLogCommitter } from './remote-log-committer.ts'
 import type { RemoteLogServices } from './remote-log-writer.ts'
@@ -59,10 +59,18 @@ export class TieringManager {
     return stats
   }
 
-  *problems(): Iterable<FeatureProblem> {
-    for (const { role, lag } of this.#leaders.values())
-      if (!role.hasEnded && lag.problem !== null)
-        yield { code: 'uploads-failing', topic: role.limits.topicName, message: lag.problem }
+  *problems(): Iterable<NodeFinding> {
+    for (const { role, lag } of this.#leaders.values()) {
+      if (role.hasEnded || lag.problem === null) continue
+      const topic = role.limits.topicName ?? '?'
+      yield {
+        code: 'uploads-failing',
+        message: `Uploads of topic ${topic} fail: ${lag.problem}`,
+        advice:
+          'Fix the cause, and the uploads resume. Until then the records stay on the disks, which fill up.',
+        topics: [topic],
+      }
+    }
   }
 
   onImage(): void {

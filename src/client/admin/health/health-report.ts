@@ -1,4 +1,5 @@
 import type { ClusterId, NodeId } from '../../../model/ids.ts'
+import type { PROBLEMS } from '../../../model/problems.ts'
 
 /**
  * The verdict on a cluster:
@@ -9,32 +10,8 @@ import type { ClusterId, NodeId } from '../../../model/ids.ts'
  */
 export type ClusterHealthStatus = 'healthy' | 'degraded' | 'unavailable' | 'unknown'
 
-/** What a problem is about. Later releases may add codes. */
-export type ClusterProblemCode =
-  | 'unreachable'
-  | 'refused'
-  | 'not-authorized'
-  | 'no-controller'
-  | 'voter-silent'
-  | 'broker-down'
-  | 'broker-not-ready'
-  | 'broker-unreachable'
-  | 'broker-cut-off'
-  | 'partitions-unchecked'
-  | 'partitions-offline'
-  | 'partitions-below-minimum'
-  | 'partitions-under-replicated'
-  | 'disk-full'
-  | 'disk-low'
-  | 'disks-unchecked'
-  | 'logs-offline'
-  | 'object-store-unavailable'
-  | 'mixed-versions'
-  | 'groups-stalled'
-  | 'groups-blocked'
-  | 'groups-falling-behind'
-  | 'groups-unchecked'
-  | 'dead-letters-stuck'
+/** What a problem is about, such as `broker-down`. The reference of problems lists the codes. Later releases may add codes. */
+export type ClusterProblemCode = keyof typeof PROBLEMS
 
 /** One finding of `cluster.health`. */
 export interface ClusterProblem {
@@ -48,6 +25,12 @@ export interface ClusterProblem {
   readonly advice: string
   /** A `vltava` command that shows more, without connection options; null if there is none. */
   readonly command: string | null
+}
+
+/** Something that deserves a look, such as dead letters. It never changes the status, even with `strict`. */
+export interface ClusterNotice extends Omit<ClusterProblem, 'severity'> {
+  /** Always `notice`. */
+  readonly severity: 'notice'
 }
 
 /** A broker in the result of `cluster.health`. */
@@ -107,6 +90,8 @@ export interface ClusterHealth {
   readonly status: ClusterHealthStatus
   /** The findings, the worst first. A healthy cluster may have warnings. */
   readonly problems: readonly ClusterProblem[]
+  /** Findings that change no status. */
+  readonly notices: readonly ClusterNotice[]
   /** The id of the cluster; null if no broker served metadata. */
   readonly clusterId: ClusterId | null
   /** The controller quorum; null if it has no leader, or could not be checked. */

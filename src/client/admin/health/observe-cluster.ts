@@ -9,6 +9,7 @@ import type { MetadataOffset, NodeId } from '../../../model/ids.ts'
 import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
 import { describeQuorum } from '../../../protocol/quorum-admin.ts'
 import { describePermissions } from '../../../protocol/security/permissions.ts'
+import { surveyProblems } from '../../../protocol/surveys/problems.ts'
 import { surveyBroker } from '../../../protocol/surveys/surveys.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
@@ -106,17 +107,22 @@ async function probe(call: Call, broker: BrokerView): Promise<Probe> {
   const hasAcls = !(permissions instanceof VltavaError)
   if (!hasAcls && permissions.code !== 'UNSUPPORTED_VERSION') return failed(permissions)
   // Skip the request without permission: each denial would add a line to the audit log.
-  const stats =
+  const [stats, report] =
     hasAcls && !permissions.cluster.includes('describe')
-      ? 'denied'
-      : await queryBroker(call, broker, surveyBroker, {})
+      ? (['denied', undefined] as const)
+      : await Promise.all([
+          queryBroker(call, broker, surveyBroker, {}),
+          queryBroker(call, broker, surveyProblems, {}),
+        ])
   if (stats instanceof VltavaError && stats.code !== 'UNSUPPORTED_VERSION') return failed(stats)
+  if (report instanceof VltavaError && report.code !== 'UNSUPPORTED_VERSION') return failed(report)
   return {
     broker,
     contact: {
       kind: 'serving',
       hasController: metadata.controllerId !== null,
       stats: stats instanceof VltavaError ? 'unsupported' : stats,
+      problems: report instanceof VltavaError ? 'unsupported' : report?.problems,
     },
     metadataOffset: metadata.metadataOffset,
     isRestricted: hasAcls && permissions.isEnforced,

@@ -232,7 +232,7 @@ describe('the restore of a cluster', () => {
     blockCopies(site, NEW)
     const { restoreId } = await site.restore({ from: OLD }, 'usable')
     await site.virtual.until(() => broker.featureProblems.length > 0)
-    expect(broker.featureProblems).toEqual([
+    expect(broker.featureProblems).toMatchObject([
       { code: 'restore-stalled', message: expect.stringMatching(/(plain|table).*memory:\/\/new/) },
     ])
     site.bucket(NEW).heal()

@@ -116,9 +116,6 @@ test.each([
     for (const key of bucket.keys()) buckets.get('other').set(key, bucket.peek(key)!)
     await start({ 3: url })
     expect(probes().map(({ hasFailed }) => hasFailed)).toEqual([true, true, true])
-    expect(world.cluster.node(1).server!.broker!.featureProblems).toEqual([
-      { code: 'object-store-unusable', message: probe(1).problem },
-    ])
     expect(probe(1).problem).toMatch(new RegExp(`broker 3 does not see it.*${reason}`))
     world.cluster.node(3).kill()
     await untilReady()

@@ -1,0 +1,35 @@
+// The problems of the controller quorum. No I/O.
+import type { Finding } from '../../../model/problems.ts'
+import { brokerState } from './broker-state.ts'
+import { NO_CONTROLLER_ADVICE, SILENT_VOTER_ADVICE } from './conditions.ts'
+import type { ObservedCluster } from './observation.ts'
+
+export function* quorumProblems({ quorum, brokers }: ObservedCluster): Iterable<Finding> {
+  if (
+    quorum === 'denied' ||
+    brokers.some(({ contact }) => 'stats' in contact && contact.stats === 'denied')
+  ) {
+    yield {
+      code: 'not-authorized',
+      message: 'ACLs hide the quorum, the disks and the versions',
+      advice: 'Allow this user to describe the cluster, all topics and all groups.',
+    }
+  }
+  if (quorum === 'no leader') {
+    yield {
+      code: 'no-controller',
+      message: 'No controller is active, so the state of the partitions is unknown',
+      advice: NO_CONTROLLER_ADVICE,
+    }
+  }
+  if (typeof quorum === 'string') return
+  const reported = new Set(brokers.filter((one) => brokerState(one) !== 'up').map(({ brokerId }) => brokerId))
+  for (const nodeId of quorum.silentVoters.filter((id) => !reported.has(id))) {
+    yield {
+      code: 'voter-silent',
+      message: `Controller ${nodeId} does not respond to the active controller, or lags behind it`,
+      advice: SILENT_VOTER_ADVICE,
+      command: 'quorum describe',
+    }
+  }
+}

@@ -1,0 +1,105 @@
+// Every problem that Vltava can report. `cluster health`, the console's overview, the metrics and the alert rules all use this table.
+
+/**
+ * Worst first; a fault that was seen outranks what could not be seen. `unavailable`, `degraded` and `unknown` hold up a rolling
+ * restart, so they are only for problems that make it unsafe to stop a node. A `warning` counts with `--strict`, a `notice` never.
+ */
+export const PROBLEM_SEVERITIES = ['unavailable', 'degraded', 'unknown', 'warning', 'notice'] as const
+
+export type ProblemSeverity = (typeof PROBLEM_SEVERITIES)[number]
+
+interface ProblemKind {
+  /** The severity, unless a finding names its own. */
+  readonly severity: ProblemSeverity
+  /** Names no topic, group or node: it replaces the message for users who may not see those. */
+  readonly summary: string
+}
+
+function kind(severity: ProblemSeverity, summary: string): ProblemKind {
+  return { severity, summary }
+}
+
+/** Each code has a row in docs/reference/problems.md. Released codes keep their names. */
+export const PROBLEMS = {
+  // The check itself
+  unreachable: kind('unknown', 'No broker responds'),
+  refused: kind('unknown', 'The brokers refuse the health check'),
+  'not-authorized': kind('unknown', 'ACLs hide a part of the cluster'),
+  'problems-unchecked': kind('warning', 'A broker did not report its problems'),
+
+  // The quorum
+  'no-controller': kind('unavailable', 'No controller is active'),
+  'voter-silent': kind('degraded', 'A voter does not respond, or lags'),
+
+  // Brokers
+  'broker-down': kind('degraded', 'A broker is down'),
+  'broker-not-ready': kind('degraded', 'A broker is starting or stopping'),
+  'broker-unreachable': kind('degraded', 'A broker does not respond'),
+  'broker-cut-off': kind('degraded', 'A broker has no contact with the active controller'),
+  'mixed-versions': kind('warning', 'The nodes run different releases'),
+
+  // Disks
+  'disk-full': kind('degraded', 'A broker has a full disk'),
+  'disk-low': kind('warning', 'A broker is running out of disk space'),
+  'disks-unchecked': kind('warning', 'A broker does not report its disk'),
+  'logs-offline': kind('degraded', 'A broker has damaged or missing logs'),
+
+  // Partitions
+  'partitions-unchecked': kind('unknown', 'The state of the partitions is unknown'),
+  'partitions-offline': kind('unavailable', 'Partitions have no leader'),
+  'partitions-below-minimum': kind('unavailable', 'Partitions have too few in-sync replicas for acks=all'),
+  'partitions-under-replicated': kind('degraded', 'Partitions have a replica that is out of sync'),
+
+  // The object store
+  'object-store-unavailable': kind('warning', 'A broker cannot use the object store'),
+
+  // Tiering and backups
+  'uploads-failing': kind('warning', 'Uploads of a tiered topic fail'),
+
+  // Restores
+  'restore-stalled': kind('warning', 'A restore cannot go on'),
+
+  // Consumer groups
+  'groups-stalled': kind('warning', 'Consumer groups are stalled'),
+  'groups-blocked': kind('warning', 'Consumer groups wait for an open transaction'),
+  'groups-falling-behind': kind('warning', 'The lag of consumer groups keeps growing'),
+  'groups-unchecked': kind('warning', 'Some consumer groups could not be checked'),
+
+  // Queues and timers
+  'dead-letters-stuck': kind('warning', 'A queue cannot write its dead letters'),
+  'timers-blocked': kind('warning', 'A topic does not take its delayed records'),
+} as const
+
+export type ProblemCode = keyof typeof PROBLEMS
+
+/** One occurrence of a problem. */
+export interface Finding {
+  readonly code: ProblemCode
+  /** Replaces the severity in `PROBLEMS`. */
+  readonly severity?: ProblemSeverity
+  /** The cause, without a final period. Findings with the same text are merged, so one about a single node must name it. */
+  readonly message: string
+  /** The remedy, in full sentences. Following it must not destroy a record, unless the command lists that loss first. */
+  readonly advice: string
+  /** The arguments of a `vltava` command that accepts connection options. Quote names with `shellQuote`. */
+  readonly command?: string | undefined
+}
+
+/** A finding of a node. A user who may not describe everything that its texts name gets only the summary of its code. */
+export interface NodeFinding extends Finding {
+  readonly topics?: readonly string[]
+  readonly groups?: readonly string[]
+  /** Set it if the texts quote an error that may name any topic or group. They then need `describe-configs` on the cluster. */
+  readonly mayNameAnything?: boolean
+}
+
+export function severityOf({ code, severity }: Finding): ProblemSeverity {
+  return severity ?? PROBLEMS[code].severity
+}
+
+export function compareSeverities(
+  a: { readonly severity: ProblemSeverity },
+  b: { readonly severity: ProblemSeverity },
+): number {
+  return PROBLEM_SEVERITIES.indexOf(a.severity) - PROBLEM_SEVERITIES.indexOf(b.severity)
+}

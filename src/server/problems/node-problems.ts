@@ -1,0 +1,12 @@
+// Collects the problems that a node knows of.
+import type { BrokerNode } from '../../broker/broker-node.ts'
+import type { NodeFinding } from '../../model/problems.ts'
+
+export interface ProblemSource {
+  readonly broker: BrokerNode
+}
+
+/** Does no I/O. */
+export function nodeProblems({ broker }: ProblemSource): readonly NodeFinding[] {
+  return [...broker.featureProblems]
+}
