@@ -18,6 +18,7 @@ import type {
 } from '../model/ids.ts'
 import type { AdvertisedListeners } from '../model/listeners/advertised-listeners.ts'
 import type { Quota } from '../model/quotas.ts'
+import type { Recovery } from '../model/recovery.ts'
 import type { BackupState } from '../model/tiering/backup-state.ts'
 import type { RemoteLog } from '../model/tiering/remote-log.ts'
 import type { RestoreState } from '../model/tiering/restore-state.ts'
@@ -143,6 +144,8 @@ export interface ClusterImage extends AccessImage, RemoteStorageImage {
   readonly staticTopicDefaults: ReadonlyMap<string, string>
   /** The highest metadata version required by any record so far. Nodes that do not support it are rejected. */
   readonly metadataVersion: number
+  /** The last forced recovery; absent if there was none. */
+  readonly recovery?: Recovery | undefined
 }
 
 export const EMPTY_IMAGE: ClusterImage = {
@@ -179,6 +182,20 @@ export function isBrokerUnfenced(broker: BrokerImage | undefined): boolean {
 /** Whether new replicas may be placed on a broker. Fenced brokers qualify, but are used only if too few others are active. */
 export function mayTakeReplicas(broker: BrokerImage): boolean {
   return !broker.cordoned
+}
+
+export function isRegisteredBeforeRecovery(
+  { recovery }: Pick<ClusterImage, 'recovery'>,
+  broker: BrokerImage,
+): boolean {
+  return recovery !== undefined && (broker.brokerEpoch as number) < recovery.metadataOffset
+}
+
+/** Such a cordon ends with the broker's next registration. */
+export function isCordonedByRecovery(image: Pick<ClusterImage, 'recovery'>, broker: BrokerImage): boolean {
+  return (
+    isRegisteredBeforeRecovery(image, broker) && image.recovery!.cordonedBrokerIds.includes(broker.brokerId)
+  )
 }
 
 export function nonObserverReplicas({

@@ -2,7 +2,13 @@
 // controller applies each batch before proposing it, so the assertions keep an invalid batch out of the log.
 import { assert } from '../base/assert.ts'
 import type { MetadataOffset, NodeId } from '../model/ids.ts'
-import { type ClusterImage, isBrokerActive, type PartitionImage, type TopicImage } from './cluster-image.ts'
+import {
+  type ClusterImage,
+  isBrokerActive,
+  isCordonedByRecovery,
+  type PartitionImage,
+  type TopicImage,
+} from './cluster-image.ts'
 import { minIsrOf } from './eligible-replicas.ts'
 import { ImageDraft } from './image-draft.ts'
 import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
@@ -37,6 +43,9 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
   switch (record.type) {
     case 'cluster-formed':
       applyClusterFormed(draft, record)
+      return
+    case 'cluster-recovered':
+      draft.recovery = record.recovery
       return
     case 'voters-changed':
       assert(draft.clusterId !== null, 'the voters change before the cluster is formed')
@@ -208,7 +217,7 @@ function applyRegistration(
     shuttingDown: false,
     stateOffset: metadataOffset,
     rack: record.rack,
-    cordoned: previous?.cordoned ?? false,
+    cordoned: previous?.cordoned === true && !isCordonedByRecovery(draft, previous),
     metadataVersion: record.metadataVersion,
     kafkaAddress: null,
     // Kept until the first heartbeat, so that clients are not given another listener's address meanwhile.
@@ -241,7 +250,11 @@ function applyPartitionCreated(draft: ImageDraft, record: MetadataRecordOf<'part
   )
   assert(replicas.length > 0, `partition ${topicId}/${partition} has no replicas`)
   assert(!hasDuplicates(replicas), `partition ${topicId}/${partition} names a replica twice`)
-  const none = { leaderEpoch: 0, partitionEpoch: 0, elr: [], lastKnownElr: [], droppedTails: [] }
+  // A topic from before a forced recovery may have had this partition in the lost history.
+  const recoveredEpoch = draft.recovery?.leaderEpoch ?? 0
+  const leaderEpoch =
+    (draft.partition({ topicId, partition: 0 })?.leaderEpoch ?? 0) >= recoveredEpoch ? recoveredEpoch : 0
+  const none = { leaderEpoch, partitionEpoch: 0, elr: [], lastKnownElr: [], droppedTails: [] }
   const created = { partition, replicas, isr, leader, synced, observers, reassignment: null, ...none }
   assertValidIsr(created)
   draft.setPartition(topicId, created)

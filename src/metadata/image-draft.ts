@@ -27,6 +27,7 @@ export class ImageDraft {
   voters: ClusterImage['voters']
   metadataVersion: number
   remoteStorage: RemoteStorageImage
+  recovery: ClusterImage['recovery']
   readonly #base: ClusterImage
   #brokers: Map<NodeId, BrokerImage> | null = null
   #topics: Map<TopicId, TopicImage> | null = null
@@ -42,6 +43,7 @@ export class ImageDraft {
     this.#base = base
     this.clusterId = base.clusterId
     this.voters = base.voters
+    this.recovery = base.recovery
     this.remoteStorage = remoteStorageOf(base)
     this.metadataVersion = base.metadataVersion
     this.#staticTopicDefaults = base.staticTopicDefaults
@@ -152,6 +154,7 @@ export class ImageDraft {
       brokerConfigs: this.#brokerConfigs ?? this.#base.brokerConfigs,
       groupConfigs: copyMapWithChanges(this.#base.groupConfigs, this.#groupConfigChanges),
       staticTopicDefaults: this.#staticTopicDefaults,
+      ...(this.recovery && { recovery: this.recovery }),
       ...this.remoteStorage,
       ...this.access.finish(this.#base),
     }

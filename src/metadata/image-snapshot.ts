@@ -49,6 +49,7 @@ function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> 
     yield { type: 'static-topic-defaults', configs: toConfigList(image.staticTopicDefaults) }
   yield* accessRecordsOf(image)
   yield* remoteStorageRecordsOf(image)
+  if (image.recovery !== undefined) yield { type: 'cluster-recovered', recovery: image.recovery }
 }
 
 /** Throws CORRUPT_MESSAGE if the records are not a complete snapshot. */
@@ -68,6 +69,7 @@ class ImageBuilder {
   readonly #groupConfigs: [string, ReadonlyMap<string, string>][] = []
   #staticTopicDefaults = EMPTY_IMAGE.staticTopicDefaults
   #remoteStorage = remoteStorageOf(EMPTY_IMAGE)
+  #recovery: ClusterImage['recovery']
   readonly #accessDraft = new AccessDraft()
   /** The partitions of the topic being read. */
   #partitions: PartitionImage[] = []
@@ -128,6 +130,9 @@ class ImageBuilder {
       case 'object-store-changed':
         this.#remoteStorage = applyRemoteStorageRecord(this.#remoteStorage, record)
         break
+      case 'cluster-recovered':
+        this.#recovery = record.recovery
+        break
       case 'end':
         requireValidSnapshot(
           record.recordsCount === this.#recordsCount,
@@ -166,6 +171,7 @@ class ImageBuilder {
       deletedTopics: this.#deletionOffsetByTopicId,
       groupConfigs: copyMapWithChanges(EMPTY_IMAGE.groupConfigs, this.#groupConfigs),
       ...settings,
+      ...(this.#recovery && { recovery: this.#recovery }),
       ...this.#remoteStorage,
       ...this.#accessDraft.finish(EMPTY_IMAGE),
       metadataVersion,

@@ -25,6 +25,7 @@ import { advertisedListenersSchema } from '../model/listeners/advertised-listene
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { quotaEntitySchema, quotaValuesSchema } from '../model/quotas.ts'
 import { rackSchema } from '../model/rack.ts'
+import { recoverySchema } from '../model/recovery.ts'
 import { backupIdSchema, backupStateSchema } from '../model/tiering/backup-state.ts'
 import { remoteLogSchema } from '../model/tiering/remote-log.ts'
 import { restoreIdSchema, restoreStateSchema } from '../model/tiering/restore-state.ts'
@@ -151,6 +152,11 @@ export const producerIdBaseRecordSchema = struct({
 export const objectStoreRecordSchema = struct({
   /** A random id that is also in the store, where every broker must find it. */
   storeId: text(100),
+})
+
+export const recoveryRecordSchema = struct({
+  /** Where the new history begins. */
+  recovery: recoverySchema,
 })
 
 export const metadataRecordSchema = union({
@@ -347,6 +353,8 @@ export const metadataRecordSchema = union({
   'object-store-changed': objectStoreRecordSchema,
   /** Written before the first tiered topic. Locks out older nodes, which would take the local log for the whole log. */
   'tiering-enabled': struct({}),
+  /** The last forced recovery. It occurs only in snapshots, because a recovery replaces the log with one. */
+  'cluster-recovered': recoveryRecordSchema,
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -46,6 +46,7 @@ import {
   objectStoreRecordSchema,
   producerIdBaseRecordSchema,
   quotaRecordSchema,
+  recoveryRecordSchema,
   removedBackupRecordSchema,
   restoreRecordSchema,
   truncatedLogEndsSchema,
@@ -137,6 +138,7 @@ export const snapshotRecordSchema = union({
   'restore-changed': restoreRecordSchema,
   'producer-id-base-raised': producerIdBaseRecordSchema,
   'object-store-changed': objectStoreRecordSchema,
+  'cluster-recovered': recoveryRecordSchema,
 })
 
 export type SnapshotRecord = Infer<typeof snapshotRecordSchema>

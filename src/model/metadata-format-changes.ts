@@ -41,6 +41,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'producer-id-base-raised' },
   { record: 'object-store-changed' },
   { record: 'tiering-enabled' },
+  { record: 'cluster-recovered' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */

@@ -31,6 +31,9 @@ export const PROBLEMS = {
   'no-controller': kind('unavailable', 'No controller is active'),
   'voter-silent': kind('degraded', 'A voter does not respond, or lags'),
 
+  // After a forced recovery
+  'cleanup-held': kind('notice', 'Retention and compaction wait after a forced recovery'),
+
   // Brokers
   'broker-down': kind('degraded', 'A broker is down'),
   'broker-not-ready': kind('degraded', 'A broker is starting or stopping'),

@@ -16,6 +16,7 @@ import { authenticate, hello } from '../protocol/hello.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
 import { checkClusterId } from './cluster-id-check.ts'
 import { Connection, type PeerIdentity } from './connection.ts'
+import type { HistoryGate, PeerHistory } from './history-gate.ts'
 import type { HelloResponse, PeerIdentityClaim } from './open-connection.ts'
 import { PeerFailureLog } from './peer-failure-log.ts'
 import {
@@ -55,6 +56,13 @@ export interface AcceptorOptions extends PeerIdentity {
    * startup.
    */
   readonly secret: Uint8Array | null
+  /** Default: no forced recovery is stated or checked. */
+  readonly history?: HistoryGate
+}
+
+/** A node-to-node handshake in which the connecting node has yet to prove the cluster secret. */
+interface PendingClaim extends ProofTranscript {
+  readonly history: PeerHistory
 }
 
 export type Acceptor = (channel: Channel, listenerName?: string | null) => Connection
@@ -63,14 +71,17 @@ export type Acceptor = (channel: Channel, listenerName?: string | null) => Conne
 export function registerHandshake(options: AcceptorOptions): Acceptor {
   const { router, clock, log, secret, nodeId } = options
   if (secret !== null) checkClusterSecret(secret)
-  /** Node-to-node handshakes in which the connecting node has yet to prove the cluster secret. */
-  const claims = new WeakMap<Connection, ProofTranscript>()
+  const claims = new WeakMap<Connection, PendingClaim>()
   const failureLog = new PeerFailureLog(log)
   const logFailure = ({ remoteAddress }: Connection, claimedNodeId: NodeId, error: unknown): void =>
     failureLog.onHandshakeFailed(claimedNodeId, error, { remoteAddress, claimedNodeId })
   const onHello = (call: Call<typeof hello>): HelloResponse => {
     try {
-      return handleHello({ options, claims, call })
+      const response = handleHello({ options, claims, call })
+      // Only `authenticate` refuses a node of another history, which needs this node's proof before it believes the reason.
+      const peer = claims.get(call.connection)?.history
+      if (peer !== undefined) logFailure(call.connection, peer.nodeId, options.history?.refusalOf(peer))
+      return response
     } catch (error) {
       if (call.body.peer !== null) logFailure(call.connection, call.body.peer.nodeId, error)
       throw error
@@ -106,7 +117,7 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
 
 interface HandshakeCallContext<A extends typeof hello | typeof authenticate> {
   readonly options: AcceptorOptions
-  readonly claims: WeakMap<Connection, ProofTranscript>
+  readonly claims: WeakMap<Connection, PendingClaim>
   readonly call: Call<A>
 }
 
@@ -128,7 +139,12 @@ function handleHello(context: HandshakeCallContext<typeof hello>): HelloResponse
   if (proof === null) options.admission?.checkHello(connection, request.logsIn)
   if (proof !== null || request.logsIn) connection.awaitAuthentication()
   else connection.admit()
-  if (proof !== null) claims.set(connection, proof.transcript)
+  if (peer !== null && proof !== null) {
+    const history = { nodeId: peer.nodeId, clusterId: request.clusterId, recoveryId: peer.recoveryId ?? null }
+    claims.set(connection, { ...proof.transcript, history })
+    options.history?.track(connection, history)
+  }
+  const recoveryId = options.history?.recoveryId
   return {
     // Do not reveal the version to unauthenticated clients (SEC-37).
     software: options.admission?.needsLogin && !connection.isAdmitted ? 'vltava' : options.software,
@@ -137,7 +153,7 @@ function handleHello(context: HandshakeCallContext<typeof hello>): HelloResponse
     incarnationId: options.incarnationId,
     isBroker: options.isBroker,
     isController: options.isController,
-    proof: proof === null ? null : { nonce: proof.transcript.acceptor.nonce, mac: proof.mac },
+    proof: proof === null ? null : { nonce: proof.transcript.acceptor.nonce, mac: proof.mac, recoveryId },
     apiVersions: APIS.map(({ key, version }) => ({ key, version })),
   }
 }
@@ -191,6 +207,8 @@ function verifyClusterSecretProof(
   if (!mac.equal(body.mac, computeProof({ mac, secret, prover: 'dialer', transcript }))) {
     throw wrongSecretError(transcript.dialer.nodeId, options.nodeId)
   }
+  const refusal = options.history?.refusalOf(transcript.history)
+  if (refusal) throw refusal
   const { nodeId, incarnationId } = transcript.dialer
   connection.admitPeer({ nodeId, incarnationId })
   return {}

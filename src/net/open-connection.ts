@@ -10,6 +10,7 @@ import { authenticate, CLIENT_ID_DEFAULT, hello } from '../protocol/hello.ts'
 import { logIn } from '../protocol/security/login.ts'
 import { checkClusterId } from './cluster-id-check.ts'
 import { Connection, type PeerIdentity, type RequestChannel } from './connection.ts'
+import type { HistoryGate } from './history-gate.ts'
 import {
   checkClusterSecret,
   computeProof,
@@ -32,6 +33,8 @@ export interface PeerCredentials extends PeerIdentity {
   readonly mac: Mac
   /** Generates the nonce; cryptographically strong outside of tests. */
   readonly random: Random
+  /** Default: no forced recovery is stated or checked. */
+  readonly history?: HistoryGate | undefined
 }
 
 /** Authenticates a client after its hello. `remainingMs` returns the time until the handshake deadline. */
@@ -114,6 +117,8 @@ async function performHandshake(
   }
   if (asPeer === null || claim === null) return server
   const transcript = verifyServerProof({ options, asPeer, claim, server })
+  const recoveryId = server.proof?.recoveryId ?? null
+  await asPeer.history?.checkDialed(connection, { ...transcript.acceptor, recoveryId })
   // Accept peer requests now: the first ones may arrive in the same read as the authenticate response.
   const { nodeId, incarnationId } = transcript.acceptor
   connection.admitPeer({ nodeId, incarnationId })
@@ -125,7 +130,8 @@ async function performHandshake(
 
 function createPeerIdentityClaim(asPeer: PeerCredentials): PeerIdentityClaim {
   const { nodeId, incarnationId, expectedNodeId, random } = asPeer
-  return { nodeId, incarnationId, expectedNodeId, nonce: freshNonce(random) }
+  const recoveryId = asPeer.history?.recoveryId
+  return { nodeId, incarnationId, expectedNodeId, nonce: freshNonce(random), recoveryId }
 }
 
 function verifyServerProof(input: {

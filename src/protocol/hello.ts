@@ -1,11 +1,13 @@
 import { clusterIdSchema, incarnationIdSchema, nodeIdSchema } from '../model/id-schemas.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from '../model/limits.ts'
+import { recoveryIdSchema } from '../model/recovery.ts'
 import {
   boolean,
   bytes,
   integer,
   list,
   nullable,
+  optional,
   struct,
   text,
   withOmittedFallback,
@@ -16,6 +18,8 @@ export const NONCE_BYTES = 32
 const PROOF_BYTES = 32
 export const CLIENT_ID_DEFAULT = 'vltava-client'
 
+const recoveryId = optional(recoveryIdSchema)
+
 /** The identity that a node claims when it connects as a peer. */
 const peerClaimSchema = struct({
   nodeId: nodeIdSchema,
@@ -23,6 +27,8 @@ const peerClaimSchema = struct({
   /** The node that the caller intends to reach. The HMAC covers it, so a response cannot be relayed to another node. */
   expectedNodeId: nodeIdSchema,
   nonce: bytes(NONCE_BYTES, NONCE_BYTES),
+  /** The forced recovery that the caller belongs to, if there was one. */
+  recoveryId,
 })
 
 /** The first request of every connection. Any other request before it closes the connection. */
@@ -54,7 +60,14 @@ export const hello = defineApi({
     isBroker: boolean(),
     isController: boolean(),
     /** The server's nonce and proof of the cluster secret; null unless `peer` was set. */
-    proof: nullable(struct({ nonce: bytes(NONCE_BYTES, NONCE_BYTES), mac: bytes(PROOF_BYTES, PROOF_BYTES) })),
+    proof: nullable(
+      struct({
+        nonce: bytes(NONCE_BYTES, NONCE_BYTES),
+        mac: bytes(PROOF_BYTES, PROOF_BYTES),
+        /** The forced recovery that the server belongs to, if there was one. */
+        recoveryId,
+      }),
+    ),
     apiVersions: list(struct({ key: integer(0, 1_000), version: integer(0, 1_000) }), 200),
   }),
   errors: [
@@ -78,5 +91,5 @@ export const authenticate = defineApi({
   doc: 'Proves the cluster secret: HMAC-SHA256 over both nonces, the cluster id, both node ids and incarnations.',
   request: struct({ mac: bytes(PROOF_BYTES, PROOF_BYTES) }),
   response: struct({}),
-  errors: ['AUTHENTICATION_FAILED', 'INVALID_REQUEST'],
+  errors: ['AUTHENTICATION_FAILED', 'INVALID_REQUEST', 'INCONSISTENT_CLUSTER_ID'],
 })

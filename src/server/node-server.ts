@@ -42,6 +42,7 @@ import { addStatsHandlers } from './metrics/surveys.ts'
 import type { TrafficSampler } from './metrics/traffic-sampler.ts'
 import type { Environment } from './node-environment.ts'
 import { makeSecurityServices } from './node-guard.ts'
+import { openHistoryGate } from './node-history.ts'
 import { PeerConnections } from './peer-connections.ts'
 import { brokerSettings, storageSettings } from './role-settings.ts'
 import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
@@ -290,6 +291,7 @@ async function assembleNodeComponents(
   const { environment, config, software, bootstrapAdmin } = options
   const { clock, log } = environment
   const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment) }
+  const history = openHistoryGate(directory, identity.nodeId, environment.process)
   const guard = makeSecurityServices({ ...options, secret, broker: () => roles.broker })
   const router = new Router(log, nativeAuthorization(guard.authorizer))
   router.setQuotas(new NativeQuotas(guard.quotas))
@@ -304,6 +306,7 @@ async function assembleNodeComponents(
     isController: config.roles.controller,
     software,
     clusterId,
+    history,
     secret,
   })
   const roles: Required<MetricsSource> = {
@@ -335,6 +338,7 @@ async function assembleNodeComponents(
     secret,
     software,
     clusterId,
+    history,
     loopback: { transport: loopback, url: LOOPBACK_URL },
     configuredUrl: (id) => voters.find((voter) => voter.nodeId === id)?.url ?? null,
   })

@@ -1,6 +1,7 @@
 import { VltavaError } from '../model/errors.ts'
 import type { ClusterId, NodeId } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
+import type { HistoryGate } from '../net/history-gate.ts'
 import { openConnection } from '../net/open-connection.ts'
 import { PeerFailureLog } from '../net/peer-failure-log.ts'
 import { Relays } from '../net/relay/relays.ts'
@@ -22,6 +23,7 @@ export interface PeerConnectionsOptions {
   readonly secret: Uint8Array
   readonly software: string
   readonly clusterId: () => ClusterId | null
+  readonly history?: HistoryGate
   /** An in-memory transport through which a combined node reaches its own controller. */
   readonly loopback: { readonly transport: Transport; readonly url: string }
   readonly configuredUrl: (nodeId: NodeId) => string | null
@@ -109,7 +111,7 @@ export class PeerConnections {
     url: string,
     signal: AbortSignal,
   ): Promise<Connection> {
-    const { environment, router, nodeId, incarnationId, secret, software } = this.#options
+    const { environment, router, nodeId, incarnationId, secret, software, history } = this.#options
     const { clock, random, log, mac } = environment
     const { connection } = await openConnection({
       transport,
@@ -120,7 +122,7 @@ export class PeerConnections {
       log,
       software,
       clusterId: this.#options.clusterId(),
-      asPeer: { nodeId, incarnationId, expectedNodeId, secret, mac, random },
+      asPeer: { nodeId, incarnationId, expectedNodeId, secret, mac, random, history },
       timeoutMs: CONNECT_TIMEOUT_MS,
     })
     return connection

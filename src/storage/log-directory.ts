@@ -30,11 +30,12 @@ import {
   type TopicPartition,
 } from '../model/ids.ts'
 import type { MemoryUse } from '../model/memory-budgets.ts'
+import { generationOf } from '../model/recovery.ts'
 import { LOG_SETTINGS_DEFAULT, type LogObserver, type LogSettings } from './append/log-settings.ts'
 import { DirectoryFiles } from './directory/directory-files.ts'
 import { DirectoryLock } from './directory/directory-lock.ts'
 import { JournalManager } from './directory/journal-manager.ts'
-import { checkClusterId, type DirectoryMeta } from './directory/meta-file.ts'
+import { checkClusterId, type DirectoryRecovery } from './directory/meta-file.ts'
 import { type DeletedPartition, TopicDirectories } from './directory/topic-directories.ts'
 import { DelayedRemovals } from './files/delayed-removals.ts'
 import {
@@ -125,6 +126,7 @@ export class LogDirectory {
   readonly #directoryChangeQueue = new SerialExecutor(QUEUED_DIRECTORY_CHANGES_MAX)
   /** The broker epoch of the previous run; null if that did not shut down cleanly, or was not a broker. */
   readonly cleanShutdownBrokerEpoch: BrokerEpoch | null
+  onClusterJoined: () => void = () => {}
 
   private constructor(parts: {
     readonly options: LogDirectoryOptions
@@ -252,6 +254,10 @@ export class LogDirectory {
     return this.#files.meta.clusterId
   }
 
+  get recovery(): DirectoryRecovery | undefined {
+    return this.#files.meta.recovery
+  }
+
   get directoryId(): DirectoryId {
     return this.#files.meta.directoryId
   }
@@ -289,8 +295,22 @@ export class LogDirectory {
     // The broker and the controller of one node may call this concurrently.
     await this.#directoryChangeQueue.run(async () => {
       this.expectClusterId(clusterId)
-      const meta: DirectoryMeta = this.#files.meta
-      if (meta.clusterId === null) await this.#files.writeMeta({ ...meta, clusterId })
+      if (this.clusterId !== null) return
+      await this.#files.writeMeta({ ...this.#files.meta, clusterId })
+      this.onClusterJoined()
+    })
+  }
+
+  setRecovery(recovery: DirectoryRecovery): Promise<void> {
+    return this.#directoryChangeQueue.run(() => this.#files.writeMeta({ ...this.#files.meta, recovery }))
+  }
+
+  /** Does nothing if the directory has joined a cluster, or knows a recovery that is at least as late. */
+  adoptRecovery(recoveryId: string): Promise<void> {
+    return this.#directoryChangeQueue.run(async () => {
+      const isLater = generationOf(recoveryId) > generationOf(this.recovery?.recoveryId ?? null)
+      if (isLater && this.clusterId === null)
+        await this.#files.writeMeta({ ...this.#files.meta, recovery: { recoveryId, stage: 'done' } })
     })
   }
 
@@ -417,6 +437,17 @@ export class LogDirectory {
       if (isDue) await this.#topicDirectories.removeDeleted(deleted)
       else if (deleted !== null) this.#removeLater(deleted)
       await this.#removeFromCheckpoints(key)
+    })
+  }
+
+  /** Keeps the files of a log that is not open under another name, and forgets the log. Resolves to their path. */
+  setPartitionAside(partition: TopicPartition): Promise<string> {
+    const key = partitionKey(partition.topicId, partition.partition)
+    return this.#directoryChangeQueue.run(async () => {
+      const path = await this.#topicDirectories.setAside(partition, this.recovery!.recoveryId)
+      this.#partitionsOnDisk.delete(key)
+      await this.#removeFromCheckpoints(key)
+      return path
     })
   }
 

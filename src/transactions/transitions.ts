@@ -27,6 +27,8 @@ export interface TransitionContext {
   readonly wallMs: number
   /** An unused producer id, once the transition has asked for one. */
   readonly newProducerId: number | null
+  /** Lower ids are from before a forced recovery, which may have lost their later epochs. They get no further epoch. Default 0. */
+  readonly firstProducerId?: number
 }
 
 export type Transition =
@@ -207,8 +209,13 @@ function repeatOutcome(
 }
 
 /** null if a new producer id is needed, and none is at hand. */
-function nextProducer(stored: Stored, { newProducerId }: TransitionContext): ProducerIdAndEpoch | null {
-  if (stored !== undefined && stored.producerEpoch < ASSIGNED_EPOCH_MAX)
+function nextProducer(stored: Stored, ctx: TransitionContext): ProducerIdAndEpoch | null {
+  const { newProducerId, firstProducerId = 0 } = ctx
+  if (
+    stored !== undefined &&
+    stored.producerEpoch < ASSIGNED_EPOCH_MAX &&
+    stored.producerId >= firstProducerId
+  )
     return { producerId: stored.producerId, producerEpoch: stored.producerEpoch + 1 }
   return newProducerId === null ? null : { producerId: newProducerId, producerEpoch: 0 }
 }

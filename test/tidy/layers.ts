@@ -86,7 +86,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['groups', ['share', '.']],
   ['controller', ['defaults', 'tiering', '.']],
   ['protocol', ['.', 'transactions', 'groups', 'queues', 'timers', 'security', 'tiering', 'surveys', 'wire']],
-  ['metadata', ['settings', '.', 'placement', 'decisions', 'security', 'tiering']],
+  ['metadata', ['settings', '.', 'placement', 'decisions', 'security', 'tiering', 'recovery']],
   [
     'storage',
     ['files', 'segment', 'journal', 'append', 'upkeep', 'partition-log', 'directory', 'inspect', '.'],
@@ -137,7 +137,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ],
   ['kafka-wire', ['codec', 'apis']],
   ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'policies', 'listener']],
-  ['server', ['listeners', 'problems', 'metrics', 'security', 'yaml', '.']],
+  ['server', ['listeners', 'problems', 'metrics', 'security', 'yaml', '.', 'recovery']],
   ['testing', ['network', 'process', 'recording', 'cluster', 'simulation', 'scenario', '.']],
   [
     'cli',

@@ -4,6 +4,7 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { RECOVERY_LAST_RESORT } from '../../model/recovery.ts'
 import type { Connection } from '../../net/connection.ts'
 import { isSlowNetworkTimeout } from '../../net/request-table.ts'
 import type { Api, ResponseOf } from '../../protocol/api.ts'
@@ -156,7 +157,8 @@ export class ControllerChannel {
       'REQUEST_TIMED_OUT',
       `No active controller was found within ${options.timeoutMs} ms (voters ${voters}); a majority of them must run.` +
         (lastError === null ? '' : ` Last answer: ${lastError.message}`) +
-        [...this.#voterErrors.values()].map((why) => ` ${why}`).join(''),
+        [...this.#voterErrors.values()].map((why) => ` ${why}`).join('') +
+        ` ${RECOVERY_LAST_RESORT}`,
       { definite: true, ...(lastError === null ? {} : { cause: lastError }) },
     )
   }

@@ -3,7 +3,13 @@
 
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { rangeInPlace } from '../../log/remote-part.ts'
-import { isInIsrOrElr, type PartitionImage, type TopicImage } from '../../metadata/cluster-image.ts'
+import {
+  type ClusterImage,
+  isInIsrOrElr,
+  type PartitionImage,
+  partitionOf,
+  type TopicImage,
+} from '../../metadata/cluster-image.ts'
 import { type TopicConfig, topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
 import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../storage/append/log-settings.ts'
@@ -31,6 +37,8 @@ export class LocalLogs {
   readonly #offlinePartitions = new Map<PartitionKey, TopicPartition>()
   /** Partitions whose logs are or were corrupt. Tracked so that heartbeats need not scan all partitions. */
   readonly #unhealthyPartitions = new Set<Partition>()
+  /** Logs from before a forced recovery that are still to be set aside. */
+  readonly #unsortedLogs = new Set<PartitionKey>()
 
   constructor(options: LocalLogsOptions) {
     this.#options = options
@@ -95,6 +103,23 @@ export class LocalLogs {
     environment.log.error('log-missing', { topic: topic.name, ...target })
   }
 
+  /**
+   * Call with the first metadata image. Returns the logs from before a forced recovery that it does not assign to this broker.
+   * The recovered metadata may have missed a move or a new partition, so `delete` sets these aside. Logs of unknown topics can
+   * stay where they are, because no later topic gets their id.
+   */
+  findUnsortedLogs(image: ClusterImage): readonly PartitionKey[] {
+    const { directory, nodeId } = this.#options
+    if (directory.recovery?.stage !== 'unsorted') return []
+    for (const key of this.#partitionsOnDisk) {
+      const target = partitionOfKey(key)
+      if (image.topics.has(target.topicId) && partitionOf(image, target)?.replicas.includes(nodeId) !== true)
+        this.#unsortedLogs.add(key)
+    }
+    this.#finishSorting()
+    return [...this.#unsortedLogs]
+  }
+
   /** Once this broker has left the ISR and ELR, it may recreate a missing log. A corrupt log stays offline for the operator. */
   allowRecreateIfMissing(key: PartitionKey, { image }: LocalPartitionAssignment): void {
     if (!this.#partitionsOnDisk.has(key) && !isInIsrOrElr(image, this.#options.nodeId))
@@ -106,6 +131,7 @@ export class LocalLogs {
     const { directory, environment, onCorruption } = this.#options
     const target = partitionOfKey(key)
     let partition: Partition | null = null
+    if (this.#unsortedLogs.delete(key)) this.#finishSorting()
     this.#partitionsOnDisk.add(key)
     try {
       // The log is still open if the partition was reassigned away and back before its deletion began.
@@ -157,10 +183,32 @@ export class LocalLogs {
     const { directory, environment } = this.#options
     const target = partitionOfKey(key)
     const delayMs = topic === null ? undefined : topicConfigOf(topic.configs).fileDeleteDelayMs
+    if (this.#unsortedLogs.has(key)) return await this.#setAside(key)
     await directory.deletePartition(target, delayMs)
     this.#partitionsOnDisk.delete(key)
     this.#offlinePartitions.delete(key)
     environment.log.info(topic === null ? 'partition-deleted' : 'partition-moved-away', { ...target })
+  }
+
+  async #setAside(key: PartitionKey): Promise<void> {
+    const { directory, environment } = this.#options
+    const target = partitionOfKey(key)
+    const path = await directory.setPartitionAside(target)
+    this.#partitionsOnDisk.delete(key)
+    this.#unsortedLogs.delete(key)
+    const advice =
+      'the recovered cluster has no replica here; delete the directory once you need none of its records'
+    environment.log.warn('log-set-aside', { ...target, path, advice })
+    this.#finishSorting()
+  }
+
+  /** After a failure, the next start sorts again, which at worst keeps a log that could have been deleted. */
+  #finishSorting(): void {
+    const { directory, environment } = this.#options
+    if (this.#unsortedLogs.size > 0) return
+    directory.setRecovery({ ...directory.recovery!, stage: 'done' }).catch((error: unknown) => {
+      environment.log.warn('checkpoint-failed', { path: directory.path, error })
+    })
   }
 
   #unhealthyLogs(test: (partition: Partition) => boolean): readonly TopicPartition[] {

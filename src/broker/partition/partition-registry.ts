@@ -274,6 +274,7 @@ export class PartitionRegistry {
     // While this broker was down, topics may have been deleted and partitions reassigned. A metadata snapshot may have replaced
     // the records of those changes, so check every log on disk.
     if (before === EMPTY_IMAGE) {
+      for (const key of this.#logs.findUnsortedLogs(this.#targetImage)) removed.add(key)
       for (const key of this.#logs.partitionsOnDisk) {
         const target = partitionOfKey(key)
         const exists = partitionOf(this.#targetImage, target) !== null

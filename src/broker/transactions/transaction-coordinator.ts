@@ -75,6 +75,7 @@ export class TransactionCoordinator {
           memory: this.memory,
           counts: this.counts,
           allocateProducerId: () => this.#allocateProducerId(),
+          firstProducerId: () => options.newestImage().recovery?.firstProducerId ?? 0,
         }),
     })
     this.#expiry = tasks.every(

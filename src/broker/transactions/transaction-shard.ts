@@ -47,6 +47,8 @@ export interface TransactionShardOptions {
   readonly memory: TransactionMemory
   readonly counts: TransactionCounts
   readonly allocateProducerId: () => Promise<number>
+  /** As in TransitionContext. */
+  readonly firstProducerId?: () => number
 }
 
 export interface TransactionOperation {
@@ -131,9 +133,10 @@ export class TransactionShard {
     if (loader.hasEnded) throw new VltavaError('NOT_COORDINATOR')
     this.#writer.requireWritable()
     const stored = this.#transactions.get(transactionalId)
+    const firstProducerId = this.#options.firstProducerId?.() ?? 0
     let transition: Transition
     try {
-      transition = operation.transition(stored, { wallMs: this.#wallMs(), newProducerId })
+      transition = operation.transition(stored, { wallMs: this.#wallMs(), newProducerId, firstProducerId })
     } catch (refusal) {
       this.#writer.write(transactionalId, [{ transactionalId, value: stored ?? null }])
       await this.#writer.whenStored(transactionalId)

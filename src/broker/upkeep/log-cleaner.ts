@@ -26,6 +26,8 @@ export interface LogCleanerOptions {
     readonly appliedImage?: Pick<ClusterImage, 'backups'>
   }
   readonly clockCheck: Pick<ClockCheck, 'now'>
+  /** While it returns true, no compaction begins. */
+  readonly isHeld?: () => boolean
   /** Without it, no tombstone or marker is removed. */
   readonly peers?: Pick<CompactionPeers, 'poll' | 'clear' | 'cleanedByAllBelow'>
 }
@@ -94,7 +96,7 @@ export class LogCleaner {
     }
     const next = await this.#findDirtiestPartition(time, run)
     if (this.#backoffUntilMsByPartition.size > 0) run.skip()
-    if (next !== null && !this.#isPausedForBackup) {
+    if (next !== null && !this.#isPausedForBackup && this.#options.isHeld?.() !== true) {
       await this.#compact(next, time, run)
       this.#loop.wake()
     }

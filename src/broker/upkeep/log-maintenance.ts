@@ -1,5 +1,7 @@
 // Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction and checkpoints.
 import type { MemoryUse } from '../../model/memory-budgets.ts'
+import type { NodeFinding } from '../../model/problems.ts'
+import { isCleanupHeld } from '../../model/recovery.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import { LogScrub } from '../../storage/upkeep/log-scrub.ts'
 import { type ControllerAddress, knownControllers } from '../cluster/controller-channel.ts'
@@ -47,14 +49,26 @@ export class LogMaintenance {
     })
     const clockCheck = new ClockCheck({ environment, registry, voterClockReader: this.voterClockReader })
     this.clockCheck = clockCheck
-    this.#retention = new RetentionCheck({ ...options, clockCheck })
+    const isHeld = (): boolean => this.#isCleanupHeld
+    this.#retention = new RetentionCheck({ ...options, clockCheck, isHeld })
     const peers = new CompactionPeers(options)
     this.compactionPeers = peers
-    this.#cleaner = new LogCleaner({ ...options, settings: settings.cleaner, clockCheck, peers })
+    this.#cleaner = new LogCleaner({ ...options, settings: settings.cleaner, clockCheck, peers, isHeld })
   }
 
   memory(): { readonly compaction: MemoryUse } {
     return { compaction: this.#cleaner.memory }
+  }
+
+  *problems(): Iterable<NodeFinding> {
+    if (!this.#isCleanupHeld) return
+    yield {
+      code: 'cleanup-held',
+      message:
+        'Retention and compaction wait, because the forced recovery may have brought back outdated topic configs',
+      advice:
+        'Check the retention and the cleanup policy of every topic. Both resume after recovery.cleanup.hold.ms, which you can raise or lower.',
+    }
   }
 
   start(): void {
@@ -92,5 +106,11 @@ export class LogMaintenance {
   async writeLastCheckpoint(): Promise<void> {
     await this.#options.tasks.stop()
     await checkpointLogs(this.#options)
+  }
+
+  get #isCleanupHeld(): boolean {
+    const { environment, settings, registry } = this.#options
+    const { recovery } = registry.appliedImage
+    return isCleanupHeld(recovery, environment.clock.wallMs(), settings.recoveryCleanupHoldMs)
   }
 }

@@ -16,6 +16,8 @@ export interface RetentionCheckOptions {
   readonly settings: Pick<BrokerSettings, 'retentionCheckIntervalMs'>
   readonly registry: Pick<PartitionRegistry, 'hostedPartitions'>
   readonly clockCheck: Pick<ClockCheck, 'now'>
+  /** While it returns true, nothing is deleted. */
+  readonly isHeld?: () => boolean
   /** Returns true if tiering applies retention to this partition instead. */
   readonly requestTieredRetention?: ((partition: Partition) => boolean) | undefined
 }
@@ -49,7 +51,7 @@ export class RetentionCheck {
       if (this.#options.tasks.isStopped) return
       await this.#runAndLogFailure(partition, run, async () => {
         await partition.log.rollIfOld()
-        await this.#applyRetention(partition, time)
+        if (this.#options.isHeld?.() !== true) await this.#applyRetention(partition, time)
       })
     }
   }

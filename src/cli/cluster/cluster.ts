@@ -4,6 +4,7 @@ import { addBalanceCommand } from './balance.ts'
 import { addDownCommand } from './down.ts'
 import { addHealthCommand } from './health.ts'
 import { addLogsCommand } from './logs.ts'
+import { addRecoverCommand } from './recover.ts'
 import { addStatusCommand } from './status.ts'
 import { addUpCommand } from './up.ts'
 
@@ -14,4 +15,5 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
   addDownCommand(cluster, terminal, run)
   addHealthCommand(cluster, terminal, run)
   addBalanceCommand(cluster, terminal, run)
+  addRecoverCommand(cluster, terminal, run)
 }

@@ -1,4 +1,5 @@
 import type { NodeId } from '../../model/ids.ts'
+import { RECOVERY_LAST_RESORT } from '../../model/recovery.ts'
 import { STALE_METADATA_CAUSE, STALE_METADATA_EFFECT } from '../../model/stale-metadata.ts'
 import { printToStderr, type Terminal } from './terminal.ts'
 
@@ -8,4 +9,5 @@ export function warnOfStaleMetadata(terminal: Terminal, missingBrokers: readonly
   printToStderr(terminal, `Warning: the metadata is stale. ${STALE_METADATA_CAUSE}`)
   printToStderr(terminal, STALE_METADATA_EFFECT)
   printToStderr(terminal, `${missing}A majority of the controllers must run and reach each other.`)
+  printToStderr(terminal, RECOVERY_LAST_RESORT)
 }

@@ -3,7 +3,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, IncarnationId, NodeId } from '../../model/ids.ts'
 import { checkRack } from '../../model/rack.ts'
-import { type BrokerImage, isInIsrOrElr } from '../cluster-image.ts'
+import { type BrokerImage, isInIsrOrElr, isRegisteredBeforeRecovery } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import { brokerEligibilityWithOverride, changePartition, partitionsOf } from '../partition-change.ts'
 import { checkMetadataVersion } from '../readable-records.ts'
@@ -53,7 +53,10 @@ export function decideRegisterBroker(
     )
   }
   const brokerEpoch: BrokerEpoch = context.nextOffset as number
-  const trust = assessWhichLogsAreIntact(registered, request)
+  // A forced recovery leaves only the survivor eligible, and has accepted its logs as they are.
+  const isRecovered =
+    registered?.directoryId === directoryId && isRegisteredBeforeRecovery(context.image, registered)
+  const trust = isRecovered ? 'all' : assessWhichLogsAreIntact(registered, request)
   const detail = `broker ${brokerId} registered: ${trust === 'none' ? possibleDataLossReason(registered, request) : 'it continues'}`
   const records: MetadataRecord[] = [
     {

@@ -13,6 +13,7 @@ import { CONNECTION_SETTINGS } from './connection-settings.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { LISTENER_SETTINGS } from './listener-settings.ts'
 import { LOGIN_SETTINGS } from './login-settings.ts'
+import { RECOVERY_SETTINGS } from './recovery-settings.ts'
 import { REMOTE_STORAGE_SETTINGS } from './remote-storage-settings.ts'
 import { SHARE_GROUP_SETTINGS } from './share-group-settings.ts'
 import { TIERING_SETTINGS } from './tiering-settings.ts'
@@ -407,6 +408,7 @@ export const NODE_SETTINGS = {
   ...SHARE_GROUP_SETTINGS,
   ...TRANSACTION_SETTINGS,
   ...TIMER_SETTINGS,
+  ...RECOVERY_SETTINGS,
   ...BACKUP_SETTINGS,
   ...REMOTE_STORAGE_SETTINGS,
   ...COLLECTOR_SETTINGS,

@@ -8,8 +8,8 @@ import { isTransientError, joinPath } from '../files/file-system.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import type { LogStartCheckpoint } from '../upkeep/log-start-trimmer.ts'
 import {
-  DIRECTORY_FORMAT_VERSION,
   type DirectoryMeta,
+  metaFileOf,
   newMeta,
   readMeta,
   unreadableMetaError,
@@ -43,7 +43,7 @@ export class DirectoryFiles {
 
   constructor(options: DirectoryFilesOptions) {
     this.#options = options
-    this.#metaFile = this.#createAtomicFile('meta.json', DIRECTORY_FORMAT_VERSION, 'data-directory')
+    this.#metaFile = metaFileOf(options, options.path)
     this.#cleanShutdownFile = this.#createAtomicFile('clean-shutdown', 1)
     this.#brokerEpochFile = this.#createAtomicFile('broker-epoch', 1)
     this.#recoveryPointsFile = new OffsetCheckpoint(
@@ -217,8 +217,8 @@ export class DirectoryFiles {
     return null
   }
 
-  #createAtomicFile(name: string, version: number, format = name): AtomicFile {
+  #createAtomicFile(name: string, version: number): AtomicFile {
     const { fileSystem, cpu, path } = this.#options
-    return new AtomicFile({ fileSystem, cpu, path: joinPath(path, name), format, version })
+    return new AtomicFile({ fileSystem, cpu, path: joinPath(path, name), format: name, version })
   }
 }

@@ -5,10 +5,23 @@ import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, DirectoryId, NodeId } from '../../model/ids.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import { type AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
+import { RECOVERY_ID_FORMAT } from '../../model/recovery.ts'
+import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
+import { joinPath } from '../files/file-system.ts'
 
-/** The format version of the data directory. Version 2 added `metadataVersion`, and version 3 the journal. */
-export const DIRECTORY_FORMAT_VERSION = 3
+/** The format version of the data directory. Version 2 added `metadataVersion`, version 3 the journal, and version 4 `recovery`. */
+export const DIRECTORY_FORMAT_VERSION = 4
+
+const RECOVERY_STAGES = ['unfinished', 'unsorted', 'done'] as const
+
+export interface DirectoryRecovery {
+  readonly recoveryId: string
+  /**
+   * `unfinished`: the command was interrupted, so the node must not start. `unsorted`: the directory may have logs from before the
+   * recovery that the metadata does not assign to it, and that must not be deleted.
+   */
+  readonly stage: (typeof RECOVERY_STAGES)[number]
+}
 
 export interface DirectoryMeta {
   /** null until the node has joined a cluster. */
@@ -20,6 +33,23 @@ export interface DirectoryMeta {
   readonly metadataVersion: number
   /** Whether the journal file exists, and may hold records that are in no segment. */
   readonly hasJournal: boolean
+  /** The forced recovery whose history this directory belongs to; absent if the cluster never had one. */
+  readonly recovery?: DirectoryRecovery
+}
+
+export function metaFileOf(dependencies: FileDependencies, dataPath: string): AtomicFile {
+  const path = joinPath(dataPath, 'meta.json')
+  return new AtomicFile({
+    ...dependencies,
+    path,
+    format: 'data-directory',
+    version: DIRECTORY_FORMAT_VERSION,
+  })
+}
+
+/** For commands that are given only a path. Returns null without a meta.json, and throws as `readMeta`. */
+export async function readNodeId(dependencies: FileDependencies, dataPath: string): Promise<NodeId | null> {
+  return (await readMeta(metaFileOf(dependencies, dataPath), null))?.nodeId ?? null
 }
 
 /**
@@ -27,7 +57,7 @@ export interface DirectoryMeta {
  * @throws VltavaError UNSUPPORTED_VERSION if a newer release wrote it, INVALID_CONFIG if it belongs to another node,
  * STORAGE_ERROR if it is corrupt.
  */
-export async function readMeta(file: AtomicFile, nodeId: NodeId): Promise<DirectoryMeta | null> {
+export async function readMeta(file: AtomicFile, nodeId: NodeId | null): Promise<DirectoryMeta | null> {
   const content = await file.read()
   if (content.status === 'absent') return null
   if (content.status === 'newer') {
@@ -48,7 +78,7 @@ export async function readMeta(file: AtomicFile, nodeId: NodeId): Promise<Direct
         `${METADATA_VERSION}. Start the release that the node ran last, or a later one.`,
     )
   }
-  if (meta.nodeId !== nodeId) {
+  if (nodeId !== null && meta.nodeId !== nodeId) {
     throw new VltavaError(
       'INVALID_CONFIG',
       `The data directory belongs to node ${meta.nodeId} (${file.path}), but this node has the id ${nodeId}. ` +
@@ -61,7 +91,8 @@ export async function readMeta(file: AtomicFile, nodeId: NodeId): Promise<Direct
 /** Writes the lowest format version that can express the content, so that a downgrade stays possible. */
 export async function writeMeta(file: AtomicFile, meta: DirectoryMeta): Promise<void> {
   const { metadataVersion, hasJournal, ...identity } = meta
-  if (hasJournal) await file.write(meta, 3)
+  if (meta.recovery !== undefined) await file.write(meta, 4)
+  else if (hasJournal) await file.write(meta, 3)
   else if (metadataVersion > 0) await file.write({ ...identity, metadataVersion }, 2)
   else await file.write(identity, 1)
 }
@@ -107,5 +138,16 @@ function parseMeta(data: unknown): DirectoryMeta | null {
     !isNonNegativeInteger(metadataVersion)
   )
     return null
-  return { clusterId, nodeId, directoryId, metadataVersion, hasJournal }
+  const meta = { clusterId, nodeId, directoryId, metadataVersion, hasJournal }
+  if (data['recovery'] === undefined) return meta
+  const recovery = parseRecovery(data['recovery'])
+  return recovery === null ? null : { ...meta, recovery }
+}
+
+function parseRecovery(data: unknown): DirectoryRecovery | null {
+  if (!isObject(data)) return null
+  const { recoveryId } = data
+  const stage = RECOVERY_STAGES.find((known) => known === data['stage'])
+  const isValid = typeof recoveryId === 'string' && RECOVERY_ID_FORMAT.regex.test(recoveryId)
+  return isValid && stage !== undefined ? { recoveryId, stage } : null
 }

@@ -109,6 +109,17 @@ export class TopicDirectories {
     return { partition, path: deletedPath, dueMs }
   }
 
+  /** Durably renames a partition directory to a name that no node opens or deletes. Returns the new path. */
+  async setAside(partition: TopicPartition, recoveryId: string): Promise<string> {
+    const { fileSystem } = this.#options
+    const path = this.pathOf(partition)
+    const keptPath = `${path}.before-${recoveryId}`
+    // An earlier attempt may have failed after the rename.
+    if (await fileSystem.exists(path)) await fileSystem.rename(path, keptPath)
+    await fileSystem.syncDirectory(this.#topicPath(partition.topicId))
+    return keptPath
+  }
+
   async removeDeleted({ partition, path }: DeletedPartition): Promise<void> {
     await removeTree(this.#options.fileSystem, path)
     await this.#removeIfEmpty(this.#topicPath(partition.topicId))

@@ -8,7 +8,7 @@ import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
 import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from '../cluster/node-lifecycle.ts'
 import type { SimulatedNetwork } from '../network/simulated-network.ts'
-import type { ProcessFailure } from '../process/memory-process.ts'
+import type { MemoryMachine, ProcessFailure } from '../process/memory-process.ts'
 import type { RandomStreams } from './random-streams.ts'
 import { SimulatedClock, type SimulatedClockOptions } from './simulated-clock.ts'
 import { type DiskFaultName, type DiskSpeed, SimulatedDisk } from './simulated-disk.ts'
@@ -70,6 +70,11 @@ export class SimulatedNode {
   /** The state of the node's current process, from its start to its exit; null while the node is down. */
   get currentIncarnation(): (NodeIncarnation & IncarnationState) | null {
     return this.#lifecycle.run
+  }
+
+  /** For offline commands, which must see whether the node's process runs. */
+  get machine(): MemoryMachine {
+    return this.#lifecycle.machine
   }
 
   get server(): NodeServer | null {

@@ -1,0 +1,116 @@
+// vltava cluster recover: restarts a cluster that has lost its controller majority from one stopped survivor.
+import { statSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { type Command, Option } from 'commander'
+import { silentLog } from '../../base/log.ts'
+import { printable } from '../../base/printable.ts'
+import { expandTilde } from '../../server/config.ts'
+import { createNodeEnvironment } from '../../server/node-environment.ts'
+import type { OfflineEnvironment } from '../../server/recovery/stopped-directory.ts'
+import { fileErrorCodeOf } from '../../storage/files/file-system.ts'
+import { examples } from '../terminal/help-text.ts'
+import { EXIT, printJson, type RunAction, type Terminal, UsageError, write } from '../terminal/terminal.ts'
+import { parseId } from '../terminal/text-options.ts'
+import { joinPlanText, recoveredText, recoveryPlanText } from './recover-text.ts'
+
+interface RecoverCommandOptions {
+  readonly dataDir: string
+  readonly keepBrokers?: string
+  readonly join?: string
+  readonly yes?: boolean
+  readonly json?: boolean
+}
+
+interface Procedure<Report> {
+  readonly run: (apply: boolean) => Promise<Report>
+  readonly planText: (report: Report) => string
+  readonly doneText: (report: Report) => string
+}
+
+export function addRecoverCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
+  cluster
+    .command('recover')
+    .description('last resort after the loss of most controllers: make a stopped survivor the only voter')
+    .requiredOption('--data-dir <directory>', 'the log.dir of the stopped node')
+    .option('--keep-brokers <ids>', 'other brokers that still have their disks and will join, such as 4,5')
+    .addOption(
+      new Option(
+        '--join <recovery-id>',
+        'instead, let this old node join a cluster that was recovered on another one',
+      ).conflicts('keepBrokers'),
+    )
+    .option('--yes', 'do it; without this, only print what would be kept and lost')
+    .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      '\nWhatever only the lost nodes had is given up, and a recovery cannot be undone. If they can be started, start\n' +
+        'them instead. Run the command as the user of the node, on one survivor only.',
+    )
+    .addHelpText(
+      'after',
+      examples(
+        'vltava cluster recover --data-dir /srv/vltava',
+        'vltava cluster recover --data-dir /srv/vltava --yes',
+      ),
+    )
+    .action((options: RecoverCommandOptions) => run(() => recover(options, terminal)))
+}
+
+async function recover(options: RecoverCommandOptions, terminal: Terminal): Promise<number> {
+  if (options.dataDir.trim() === '') throw new UsageError('--data-dir: give the log.dir of the stopped node')
+  const path = resolve(expandTilde(options.dataDir, '--data-dir'))
+  const environment: OfflineEnvironment = createNodeEnvironment(silentLog)
+  const { join: recoveryId } = options
+  // The controller and the storage load only now, because the other cluster commands need neither.
+  if (recoveryId !== undefined) {
+    const { joinRecoveredCluster } = await import('../../server/recovery/join-recovered-cluster.ts')
+    return await planAndApply(path, options, terminal, {
+      run: (apply) => joinRecoveredCluster(environment, { path, recoveryId, apply }),
+      planText: joinPlanText,
+      doneText: ({ nodeId }) => `Start node ${nodeId} with its usual settings.`,
+    })
+  }
+  const keptBrokers = options.keepBrokers?.split(',').map((id) => parseId(id.trim(), '--keep-brokers')) ?? []
+  const { recoverDirectory } = await import('../../server/recovery/recover-directory.ts')
+  return await planAndApply(path, options, terminal, {
+    run: (apply) => recoverDirectory(environment, { path, keptBrokers, apply }),
+    planText: recoveryPlanText,
+    doneText: recoveredText,
+  })
+}
+
+/** The dry run always comes first, so a refusal leaves the disk as it was, and the losses are printed before they happen. */
+async function planAndApply<Report extends object>(
+  path: string,
+  { yes = false, json = false }: RecoverCommandOptions,
+  terminal: Terminal,
+  { run, planText, doneText }: Procedure<Report>,
+): Promise<number> {
+  const print = (text: string): Promise<void> => write(terminal.stdout, printable(`${text}\n`))
+  const plan = await run(false).catch(explainFileError)
+  if (yes) requireOwner(path)
+  if (!json) await print(`${planText(plan)}\n`)
+  if (terminal.interrupted.aborted) return EXIT.interrupted
+  const report = yes ? await run(true).catch(explainFileError) : plan
+  if (json) printJson(terminal, { ...report, applied: yes })
+  else
+    await print(yes ? doneText(report) : 'Nothing was changed. To go ahead, repeat the command with --yes.')
+  return EXIT.done
+}
+
+/** Files that root creates would be read-only for the node. */
+function requireOwner(path: string): void {
+  const { uid } = statSync(resolve(path, 'meta.json'))
+  if (process.getuid?.() !== 0 || uid === 0) return
+  throw new UsageError(
+    `${path} belongs to the user with uid ${uid}, who could not write the files that root creates; run the command as that user`,
+  )
+}
+
+function explainFileError(error: unknown): never {
+  const code = fileErrorCodeOf(error) ?? ''
+  if (!['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'ENOSPC', 'EDQUOT'].includes(code)) throw error
+  throw new UsageError(
+    `${(error as Error).message}; give the data directory, with free space and write access, and run the command as the user of the node`,
+  )
+}

@@ -1,0 +1,70 @@
+// The files of a stopped controller, as a forced recovery reads and replaces them.
+
+import { concatBytes } from '../base/bytes.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
+import { applyBatch } from '../metadata/image-apply.ts'
+import { metadataBatchSchema } from '../metadata/metadata-records.ts'
+import type { RecoveredState } from '../metadata/recovery/recovered-image.ts'
+import type { DirectoryId } from '../model/ids.ts'
+import { decodeWire } from '../protocol/wire/codec.ts'
+import { joinPath } from '../storage/files/file-system.ts'
+import type { ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
+import { FormationFile } from './formation-file.ts'
+import { HardStateFile } from './hard-state-file.ts'
+import { encodeSnapshot } from './metadata-snapshot.ts'
+import { RaftLogStore } from './raft-log-store.ts'
+import { SnapshotFiles } from './snapshot-files.ts'
+
+export interface StoredMetadata {
+  /** The state after the last entry of the log, committed or not. */
+  readonly image: ClusterImage
+  /** The term of that entry. */
+  readonly lastTerm: number
+  /** The highest term that the node has seen. */
+  readonly term: number
+  /** The latest time that an entry after the snapshot states; null if none does. */
+  readonly changedAtMs: number | null
+  readonly voterDirectoryId: DirectoryId
+  /** Makes the state the node's snapshot, and drops the log. After a crash the files hold the old or the new image. */
+  readonly replace: (state: RecoveredState) => Promise<void>
+}
+
+/** Resolves to null if the directory has no metadata. Throws as a start would if the metadata is damaged. */
+export async function openStoredMetadata(
+  environment: ControllerEnvironment,
+  directory: Pick<ControllerDirectory, 'path' | 'directoryId' | 'openMetadataLog'>,
+): Promise<StoredMetadata | null> {
+  const path = joinPath(directory.path, 'metadata')
+  const formationFile = new FormationFile(environment, path)
+  const membership = await formationFile.read()
+  if (membership === null || !membership.takesPart) return null
+  const store = new RaftLogStore({
+    environment,
+    directory,
+    hardState: new HardStateFile(environment, path),
+    snapshots: new SnapshotFiles({ ...environment, path }),
+  })
+  const { hardState, loadedSnapshot, entries } = await store.open()
+  let image = loadedSnapshot?.image ?? EMPTY_IMAGE
+  let changedAtMs: number | null = null
+  for (const { index, data } of entries) {
+    const records = data === null ? [] : decodeWire(metadataBatchSchema, data)
+    image = applyBatch(image, records, index)
+    for (const record of records)
+      if ('cause' in record) changedAtMs = Math.max(changedAtMs ?? 0, record.cause.observedAtMs)
+  }
+  if (image.clusterId === null) return null
+  const replace = async (state: RecoveredState): Promise<void> => {
+    const { cpu, clock } = environment
+    const { term, image: recovered } = state
+    const data = concatBytes([...encodeSnapshot(state, { cpu, wallMs: clock.wallMs() })])
+    const snapshot = { index: recovered.metadataOffset, term, data }
+    await store.persist({ hardState: { term, votedFor: null }, snapshot, entries: [] })
+    // Nodes that join copy the formation, and must not take the lost nodes for voters that an operator removed.
+    const formation = { ...membership.formation, voters: recovered.voters }
+    await formationFile.write({ ...membership, formation, isVoter: true })
+  }
+  const lastTerm = entries.at(-1)?.term ?? loadedSnapshot?.snapshot.term ?? 0
+  const voterDirectoryId = directory.directoryId
+  return { image, lastTerm, term: hardState.term, changedAtMs, voterDirectoryId, replace }
+}

@@ -1,0 +1,69 @@
+// A forced recovery (`vltava cluster recover`) keeps the cluster id, but starts a new history. Nodes of two histories must never
+// exchange a message (docs/adr/0068-a-recovery-starts-a-new-history.md).
+import { type Infer, integer, list, struct, text } from '../schema/schema.ts'
+import { leaderEpochSchema, metadataOffsetSchema, nodeIdSchema } from './id-schemas.ts'
+import type { ClusterId } from './ids.ts'
+import { NODES_MAX } from './limits.ts'
+
+/** The generation, which counts the recoveries of the cluster, and then a random part with a checksum. */
+export const RECOVERY_ID_FORMAT = {
+  regex: /^[1-9]\d{0,5}-[0-9a-f]{16}$/,
+  meaning: 'a number, a hyphen and 16 hexadecimal digits',
+} as const
+
+export const recoveryIdSchema = text(23, RECOVERY_ID_FORMAT)
+
+export const recoverySchema = struct({
+  /** Every node of the recovered cluster also has it in its data directory. */
+  recoveryId: recoveryIdSchema,
+  /** The wall time of the recovery. */
+  atMs: integer(0, Number.MAX_SAFE_INTEGER),
+  /** The first metadata offset of the new history. Lower broker epochs are from before the recovery. */
+  metadataOffset: metadataOffsetSchema,
+  /** The first leader epoch of the new history, in every topic that it inherited. */
+  leaderEpoch: leaderEpochSchema,
+  /** Lower producer ids are from before the recovery. */
+  firstProducerId: integer(0, Number.MAX_SAFE_INTEGER),
+  /** The brokers that the recovery cordoned. Their next registration uncordons them. */
+  cordonedBrokerIds: list(nodeIdSchema, NODES_MAX),
+})
+
+export type Recovery = Infer<typeof recoverySchema>
+
+/** Ends the advice for a lost controller quorum. */
+export const RECOVERY_LAST_RESORT =
+  'If the majority is lost for good, the last resort is `vltava cluster recover --data-dir DIR` on a stopped survivor.'
+
+/** 0 for a cluster that was never recovered. */
+export function generationOf(recoveryId: string | null): number {
+  return recoveryId === null ? 0 : Number.parseInt(recoveryId, 10)
+}
+
+/** Both are null on an empty data directory. Such a node takes the recovery id first, and the cluster id when it joins. */
+export interface NodeHistory {
+  readonly clusterId: ClusterId | null
+  readonly recoveryId: string | null
+}
+
+/**
+ * - `compatible`: the nodes have the same history, or the other one may still take ours.
+ * - `adopt`: this node has joined no cluster yet, and takes the later history of the other.
+ * - `superseded`: the other node belongs to a later recovery of this node's cluster.
+ * - `conflict`: the other node is of an earlier history, or of a rival recovery.
+ */
+export type HistoryRelation = 'compatible' | 'adopt' | 'superseded' | 'conflict'
+
+/** The cluster ids must be equal where both are known. */
+export function compareHistories(own: NodeHistory, other: NodeHistory): HistoryRelation {
+  if (own.recoveryId === other.recoveryId) return 'compatible'
+  const lead = generationOf(other.recoveryId) - generationOf(own.recoveryId)
+  if (lead < 0) return other.clusterId === null ? 'compatible' : 'conflict'
+  if (lead === 0) return 'conflict'
+  if (own.clusterId === null) return 'adopt'
+  return other.clusterId === null ? 'conflict' : 'superseded'
+}
+
+/** The metadata may have missed a longer retention, so nothing expires until an operator has had time to check the configs. */
+export function isCleanupHeld(recovery: Recovery | undefined, wallMs: number, holdMs: number): boolean {
+  return recovery !== undefined && holdMs > 0 && wallMs < recovery.atMs + holdMs
+}

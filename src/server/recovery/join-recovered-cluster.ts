@@ -1,0 +1,92 @@
+// Lets a stopped node from before a forced recovery join the recovered cluster with its logs. Its old metadata is renamed first, so
+// after a crash it is either still refused or has nothing left of the old quorum.
+import { EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
+import type { LocalLog } from '../../metadata/recovery/assess-survivor.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { ClusterId, NodeId } from '../../model/ids.ts'
+import { generationOf } from '../../model/recovery.ts'
+import { joinPath } from '../../storage/files/file-system.ts'
+import { isRecoveryIdOf } from './recovery-id.ts'
+import {
+  describeLogs,
+  type OfflineEnvironment,
+  type StoppedDirectory,
+  withStoppedDirectory,
+} from './stopped-directory.ts'
+
+export interface JoinOptions {
+  /** The absolute path of the data directory. */
+  readonly path: string
+  readonly recoveryId: string
+  /** False for a dry run, which changes nothing on the disk. */
+  readonly apply: boolean
+}
+
+export interface JoinReport {
+  readonly path: string
+  readonly nodeId: NodeId
+  readonly clusterId: ClusterId
+  readonly recoveryId: string
+  /** If true, there was nothing to do. */
+  readonly wasMember: boolean
+  /** The new path of its old metadata; null if it has none. */
+  readonly oldMetadataPath: string | null
+  readonly logs: readonly LocalLog[]
+}
+
+/** @throws VltavaError INVALID_ARGUMENT (no data directory, a wrong id), INVALID_REQUEST (in use, of a rival recovery) */
+export async function joinRecoveredCluster(
+  given: OfflineEnvironment,
+  options: JoinOptions,
+): Promise<JoinReport> {
+  const { path, recoveryId, apply } = options
+  // Always a dry run: opened without their metadata, tiered logs would lose the leader epochs of their objects.
+  const report = await withStoppedDirectory(given, { path, apply: false }, (stopped) =>
+    planJoin(stopped, recoveryId),
+  )
+  if (!apply || report.wasMember) return report
+  await withStoppedDirectory(given, options, async ({ environment: { fileSystem }, directory }) => {
+    if (report.oldMetadataPath !== null)
+      await fileSystem.rename(joinPath(path, 'metadata'), report.oldMetadataPath)
+    await fileSystem.syncDirectory(path)
+    await directory.setRecovery({ recoveryId, stage: 'unsorted' })
+  })
+  return report
+}
+
+async function planJoin(
+  { environment, directory, nodeId }: StoppedDirectory,
+  recoveryId: string,
+): Promise<JoinReport> {
+  const { fileSystem, cpu } = environment
+  const { path, clusterId, recovery } = directory
+  if (clusterId === null)
+    throw new VltavaError('INVALID_REQUEST', `${path} belongs to no cluster yet. Just start node ${nodeId}.`)
+  if (!isRecoveryIdOf(cpu, clusterId, recoveryId))
+    throw new VltavaError(
+      'INVALID_ARGUMENT',
+      `${JSON.stringify(recoveryId)} is not the id of a recovery of cluster ${clusterId}. Copy it from the output of the ` +
+        'recovery, or from the message with which this node was refused.',
+    )
+  const wasMember = recovery?.recoveryId === recoveryId && recovery.stage !== 'unfinished'
+  // The leader epochs that a node has written after its own recovery may be above those of a rival one.
+  const writtenGeneration = generationOf(recovery?.recoveryId ?? null) - (recovery?.stage === 'done' ? 0 : 1)
+  if (!wasMember && writtenGeneration >= generationOf(recoveryId))
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `Node ${nodeId} has run in recovery ${recovery?.recoveryId}, which is not older than ${recoveryId}, and the two cannot ` +
+        'be merged. To add it to that cluster, keep this directory and start the node on an empty one.',
+    )
+  const hasMetadata = !wasMember && (await fileSystem.exists(joinPath(path, 'metadata')))
+  let oldMetadataPath = joinPath(path, `metadata.before-${recoveryId}`)
+  while (await fileSystem.exists(oldMetadataPath)) oldMetadataPath += '+'
+  return {
+    path,
+    nodeId,
+    clusterId,
+    recoveryId,
+    wasMember,
+    oldMetadataPath: hasMetadata ? oldMetadataPath : null,
+    logs: await describeLogs(directory, EMPTY_IMAGE),
+  }
+}

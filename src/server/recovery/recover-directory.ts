@@ -1,0 +1,131 @@
+// The forced recovery of a cluster from one stopped controller. A crash between two steps is harmless, because the node does not
+// start until the last one is done, and the command can be repeated on the old metadata as on the new:
+//
+// 1. Mark the directory as `unfinished`, with the new recovery id.
+// 2. Clear the marks that would keep a log with a doubtful end from leading.
+// 3. Replace the metadata.
+// 4. Mark the directory as `unsorted`.
+import { openStoredMetadata, type StoredMetadata } from '../../controller/stored-metadata.ts'
+import { type Assessment, assessSurvivor, isLedBySurvivor } from '../../metadata/recovery/assess-survivor.ts'
+import { recoverImage } from '../../metadata/recovery/recovered-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { ClusterId, MetadataOffset, NodeId } from '../../model/ids.ts'
+import { generationOf } from '../../model/recovery.ts'
+import { newRecoveryId } from './recovery-id.ts'
+import {
+  describeLogs,
+  type OfflineEnvironment,
+  openLocalLog,
+  type StoppedDirectory,
+  withStoppedDirectory,
+} from './stopped-directory.ts'
+
+export interface RecoverOptions {
+  /** The absolute path of the data directory. */
+  readonly path: string
+  /** False for a dry run, which changes nothing on the disk. */
+  readonly apply: boolean
+  /** Other brokers that still have their disks, and that will join the recovered cluster. */
+  readonly keptBrokers?: readonly NodeId[]
+}
+
+export interface RecoveryReport extends Assessment {
+  readonly path: string
+  readonly nodeId: NodeId
+  readonly clusterId: ClusterId
+  /** null in a dry run. */
+  readonly recoveryId: string | null
+  /** The end of the survivor's metadata. Of several survivors, the one with the highest term, and then offset, knows most. */
+  readonly metadata: {
+    readonly term: number
+    readonly offset: MetadataOffset
+    readonly changedAtMs: number | null
+    readonly voters: readonly NodeId[]
+    readonly userCount: number
+    readonly aclCount: number
+    readonly usesObjectStore: boolean
+  }
+  /** The backups that were running. They are not resumed. */
+  readonly abandonedBackups: readonly string[]
+}
+
+/**
+ * @throws VltavaError INVALID_ARGUMENT (no data directory, an unknown broker), INVALID_REQUEST (in use, no metadata),
+ * STORAGE_ERROR (damaged metadata)
+ */
+export function recoverDirectory(
+  given: OfflineEnvironment,
+  options: RecoverOptions,
+): Promise<RecoveryReport> {
+  return withStoppedDirectory(given, options, async (stopped) => {
+    const { environment, directory, nodeId } = stopped
+    const { path, apply, keptBrokers = [] } = options
+    const stored = await requireMetadata(stopped)
+    const { image, term, voterDirectoryId } = stored
+    const clusterId = image.clusterId!
+    const survivor = { nodeId, image, logs: await describeLogs(directory, image), keptBrokers }
+    const assessment = assessSurvivor(survivor)
+    const generation = generationOf(directory.recovery?.recoveryId ?? null) + 1
+    const recoveryId = newRecoveryId(environment, clusterId, generation)
+    const { directoryId, lastBrokerEpoch } = directory
+    const identity = { recoveryId, directoryId, voterDirectoryId, term, lastBrokerEpoch }
+    const wallMs = environment.clock.wallMs()
+    const state = recoverImage({ ...survivor, ...identity, wallMs }, assessment, environment.random)
+    if (apply) {
+      await directory.setRecovery({ recoveryId, stage: 'unfinished' })
+      await acceptLogEnds(stopped, stored, assessment)
+      await stored.replace(state)
+      await directory.setRecovery({ recoveryId, stage: 'unsorted' })
+    }
+    return {
+      path,
+      nodeId,
+      clusterId,
+      recoveryId: apply ? recoveryId : null,
+      metadata: {
+        term: stored.lastTerm,
+        offset: image.metadataOffset,
+        changedAtMs: stored.changedAtMs,
+        voters: image.voters.map((voter) => voter.nodeId),
+        userCount: image.users.size,
+        aclCount: image.acls.size,
+        usesObjectStore: image.objectStoreId !== null,
+      },
+      abandonedBackups: [...image.backups.keys()].filter((backupId) => !state.image.backups.has(backupId)),
+      ...assessment,
+      isProvenStale: assessment.isProvenStale || (lastBrokerEpoch ?? 0) > image.metadataOffset,
+    }
+  })
+}
+
+async function requireMetadata({
+  environment,
+  directory,
+  nodeId,
+}: StoppedDirectory): Promise<StoredMetadata> {
+  const stored = await openStoredMetadata(environment, directory)
+  if (stored === null)
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `${directory.path} has no metadata: node ${nodeId} is a broker only, or has lost or never received it. Recover a ` +
+        'surviving controller instead, and then bring this node back with --join. If no controller has survived, restore a ' +
+        'backup into a new cluster.',
+    )
+  directory.expectClusterId(stored.image.clusterId!)
+  return stored
+}
+
+/** A broker reports a log that may have lost its end as offline, which would take the partition's only replica away. */
+async function acceptLogEnds(
+  { directory }: StoppedDirectory,
+  { image }: StoredMetadata,
+  { topics }: Assessment,
+): Promise<void> {
+  for (const { topicId, partitions } of topics)
+    for (const { partition, outcome } of partitions.filter(isLedBySurvivor)) {
+      if (outcome === 'in-sync') continue
+      const log = await openLocalLog(directory, image, { topicId, partition })
+      if (log?.health.mayHaveLostLastRecords === true) await log.health.clearLostRecordsFlag()
+      await directory.closePartition({ topicId, partition })
+    }
+}

@@ -1,0 +1,106 @@
+// Opens the data directory of a stopped node as a start would: locked, with the journal replayed and the logs recovered.
+import { toLogSettings } from '../../broker/partition/local-logs.ts'
+import { rangeInPlace } from '../../log/remote-part.ts'
+import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
+import type { LocalLog } from '../../metadata/recovery/assess-survivor.ts'
+import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import { readLockOwnerPid } from '../../storage/directory/directory-lock.ts'
+import { readNodeId } from '../../storage/directory/meta-file.ts'
+import { joinPath } from '../../storage/files/file-system.ts'
+import { OverlayFileSystem } from '../../storage/files/overlay-file-system.ts'
+import { LOG_DIRECTORY_SETTINGS_DEFAULT, LogDirectory } from '../../storage/log-directory.ts'
+import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
+import { CorruptLogError } from '../../storage/segment/batch-scan.ts'
+import type { Environment } from '../node-environment.ts'
+
+export type OfflineEnvironment = Pick<
+  Environment,
+  'fileSystem' | 'clock' | 'process' | 'random' | 'cpu' | 'log'
+>
+
+export interface StoppedDirectory {
+  /** In a dry run, its file system keeps every change in memory. */
+  readonly environment: OfflineEnvironment
+  readonly directory: LogDirectory
+  readonly nodeId: NodeId
+}
+
+/**
+ * @param apply false for a dry run, which changes nothing on the disk
+ * @throws VltavaError INVALID_ARGUMENT if the path is no data directory, INVALID_REQUEST if a node uses it
+ */
+export async function withStoppedDirectory<T>(
+  given: OfflineEnvironment,
+  { path, apply }: { readonly path: string; readonly apply: boolean },
+  work: (stopped: StoppedDirectory) => Promise<T>,
+): Promise<T> {
+  const nodeId = await readNodeId(given, path)
+  if (nodeId === null) throw await noDataDirectoryError(given, path)
+  const pid = await readLockOwnerPid(given, path)
+  if (pid !== null)
+    throw new VltavaError(
+      'INVALID_REQUEST',
+      `The data directory ${path} is in use by the process with pid ${pid}. Stop that node first. If this is a copy that ` +
+        `was made while the node ran, remove ${joinPath(path, 'lock')}.`,
+    )
+  const environment = apply ? given : { ...given, fileSystem: new OverlayFileSystem(given.fileSystem) }
+  const settings = LOG_DIRECTORY_SETTINGS_DEFAULT
+  // The operation that meets a failure of the directory also throws it.
+  const directory = await LogDirectory.open({ ...environment, path, nodeId, settings, onFailure: () => {} })
+  try {
+    return await work({ environment, directory, nodeId })
+  } finally {
+    await directory.close({ cleanBrokerEpoch: directory.cleanShutdownBrokerEpoch })
+  }
+}
+
+export async function describeLogs(directory: LogDirectory, image: ClusterImage): Promise<LocalLog[]> {
+  const logs: LocalLog[] = []
+  for (const target of directory.partitions()) {
+    const log = await openLocalLog(directory, image, target)
+    const ranges = log?.health.corruptRanges ?? []
+    logs.push({
+      ...target,
+      startOffset: log?.localLogStartOffset ?? null,
+      endOffset: log?.logEndOffset ?? null,
+      lastLeaderEpoch: log?.epochs.latestEpoch ?? -1,
+      damagedRecords: ranges.reduce((sum, { offset, endOffset }) => sum + endOffset - offset, 0),
+      mayLackLastRecords:
+        log === null || log.health.mayHaveLostLastRecords || log.health.wasTruncatedByRecovery,
+    })
+    await directory.closePartition(target)
+  }
+  return logs
+}
+
+/** Resolves to null if the log is too corrupt to open. */
+export async function openLocalLog(
+  directory: LogDirectory,
+  image: ClusterImage,
+  target: TopicPartition,
+): Promise<PartitionLog | null> {
+  try {
+    return await directory.openPartition(target, {
+      create: false,
+      settings: toLogSettings(topicConfigOf(image.topics.get(target.topicId)?.configs ?? new Map())),
+      remoteRange: rangeInPlace(partitionOf(image, target)?.remoteLog),
+    })
+  } catch (error) {
+    if (error instanceof CorruptLogError) return null
+    throw error
+  }
+}
+
+async function noDataDirectoryError({ fileSystem }: OfflineEnvironment, path: string): Promise<VltavaError> {
+  const entries = (await fileSystem.exists(path)) ? await fileSystem.list(path) : []
+  let example = ''
+  for (const { name, isDirectory } of entries)
+    if (example === '' && isDirectory && (await fileSystem.exists(joinPath(path, `${name}/meta.json`))))
+      example = `, such as ${joinPath(path, name)}`
+  return new VltavaError(
+    'INVALID_ARGUMENT',
+    `${path} is not the data directory of a node: it has no meta.json. Give the log.dir of one node${example}.`,
+  )
+}
