@@ -46,7 +46,10 @@ interface ProbeResult {
 export function addHealthCommand(command: Command, terminal: Terminal, run: RunAction): void {
   command
     .addOption(new Option('--live', 'pass as soon as the node responds, ready or not').conflicts('inSync'))
-    .option('--in-sync', 'pass only once the broker has rejoined the ISR of all its partitions')
+    .option(
+      '--in-sync',
+      'pass only once the node has its vote and has rejoined the ISR of all its partitions',
+    )
     .option('--wait <duration>', 'keep trying for this long, such as 5m')
     .option('--config <file>', "the node's config file, to find its address")
     .option('--host <address>', 'the address of the node (default: from its settings, or 127.0.0.1)')

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
+import { NON_VOTER_REASONS } from '../model/non-voter-states.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
 import { formatColumns, formatCount, formatSeconds } from './terminal/output.ts'
@@ -19,7 +20,7 @@ export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunA
     .option('--json', 'print one JSON object')
     .action((options: CommonOptions) => run(() => describe(options, terminal)))
   withConnectionOptions(quorum.command('add-voter').argument('<node>', 'the node id of the controller'))
-    .description('make a controller that follows the quorum a voter, and wait until it has caught up')
+    .description('give a vote to a controller that was removed, or wait until one has joined by itself')
     .option('--directory <id>', "the directory id of the new voter (default: the node's current one)")
     .option('--json', 'print one JSON object')
     .addHelpText('after', examples('vltava quorum add-voter 4'))
@@ -27,7 +28,7 @@ export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunA
       run(() => changeVoter({ kind: 'add', node, options }, terminal)),
     )
   withConnectionOptions(quorum.command('remove-voter').argument('<node>', 'the node id of the controller'))
-    .description('remove a controller from the voters; it keeps following the quorum while it runs')
+    .description('remove a controller from the voters until add-voter; it keeps following the quorum')
     .option('--directory <id>', 'the directory id of the voter to remove (default: the one that is a voter)')
     .option('--json', 'print one JSON object')
     .action((node: string, options: VoterCommandOptions) =>
@@ -40,7 +41,7 @@ export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunA
 }
 
 export function formatQuorum(description: QuorumDescription): string {
-  const { leaderId, term, committedOffset, members, heldBackBy } = description
+  const { leaderId, term, committedOffset, members, heldBackBy, nonVoters } = description
   const rows = members.map((member) => [
     String(member.nodeId),
     roleOf(member, leaderId),
@@ -54,6 +55,9 @@ export function formatQuorum(description: QuorumDescription): string {
   return (
     `Node ${leaderId} is the active controller of term ${term}; metadata offset ${formatCount(committedOffset)} is committed.\n` +
     formatColumns([header, ...rows]) +
+    (nonVoters ?? [])
+      .map(({ nodeId, state }) => `\nController ${nodeId} has no vote: ${NON_VOTER_REASONS[state]}.`)
+      .join('') +
     outdatedNodesText(heldBackBy)
   )
 }
@@ -93,11 +97,12 @@ async function changeVoter(
   const voters = await withClient(options, terminal, ({ admin: { quorum } }) =>
     kind === 'add' ? quorum.addVoter(request) : quorum.removeVoter(request),
   )
+  const removed = voters.includes(nodeId) ? 'has replaced that directory already' : 'was removed'
   if (options.json === true) printJson(terminal, { voters })
   else
     printToStderr(
       terminal,
-      `Controller ${nodeId} was ${kind === 'add' ? 'added' : 'removed'}. ${votersText(voters)}`,
+      `Controller ${nodeId} ${kind === 'add' ? 'was added' : removed}. ${votersText(voters)}`,
     )
   return EXIT.done
 }

@@ -135,6 +135,7 @@ export type {
 } from './admin/queues/queue-description.ts'
 export type { QueuePartitionReset, QueueResetTarget, ResetQueueOptions } from './admin/queues/queue-reset.ts'
 export type {
+  NonVoter,
   QuorumAdmin,
   QuorumDescription,
   QuorumMember,

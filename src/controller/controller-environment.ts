@@ -24,7 +24,13 @@ export type ControllerSettings = ComponentSettings<'controller'>
 
 export type ControllerDirectory = Pick<
   LogDirectory,
-  'path' | 'directoryId' | 'clusterId' | 'adoptClusterId' | 'raiseMetadataVersion' | 'openMetadataLog'
+  | 'path'
+  | 'directoryId'
+  | 'clusterId'
+  | 'adoptClusterId'
+  | 'raiseMetadataVersion'
+  | 'openMetadataLog'
+  | 'forgetMetadataLog'
 >
 
 /** Returns an authenticated connection to another node, opening it if needed. A configured address overrides `url`. */

@@ -1,12 +1,13 @@
 // The controller role of a node: loads the data directory, bootstraps or discovers the cluster, then joins the quorum as a voter
-// or learner. A node that may have lost its Raft state does not join, and only reports its cluster id.
+// or learner. A node that has lost a part of its Raft state does not join, and only reports its cluster id.
 
 import { assert } from '../base/assert.ts'
 import { deferred } from '../base/async/deferred.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
 import type { AuthorizerConfig } from '../metadata/security/access-decision.ts'
+import { hasVote } from '../metadata/vote-changes.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { ClusterId, IncarnationId, NodeId } from '../model/ids.ts'
+import type { ClusterId, DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
 import { METADATA_LOG_MEMORY_FACTOR, type MemoryUse } from '../model/memory-budgets.ts'
 import type { Router } from '../net/router.ts'
 import { alterPartition } from '../protocol/alter-partition.ts'
@@ -44,6 +45,7 @@ import { restrictDirectoryIfUsersExist } from './credential-secrecy.ts'
 import { ClusterFormation } from './formation.ts'
 import type { QuorumMembership } from './formation-file.ts'
 import { HardStateFile } from './hard-state-file.ts'
+import type { OwnVote } from './own-vote.ts'
 import { RaftLogStore, segmentBytesFor } from './raft-log-store.ts'
 import { SnapshotFiles } from './snapshot-files.ts'
 import { addBackupHandlers } from './tiering/backup-handlers.ts'
@@ -73,6 +75,7 @@ export class ControllerNode {
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #voter: Voter | null = null
   #formationTask: Promise<void> = Promise.resolve()
+  #formationWrite: Promise<void> = Promise.resolve()
   #isDirectoryLoaded = false
   #stopped = false
 
@@ -112,6 +115,20 @@ export class ControllerNode {
     const { membership } = this.#formation
     if (membership === null) return null
     return membership.takesPart ? (this.#voter?.driver.isVoter ?? null) : false
+  }
+
+  /** The directory id under which this node is known to the quorum. */
+  get voterDirectoryId(): DirectoryId {
+    return this.#formation.membership?.voterDirectoryId ?? this.#options.directory.directoryId
+  }
+
+  get ownVote(): OwnVote {
+    if (this.#voter !== null) return this.#voter.ownVote
+    const reason =
+      this.isVoter === false
+        ? 'the controller has lost a part of its metadata; its log says how to replace it'
+        : 'the controller has not joined the quorum yet'
+    return { state: 'pending', reason }
   }
 
   /** The running quorum member (voter or learner), or null. Exposed for metrics and tests. */
@@ -157,6 +174,7 @@ export class ControllerNode {
     this.#formation.stop()
     await this.#formationTask
     await this.#voter?.stop()
+    await this.#formationWrite
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
@@ -257,7 +275,8 @@ export class ControllerNode {
       environment: this.#options,
       nodeId,
       incarnationId,
-      directoryId: directory.directoryId,
+      directoryId: this.voterDirectoryId,
+      isNewcomer: () => this.#formation.membership?.isNewcomer === true,
       url,
       configuredVoters: voters.map((peer) => peer.nodeId),
       settings,
@@ -267,9 +286,21 @@ export class ControllerNode {
     voter.controller.onImage(restrictDirectoryIfUsersExist(this.#options, metadataPathOf(directory)))
     voter.controller.onImage((image) => {
       directory.raiseMetadataVersion(image.metadataVersion)
+      this.#endNewcomerStatusIfDue(image)
       for (const listener of [...this.#imageListeners]) listener(image)
     })
     return voter
+  }
+
+  #endNewcomerStatusIfDue(image: ClusterImage): void {
+    const { nodeId, log } = this.#options
+    if (this.#stopped || this.#formation.membership?.isNewcomer !== true || image.voteChanges.has(nodeId))
+      return
+    if (!hasVote(image, { nodeId, directoryId: this.voterDirectoryId })) return
+    // After a failure, the next start tries again.
+    this.#formationWrite = this.#formation
+      .endNewcomerStatus()
+      .catch((error: unknown) => log.warn('formation-not-updated', { error }))
   }
 }
 

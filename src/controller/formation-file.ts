@@ -1,5 +1,7 @@
 // The metadata/formation file: the cluster id, the initial voters, and whether this node may vote.
 import { VltavaError } from '../model/errors.ts'
+import { directoryIdSchema } from '../model/id-schemas.ts'
+import type { DirectoryId } from '../model/ids.ts'
 import { clusterBootstrapSchema } from '../protocol/quorum.ts'
 import { type Infer, SchemaError } from '../schema/schema.ts'
 import { AtomicFile, isObject } from '../storage/files/atomic-file.ts'
@@ -14,9 +16,16 @@ export interface QuorumMembership {
   readonly isVoter: boolean
   /**
    * Whether the node joins the controller quorum with this data directory, as an initial voter or as a learner. False if the
-   * directory may have lost its Raft state, in which case it must never vote again (RAFT-23).
+   * directory has lost a part of its Raft state.
    */
   readonly takesPart: boolean
+  /**
+   * Stands for the directory id in the quorum, if the directory belonged to the cluster before it had this Raft state. It may have
+   * voted under its own id, which must never vote again (RAFT-23). The broker keeps that id, and with it the trust in its logs.
+   */
+  readonly voterDirectoryId?: DirectoryId
+  /** See `ControllerIdentity`. Absent means false. */
+  readonly isNewcomer?: boolean
 }
 
 export class FormationFile {
@@ -50,15 +59,25 @@ export class FormationFile {
     }
   }
 
-  async write({ formation, isVoter, takesPart }: QuorumMembership): Promise<void> {
+  async write(membership: QuorumMembership): Promise<void> {
+    const { formation, isVoter, voterDirectoryId, isNewcomer } = membership
+    // An earlier release ignores voterDirectoryId, and would vote under the directory's own id.
+    const takesPart = membership.takesPart && voterDirectoryId === undefined
     const { clusterId, voters } = formation
     const orderedVoters = voters.map(({ nodeId, directoryId }) => ({ nodeId, directoryId }))
-    await this.#file.write({ clusterId, voters: orderedVoters, isVoter, takesPart })
+    await this.#file.write({
+      clusterId,
+      voters: orderedVoters,
+      isVoter,
+      takesPart,
+      ...(voterDirectoryId !== undefined && { voterDirectoryId }),
+      ...(isNewcomer === true && { isNewcomer }),
+    })
   }
 
   #parse(data: unknown): QuorumMembership {
     const fields = (isObject(data) ? data : {}) as Partial<
-      Record<'clusterId' | 'voters' | 'isVoter' | 'takesPart', unknown>
+      Record<'clusterId' | 'voters' | 'isVoter' | 'takesPart' | 'voterDirectoryId' | 'isNewcomer', unknown>
     >
     const { clusterId, voters, isVoter, takesPart } = fields
     if (typeof isVoter !== 'boolean' || typeof takesPart !== 'boolean' || !Array.isArray(voters))
@@ -66,7 +85,15 @@ export class FormationFile {
     const wireVoters = voters.map((voter: unknown) => (isObject(voter) ? Object.values(voter) : null))
     try {
       const formation = clusterBootstrapSchema.decode([clusterId, wireVoters], 'formation')
-      return { formation, isVoter, takesPart }
+      const membership = {
+        formation,
+        isVoter,
+        takesPart,
+        ...(fields.isNewcomer === true && { isNewcomer: true }),
+      }
+      if (fields.voterDirectoryId === undefined) return membership
+      const voterDirectoryId = directoryIdSchema.decode(fields.voterDirectoryId, 'voterDirectoryId')
+      return { ...membership, takesPart: true, voterDirectoryId }
     } catch (error) {
       if (!(error instanceof SchemaError)) throw error
       throw this.#storageError(`does not hold a formation (${error.message})`)

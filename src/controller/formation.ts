@@ -1,7 +1,7 @@
 // Cluster bootstrap and discovery for a node with an empty data directory. A new cluster forms only if all configured voters
 // respond, are empty, and have the same voter list. The lowest node id then generates the cluster id, and the others copy it from
 // its probe responses. The voter set is durable before any other node learns it (RAFT-23). An empty node that finds an existing
-// cluster joins as a learner until an operator adds it as a voter.
+// cluster joins as a learner, and the active controller then gives it a vote (ADR 65).
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { toBase64Url } from '../base/bytes.ts'
 import { sameMembers } from '../metadata/partition-change.ts'
@@ -17,7 +17,10 @@ const VOTER_DISCOVERY_TIMEOUT_MS = 1_000
 /** Maximum backoff between polls of the other voters, and thus the bootstrap delay after the last node has started. */
 const BACKOFF_MAX_MS = 500
 const WARNING_INTERVAL_MS = 10_000
-const CLUSTER_ID_BYTES = 16
+const ID_BYTES = 16
+/** The files that exist before the node has stored anything of the metadata log. */
+const FILES_WITHOUT_LOG = /^(formation|hard-state)(\.tmp)?$/
+const JOINS_BY_ITSELF = 'It gets a vote once it has caught up, unless an operator has removed this node.'
 
 type DiscoveryResponse = ResponseOf<typeof quorumProbe>
 
@@ -68,8 +71,16 @@ export class ClusterFormation {
           'files of two clusters were mixed. Restore the directory, or start with an empty one.',
       )
     }
+    if (!membership.takesPart) return await this.#rejoinAfterMetadataLoss(membership.formation)
     await this.#adoptMembership(membership)
     return membership
+  }
+
+  /** Call when this directory has a vote that no `vote-changed` record explains: it may lose that vote without a record too. */
+  async endNewcomerStatus(): Promise<void> {
+    if (this.#membership?.isNewcomer !== true) return
+    this.#membership = { ...this.#membership, isNewcomer: false }
+    await this.#file.write(this.#membership)
   }
 
   /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
@@ -131,7 +142,7 @@ export class ClusterFormation {
     }
   }
 
-  /** Joins an existing cluster: as an initial voter, as a learner, or outside the quorum if the Raft state was lost. */
+  /** Joins an existing cluster: as an initial voter, or as a learner. */
   async #joinExistingCluster(responses: readonly PeerDiscoveryResponse[]): Promise<QuorumMembership | null> {
     const { nodeId, directory } = this.#options
     const formation = responses[0]!.formation!
@@ -147,19 +158,52 @@ export class ClusterFormation {
       )
       return null
     }
-    const isListed = formation.voters.some(
+    if (directory.clusterId !== null) return await this.#rejoinAfterMetadataLoss(formation)
+    const isVoter = formation.voters.some(
       (voter) => voter.nodeId === nodeId && voter.directoryId === directory.directoryId,
     )
-    // A directory with a cluster id but no metadata/formation file has lost data, possibly including its Raft vote.
-    const takesPart = directory.clusterId === null
-    const membership = { formation, isVoter: isListed && takesPart, takesPart }
-    if (!membership.isVoter) this.#warnNotVoter(membership)
-    return await this.#persist(membership)
+    if (!isVoter) {
+      this.#warnNotVoter(
+        'this directory is not one of the voters with which the cluster was formed',
+        JOINS_BY_ITSELF,
+      )
+    }
+    return await this.#persist({ formation, isVoter, takesPart: true, isNewcomer: !isVoter })
+  }
+
+  /**
+   * The directory belongs to the cluster but has no Raft state to trust: it lost its metadata, or served a broker alone. It joins
+   * under a new identity. Remains of a metadata log keep it out instead, because they may be the last copy of some entries.
+   */
+  async #rejoinAfterMetadataLoss(formation: Formation): Promise<QuorumMembership> {
+    const { environment, directory, metadataPath } = this.#options
+    const reason =
+      'this directory belongs to the cluster but has no metadata; it may have voted and forgotten it'
+    const files = await environment.fileSystem.list(metadataPath)
+    if (files.some(({ name }) => !FILES_WITHOUT_LOG.test(name))) {
+      this.#warnNotVoter(
+        reason,
+        `It takes no part in the quorum. Stop it, move ${metadataPath} away, and start it again.`,
+      )
+      const outside = { formation, isVoter: false, takesPart: false }
+      await this.#adoptMembership(outside)
+      return outside
+    }
+    this.#warnNotVoter(reason, JOINS_BY_ITSELF)
+    await directory.forgetMetadataLog()
+    const voterDirectoryId = this.#randomId()
+    return await this.#persist({
+      formation,
+      isVoter: false,
+      takesPart: true,
+      voterDirectoryId,
+      isNewcomer: true,
+    })
   }
 
   /** Bootstraps a new cluster if all voters responded with the same voter list and this node has the lowest id. */
   async #bootstrapCluster(responses: readonly PeerDiscoveryResponse[]): Promise<QuorumMembership | null> {
-    const { voters, nodeId, directory, environment } = this.#options
+    const { voters, nodeId, directory } = this.#options
     const disagreeing = responses.find((response) => !sameMembers(response.voters, voters))
     if (disagreeing !== undefined) {
       this.#warn(
@@ -186,10 +230,8 @@ export class ClusterFormation {
       )
       return null
     }
-    const clusterId = new Uint8Array(CLUSTER_ID_BYTES)
-    environment.random.fill(clusterId)
     const formation: Formation = {
-      clusterId: toBase64Url(clusterId),
+      clusterId: this.#randomId(),
       voters: voters.map((voter) => ({ nodeId: voter, directoryId: directories.get(voter)! })),
     }
     return await this.#persist({ formation, isVoter: true, takesPart: true })
@@ -197,7 +239,7 @@ export class ClusterFormation {
 
   async #persist(membership: QuorumMembership): Promise<QuorumMembership> {
     // Write order: Raft hard state, formation file, cluster id. If a later file exists without an earlier one, data was lost.
-    if (membership.takesPart) await this.#options.createHardState()
+    await this.#options.createHardState()
     await this.#file.write(membership)
     await this.#adoptMembership(membership)
     const { clusterId, voters } = membership.formation
@@ -215,17 +257,15 @@ export class ClusterFormation {
     this.#membership = membership
   }
 
-  #warnNotVoter({ takesPart }: QuorumMembership): void {
-    const { environment, directory, nodeId } = this.#options
-    environment.log.warn('not-a-voter', {
-      directoryId: directory.directoryId,
-      reason: takesPart
-        ? 'this directory is not one of the voters with which the cluster was formed'
-        : 'this directory belongs to the cluster but has no metadata; it may have voted and forgotten it',
-      detail: takesPart
-        ? `It follows the quorum without a vote. To give it one: vltava quorum add-voter ${nodeId}.`
-        : 'It serves as a broker only. A controller that lost its metadata needs an empty data directory to come back.',
-    })
+  #randomId(): string {
+    const bytes = new Uint8Array(ID_BYTES)
+    this.#options.environment.random.fill(bytes)
+    return toBase64Url(bytes)
+  }
+
+  #warnNotVoter(reason: string, detail: string): void {
+    const { environment, directory } = this.#options
+    environment.log.warn('not-a-voter', { directoryId: directory.directoryId, reason, detail })
   }
 
   #warn(event: string, reason: string): void {

@@ -1,7 +1,12 @@
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
-import { decideChangeVoters, type VotersChanged } from '../metadata/decisions/decide-change-voters.ts'
+import {
+  decideAddVoter,
+  decideRemoveVoter,
+  type VotersChanged,
+} from '../metadata/decisions/decide-change-voters.ts'
+import { hasVote } from '../metadata/vote-changes.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { DirectoryId, NodeId } from '../model/ids.ts'
 import { QUORUM_MEMBERS_MAX } from '../model/limits.ts'
@@ -12,6 +17,7 @@ import type { raftMessage } from '../protocol/quorum.ts'
 import type { addVoter, describeQuorum, removeVoter, transferController } from '../protocol/quorum-admin.ts'
 import { type Message, raftMessageSchema } from '../raft/messages.ts'
 import { SchemaError } from '../schema/schema.ts'
+import type { AutoJoiner } from './auto-joiner.ts'
 import { peerIdentity } from './broker-flows.ts'
 import type { Controller } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
@@ -28,6 +34,7 @@ export interface QuorumHandlersOptions {
   readonly controller: Controller
   readonly driver: RaftDriver
   readonly peers: RaftPeers
+  readonly autoJoiner: AutoJoiner
   readonly clock: Clock
   readonly log: Log
 }
@@ -49,7 +56,7 @@ export class QuorumHandlers {
 
   /** A linearizable read: the response reflects everything committed before the request arrived (RAFT-31). */
   async describe({ body }: Call<typeof describeQuorum>): Reply<typeof describeQuorum> {
-    const { controller, driver, nodeId } = this.#options
+    const { controller, driver, autoJoiner, nodeId } = this.#options
     this.#requireActiveController()
     await driver.readBarrier(body.timeoutMs)
     const { term } = driver
@@ -61,34 +68,17 @@ export class QuorumHandlers {
         members: this.#describeQuorumMembers(),
         metadataVersion: controller.metadataVersion,
         heldBackBy: controller.nodesBelowMetadataVersion(METADATA_VERSION),
+        nonVoters: autoJoiner.nonVoters().slice(0, QUORUM_MEMBERS_MAX),
       },
     }
   }
 
-  async addVoter({ body }: Call<typeof addVoter>): Reply<typeof addVoter> {
-    this.#requireActiveController()
-    const { driver, peers } = this.#options
-    const { nodeId } = body
-    const directoryId = body.directoryId ?? driver.followers.find(({ id }) => id === nodeId)?.directoryId
-    if (directoryId === undefined) {
-      throw new VltavaError(
-        'VOTER_NOT_READY',
-        `Node ${nodeId} does not follow the quorum. Start it with the role controller and an empty data directory, and give it ` +
-          'the addresses of the other controllers.',
-      )
-    }
-    return await this.#changeVoters('add', { ...body, directoryId, url: peers.urlOf(nodeId) })
+  addVoter({ body }: Call<typeof addVoter>): Reply<typeof addVoter> {
+    return this.#changeVoters('add', body)
   }
 
-  async removeVoter({ body }: Call<typeof removeVoter>): Reply<typeof removeVoter> {
-    this.#requireActiveController()
-    const { nodeId } = body
-    const { voters } = this.#options.controller.image
-    const directoryId = body.directoryId ?? voters.find((voter) => voter.nodeId === nodeId)?.directoryId
-    if (directoryId === undefined) {
-      throw new VltavaError('VOTER_NOT_FOUND', `Node ${nodeId} is no voter of the controller quorum.`)
-    }
-    return await this.#changeVoters('remove', { ...body, directoryId, url: null })
+  removeVoter({ body }: Call<typeof removeVoter>): Reply<typeof removeVoter> {
+    return this.#changeVoters('remove', body)
   }
 
   async transferLeadership({ body }: Call<typeof transferController>): Reply<typeof transferController> {
@@ -121,7 +111,7 @@ export class QuorumHandlers {
    * since this node may not have seen the change that promoted it (RAFT-26).
    */
   raftMessage({ body, connection }: Call<typeof raftMessage>): null {
-    const { nodeId, driver, peers, log } = this.#options
+    const { nodeId, driver, peers, autoJoiner, log } = this.#options
     const sender = peerIdentity(connection).nodeId
     const message = decodeMessage(body.message)
     if (message.from !== sender || message.to !== nodeId) {
@@ -132,22 +122,23 @@ export class QuorumHandlers {
         `Node ${sender} sent a message from ${from} to ${to} to ${nodeId}.`,
       )
     }
-    if (body.url !== null) peers.recordUrl(sender, body.url)
-    driver.step({ ...message, directoryId: body.directoryId })
+    const { directoryId, url, isNewcomer } = body
+    if (url !== null) peers.recordUrl(sender, url)
+    driver.step({ ...message, directoryId })
+    autoJoiner.onMessage({ nodeId: sender, directoryId, url, isNewcomer })
     return null
   }
 
   async #changeVoters(
     kind: 'add' | 'remove',
-    request: Omit<RequestOf<typeof addVoter>, 'directoryId'> & {
-      readonly directoryId: DirectoryId
-      readonly url: string | null
-    },
+    request: RequestOf<typeof addVoter>,
   ): Promise<{ readonly body: VotersChanged }> {
-    const { controller, log } = this.#options
-    const { nodeId, directoryId, url, timeoutMs } = request
+    const { controller, autoJoiner, log } = this.#options
+    const { nodeId, directoryId, timeoutMs } = request
+    this.#requireActiveController()
+    const decide = kind === 'add' ? decideAddVoter : decideRemoveVoter
     const body = await controller.runNonIdempotent(
-      (context) => decideChangeVoters(context, { kind, nodeId, directoryId, url }),
+      (context) => decide(context, request, autoJoiner.observe()),
       timeoutMs,
     )
     const voters = body.voters.map((voter) => voter.nodeId)
@@ -173,7 +164,8 @@ export class QuorumHandlers {
         nodeId: follower.id,
         directoryId: follower.directoryId,
         url: peers.urlOf(follower.id),
-        isVoter: follower.isVoter,
+        // A vote that is not committed yet would be lost with this node.
+        isVoter: follower.isVoter && hasVote(controller.image, { ...follower, nodeId: follower.id }),
         endOffset: follower.matchIndex,
         silentMs: Math.max(0, Math.round(nowMs - follower.lastContactMs)),
         isCaughtUp: follower.isCaughtUp,

@@ -111,6 +111,10 @@ export class RaftDriver {
     return this.#node.leaderReady
   }
 
+  get isCaughtUp(): boolean {
+    return this.#node.isCaughtUp
+  }
+
   get voterSet(): VoterSet {
     return this.#node.voterSet
   }

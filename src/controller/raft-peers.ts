@@ -43,6 +43,7 @@ export interface RaftPeersOptions {
   readonly directoryId: DirectoryId
   /** This node's advertised URL; null if the other nodes have it in their configuration. */
   readonly url: string | null
+  readonly isNewcomer: () => boolean
   readonly voterIds: readonly NodeId[]
   /** Nodes to always stay connected to, because they may know the current voters. May include this node. */
   readonly bootstrapNodeIds: readonly NodeId[]
@@ -199,6 +200,7 @@ export class RaftPeers {
         message: raftMessageSchema.encode(message),
         directoryId,
         url: MESSAGES_WITH_URL.has(message.type) ? url : null,
+        isNewcomer: this.#options.isNewcomer(),
       })
     } catch (thrown) {
       const { code, message: reason } = toVltavaError(thrown)

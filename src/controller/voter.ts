@@ -5,10 +5,12 @@ import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts'
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../raft/messages.ts'
 import { RaftNode } from '../raft/raft-node.ts'
 import { AdminHandlers, type AdminHandlersOptions } from './admin-flows.ts'
+import { AutoJoiner } from './auto-joiner.ts'
 import { BrokerHandlers } from './broker-flows.ts'
 import { Controller } from './controller.ts'
 import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
 import type { Formation } from './formation-file.ts'
+import { type OwnVote, ownVoteOf } from './own-vote.ts'
 import { QuorumHandlers } from './quorum-flows.ts'
 import { RaftDriver, type RaftStore } from './raft-driver.ts'
 import type { StoredLog } from './raft-log-store.ts'
@@ -21,7 +23,7 @@ const DISK_STALL_ELECTION_TIMEOUTS = 5
 const TYPICAL_ENTRY_BYTES = 1_024
 
 export interface VoterOptions
-  extends Pick<RaftPeersOptions, 'nodeId' | 'directoryId' | 'url' | 'connectPeer'> {
+  extends Pick<RaftPeersOptions, 'nodeId' | 'directoryId' | 'url' | 'isNewcomer' | 'connectPeer'> {
   readonly environment: ControllerEnvironment
   readonly settings: ControllerSettings
   readonly incarnationId: IncarnationId
@@ -39,12 +41,19 @@ export class Voter {
   readonly brokerHandlers: BrokerHandlers
   readonly quorumHandlers: QuorumHandlers
   readonly driver: RaftDriver
+  readonly autoJoiner: AutoJoiner
   readonly expectedBrokers: AdminHandlersOptions['brokersExpectedToRegister']
+  readonly #options: VoterOptions
+  readonly #initialVoters: readonly NodeId[]
+  readonly #startedAtMs: number
   readonly #peers: RaftPeers
 
   constructor(options: VoterOptions) {
     const { environment, settings, nodeId, directoryId, url, storedLog } = options
     const { clock, random, log } = environment
+    this.#options = options
+    this.#initialVoters = options.formation.voters.map((voter) => voter.nodeId)
+    this.#startedAtMs = clock.monotonicMs()
     const config = toRaftConfig(settings)
     const peers = new RaftPeers({
       environment,
@@ -52,7 +61,8 @@ export class Voter {
       directoryId,
       url,
       connectPeer: options.connectPeer,
-      voterIds: options.formation.voters.map((voter) => voter.nodeId),
+      isNewcomer: options.isNewcomer,
+      voterIds: this.#initialVoters,
       bootstrapNodeIds: options.configuredVoters,
       urlInMetadata: (id) => this.controller.urlOf(id),
       metadataVersion: () => this.controller.metadataVersion,
@@ -73,10 +83,9 @@ export class Voter {
       diskStallMs: settings.electionTimeoutMs * DISK_STALL_ELECTION_TIMEOUTS,
     })
     const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log }
-    const startedAtMs = clock.monotonicMs()
     const isNewCluster = storedLog.loadedSnapshot === null && storedLog.entries.length === 0
     this.expectedBrokers = (image) =>
-      brokersExpectedToRegister(image, { uptimeMs: clock.monotonicMs() - startedAtMs, isNewCluster })
+      brokersExpectedToRegister(image, { uptimeMs: this.#uptimeMs, isNewCluster })
     this.adminHandlers = new AdminHandlers({
       ...parts,
       clock,
@@ -85,7 +94,39 @@ export class Voter {
       brokersExpectedToRegister: this.expectedBrokers,
     })
     this.brokerHandlers = new BrokerHandlers(parts)
-    this.quorumHandlers = new QuorumHandlers({ ...parts, directoryId, url, clock })
+    this.autoJoiner = new AutoJoiner({
+      ...parts,
+      environment,
+      settings,
+      own: { nodeId, directoryId, url, isNewcomer: false },
+      initialVoters: this.#initialVoters,
+      configured: options.configuredVoters,
+    })
+    this.quorumHandlers = new QuorumHandlers({
+      ...parts,
+      autoJoiner: this.autoJoiner,
+      directoryId,
+      url,
+      clock,
+    })
+  }
+
+  get ownVote(): OwnVote {
+    const { nodeId, directoryId, isNewcomer, configuredVoters } = this.#options
+    return ownVoteOf({
+      nodeId,
+      directoryId,
+      isNewcomer: isNewcomer(),
+      image: this.controller.image,
+      isCaughtUp: this.driver.isCaughtUp,
+      initialVoters: this.#initialVoters,
+      configuredCount: configuredVoters.length,
+      uptimeMs: this.#uptimeMs,
+    })
+  }
+
+  get #uptimeMs(): number {
+    return this.#options.environment.clock.monotonicMs() - this.#startedAtMs
   }
 
   start(): void {

@@ -32,6 +32,13 @@ export interface VoterImage {
   readonly url: string | null
 }
 
+/** The latest change of a controller's vote; see `voteChangeSchema`. */
+export interface VoteChange {
+  readonly nodeId: NodeId
+  readonly change: 'removed' | 'added' | 'replaced' | 'joined'
+  readonly formerDirectoryId: DirectoryId | null
+}
+
 export interface BrokerImage {
   readonly brokerId: NodeId
   readonly brokerEpoch: BrokerEpoch
@@ -128,6 +135,8 @@ export interface ClusterImage extends AccessImage, RemoteStorageImage {
   readonly metadataOffset: MetadataOffset
   readonly clusterId: ClusterId | null
   readonly voters: readonly VoterImage[]
+  /** Oldest first, at most NODES_MAX. Earlier releases changed the voters without an entry here. */
+  readonly voteChanges: ReadonlyMap<NodeId, VoteChange>
   readonly brokers: ReadonlyMap<NodeId, BrokerImage>
   readonly topics: ReadonlyMap<TopicId, TopicImage>
   readonly topicIds: ReadonlyMap<TopicName, TopicId>
@@ -152,6 +161,7 @@ export const EMPTY_IMAGE: ClusterImage = {
   metadataOffset: 0,
   clusterId: null,
   voters: [],
+  voteChanges: new Map(),
   brokers: new Map(),
   topics: new Map(),
   topicIds: new Map(),

@@ -15,6 +15,7 @@ import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
 import { metadataVersionNeeded } from './readable-records.ts'
 import { applyRemoteStorageRecord } from './remote-storage-image.ts'
 import { toConfigMap } from './settings/topic-configs.ts'
+import { withVoteChange } from './vote-changes.ts'
 
 /** Applies one batch atomically. `metadataOffset` is its Raft index; a leader's no-op entry has no records. */
 export function applyBatch(
@@ -41,15 +42,13 @@ export function applyBatch(
 export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
   draft.metadataVersion = Math.max(draft.metadataVersion, metadataVersionNeeded(record))
   switch (record.type) {
-    case 'cluster-formed':
-      applyClusterFormed(draft, record)
-      return
     case 'cluster-recovered':
       draft.recovery = record.recovery
       return
+    case 'cluster-formed':
     case 'voters-changed':
-      assert(draft.clusterId !== null, 'the voters change before the cluster is formed')
-      draft.voters = record.voters
+    case 'vote-changed':
+      applyQuorumRecord(draft, record)
       return
     case 'broker-registered':
       applyRegistration(draft, record, metadataOffset)
@@ -111,10 +110,17 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
   }
 }
 
-function applyClusterFormed(draft: ImageDraft, record: MetadataRecordOf<'cluster-formed'>): void {
-  assert(draft.clusterId === null, 'a cluster is formed once')
-  draft.clusterId = record.clusterId
-  draft.voters = record.voters
+function applyQuorumRecord(
+  draft: ImageDraft,
+  record: MetadataRecordOf<'cluster-formed' | 'voters-changed' | 'vote-changed'>,
+): void {
+  if (record.type === 'cluster-formed') {
+    assert(draft.clusterId === null, 'a cluster is formed once')
+    draft.clusterId = record.clusterId
+  }
+  assert(draft.clusterId !== null, 'the voters change before the cluster is formed')
+  if (record.type === 'vote-changed') draft.voteChanges = withVoteChange(draft.voteChanges, record)
+  else draft.voters = record.voters
 }
 
 function applyPartitionRecord(

@@ -25,6 +25,7 @@ export class ImageDraft {
   readonly access = new AccessDraft()
   clusterId: ClusterImage['clusterId']
   voters: ClusterImage['voters']
+  voteChanges: ClusterImage['voteChanges']
   metadataVersion: number
   remoteStorage: RemoteStorageImage
   recovery: ClusterImage['recovery']
@@ -44,6 +45,7 @@ export class ImageDraft {
     this.clusterId = base.clusterId
     this.voters = base.voters
     this.recovery = base.recovery
+    this.voteChanges = base.voteChanges
     this.remoteStorage = remoteStorageOf(base)
     this.metadataVersion = base.metadataVersion
     this.#staticTopicDefaults = base.staticTopicDefaults
@@ -146,6 +148,7 @@ export class ImageDraft {
       metadataOffset,
       clusterId: this.clusterId,
       voters: this.voters,
+      voteChanges: this.voteChanges,
       metadataVersion: this.metadataVersion,
       brokers: this.#brokers ?? this.#base.brokers,
       topics: this.#topics ?? this.#base.topics,

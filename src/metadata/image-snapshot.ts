@@ -12,6 +12,7 @@ import {
   EMPTY_IMAGE,
   type PartitionImage,
   type TopicImage,
+  type VoteChange,
 } from './cluster-image.ts'
 import { applyRemoteStorageRecord, remoteStorageOf, remoteStorageRecordsOf } from './remote-storage-image.ts'
 import { toConfigList, toConfigMap } from './settings/topic-configs.ts'
@@ -47,6 +48,7 @@ function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> 
   }
   if (image.staticTopicDefaults.size > 0)
     yield { type: 'static-topic-defaults', configs: toConfigList(image.staticTopicDefaults) }
+  for (const change of image.voteChanges.values()) yield { type: 'vote-changed', ...change }
   yield* accessRecordsOf(image)
   yield* remoteStorageRecordsOf(image)
   if (image.recovery !== undefined) yield { type: 'cluster-recovered', recovery: image.recovery }
@@ -67,6 +69,7 @@ class ImageBuilder {
   readonly #deletionOffsetByTopicId = new Map<TopicId, MetadataOffset>()
   readonly #brokerConfigs = new Map<NodeId | null, ReadonlyMap<string, string>>()
   readonly #groupConfigs: [string, ReadonlyMap<string, string>][] = []
+  readonly #voteChanges = new Map<NodeId, VoteChange>()
   #staticTopicDefaults = EMPTY_IMAGE.staticTopicDefaults
   #remoteStorage = remoteStorageOf(EMPTY_IMAGE)
   #recovery: ClusterImage['recovery']
@@ -118,6 +121,11 @@ class ImageBuilder {
       case 'static-topic-defaults':
         this.#staticTopicDefaults = toConfigMap(record.configs)
         break
+      case 'vote-changed': {
+        const { type: _, ...change } = record
+        this.#voteChanges.set(change.nodeId, change)
+        break
+      }
       case 'user-changed':
       case 'acl-added':
       case 'quota-changed':
@@ -165,6 +173,7 @@ class ImageBuilder {
       metadataOffset,
       clusterId,
       voters,
+      voteChanges: this.#voteChanges,
       brokers: this.#brokers,
       topics: new Map([...this.#topics].map(([id, topic]) => [id, { ...topic, configs: resolve(topic) }])),
       topicIds: this.#topicIdsByName,

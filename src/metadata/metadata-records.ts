@@ -110,6 +110,15 @@ const voters = list(
   VOTERS_MAX,
 )
 
+export const voteChangeSchema = struct({
+  /** The controller whose vote changed. */
+  nodeId: nodeIdSchema,
+  /** `removed` and `added` by an operator; `replaced` and then `joined` by auto-join. A `removed` node does not join by itself. */
+  change: oneOf(['removed', 'added', 'replaced', 'joined']),
+  /** The lost directory that auto-join removed from the voters; otherwise null. */
+  formerDirectoryId: nullable(directoryIdSchema),
+})
+
 export const userRecordSchema = struct({
   /** The user name, without the `User:` prefix. */
   name: userNameSchema,
@@ -355,6 +364,8 @@ export const metadataRecordSchema = union({
   'tiering-enabled': struct({}),
   /** The last forced recovery. It occurs only in snapshots, because a recovery replaces the log with one. */
   'cluster-recovered': recoveryRecordSchema,
+  /** The latest change of a controller's vote. It is in the same batch as the change of the voters, if there is one. */
+  'vote-changed': voteChangeSchema,
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -51,6 +51,7 @@ import {
   restoreRecordSchema,
   truncatedLogEndsSchema,
   userRecordSchema,
+  voteChangeSchema,
 } from './metadata-records.ts'
 
 type FieldsOf<T> = { readonly [Field in keyof T]-?: Schema<T[Field]> }
@@ -139,6 +140,7 @@ export const snapshotRecordSchema = union({
   'producer-id-base-raised': producerIdBaseRecordSchema,
   'object-store-changed': objectStoreRecordSchema,
   'cluster-recovered': recoveryRecordSchema,
+  'vote-changed': voteChangeSchema,
 })
 
 export type SnapshotRecord = Infer<typeof snapshotRecordSchema>

@@ -42,6 +42,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'object-store-changed' },
   { record: 'tiering-enabled' },
   { record: 'cluster-recovered' },
+  { record: 'vote-changed' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
@@ -61,6 +62,9 @@ export const SHARE_GROUPS_METADATA_VERSION = versionOfRecord('share-groups-enabl
 
 /** From this version on, topics may be tiered. */
 export const TIERING_METADATA_VERSION = versionOfRecord('tiering-enabled')
+
+/** From this version on, controllers join the voters by themselves. */
+export const AUTO_JOIN_METADATA_VERSION = versionOfRecord('vote-changed')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

@@ -30,6 +30,8 @@ export const PROBLEMS = {
   // The quorum
   'no-controller': kind('unavailable', 'No controller is active'),
   'voter-silent': kind('degraded', 'A voter does not respond, or lags'),
+  'voter-missing': kind('degraded', 'A controller has no vote'),
+  'quorum-fragile': kind('warning', 'The quorum would not survive the loss of one node'),
 
   // After a forced recovery
   'cleanup-held': kind('notice', 'Retention and compaction wait after a forced recovery'),

@@ -1,7 +1,8 @@
 import { directoryIdSchema, metadataOffsetSchema, nodeIdSchema } from '../model/id-schemas.ts'
 import { NODES_MAX, QUORUM_MEMBERS_MAX, VOTERS_MAX } from '../model/limits.ts'
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
-import { boolean, integer, list, nullable, struct, text, withFallback } from '../schema/schema.ts'
+import { NON_VOTER_STATES } from '../model/non-voter-states.ts'
+import { boolean, integer, list, nullable, oneOf, struct, text, withFallback } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
 const term = integer(0, Number.MAX_SAFE_INTEGER)
@@ -47,6 +48,20 @@ export const describeQuorum = defineApi({
     metadataVersion: withFallback(metadataVersionSchema, 0),
     /** Nodes on an older release, which block a metadata version upgrade. null if a 0.1.0 broker forwarded the response. */
     heldBackBy: withFallback(nullable(list(nodeIdSchema, NODES_MAX + QUORUM_MEMBERS_MAX)), null),
+    /** The controllers without a committed vote, running or expected. null if an earlier release responded or forwarded. */
+    nonVoters: withFallback(
+      nullable(
+        list(
+          struct({
+            nodeId: nodeIdSchema,
+            /** Why the node has no vote. */
+            state: oneOf(NON_VOTER_STATES),
+          }),
+          QUORUM_MEMBERS_MAX,
+        ),
+      ),
+      null,
+    ),
   }),
   errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'SERVER_BUSY'],
 })
@@ -95,7 +110,7 @@ export const removeVoter = defineApi({
   servedBy: 'controller through any broker',
   respondsAfterApply: true,
   oneWay: false,
-  doc: 'Makes a voter of the controller quorum a learner, which it stays for as long as it runs.',
+  doc: 'Makes a voter of the controller quorum a learner, which it stays until add-voter.',
   request: struct(voterChangeFields),
   response: voterChangeResponse,
   errors: [

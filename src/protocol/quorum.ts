@@ -1,7 +1,17 @@
 import { clusterIdSchema, directoryIdSchema, nodeIdSchema } from '../model/id-schemas.ts'
 import { VOTERS_MAX } from '../model/limits.ts'
 import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
-import { integer, list, nullable, struct, text, wire, withFallback } from '../schema/schema.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  struct,
+  text,
+  wire,
+  withFallback,
+  withOmittedFallback,
+} from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
 /** The cluster id and the initial voters, each bound to a data directory (RAFT-23). It never changes. */
@@ -49,6 +59,8 @@ export const raftMessage = defineApi({
     directoryId: directoryIdSchema,
     /** The sender's URL, if this message announces the sender to the quorum; otherwise null. */
     url: nullable(text(500)),
+    /** Whether the sender's directory is new to the quorum. Earlier releases do not send it, and their learners stay learners. */
+    isNewcomer: withOmittedFallback(boolean(), false),
   }),
   response: struct({}),
   errors: [],

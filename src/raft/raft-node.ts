@@ -87,6 +87,14 @@ export class RaftNode {
     return roleState.role === 'leader' && log.appliedIndex >= roleState.termStartIndex
   }
 
+  /** Whether this node has a leader, and has applied what the quorum had committed when it first heard from one. */
+  get isCaughtUp(): boolean {
+    const { leader, log, term, firstLeaderCommitIndex } = this.#raft
+    return (
+      leader !== null && log.appliedIndex >= firstLeaderCommitIndex && log.termAt(log.appliedIndex) === term
+    )
+  }
+
   get voterSet(): VoterSet {
     return this.#raft.voterSet
   }

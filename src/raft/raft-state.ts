@@ -86,6 +86,8 @@ export class RaftState {
   /** The known leader of this term; null if unknown or probably dead. */
   leader: number | null = null
   leaderHeardAtMs = 0
+  /** The leader's commit index in the first append since this node started; 0 before that. */
+  firstLeaderCommitIndex = 0
   electionDueMs: number
   /** Until this time a failed campaign is retried quickly, because a connection event suggested that there is no leader. */
   fastElectionRetryUntilMs = Number.NEGATIVE_INFINITY

@@ -10,6 +10,7 @@ export function stepFollower(raft: RaftState, message: MessageOf<'append' | 'hea
 
 function onAppend(raft: RaftState, message: MessageOf<'append'>): void {
   const { log } = raft
+  raft.firstLeaderCommitIndex ||= message.commitIndex
   const reply = { type: 'append-response', from: raft.id, to: message.from, term: raft.term } as const
   const prev = { index: message.prevIndex, term: message.prevTerm }
   if (prev.index < log.idBeforeFirstEntry.index) {

@@ -24,7 +24,7 @@ export interface HealthOptions {
 
 /**
  * Serves /healthz (liveness), /readyz (readiness of each role as JSON; 503 until ready), /readyz/in-sync (the same, but also 503
- * until the broker has rejoined its ISRs) and /metrics (Prometheus). Read-only mode and stale metadata are reported but do not
+ * until the node has its vote and its ISRs) and /metrics (Prometheus). Read-only mode and stale metadata are reported but do not
  * change the status: the node still serves reads, and a lost quorum would otherwise take all brokers out of service at once.
  */
 export function healthHandler(options: HealthOptions): HttpHandler {

@@ -1,40 +1,67 @@
-import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
+import type { OwnVote } from '../controller/own-vote.ts'
+import { type ClusterImage, nonObserverReplicas, type PartitionImage } from '../metadata/cluster-image.ts'
 import { isBeingAdded } from '../metadata/reassignment.ts'
 import type { NodeId } from '../model/ids.ts'
 
-/**
- * Tells a rolling restart when it may go on: once this broker is back in the ISR of all its partitions. The result then stays,
- * because under heavy load every broker can lag on some partition, and a load balancer would drop all of them at once.
- */
-export class InSyncLatch {
-  readonly #brokerId: NodeId
-  #hasBeenInSync = false
-
-  constructor(brokerId: NodeId) {
-    this.#brokerId = brokerId
-  }
-
-  /**
-   * The reason names no topic, because the endpoint needs no authentication.
-   * @param image must show this run of the broker as unfenced; an older image can still have the ISRs of the previous run
-   */
-  outOfSyncReason(image: Pick<ClusterImage, 'topics'>): string | null {
-    if (this.#hasBeenInSync) return null
-    let missing = 0
-    for (const { partitions } of image.topics.values())
-      for (const partition of partitions) if (mustRejoinIsr(partition, this.#brokerId)) missing++
-    this.#hasBeenInSync = missing === 0
-    if (missing === 0) return null
-    return `the broker is not in the ISR of ${missing} ${missing === 1 ? 'partition' : 'partitions'} yet`
-  }
+/** The roles of a ready node; null for a role that it does not have. */
+export interface InSyncRoles {
+  /** Its image must show this run of the broker as unfenced; an older image can still have the ISRs of the previous run. */
+  readonly broker: { readonly image: Pick<ClusterImage, 'topics'> } | null
+  readonly controller: { readonly ownVote: OwnVote } | null
 }
 
 /**
- * A partition without a leader does not count: nobody can join its ISR, so one lost broker would block a cold start for good.
- * Nor does a replica that a reassignment adds, because the original replicas still serve.
+ * Tells a rolling restart or a replacement of disks when it may go on: once this node has its vote, and is back in the ISR of all
+ * its partitions. The result then stays, because under heavy load every broker can lag on some partition, and a load balancer
+ * would drop all of them at once.
  */
-function mustRejoinIsr(partition: PartitionImage, brokerId: NodeId): boolean {
-  const { leader, replicas, isr, observers } = partition
-  if (leader === null || !replicas.includes(brokerId) || isr.includes(brokerId)) return false
-  return !observers.includes(brokerId) && !isBeingAdded(partition, brokerId)
+export class InSyncLatch {
+  readonly #brokerId: NodeId
+  readonly #isNewDisk: boolean
+  #isVoteSettled = false
+  #hasBeenInSync = false
+
+  /** @param options.isNewDisk whether no broker has run on the data directory before */
+  constructor(brokerId: NodeId, options: { readonly isNewDisk: boolean }) {
+    this.#brokerId = brokerId
+    this.#isNewDisk = options.isNewDisk
+  }
+
+  /** The reason names no topic, because the endpoint needs no authentication. */
+  outOfSyncReason({ broker, controller }: InSyncRoles): string | null {
+    if (controller !== null && !this.#isVoteSettled) {
+      const vote = controller.ownVote
+      if (vote.state === 'pending') return vote.reason
+      this.#isVoteSettled = vote.state !== 'standby'
+    }
+    if (broker === null || this.#hasBeenInSync) return null
+    let missing = 0
+    let leaderless = 0
+    for (const { partitions } of broker.image.topics.values()) {
+      for (const partition of partitions) {
+        if (!this.#mustJoinIsr(partition)) continue
+        missing++
+        if (partition.leader === null) leaderless++
+      }
+    }
+    this.#hasBeenInSync = missing === 0
+    if (missing === 0) return null
+    const reason = `the broker is not in the ISR of ${missing} ${missing === 1 ? 'partition' : 'partitions'} yet`
+    return leaderless === 0
+      ? reason
+      : `${reason}, ${leaderless} of them without a leader to copy from; see "vltava cluster health"`
+  }
+
+  #mustJoinIsr(partition: PartitionImage): boolean {
+    const { leader, replicas, isr, elr, observers, reassignment } = partition
+    const brokerId = this.#brokerId
+    if (!replicas.includes(brokerId) || isr.includes(brokerId) || observers.includes(brokerId)) return false
+    // The original replicas of a move still serve. Those of a partition that gains replicas are too few to lose one.
+    if (reassignment !== null && isBeingAdded(partition, brokerId))
+      return this.#isNewDisk && leader !== null && reassignment.target.length > reassignment.original.length
+    if (leader !== null) return true
+    // Nobody can join the ISR without a leader, so one lost broker would block a cold start for good. A new disk waits all the
+    // same: the only records are on the other replicas, whose disks may be the next to go.
+    return this.#isNewDisk && !elr.includes(brokerId) && nonObserverReplicas(partition).length > 1
+  }
 }

@@ -379,7 +379,9 @@ function listen(
 ): Promise<readonly NativeListener[]> {
   const { roles, directory, accept, tlsFor, warnings } = parts
   const metrics = new MetricsEndpoint(roles)
-  const inSync = new InSyncLatch(config.integers['node.id'])
+  const inSync = new InSyncLatch(config.integers['node.id'], {
+    isNewDisk: directory.lastBrokerEpoch === null,
+  })
   const health = healthHandler({
     identity: () => ({
       nodeId: config.integers['node.id'],
@@ -387,7 +389,7 @@ function listen(
       runId: directory.runId,
     }),
     readiness: () => readiness(roles, bootstrapAdmin),
-    outOfSyncReason: () => (roles.broker === null ? null : inSync.outOfSyncReason(roles.broker.image)),
+    outOfSyncReason: () => inSync.outOfSyncReason(roles),
     metrics: metricsWithAccessControl(roles.guard, config, () => metrics.scrape()),
     warnings,
     isMetadataStale: () => roles.broker?.isMetadataStale ?? false,

@@ -393,6 +393,11 @@ export class LogDirectory {
     return this.#files.wasLogCreatedHere(partitionKey(topicId, partition))
   }
 
+  /** Drops the checkpoints of a metadata log whose files are gone, so that an empty one can be opened in its place. */
+  forgetMetadataLog(): Promise<void> {
+    return this.#files.removeFromCheckpoints(partitionKey(METADATA_LOG.topicId, METADATA_LOG.partition))
+  }
+
   async openMetadataLog(options: Omit<OpenPartitionOptions, 'create'>): Promise<PartitionLog> {
     const path = joinPath(this.#options.path, 'metadata')
     await makeDurableDirectory(this.#environment.fileSystem, path)

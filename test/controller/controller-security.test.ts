@@ -103,6 +103,7 @@ describe('SEC-33: a peer speaks for itself only', () => {
       message: raftMessageSchema.encode(message),
       directoryId: runId('disk'),
       url: null,
+      isNewcomer: false,
     })
     await cluster.pass(500)
     expect(cluster.log.named('raft-message-refused').length).toBe(1)
@@ -117,6 +118,7 @@ describe('SEC-33: a peer speaks for itself only', () => {
       message: raftMessageSchema.encode(response),
       directoryId: runId('disk'),
       url: null,
+      isNewcomer: false,
     })
     await cluster.pass(500)
     expect(await term()).toBeGreaterThanOrEqual(1_000)
@@ -130,7 +132,7 @@ describe('SEC-33: a peer speaks for itself only', () => {
     const cluster = await cluster3()
     const { connection, term } = await speakTo(cluster, 2)
     const before = await term()
-    connection.notify(raftMessage, { message, directoryId: runId('disk'), url: null })
+    connection.notify(raftMessage, { message, directoryId: runId('disk'), url: null, isNewcomer: false })
     await cluster.pass(200)
     expect(await term()).toBe(before)
     expect(cluster.log.named('request-failed')).toEqual([])

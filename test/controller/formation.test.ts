@@ -143,7 +143,7 @@ describe('the birth of a cluster', () => {
 })
 
 describe('a node with an empty directory among members', () => {
-  it('RAFT-23: a wiped node is told the cluster, but never votes', async () => {
+  it('RAFT-23: a wiped node is told the cluster, but has not the vote of its former disk', async () => {
     const cluster = await formed(new ControllerCluster([1, 2, 3]))
     const clusterId = await cluster.answer(cluster.get(1).node.formed)
     cluster.kill(3)
@@ -163,7 +163,7 @@ describe('a node with an empty directory among members', () => {
     await cluster.active()
   })
 
-  it('RAFT-23: it stays without a vote when it is started again', async () => {
+  it('RAFT-23: a restart does not give it that vote either', async () => {
     const cluster = await formed(new ControllerCluster([1, 2, 3]))
     cluster.kill(3)
     cluster.wipe(3)
@@ -174,7 +174,7 @@ describe('a node with an empty directory among members', () => {
     expect(node.isVoter).toBe(false)
   })
 
-  it('RAFT-23: a directory that kept its identity but lost its votes never votes again', async () => {
+  it('RAFT-23: a directory that kept its identity but lost its votes does not vote under that identity', async () => {
     const cluster = await formed(new ControllerCluster([1, 2, 3]))
     cluster.kill(3)
     const survivor = cluster.disk(3).afterKill()
@@ -338,6 +338,7 @@ function formationBeside(
       path: '/data',
       directoryId: runId('directory-of-1'),
       clusterId: null,
+      forgetMetadataLog: async () => {},
       adoptClusterId: async () => {},
     },
     metadataPath: '/data/metadata',

@@ -65,6 +65,7 @@ function peersOf(
     nodeId: 1,
     voterIds: peers,
     bootstrapNodeIds: [],
+    isNewcomer: () => false,
     directoryId: 'directory-1',
     url: 'ws://node-1:1',
     urlInMetadata: (nodeId) => knownUrls.get(nodeId) ?? null,

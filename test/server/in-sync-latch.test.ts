@@ -1,15 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import type { ClusterImage, PartitionImage } from '../../src/metadata/cluster-image.ts'
-import { InSyncLatch } from '../../src/server/in-sync-latch.ts'
+import type { OwnVote } from '../../src/controller/own-vote.ts'
+import type { PartitionImage } from '../../src/metadata/cluster-image.ts'
+import { InSyncLatch, type InSyncRoles } from '../../src/server/in-sync-latch.ts'
 
-function imageOf(...changes: Partial<PartitionImage>[]): Pick<ClusterImage, 'topics'> {
-  const lagging = { replicas: [1, 2, 3], isr: [1, 2], leader: 1, observers: [], reassignment: null }
+function imageOf(...changes: Partial<PartitionImage>[]): InSyncRoles {
+  const lagging = { replicas: [1, 2, 3], isr: [1, 2], elr: [], leader: 1, observers: [], reassignment: null }
   const partitions = changes.map((change) => ({ ...lagging, ...change }) as PartitionImage)
-  return {
-    topics: new Map([
-      ['id', { topicId: 'id', name: 'orders', overrides: new Map(), configs: new Map(), partitions }],
-    ]),
-  }
+  const topic = { topicId: 'id', name: 'orders', overrides: new Map(), configs: new Map(), partitions }
+  return { broker: { image: { topics: new Map([['id', topic]]) } }, controller: null }
 }
 
 const ONE_MISSING = 'the broker is not in the ISR of 1 partition yet'
@@ -24,11 +22,29 @@ describe('in-sync latch of broker 3', () => {
     ['added by a reassignment', { reassignment: { original: [1, 2], target: [1, 3] } }, null],
     ['removed by a reassignment', { reassignment: { original: [1, 3], target: [1, 2] } }, ONE_MISSING],
   ])('%s -> %j: %s', (_, change, reason) => {
-    expect(new InSyncLatch(3).outOfSyncReason(imageOf(change))).toBe(reason)
+    expect(new InSyncLatch(3, { isNewDisk: false }).outOfSyncReason(imageOf(change))).toBe(reason)
+  })
+
+  it.each<[string, Partial<PartitionImage>, boolean]>([
+    ['the records are on brokers that are down', { leader: null, isr: [], elr: [1] }, false],
+    ['it had the only replica', { leader: null, isr: [], replicas: [3] }, true],
+    ['it has copied the records already', { leader: null, isr: [], elr: [3] }, true],
+    ['a single copy gains replicas', { reassignment: { original: [1], target: [1, 2, 3] } }, false],
+    ['a replica moves to it', { reassignment: { original: [1, 2], target: [1, 3] } }, true],
+  ])('a new disk, and %s -> %j: in sync is %s', (_, change, isInSync) => {
+    expect(new InSyncLatch(3, { isNewDisk: true }).outOfSyncReason(imageOf(change)) === null).toBe(isInSync)
+  })
+
+  it('a controller -> waits whenever a vote is due, until it has had one', () => {
+    const latch = new InSyncLatch(3, { isNewDisk: true })
+    const pending: OwnVote = { state: 'pending', reason: 'no vote' }
+    const votes: OwnVote[] = [pending, { state: 'standby' }, pending, { state: 'voter' }, pending]
+    const reasons = votes.map((ownVote) => latch.outOfSyncReason({ broker: null, controller: { ownVote } }))
+    expect(reasons).toEqual(['no vote', null, 'no vote', null, null])
   })
 
   it('catches up, then lags again -> stays in sync', () => {
-    const latch = new InSyncLatch(3)
+    const latch = new InSyncLatch(3, { isNewDisk: false })
     const inSync = { isr: [1, 2, 3] }
     const images = [imageOf({}, {}), imageOf({}, inSync), imageOf(inSync, inSync), imageOf({}, {})]
     expect(images.map((image) => latch.outOfSyncReason(image))).toEqual([

@@ -1,5 +1,6 @@
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
+import type { NonVoterState } from '../../model/non-voter-states.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../../protocol/quorum-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { CONTROLLER } from '../cluster/routes.ts'
@@ -25,6 +26,14 @@ export interface QuorumMember {
   readonly isCaughtUp: boolean
 }
 
+/** A controller without a vote. */
+export interface NonVoter {
+  /** The id of the node. */
+  readonly nodeId: NodeId
+  /** Why it has no vote. Only a node that is `joining` gets one without further action. */
+  readonly state: NonVoterState
+}
+
 /** The result of `quorum.describe`. */
 export interface QuorumDescription {
   /** The active controller, confirmed by a majority. */
@@ -42,6 +51,8 @@ export interface QuorumDescription {
    * controller is too old to report this.
    */
   readonly heldBackBy: readonly NodeId[] | null
+  /** The learners, and the expected controllers that are absent. null if the responding broker or the active controller is too old. */
+  readonly nonVoters?: readonly NonVoter[] | null
 }
 
 /** The options of `quorum.addVoter` and `quorum.removeVoter`. */
@@ -86,7 +97,8 @@ export class QuorumAdmin {
   }
 
   /**
-   * Promotes a learner to a voter, waiting for it to catch up. Only one voter can change at a time.
+   * Promotes a learner to a voter, waiting for it to catch up. Controllers join by themselves unless they were removed, and
+   * the call also succeeds for one that has.
    * @returns the voters after the change
    * @throws VltavaError DUPLICATE_VOTER (not `definite` if an earlier attempt of this call may have added it), VOTER_NOT_READY if
    * it does not catch up in time, INVALID_REQUEST, INVALID_ARGUMENT
@@ -99,7 +111,8 @@ export class QuorumAdmin {
   }
 
   /**
-   * Demotes a voter to a learner, which keeps replicating the metadata log while it runs.
+   * Demotes a voter to a learner, which keeps replicating the metadata log while it runs. The node does not join again until
+   * `addVoter`, even on an empty disk.
    * @returns the voters after the change
    * @throws VltavaError VOTER_NOT_FOUND (not `definite` if an earlier attempt of this call may have removed it), QUORUM_AT_RISK
    * if too few other voters are reachable, INVALID_REQUEST for the last voter, INVALID_ARGUMENT

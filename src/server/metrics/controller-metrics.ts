@@ -2,6 +2,7 @@
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import { type ClusterImage, nonObserverReplicas } from '../../metadata/cluster-image.ts'
 import { partitionsOf } from '../../metadata/partition-change.ts'
+import { NON_VOTER_STATES } from '../../model/non-voter-states.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, ValueOf } from './metric-row.ts'
 
@@ -50,6 +51,23 @@ export const CONTROLLER_METRICS: readonly MetricDefinition[] = [
     'Metadata offset up to which this voter has applied.',
     ({ image }) => image.metadataOffset,
   ),
+  controllerMetric(
+    'kafka_server_raft_metrics_number_of_voters',
+    'Voters of the quorum, by the committed metadata of this controller.',
+    ({ image }) => image.voters.length,
+  ),
+  {
+    name: 'vltava_quorum_non_voters',
+    help: 'Controllers without a vote, by the reason. Only the active controller reports it.',
+    type: 'gauge',
+    labels: ['state'],
+    *samples({ controller }) {
+      if (controller?.isActive !== true) return
+      const nonVoters = controller.voter!.autoJoiner.nonVoters()
+      for (const state of NON_VOTER_STATES)
+        yield { labels: { state }, value: countWhere(nonVoters, (nonVoter) => nonVoter.state === state) }
+    },
+  },
   imageMetric('activebrokercount', 'Brokers that are not fenced.', ({ brokers }) =>
     countWhere(brokers.values(), ({ fenced }) => !fenced),
   ),

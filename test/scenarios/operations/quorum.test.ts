@@ -81,18 +81,12 @@ describe('a cluster whose controllers change', () => {
     cluster.replaceDisk(victim)
     await cluster.restart(victim)
     await cluster.whenReady()
-    await until('the new disk follows', async () =>
+    await until('the new disk votes', async () =>
       (await members(client)).some(
-        (member) => member.directoryId === directoryOf(victim) && member.isCaughtUp,
+        ({ directoryId, isVoter }) => directoryId === directoryOf(victim) && isVoter,
       ),
     )
-    expect(cluster.server(victim).controller!.isVoter).toBe(false)
-    const before = await members(client)
-    expect(before.find(({ directoryId }) => directoryId === lost)).toMatchObject({
-      isVoter: true,
-      silentMs: null,
-    })
-    await expect(quorum.addVoter({ nodeId: victim })).rejects.toMatchObject({ code: 'DUPLICATE_VOTER' })
+    // A script for an earlier release, which replaced the vote by hand.
     await quorum.removeVoter({ nodeId: victim, directoryId: lost })
     expect((await quorum.addVoter({ nodeId: victim })).toSorted((a, b) => a - b)).toEqual([1, 2, 3])
     await until('it knows', async () => cluster.server(victim).controller!.isVoter === true)
@@ -102,5 +96,30 @@ describe('a cluster whose controllers change', () => {
     await client.admin.createTopic({ name: 'needs-the-new-disk', replicationFactor: 1 })
     await expectAll(client, [...created, 'needs-the-new-disk'])
     for (const id of [leaderId, victim]) expect(cluster.failures(id)).toEqual([])
+  })
+
+  it('a joining controller is removed -> the quorum is fragile until the printed command adds it', async () => {
+    cluster = await startCluster({ seed: 3 })
+    const { admin } = cluster.client()
+    const problems = async () => (await admin.cluster.health()).problems
+    const victim = (await admin.quorum.describe()).leaderId === 3 ? 2 : 3
+    await cluster.kill(victim)
+    cluster.replaceDisk(victim)
+    await cluster.restart(victim)
+    await until(
+      'it is joining',
+      async () => (await admin.quorum.describe()).nonVoters?.[0]?.state === 'joining',
+    )
+    await admin.quorum.removeVoter({ nodeId: victim })
+    await cluster.whenReady()
+    await until('nothing else is wrong', async () => (await problems()).length === 1)
+    expect(await problems()).toMatchObject([
+      { code: 'quorum-fragile', severity: 'warning', command: `vltava quorum add-voter ${victim}` },
+    ])
+    await admin.quorum.addVoter({ nodeId: victim })
+    await until(
+      'it is healthy',
+      async () => (await admin.cluster.health({ strict: true })).status === 'healthy',
+    )
   })
 })

@@ -267,6 +267,7 @@ export function clusterImage(change: ImageChange = {}): ClusterImage {
     metadataOffset: change.metadataOffset ?? 30,
     clusterId: 'a-cluster',
     voters: [],
+    voteChanges: new Map(),
     brokers: new Map(brokers.map((broker) => [broker.brokerId, broker])),
     topics: new Map([
       [

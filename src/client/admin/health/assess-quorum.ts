@@ -1,5 +1,6 @@
 // The problems of the controller quorum. No I/O.
 import type { Finding } from '../../../model/problems.ts'
+import { voteProblems } from './assess-votes.ts'
 import { brokerState } from './broker-state.ts'
 import { NO_CONTROLLER_ADVICE, SILENT_VOTER_ADVICE } from './conditions.ts'
 import type { ObservedCluster } from './observation.ts'
@@ -24,6 +25,12 @@ export function* quorumProblems({ quorum, brokers }: ObservedCluster): Iterable<
   }
   if (typeof quorum === 'string') return
   const reported = new Set(brokers.filter((one) => brokerState(one) !== 'up').map(({ brokerId }) => brokerId))
+  // The lost directory of a node that runs on a new one is reported as its missing vote.
+  for (const { nodeId } of quorum.nonVoters ?? []) reported.add(nodeId)
+  yield* voteProblems(
+    quorum,
+    brokers.map(({ brokerId }) => brokerId),
+  )
   for (const nodeId of quorum.silentVoters.filter((id) => !reported.has(id))) {
     yield {
       code: 'voter-silent',

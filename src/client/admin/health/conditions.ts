@@ -5,7 +5,7 @@ import type { TopicHealth } from '../cluster-summary-admin.ts'
 export const NO_CONTROLLER_ADVICE =
   'No leader can be elected and no topic changed. Start a majority of the controllers.'
 export const SILENT_VOTER_ADVICE =
-  'Elections need a majority of the controllers. Start it again, or replace the voter.'
+  'Elections need a majority of the controllers. Start it again, on an empty disk if its own is lost.'
 export const DISK_SPACE_ADVICE =
   'Free space, lower retention.ms of the largest topics, or plan a move of its replicas.'
 export const OFFLINE_LOGS_ADVICE =

@@ -1,4 +1,5 @@
 // What one health check saw: the input of `assessHealth`.
+
 import type { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../../model/ids.ts'
 import type { ResponseOf } from '../../../protocol/api.ts'
@@ -7,6 +8,7 @@ import type { BrokerView } from '../../cluster/cluster-view.ts'
 import type { BlockingTransaction } from '../../common/blocking-transaction.ts'
 import type { TopicPartition } from '../../common/topic-partition.ts'
 import type { BrokerStats } from '../cluster-summary-admin.ts'
+import type { NonVoter } from '../quorum-admin.ts'
 import type { TopicCounts } from './conditions.ts'
 import type { GroupCounts, QuorumHealth } from './health-report.ts'
 
@@ -30,6 +32,9 @@ export interface ObservedBroker extends Pick<BrokerView, 'brokerId' | 'url' | 'f
 export interface ObservedQuorum extends QuorumHealth {
   /** Nodes whose release holds back the metadata version. */
   readonly olderNodes: readonly NodeId[]
+  readonly nonVoters?: readonly NonVoter[]
+  /** The non-voters that follow the quorum. */
+  readonly learners?: readonly NodeId[]
 }
 
 export interface ObservedTopics {

@@ -16,6 +16,7 @@ import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts
 import { fetchMetadata } from '../../cluster/routes.ts'
 import { queryBroker, unlessCallEnded } from '../admin-call.ts'
 import type { QuorumDescription } from '../quorum-admin.ts'
+import { nonVotersIn } from './assess-votes.ts'
 import type { BrokerContact, Observation, ObservedCluster, ObservedQuorum } from './observation.ts'
 import { observeGroups } from './observe-groups.ts'
 import { observeQueues } from './observe-queues.ts'
@@ -188,10 +189,8 @@ async function readQuorum(
 }
 
 /** @param elapsedMs the time from the start of the check to the request; a voter counts only if it has responded since that start */
-function observedQuorum(
-  { leaderId, members, heldBackBy }: QuorumDescription,
-  elapsedMs: number,
-): ObservedQuorum {
+function observedQuorum(description: QuorumDescription, elapsedMs: number): ObservedQuorum {
+  const { leaderId, members, heldBackBy } = description
   const voters = members.filter(({ isVoter }) => isVoter)
   const silent = voters.filter(
     ({ silentMs, isCaughtUp }) => !isCaughtUp || (silentMs ?? Infinity) > elapsedMs,
@@ -201,5 +200,7 @@ function observedQuorum(
     voters: voters.map(({ nodeId }) => nodeId),
     silentVoters: silent.map(({ nodeId }) => nodeId),
     olderNodes: heldBackBy ?? [],
+    nonVoters: nonVotersIn(description),
+    learners: members.filter(({ isVoter }) => !isVoter).map(({ nodeId }) => nodeId),
   }
 }

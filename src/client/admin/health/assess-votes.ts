@@ -1,0 +1,94 @@
+// Controllers that lack their vote, and a quorum that is too small for its cluster. No I/O.
+import { plural } from '../../../base/number-text.ts'
+import type { NodeId } from '../../../model/ids.ts'
+import { NON_VOTER_REASONS } from '../../../model/non-voter-states.ts'
+import type { Finding } from '../../../model/problems.ts'
+import type { NonVoter, QuorumDescription } from '../quorum-admin.ts'
+import type { ObservedQuorum } from './observation.ts'
+
+/** The smallest quorum that survives the loss of a voter. */
+const FAULT_TOLERANT_VOTERS = 3
+
+/** An earlier release does not report the states. There, a learner gets a vote only from an operator. */
+export function nonVotersIn({ members, nonVoters }: QuorumDescription): readonly NonVoter[] {
+  const voters = new Set(members.filter(({ isVoter }) => isVoter).map(({ nodeId }) => nodeId))
+  return (
+    nonVoters ??
+    members
+      .filter(({ isVoter }) => !isVoter)
+      .map(({ nodeId }) => ({ nodeId, state: voters.has(nodeId) ? 'awaits-upgrade' : 'removed' }))
+  )
+}
+
+export function voteProblems(quorum: ObservedQuorum, brokerIds: readonly NodeId[]): readonly Finding[] {
+  const { voters, nonVoters = [] } = quorum
+  const missing = nonVoters.flatMap((nonVoter) => missingVoter(nonVoter, voters) ?? [])
+  // A missing voter is the cause of a small quorum, and has the better remedy.
+  if (missing.length > 0 || voters.length >= FAULT_TOLERANT_VOTERS) return missing
+  const { size } = new Set([...brokerIds, ...voters, ...(quorum.learners ?? [])])
+  return size < FAULT_TOLERANT_VOTERS ? [] : [fragileQuorum(quorum, size)]
+}
+
+function missingVoter({ nodeId, state }: NonVoter, voters: readonly NodeId[]): Finding | null {
+  const finding = {
+    code: 'voter-missing',
+    message: `Controller ${nodeId} has no vote: ${NON_VOTER_REASONS[state]}`,
+  } as const
+  const replace = `run "vltava quorum remove-voter ${nodeId}" and then "vltava quorum add-voter ${nodeId}"`
+  const start = `Start it. If it is gone for good, run "vltava quorum remove-voter ${nodeId}".`
+  switch (state) {
+    case 'joining':
+      return {
+        ...finding,
+        advice:
+          'Wait. It gets its vote once it has caught up and the other voters respond. Only one process may have its node id.',
+        command: 'quorum describe',
+      }
+    case 'missing':
+      return { ...finding, advice: start }
+    // The quorum has lost nothing in the next two cases, and a rolling restart may be what the node waits for.
+    case 'not-started':
+      return { ...finding, severity: 'warning', advice: start }
+    case 'awaits-upgrade':
+      return voters.includes(nodeId)
+        ? { ...finding, advice: `Before you stop another node, ${replace}.` }
+        : {
+            ...finding,
+            severity: 'warning',
+            advice: 'Finish the upgrade, or add it now.',
+            command: `quorum add-voter ${nodeId}`,
+          }
+    case 'other-address':
+      return {
+        ...finding,
+        advice: `If it got that id by mistake, stop it and give it another one. If it replaces the voter, ${replace}.`,
+      }
+    case 'standby':
+    case 'removed':
+      return null
+  }
+}
+
+function fragileQuorum(
+  { voters, nonVoters = [], learners = [] }: ObservedQuorum,
+  nodesCount: number,
+): Finding {
+  const finding = {
+    code: 'quorum-fragile',
+    message: `The cluster has ${nodesCount} nodes but only ${plural(voters.length, 'voter')}, so the loss of one node can stop it`,
+  } as const
+  const removed = nonVoters.find(({ nodeId, state }) => state === 'removed' && learners.includes(nodeId))
+  return removed === undefined
+    ? {
+        ...finding,
+        advice:
+          'Run three controllers: list them in controller.quorum.voters, and give them the role controller. They join the ' +
+          'voters by themselves, unless they were removed.',
+        command: 'quorum describe',
+      }
+    : {
+        ...finding,
+        advice: `Controller ${removed.nodeId} runs, but was removed from the voters. Add it again.`,
+        command: `quorum add-voter ${removed.nodeId}`,
+      }
+}

@@ -1,0 +1,110 @@
+// Observes the other controllers, and runs the steps of auto-join on the active one. It needs no timer: a learner responds to
+// every heartbeat, and each of its messages is an occasion for the next step.
+import {
+  decideAutoJoin,
+  type NonVoter,
+  nonVotersOf,
+  type ObservedController,
+  type QuorumObservation,
+} from '../metadata/decisions/decide-auto-join.ts'
+import { hasVote } from '../metadata/vote-changes.ts'
+import { VltavaError } from '../model/errors.ts'
+import type { DirectoryId, NodeId } from '../model/ids.ts'
+import { QUORUM_MEMBERS_MAX } from '../model/limits.ts'
+import type { Controller } from './controller.ts'
+import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
+import type { RaftDriver } from './raft-driver.ts'
+
+/** A running voter that gets no heartbeats campaigns at least every two election timeouts, so it would have been heard. */
+const LOST_DIRECTORY_ELECTION_TIMEOUTS = 3
+
+export interface AutoJoinerOptions extends Pick<QuorumObservation, 'initialVoters' | 'configured'> {
+  readonly environment: Pick<ControllerEnvironment, 'clock' | 'log' | 'process'>
+  readonly settings: Pick<ControllerSettings, 'electionTimeoutMs'>
+  readonly own: Sender
+  readonly controller: Controller
+  readonly driver: RaftDriver
+}
+
+type Sender = Omit<ObservedController, 'isCaughtUp'>
+
+interface LastMessage extends Pick<Sender, 'url' | 'isNewcomer'> {
+  readonly atMs: number
+}
+
+export class AutoJoiner {
+  readonly #options: AutoJoinerOptions
+  /** By directory, because two processes may claim one node id. The least recently heard comes first. */
+  readonly #lastMessages = new Map<DirectoryId, LastMessage>()
+  /** A standby hears only its leader, so silence counts from when this node became active. */
+  #activeSince: { readonly term: number; readonly atMs: number } | null = null
+  #isStepInFlight = false
+
+  constructor(options: AutoJoinerOptions) {
+    this.#options = options
+  }
+
+  /** Call after Raft has handled the message. */
+  onMessage(sender: Sender): void {
+    const { controller, environment } = this.#options
+    const { directoryId, isNewcomer } = sender
+    const atMs = environment.clock.monotonicMs()
+    const url = sender.url ?? this.#lastMessages.get(directoryId)?.url ?? null
+    this.#lastMessages.delete(directoryId)
+    this.#lastMessages.set(directoryId, { atMs, url, isNewcomer })
+    if (this.#lastMessages.size > QUORUM_MEMBERS_MAX)
+      this.#lastMessages.delete(this.#lastMessages.keys().next().value!)
+
+    const term = controller.activeTerm
+    if (term === null) return
+    if (this.#activeSince?.term !== term) this.#activeSince = { term, atMs }
+    if (this.#isStepInFlight || hasVote(controller.image, sender)) return
+    this.#step().catch((error: unknown) =>
+      environment.process.fail('the controller contradicts itself', error),
+    )
+  }
+
+  /** Only the active controller knows who follows. */
+  observe(): QuorumObservation {
+    const { initialVoters, configured, own, driver } = this.#options
+    const followers = driver.followers.map(({ id: nodeId, directoryId, isCaughtUp }): ObservedController => {
+      const { url = null, isNewcomer = true } = this.#lastMessages.get(directoryId) ?? {}
+      return { nodeId, directoryId, url, isNewcomer, isCaughtUp }
+    })
+    const controllers = [{ ...own, isCaughtUp: true }, ...followers]
+    return { initialVoters, configured, controllers, isSilent: (directoryId) => this.#isSilent(directoryId) }
+  }
+
+  /** According to the committed metadata. */
+  nonVoters(): readonly NonVoter[] {
+    const { controller } = this.#options
+    const nodesBelowVersion = (version: number): readonly NodeId[] =>
+      controller.nodesBelowMetadataVersion(version)
+    return nonVotersOf({ image: controller.image, nodesBelowVersion }, this.observe())
+  }
+
+  #isSilent(directoryId: DirectoryId): boolean {
+    if (this.#activeSince === null) return false
+    const { environment, settings } = this.#options
+    const sinceMs = Math.max(this.#activeSince.atMs, this.#lastMessages.get(directoryId)?.atMs ?? 0)
+    const silentMs = environment.clock.monotonicMs() - sinceMs
+    return silentMs >= settings.electionTimeoutMs * LOST_DIRECTORY_ELECTION_TIMEOUTS
+  }
+
+  async #step(): Promise<void> {
+    const { controller, environment } = this.#options
+    this.#isStepInFlight = true
+    try {
+      const step = await controller.run((context) => decideAutoJoin(context, this.observe()))
+      if (step === null) return
+      const voters = controller.image.voters.map((voter) => voter.nodeId)
+      environment.log.info('vote-changed', { voterId: step.nodeId, change: step.change, voters })
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+      // Another change is in flight, or the leadership moves. The learner's next message brings another attempt.
+      environment.log.debug('auto-join-deferred', { code: thrown.code, reason: thrown.message })
+    } finally {
+      this.#isStepInFlight = false
+    }
+  }
+}

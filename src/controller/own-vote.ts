@@ -1,0 +1,43 @@
+// Whether this controller still waits for its vote, for the in-sync check. Only committed metadata counts, and only once the node
+// has caught up: the log of a disk that was away still shows the vote that it had then.
+import type { ClusterImage } from '../metadata/cluster-image.ts'
+import { type ControllerIdentity, hasVote, isRemovedByOperator } from '../metadata/vote-changes.ts'
+import type { DirectoryId, NodeId } from '../model/ids.ts'
+import { VOTERS_MAX } from '../model/limits.ts'
+
+/**
+ * How long after its start the second of three controllers waits for the third. It then counts as in sync without a vote, because
+ * a deployment may start the third only after that.
+ */
+export const THIRD_CONTROLLER_WAIT_MS = 10_000
+
+export interface OwnVoteFacts extends ControllerIdentity {
+  readonly directoryId: DirectoryId
+  readonly image: Pick<ClusterImage, 'clusterId' | 'voters' | 'voteChanges'>
+  readonly isCaughtUp: boolean
+  readonly initialVoters: readonly NodeId[]
+  readonly configuredCount: number
+  readonly uptimeMs: number
+}
+
+/** `standby`: no vote is due now, but one may be later. */
+export type OwnVote =
+  | { readonly state: 'voter' | 'removed' | 'standby' }
+  | { readonly state: 'pending'; readonly reason: string }
+
+export function ownVoteOf(facts: OwnVoteFacts): OwnVote {
+  const { image, nodeId } = facts
+  if (!facts.isCaughtUp || image.clusterId === null)
+    return { state: 'pending', reason: 'the controller has not caught up with the metadata yet' }
+  if (hasVote(image, facts)) return { state: 'voter' }
+  if (isRemovedByOperator(image, facts, facts.initialVoters)) return { state: 'removed' }
+  if (!image.voters.some((voter) => voter.nodeId === nodeId)) {
+    const expectsThird = facts.configuredCount > 2 && facts.uptimeMs < THIRD_CONTROLLER_WAIT_MS
+    const count = image.voters.length
+    if (count >= VOTERS_MAX || (count === 1 && !expectsThird)) return { state: 'standby' }
+  }
+  return {
+    state: 'pending',
+    reason: 'the controller has no vote yet; if that lasts, "vltava cluster health" names the cause',
+  }
+}

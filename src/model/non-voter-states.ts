@@ -1,0 +1,24 @@
+/** Why a controller has no vote. Only append: the index is on the wire. */
+export const NON_VOTER_STATES = [
+  'joining',
+  'missing',
+  'not-started',
+  'standby',
+  'removed',
+  'awaits-upgrade',
+  'other-address',
+] as const
+
+/** Why a controller has no vote. */
+export type NonVoterState = (typeof NON_VOTER_STATES)[number]
+
+/** Completes "Controller 3 has no vote: ...". */
+export const NON_VOTER_REASONS: Readonly<Record<NonVoterState, string>> = {
+  joining: 'it is joining the voters',
+  missing: 'it stopped before its new directory became a voter',
+  'not-started': 'it is in controller.quorum.voters, but does not follow the quorum',
+  standby: 'one more voter would not make the quorum safer',
+  removed: 'an operator removed it, or did not add it under an earlier release',
+  'awaits-upgrade': 'it cannot join by itself while a node runs an earlier release',
+  'other-address': 'it has a new directory, and is not at the address of the voter with its id',
+}
