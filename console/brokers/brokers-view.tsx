@@ -1,4 +1,4 @@
-// Everything below #/brokers: the list, the settings of all brokers, and a page per broker.
+// Everything below #/brokers: the list, the controllers, the settings of all brokers, and a page per broker.
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
 import type { Admin, NodeId } from '../../src/client/browser.ts'
@@ -15,6 +15,7 @@ import { Tabs } from '../ui/tabs.tsx'
 import { BalanceHint } from './balance-hint.tsx'
 import { BrokerPage } from './broker-page.tsx'
 import { BrokerSettings } from './broker-settings.tsx'
+import { Controllers } from './controllers.tsx'
 import './brokers.css'
 
 export { drainableBrokers } from './drain-calls.ts'
@@ -30,15 +31,15 @@ export function BrokersView(): VNode {
   const allowed = usePermissions().cluster
   const mayDescribe = allowed.includes('describe')
   const polled = usePoll(useCallback(() => loadCluster(admin, mayDescribe), [admin, mayDescribe]))
-  if (id === undefined || id === 'settings') {
+  if (id === undefined || id === 'settings' || id === 'controllers') {
     const hasSettings = allowed.includes('describe-configs')
-    const tabs = { '': 'Brokers', settings: 'Settings of all brokers' }
+    const tabs = { '': 'Brokers', ...(mayDescribe && { controllers: 'Controllers' }), ...(hasSettings && { settings: 'Settings of all brokers' }) }
     return (
       <Page title="Brokers">
-        {hasSettings && <Tabs label="Brokers" base={['brokers']} tabs={tabs} current={id ?? ''} />}
+        {(hasSettings || mayDescribe) && <Tabs label="Brokers" base={['brokers']} tabs={tabs} current={id ?? ''} />}
         {hasSettings && id === 'settings' ? (
           <BrokerSettings broker={null} />
-        ) : (
+        ) : mayDescribe && id === 'controllers' ? (<Controllers />) : (
           <Loaded polled={polled}>{(cluster) => <BrokerList {...cluster} />}</Loaded>
         )}
       </Page>

@@ -81,7 +81,7 @@ export interface BrokerNodeOptions {
   readonly connectVia: ConnectViaRelay
   /**
    * Whether the broker writes the cluster id to the data directory. On a combined node only the controller does, because a node
-   * that finds a cluster id but no Raft state assumes that it lost its vote, and never votes again.
+   * that finds a cluster id but no Raft state assumes that it lost its vote, and joins under a new identity.
    */
   readonly adoptsClusterId: boolean
 }

@@ -57,7 +57,7 @@ export class HardStateFile {
   #storageError(problem: string): VltavaError {
     const detail =
       `${this.#file.path} ${problem}. Without it this node could vote twice in one term, so it does not start. ` +
-      'Restore the file, or start with an empty data directory: the node then comes back without a vote.'
+      'Restore the file, or start with an empty data directory: the node then joins as a new voter.'
     return new VltavaError('STORAGE_ERROR', detail, { definite: true, retriable: false })
   }
 }

@@ -114,7 +114,7 @@ export class RaftLogStore implements RaftStore {
         ? 'there is no intact snapshot'
         : `the newest intact snapshot ends at ${snapshotIndex}`) +
       '. This node cannot tell the state of the cluster from that, so it does not start. Restore the directory, or ' +
-      'start with an empty one: the node then comes back without a vote.'
+      'start with an empty one: the node then joins as a new voter.'
     return new VltavaError('STORAGE_ERROR', detail, { definite: true, retriable: false })
   }
 

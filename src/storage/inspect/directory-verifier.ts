@@ -267,4 +267,4 @@ const CANNOT_START_ADVICE =
   'The node does not start. Restore the file from a backup, or start on an empty directory.'
 const LOST_RAFT_VOTE_ADVICE =
   'The node does not start, as it could vote twice. Restore the file, or start on an empty directory: the node then ' +
-  'comes back without a vote.'
+  'joins as a new voter.'
