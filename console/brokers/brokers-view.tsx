@@ -33,13 +33,21 @@ export function BrokersView(): VNode {
   const polled = usePoll(useCallback(() => loadCluster(admin, mayDescribe), [admin, mayDescribe]))
   if (id === undefined || id === 'settings' || id === 'controllers') {
     const hasSettings = allowed.includes('describe-configs')
-    const tabs = { '': 'Brokers', ...(mayDescribe && { controllers: 'Controllers' }), ...(hasSettings && { settings: 'Settings of all brokers' }) }
+    const tabs = {
+      '': 'Brokers',
+      ...(mayDescribe && { controllers: 'Controllers' }),
+      ...(hasSettings && { settings: 'Settings of all brokers' }),
+    }
     return (
       <Page title="Brokers">
-        {(hasSettings || mayDescribe) && <Tabs label="Brokers" base={['brokers']} tabs={tabs} current={id ?? ''} />}
+        {(hasSettings || mayDescribe) && (
+          <Tabs label="Brokers" base={['brokers']} tabs={tabs} current={id ?? ''} />
+        )}
         {hasSettings && id === 'settings' ? (
           <BrokerSettings broker={null} />
-        ) : mayDescribe && id === 'controllers' ? (<Controllers />) : (
+        ) : mayDescribe && id === 'controllers' ? (
+          <Controllers />
+        ) : (
           <Loaded polled={polled}>{(cluster) => <BrokerList {...cluster} />}</Loaded>
         )}
       </Page>

@@ -32,6 +32,7 @@ export const REQUIRED_MARKS: readonly string[] = [
   'log metadata-snapshot-loaded',
   'log metadata-snapshot-made',
   'log not-a-voter',
+  'log vote-changed',
   'log partition-deleted',
   'log registration-failed',
   'network channelsBroken',

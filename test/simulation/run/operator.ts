@@ -135,8 +135,8 @@ export async function askForMove(
 }
 
 /**
- * Moves the active controller, and adds and removes voters. It replaces voters that lost their disks. If disks can be lost in
- * this run, it removes no other voter, because the next one could be lost too.
+ * Moves the active controller, and adds and removes voters. It replaces voters that lost their disks by hand, in a race with
+ * auto-join. If disks can be lost in this run, it removes no other voter, because the next one could be lost too.
  */
 export async function changeVoters(options: OperatorOptions): Promise<void> {
   const { plan, random, onMark } = options
