@@ -65,6 +65,6 @@ export async function openStoredMetadata(
     await formationFile.write({ ...membership, formation, isVoter: true })
   }
   const lastTerm = entries.at(-1)?.term ?? loadedSnapshot?.snapshot.term ?? 0
-  const voterDirectoryId = directory.directoryId
+  const voterDirectoryId = membership.voterDirectoryId ?? directory.directoryId
   return { image, lastTerm, term: hardState.term, changedAtMs, voterDirectoryId, replace }
 }
