@@ -18,8 +18,6 @@ import { BrokerSettings } from './broker-settings.tsx'
 import { Controllers } from './controllers.tsx'
 import './brokers.css'
 
-export { drainableBrokers } from './drain-calls.ts'
-
 interface Cluster {
   readonly controllerId: NodeId | null
   readonly brokers: readonly Broker[]

@@ -6,31 +6,12 @@ import type { Admin, DrainPlan, NodeId } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
 import { provideDrainPlan } from '../app/left-out.ts'
 import { applyThrottle } from '../topics/throttle.ts'
-import { type DrainState, drainBlocker, replicasLeft } from './drain-review.ts'
-import { replicaRows } from './replica-rows.ts'
+import { replicasLeft } from './drain-review.ts'
 
 provideDrainPlan(drainPlan)
 
 export function previewDrain(admin: Admin, broker: NodeId): Promise<DrainPlan> {
   return admin.brokers.drain({ broker, movesMax: 0, ...SHORT_TIMEOUT })
-}
-
-/** Those of the candidates that host replicas, all of which a drain could move now. */
-export async function drainableBrokers(
-  admin: Admin,
-  candidates: readonly NodeId[],
-): Promise<readonly NodeId[]> {
-  const [topics, brokers] = await Promise.all([
-    admin.listTopics({ internal: true, ...SHORT_TIMEOUT }),
-    admin.surveys.brokers(),
-  ])
-  const drainable: NodeId[] = []
-  for (const broker of candidates) {
-    const plan = await previewDrain(admin, broker)
-    const state: DrainState = { broker, plan, brokers, replicas: replicaRows(broker, topics) }
-    if (plan.moves.length > 0 && drainBlocker(state) === null) drainable.push(broker)
-  }
-  return drainable
 }
 
 export interface DrainRun {

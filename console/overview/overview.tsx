@@ -6,14 +6,14 @@ import type {
   TopicHealthSnapshot,
 } from '../../src/client/admin/cluster-summary-admin.ts'
 import { sumField } from '../../src/client/admin/health/conditions.ts'
-import { type Admin, type GroupVerdict, VltavaError } from '../../src/client/browser.ts'
+import { type Admin, VltavaError } from '../../src/client/browser.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../src/model/login.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { type Freshness, useFreshness } from '../app/freshness.tsx'
-import { useGroupLags } from '../app/group-lags.ts'
 import { usePermissions } from '../app/permissions.ts'
-import { usePoll } from '../app/poll.ts'
+import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
+import { useClientParts } from '../app/use-client-parts.ts'
 import { TrafficCharts } from '../traffic/traffic-charts.tsx'
 import { Command } from '../ui/copy.tsx'
 import { count } from '../ui/format.ts'
@@ -22,7 +22,8 @@ import { Loaded } from '../ui/states.tsx'
 import { brokerStatus, clusterAlerts } from './alerts.ts'
 import { Brokers } from './brokers.tsx'
 import { Events } from './events.tsx'
-import { useDrainable } from './use-drainable.ts'
+
+const HEALTH_TIMEOUT_MS = 10_000
 
 interface Cluster {
   readonly controllerId: number | null
@@ -43,7 +44,7 @@ export function Overview(): VNode {
       <Loaded polled={{ ...polled, value: polled.value && withStaleness(polled.value, freshness) }}>
         {(cluster) => (
           <>
-            {polled.error === null && <Alerts {...cluster} />}
+            {polled.error === null && <Alerts isStale={freshness.isStale} />}
             <ClusterStats {...cluster} />
             {canDescribe && <TrafficCharts topic={null} />}
             <Brokers {...cluster} />
@@ -79,41 +80,29 @@ function withStaleness(cluster: Cluster, { isStale, isUnreachable }: Freshness):
   return { ...cluster, controllerId: null, brokers }
 }
 
-function Alerts({ controllerId, brokers, survey: { topics } }: Cluster): VNode {
-  const groups = useGroupLags().value?.groups ?? []
-  const blockedGroups = groups.filter(({ isBlocked }) => isBlocked).map(({ group }) => group)
-  const groupsWith = (wanted: GroupVerdict): readonly string[] =>
-    groups.filter(({ verdict }) => verdict === wanted).map(({ group }) => group)
-  const { admin } = useClient()
+function Alerts({ isStale }: { readonly isStale: boolean }): VNode | null {
+  const { context } = useClientParts()
   const { cluster: allowed, principal } = usePermissions()
-  const canDescribeQuorum = allowed.includes('describe')
-  // Polled separately, because this request blocks while there is no controller.
-  const load = useCallback(
-    async () => (canDescribeQuorum ? (await admin.quorum.describe(SHORT_TIMEOUT)).members : []),
-    [admin, canDescribeQuorum],
+  // Polled separately, because the check waits for nodes that are silent.
+  const { value: health, error } = usePoll(
+    useCallback(async () => {
+      const { checkHealth } = await import('../../src/client/admin/health/check-health.ts')
+      return await checkHealth(context, { timeoutMs: HEALTH_TIMEOUT_MS })
+    }, [context]),
+    ({ partitions, groups }) => pollIntervalMs((partitions?.total ?? 0) + 5 * (groups?.total ?? 0)),
   )
-  const quorum = usePoll(load).value ?? []
-  const mayPlanDrain = canDescribeQuorum && controllerId !== null
-  const drainable = useDrainable(mayPlanDrain ? brokers : [], sumField(topics, 'partitions'))
-  const alerts = clusterAlerts({
-    hasController: controllerId !== null,
-    brokers,
-    topics,
-    quorum,
-    drainable,
-    mayExplain: canDescribeQuorum && allowed.includes('describe-configs'),
+  if (health === null || error !== null) return null
+  const alerts = clusterAlerts(health, {
+    mayExplain: allowed.includes('describe') && allowed.includes('describe-configs'),
     isTls: location.protocol === 'https:',
-    stalledGroups: groupsWith('stalled').filter((group) => !blockedGroups.includes(group)),
-    blockedGroups,
-    fallingGroups: groupsWith('falling behind'),
   })
   return (
     <>
       <section class="halves" aria-label="Needs attention" aria-live="polite">
-        {alerts.length === 0 && (
+        {alerts.length === 0 && !isStale && (
           <div class="notice good">
             <strong>Nothing needs attention</strong>
-            All brokers are up, and the topics that you can see are in sync.
+            The health check found no problem.
           </div>
         )}
         {alerts.map(({ tone, title, advice, command, brokerId }) => (

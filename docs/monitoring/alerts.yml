@@ -1,18 +1,57 @@
 # Alert rules for Prometheus. They expect one job for each cluster, with a name that begins with "vltava".
 groups:
+  # Every problem that `vltava cluster health` lists. A rule of the next group that has the same `code` replaces these while it is active.
+  - name: vltava-problems
+    rules:
+      - alert: VltavaProblemUnavailable
+        expr: max by (job, code) (vltava_problems{job=~"vltava.*",severity=~"unavailable"}) > 0 unless on (job, code) ALERTS{alertname!~"VltavaProblem.*"}
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster is unavailable, in whole or in part: {{ $labels.code }}."
+          description: "`vltava cluster health` has the cause and the remedy."
+      - alert: VltavaProblemDegraded
+        expr: max by (job, code) (vltava_problems{job=~"vltava.*",severity=~"degraded|unknown"}) > 0 unless on (job, code) ALERTS{alertname!~"VltavaProblem.*"}
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "It is not safe to stop a node: {{ $labels.code }}."
+          description: "`vltava cluster health` has the cause and the remedy."
+      - alert: VltavaProblemWarning
+        expr: max by (job, code) (vltava_problems{job=~"vltava.*",severity=~"warning"}) > 0 unless on (job, code) ALERTS{alertname!~"VltavaProblem.*"}
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster needs attention: {{ $labels.code }}."
+          description: "`vltava cluster health` has the cause and the remedy."
+      - alert: VltavaProblemNotice
+        expr: max by (job, code) (vltava_problems{job=~"vltava.*",severity=~"notice"}) > 0 unless on (job, code) ALERTS{alertname!~"VltavaProblem.*"}
+        for: 30m
+        labels: { severity: info }
+        annotations:
+          summary: "The cluster has a notice: {{ $labels.code }}."
+          description: "`vltava cluster health` has the cause and the remedy."
+      - alert: VltavaHealthUnchecked
+        expr: count by (job) (up{job=~"vltava.*"}) unless count by (job) (vltava_problems{job=~"vltava.*"})
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "No broker of {{ $labels.job }} reports the problems of the cluster."
+          description: "List every broker as a target of Prometheus, and finish the upgrade. The broker with the lowest id reports them."
+  # Rules with the details of one node, group or queue, and thresholds that you may want to change.
   - name: vltava
     rules:
       - alert: VltavaNodeDown
         expr: up{job=~"vltava.*"} == 0
         for: 2m
-        labels: { severity: warning }
+        labels: { severity: warning, code: broker-down }
         annotations:
           summary: "{{ $labels.instance }} does not answer."
           description: "Read its log and start it again."
       - alert: VltavaNoSingleController
         expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount{job=~"vltava.*"}) != 1
         for: 1m
-        labels: { severity: critical }
+        labels: { severity: critical, code: no-controller }
         annotations:
           summary: "The cluster has {{ $value }} active controllers, not one."
           description: "A majority of the voters must run and reach each other. Read /readyz and the log of each voter."
@@ -26,49 +65,49 @@ groups:
       - alert: VltavaMetadataStale
         expr: vltava_metadata_stale{job=~"vltava.*"} == 1
         for: 1m
-        labels: { severity: critical }
+        labels: { severity: critical, code: broker-cut-off }
         annotations:
           summary: "{{ $labels.instance }} has no contact with an active controller."
           description: "Writes that need a missing broker have stopped. `vltava broker list` shows which brokers answer."
       - alert: VltavaPartitionsOffline
         expr: sum by (job) (kafka_controller_kafkacontroller_offlinepartitionscount{job=~"vltava.*"}) > 0
         for: 1m
-        labels: { severity: critical }
+        labels: { severity: critical, code: partitions-offline }
         annotations:
           summary: "{{ $value }} partitions have no leader."
-          description: "Start the brokers that hold them. `vltava explain` tells the cause."
+          description: "`vltava cluster health` has the cause and the remedy. Keep the disks of the brokers that are down."
       - alert: VltavaPartitionsBelowMinimum
         expr: sum by (job) (kafka_server_replicamanager_underminisrpartitioncount{job=~"vltava.*"}) > 0
         for: 1m
-        labels: { severity: critical }
+        labels: { severity: critical, code: partitions-below-minimum }
         annotations:
           summary: "{{ $value }} partitions refuse records with acks=all."
           description: "Too few replicas are in sync. `vltava broker list` shows the missing brokers."
       - alert: VltavaReplicasDamaged
         expr: kafka_server_replicamanager_offlinereplicacount{job=~"vltava.*"} > 0
         for: 1m
-        labels: { severity: critical }
+        labels: { severity: critical, code: logs-offline }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} damaged or missing logs."
           description: "Check its disk and read its log."
       - alert: VltavaDiskFull
         expr: vltava_disk_full{job=~"vltava.*"} == 1
         for: 1m
-        labels: { severity: critical }
+        labels: { severity: critical, code: disk-full }
         annotations:
           summary: "{{ $labels.instance }} has a full disk and refuses records."
-          description: "Free space, lower retention.ms of the largest topics, or move its replicas."
+          description: "Enlarge the disk, or move its replicas. A lower retention.ms also frees space, but deletes the older records."
       - alert: VltavaDiskSpaceLow
         expr: vltava_disk_free_bytes{job=~"vltava.*"} unless vltava_disk_space_low == 0
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: warning, code: disk-low }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left."
-          description: "Lower retention.ms of the largest topics, or add a broker and run `vltava cluster balance`."
+          description: "Enlarge the disk, or add a broker and run `vltava cluster balance`. A lower retention.ms deletes the older records."
       - alert: VltavaPartitionsUnderReplicated
         expr: sum by (job) (kafka_server_replicamanager_underreplicatedpartitions{job=~"vltava.*"}) > 0
         for: 10m
-        labels: { severity: warning }
+        labels: { severity: warning, code: partitions-under-replicated }
         annotations:
           summary: "{{ $value }} partitions lack a replica."
           description: "`vltava explain` tells why it left the in-sync set."
@@ -90,7 +129,7 @@ groups:
       - alert: VltavaGroupFallingBehind
         expr: max by (job, group) (vltava_group_falling_behind{job=~"vltava.*",group!~"vltava-replay[.].*"}) == 1
         for: 15m
-        labels: { severity: warning }
+        labels: { severity: warning, code: groups-falling-behind }
         annotations:
           summary: "The lag of group {{ $labels.group }} keeps growing."
           description: "Add members, or make the handler faster. `vltava group describe` shows the rate."
@@ -104,20 +143,20 @@ groups:
       - alert: VltavaQueuePaused
         expr: count by (job, group, topic, reason) (vltava_queue_partition_paused{job=~"vltava.*"}) > 0
         for: 10m
-        labels: { severity: warning }
+        labels: { severity: warning, code: queue-at-limit }
         annotations:
           summary: "Queue {{ $labels.group }} gets no new records from {{ $value }} partitions of {{ $labels.topic }}: {{ $labels.reason }}."
           description: "`vltava queue describe` names the limit and the remedy."
       - alert: VltavaQueueDeadLettersStuck
         expr: sum by (job, group, topic) (vltava_queue_stuck_dead_letters{job=~"vltava.*"}) > 0
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: warning, code: dead-letters-stuck }
         annotations:
           summary: "{{ $value }} dead letters of queue {{ $labels.group }} cannot be written."
           description: "`vltava queue describe` shows the error. The records wait until the dead-letter topic takes them."
       - alert: VltavaQueueLostRecords
         expr: sum by (job) (rate(vltava_queue_records_lost_to_retention_total{job=~"vltava.*"}[15m])) > 0
-        labels: { severity: critical }
+        labels: { severity: critical, code: queue-losing-records }
         annotations:
           summary: "Records were deleted before a queue had finished them."
           description: "Raise the retention of the queue's topic, or add workers."
@@ -138,7 +177,7 @@ groups:
       - alert: VltavaObjectStoreUnusable
         expr: vltava_object_store_ready{job=~"vltava.*"} == 0
         for: 5m
-        labels: { severity: critical }
+        labels: { severity: critical, code: object-store-unavailable }
         annotations:
           summary: "{{ $labels.instance }} cannot use the object store."
           description: "`vltava cluster health` has the reason. Until it is fixed, tiered topics fill the disks and backups wait."
@@ -173,7 +212,7 @@ groups:
       - alert: VltavaRestoreStalled
         expr: max by (job) (vltava_restores_stalled{job=~"vltava.*"}) > 0
         for: 10m
-        labels: { severity: warning }
+        labels: { severity: warning, code: restore-stalled }
         annotations:
           summary: "A restore cannot go on."
           description: "`vltava restore --status` has the reason."

@@ -1,4 +1,5 @@
 // Every problem that Vltava can report. `cluster health`, the console's overview, the metrics and the alert rules all use this table.
+import type { NodeId } from './ids.ts'
 
 /**
  * Worst first; a fault that was seen outranks what could not be seen. `unavailable`, `degraded` and `unknown` hold up a rolling
@@ -41,13 +42,18 @@ export const PROBLEMS = {
   'broker-not-ready': kind('degraded', 'A broker is starting or stopping'),
   'broker-unreachable': kind('degraded', 'A broker does not respond'),
   'broker-cut-off': kind('degraded', 'A broker has no contact with the active controller'),
+  'task-failing': kind('warning', 'A background task keeps failing'),
+  'certificate-expiring': kind('warning', 'A TLS certificate is about to expire, or has expired'),
+  'tls-files-unusable': kind('warning', 'A node cannot use its changed TLS files'),
   'mixed-versions': kind('warning', 'The nodes run different releases'),
 
   // Disks
   'disk-full': kind('degraded', 'A broker has a full disk'),
-  'disk-low': kind('warning', 'A broker is running out of disk space'),
+  'disk-low': kind('warning', 'A node is running out of disk space'),
   'disks-unchecked': kind('warning', 'A broker does not report its disk'),
   'logs-offline': kind('degraded', 'A broker has damaged or missing logs'),
+  'logs-damaged': kind('degraded', 'A replica has corrupt or missing records'),
+  'logs-unreadable': kind('warning', 'A broker cannot read a log from its disk'),
 
   // Partitions
   'partitions-unchecked': kind('unknown', 'The state of the partitions is unknown'),
@@ -71,6 +77,12 @@ export const PROBLEMS = {
   'groups-unchecked': kind('warning', 'Some consumer groups could not be checked'),
 
   // Queues and timers
+  'queue-stalled': kind('warning', 'A queue is stalled'),
+  'queue-at-limit': kind('warning', 'A queue is at a limit, and gets no new records'),
+  'queue-losing-records': kind('warning', 'Records were deleted before a queue had finished them'),
+  'queue-without-workers': kind('notice', 'A queue has a backlog and no worker'),
+  'queues-unchecked': kind('warning', 'Some queues could not be checked'),
+  'dead-letters-pending': kind('notice', 'Dead letters are yet to be replayed or skipped'),
   'dead-letters-stuck': kind('warning', 'A queue cannot write its dead letters'),
   'timers-blocked': kind('warning', 'A topic does not take its delayed records'),
 } as const
@@ -88,6 +100,8 @@ export interface Finding {
   readonly advice: string
   /** The arguments of a `vltava` command that accepts connection options. Quote names with `shellQuote`. */
   readonly command?: string | undefined
+  /** The broker that a finding of the client is about. */
+  readonly brokerId?: NodeId
 }
 
 /** A finding of a node. A user who may not describe everything that its texts name gets only the summary of its code. */

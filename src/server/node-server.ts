@@ -44,6 +44,7 @@ import type { Environment } from './node-environment.ts'
 import { makeSecurityServices } from './node-guard.ts'
 import { openHistoryGate } from './node-history.ts'
 import { PeerConnections } from './peer-connections.ts'
+import { addProblemSurvey } from './problems/problem-survey.ts'
 import { brokerSettings, storageSettings } from './role-settings.ts'
 import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
 import { metricsWithAccessControl } from './security/metrics-access.ts'
@@ -353,6 +354,14 @@ async function assembleNodeComponents(
     kafka.serve(roles.broker)
     const traffic = roles.broker && addStatsHandlers(router, { ...options, directory, broker: roles.broker })
     Object.assign(roles, { traffic })
+    addProblemSurvey(router, {
+      nodeId: identity.nodeId,
+      broker: roles.broker,
+      directory,
+      voters,
+      tlsProblems: () => options.network?.problems() ?? [],
+      connectPeer: (id, advertisedUrl) => peers.connect(id, advertisedUrl),
+    })
     options.network?.start(guard.metadata)
     await roles.controller?.start()
     roles.broker?.start()

@@ -2,6 +2,7 @@
 
 import type { MetadataCache } from '../guard/common/metadata-cache.ts'
 import { VltavaError } from '../model/errors.ts'
+import type { NodeFinding } from '../model/problems.ts'
 import type { ListenerTls } from '../net/tls.ts'
 import type { NodeConfig } from './config.ts'
 import { interBrokerListener, type PlannedListener } from './listeners/listener-plan.ts'
@@ -16,6 +17,7 @@ export interface SecuredNetwork {
   readonly tlsFor: (listener: PlannedListener) => { readonly tls?: ListenerTls }
   /** Security warnings, shown by GET /readyz and `cluster status`. */
   readonly warnings: () => readonly string[]
+  readonly problems: () => readonly NodeFinding[]
   /** Must be called before the node's broker and controller roles start. */
   start(metadata: MetadataCache): void
   stop(): void
@@ -48,6 +50,7 @@ export async function secureNetwork(
     tlsFor: (listener) =>
       listener.tls === 'off' ? {} : { tls: { ...tls!.listener, allowsPlain: listener.tls === 'optional' } },
     warnings: () => [...exposure.warnings, ...(tls?.warnings ?? [])],
+    problems: () => [...(tls?.problems() ?? [])],
     start(metadata) {
       exposure.watch(metadata, environment)
       tls?.start()

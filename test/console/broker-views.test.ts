@@ -7,14 +7,12 @@ import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start, s
 const status = (page: Page): Promise<string | null> => page.locator('#drain-status').textContent()
 
 describeInChromium('console: brokers', (open) => {
-  it('a dead broker -> a drain is suggested and offered only while it can finish', async () => {
+  it('a dead broker -> a drain is offered only while it can finish', async () => {
     const { cluster, admin } = await start({ brokers: 3 })
     await admin.createTopic({ name: 'three', replicationFactor: 3 })
     await admin.createTopic({ name: 'two', partitions: 3, replicationFactor: 2 })
     await cluster.kill(3)
     const page = await open(consoleUrl(cluster), PHONE)
-    const card = (): Promise<string | null> =>
-      page.locator('.notice', { hasText: 'Broker 3 is down' }).textContent()
     await follow(page, 'Open broker 3')
     await eventually(() => status(page)).toContain('Every broker already hosts three/0. Add a broker first.')
     expect(await button(page, 'Drain').isDisabled()).toBe(true)
@@ -28,15 +26,12 @@ describeInChromium('console: brokers', (open) => {
     expect(await overflowOf(page)).toBe(0)
     await follow(page, 'Settings')
     await shows(page, 'The broker is down')
-    await follow(page, 'Overview')
-    expect(await card()).toContain('vltava broker list')
 
     await admin.deleteTopic('three')
-    await eventually(card).toContain(`vltava broker drain 3 --dry-run --bootstrap ${cluster.server(1).url}`)
     await admin.brokers.cordon({ broker: 1 })
     await admin.brokers.cordon({ broker: 2 })
-    await eventually(card).toContain('vltava broker list')
-    await follow(page, 'Broker 3')
+    await follow(page, 'Overview')
+    await follow(page, 'Open broker 3')
     await eventually(() => status(page)).toMatch(/No broker can take two\/\d: broker \d is cordoned/)
   })
 

@@ -257,7 +257,7 @@ describeInChromium('console: overview, topics and login', (open) => {
     await shows(page, '1: in sync')
     expect(await page.getByRole('main').textContent()).not.toMatch(/Add partitions|Empty|Delete|Settings/)
     await follow(page, 'Overview')
-    await shows(page, 'Nothing needs attention')
+    await shows(page, 'ACLs hide the quorum')
     expect(await page.getByRole('heading', { level: 2 }).allTextContents()).toEqual(['Brokers'])
     await follow(page, 'Topics')
     await eventually(() => column(page, 'Topics', 0)).toEqual(['shop.orders'])

@@ -1,8 +1,10 @@
 // Holds the dashboard and the alert rules to the metrics that a node serves.
+
 import { readFileSync } from 'node:fs'
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import { describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
+import { PROBLEM_SEVERITIES, PROBLEMS } from '../../src/model/problems.ts'
 import { METRIC_DEFINITIONS } from '../../src/server/metrics/metrics-endpoint.ts'
 
 interface Dashboard {
@@ -12,7 +14,7 @@ interface Dashboard {
 
 interface Alerts {
   readonly groups: readonly {
-    readonly rules: readonly { expr: string; annotations: { summary: string } }[]
+    readonly rules: readonly { expr: string; labels: { code?: string }; annotations: { summary: string } }[]
   }[]
 }
 
@@ -25,9 +27,10 @@ collectDefaultMetrics({ register })
 const METRICS: readonly { name: string; type: string; labels: readonly string[] }[] = [
   ...METRIC_DEFINITIONS,
   ...register.getMetricsAsArray().map(({ name, type }) => ({ name, type: String(type), labels: [] })),
+  { name: 'ALERTS', type: 'gauge', labels: ['alertname'] },
   { name: 'up', type: 'gauge', labels: [] },
 ]
-const OF_PROMETHEUS = 'by count instance job label_values max rate sum topk unless'.split(' ')
+const OF_PROMETHEUS = 'by count instance job label_values max on rate sum topk unless'.split(' ')
 
 /** The words that are neither a metric nor one of its labels, and the metrics that are read against their type. */
 function faultsOf(query: string, caption = ''): readonly string[] {
@@ -61,6 +64,29 @@ describe('docs/monitoring', () => {
 
   it('the alerts: rules and summaries -> only metrics and labels that exist', () => {
     expect(rules.flatMap(({ expr, annotations }) => faultsOf(expr, annotations.summary))).toEqual([])
+  })
+
+  it('the alerts: each code at each severity -> one rule; each code of a rule -> exists', () => {
+    const selectors = rules.flatMap(({ expr }) => /vltava_problems\{(.*?)\}\) > 0/.exec(expr)?.[1] ?? [])
+    const selects = (selector: string, labels: Record<string, string>): boolean =>
+      [...selector.matchAll(/(\w+)([=!])~?"(.*?)"/g)].every(
+        ([, name, operator, pattern]) =>
+          new RegExp(`^(${pattern})$`).test(labels[name!]!) === (operator === '='),
+      )
+    const uncovered = Object.keys(PROBLEMS)
+      .flatMap((code) => PROBLEM_SEVERITIES.map((severity) => ({ job: 'vltava', code, severity })))
+      .filter((labels) => selectors.filter((selector) => selects(selector, labels)).length !== 1)
+    expect(uncovered).toEqual([])
+    expect(rules.filter(({ labels: { code } }) => code !== undefined && !(code in PROBLEMS))).toEqual([])
+  })
+
+  it('the reference of problems: each code -> one row, with its severity, a cause and a remedy', () => {
+    const rows = read('reference/problems.md').matchAll(/^\| `([\w-]+)` \| ([a-z]+) \| .+ \| .+ \|$/gm)
+    expect([...rows].map(([, code, severity]) => `${code} ${severity}`).sort()).toEqual(
+      Object.entries(PROBLEMS)
+        .map(([code, { severity }]) => `${code} ${severity}`)
+        .sort(),
+    )
   })
 
   it('the alerts: each metric that docs/operations/monitoring.md advises -> has a rule', () => {

@@ -137,7 +137,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ],
   ['kafka-wire', ['codec', 'apis']],
   ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'policies', 'listener']],
-  ['server', ['listeners', 'problems', 'metrics', 'security', 'yaml', '.', 'recovery']],
+  ['server', ['listeners', 'metrics', 'problems', 'security', 'yaml', '.', 'recovery']],
   ['testing', ['network', 'process', 'recording', 'cluster', 'simulation', 'scenario', '.']],
   [
     'cli',

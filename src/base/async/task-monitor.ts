@@ -16,11 +16,24 @@ export interface TaskFailure {
   readonly error: unknown
 }
 
+/** A longer pause between two failures starts a new streak. */
+export const FAILURE_STREAK_GAP_MS = 60_000
+
+/** Failures of tasks with one name, without a success between them. The times are monotonic. */
+interface FailureStreak {
+  readonly sinceMs: number
+  readonly lastMs: number
+  readonly count: number
+  readonly error: unknown
+}
+
 export interface TaskMonitor {
   /** A name appears with its first outcome. */
   readonly totals: Map<string, TaskTotals>
   /** Kept for each task, so that the successes of one partition cannot hide the failures of another. */
   readonly failing: Map<TaskRun, TaskFailure>
+  /** By name. It covers the tasks that start anew for each attempt, and so leave `failing` at once. */
+  readonly streaks: Map<string, FailureStreak>
 }
 
 interface Owner {
@@ -50,11 +63,16 @@ export class TaskRun {
     this.outcome = 'failed'
     // A stop closes connections and stores, so errors after it say nothing about the task.
     if (this.#owner.isStopped) return
-    const { failing } = this.#owner.monitor
+    const { failing, streaks } = this.#owner.monitor
+    const nowMs = this.#clock.monotonicMs()
+    const last = streaks.get(this.#name)
+    const { sinceMs, count } =
+      last !== undefined && nowMs - last.lastMs <= FAILURE_STREAK_GAP_MS ? last : { sinceMs: nowMs, count: 0 }
+    streaks.set(this.#name, { sinceMs, lastMs: nowMs, count: count + 1, error })
     this.#totals.failures++
     failing.set(this, {
       name: this.#name,
-      sinceMs: failing.get(this)?.sinceMs ?? this.#clock.monotonicMs(),
+      sinceMs: failing.get(this)?.sinceMs ?? nowMs,
       error,
     })
   }
@@ -63,6 +81,7 @@ export class TaskRun {
     this.outcome = 'succeeded'
     this.failureCount = 0
     this.#owner.monitor.failing.delete(this)
+    this.#owner.monitor.streaks.delete(this.#name)
     if (!this.#owner.isStopped) this.#totals.lastSuccessAtMs = this.#clock.wallMs()
   }
 

@@ -65,7 +65,7 @@ export class TaskScope {
     this.#environment = environment
     this.#parent = parent
     this.#sleeper = new InterruptibleSleep(environment.clock)
-    this.monitor = parent?.monitor ?? { totals: new Map(), failing: new Map() }
+    this.monitor = parent?.monitor ?? { totals: new Map(), failing: new Map(), streaks: new Map() }
     parent?.own(this)
   }
 

@@ -8,7 +8,7 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { shareStatusSchema } from '../../protocol/queues/queue-schemas.ts'
 import { describeSharePartitions } from '../../protocol/queues/share-peer-apis.ts'
 import type { Infer } from '../../schema/schema.ts'
-import type { LagMeter, LeaderQueryOptions } from '../requests/lag-meter.ts'
+import type { Lag, LagMeter, LeaderQueryOptions } from '../requests/lag-meter.ts'
 
 /** With the lag meter's own timeout, this stays well below Prometheus's default scrape timeout of 10 s. */
 const STATUS_TIMEOUT_MS = 1_000
@@ -24,6 +24,10 @@ export interface SharePartitionProgress extends SharePartitionView {
   readonly status: Infer<typeof shareStatusSchema> | null
   /** null if unknown, as while the leader does not respond. */
   readonly undeliveredCount: number | null
+  /** The measurement behind `undeliveredCount`. */
+  readonly backlog?: Lag | undefined
+  /** The time since a member last took or finished a record; absent unless the leader has loaded the partition. */
+  readonly idleMs?: number | undefined
 }
 
 type Progress = { -readonly [Field in keyof SharePartitionProgress]: SharePartitionProgress[Field] }
@@ -72,7 +76,9 @@ async function addLiveStatus(groups: readonly Group[], options: ShareProgressOpt
       const live = new Map(body.partitions.map((each) => [partitionKey(each.topicId, each.partition), each]))
       for (const { topicId, progress } of partitionsOf(group)) {
         const found = live.get(partitionKey(topicId, progress.partition))
-        if (found?.stateEpoch === progress.stateEpoch) progress.status = found.status
+        if (found?.stateEpoch !== progress.stateEpoch) continue
+        progress.status = found.status
+        progress.idleMs = found.idleMs
       }
     }
   }
@@ -98,7 +104,10 @@ async function addUndeliveredCounts(
     const request = { relay: true, skipsAges: false, positions: chunk.map(({ position }) => position) }
     measurements.push(
       lagMeter.measure(request).then((lags) => {
-        for (const [i, { progress }] of chunk.entries()) progress.undeliveredCount = lags[i]?.lag ?? null
+        for (const [i, { progress }] of chunk.entries()) {
+          progress.undeliveredCount = lags[i]?.lag ?? null
+          progress.backlog = lags[i] ?? undefined
+        }
       }),
     )
   }

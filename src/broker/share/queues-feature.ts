@@ -17,5 +17,6 @@ export function queuesFeature(
     },
     stop: () => shares.stop(),
     memory: () => ({ share_partitions: shares.memory, share_reads: shares.readMemory }),
+    problems: () => shares.losses.problems(),
   }
 }

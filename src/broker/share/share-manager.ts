@@ -1,5 +1,6 @@
 // The share partitions that this broker leads, and the sessions of their members
 // (docs/adr/0060-a-leader-hands-out-records-and-the-coordinator-stores-them.md).
+
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
@@ -9,6 +10,7 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { memberKey } from '../groups/member-connection-tracker.ts'
 import { MemberSession } from './member-session.ts'
+import { RetentionLosses } from './retention-losses.ts'
 import { ShareReadBudget } from './share-log-reader.ts'
 import { type ShareContext, SharePartitionHost } from './share-partition-host.ts'
 import type { LoadedSharePartition, ShareCounts, ShareMember, ShareSessions } from './share-sessions-api.ts'
@@ -32,6 +34,7 @@ export class ShareManager implements ShareSessions {
     stateWrites: 0,
     stateBytes: 0,
   }
+  readonly losses: RetentionLosses
   readonly #options: ShareManagerOptions
   readonly #context: ShareContext
   readonly #sessions = new Map<string, MemberSession>()
@@ -42,12 +45,14 @@ export class ShareManager implements ShareSessions {
     const { environment, peers, settings } = options
     const { memoryMaxBytes } = environment.process
     this.#options = options
+    this.losses = new RetentionLosses(environment.clock)
     this.#context = {
       ...options,
       warnings: new RateLimitedLog(environment),
       stateClient: new ShareStateClient(peers, settings.groups.commitTimeoutMs),
       readBudget: new ShareReadBudget(budgetBytes('share_reads', memoryMaxBytes)),
       counts: this.counts,
+      losses: this.losses,
       memory: { usedBytes: 0, limitBytes: budgetBytes('share_partitions', memoryMaxBytes) },
     }
   }

@@ -1,5 +1,6 @@
 // A share partition at its leader, from its load until the leadership ends, it is fenced, or nobody has used it for a while. It passes
 // each event to the pure `SharePartition`, and then stores the changes, writes dead letters and wakes fetches.
+
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
@@ -22,8 +23,9 @@ import { consumerBound } from '../partition/replica-read.ts'
 import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
 import { DeadLetterWriter } from './dead-letter-writer.ts'
 import { FetchTurns } from './fetch-turns.ts'
+import type { RetentionLosses } from './retention-losses.ts'
 import { ShareLogReader, type ShareReadBudget } from './share-log-reader.ts'
-import type { ShareCounts, SharePartitionStatus } from './share-sessions-api.ts'
+import type { LoadedSharePartition, ShareCounts } from './share-sessions-api.ts'
 import type { SharePartitionId, ShareStateClient } from './share-state-client.ts'
 import { PREDECESSOR_LEASE_MS, ShareStateWriter } from './share-state-writer.ts'
 
@@ -40,6 +42,7 @@ export interface ShareContext extends BrokerContext {
   readonly readBudget: ShareReadBudget
   readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>
   readonly counts: ShareCounts
+  readonly losses: RetentionLosses
   readonly memory: { usedBytes: number; readonly limitBytes: number }
 }
 
@@ -75,6 +78,8 @@ export class SharePartitionHost implements PartitionWatcher {
   #loadError: VltavaError | null = null
   #sessionCount = 0
   #memoryBytes = 0
+  /** When the partition was loaded, or a member last took or finished a record. */
+  #activeAtMs = 0
 
   constructor(context: ShareContext, options: SharePartitionHostOptions) {
     const { environment, readBudget: budget } = context
@@ -117,11 +122,12 @@ export class SharePartitionHost implements PartitionWatcher {
     return this.#loaded === null ? this.#loadError : this.#loaded.stateWriter.lastError
   }
 
-  describe(): { readonly stateEpoch: number; readonly status: SharePartitionStatus } | null {
+  describe(): Pick<LoadedSharePartition, 'stateEpoch' | 'status' | 'idleMs'> | null {
     if (this.#loaded === null) return null
     const { stateEpoch, core, deadLetters } = this.#loaded
     const status = { ...core.summary, pauseReason: core.pauseReason, deadLetterError: deadLetters.lastError }
-    return { stateEpoch, status }
+    const idleMs = Math.floor(this.#context.environment.clock.monotonicMs() - this.#activeAtMs)
+    return { stateEpoch, status, idleMs }
   }
 
   /**
@@ -160,7 +166,7 @@ export class SharePartitionHost implements PartitionWatcher {
     const core = this.#loaded?.core
     if (core === undefined || this.endError !== null) return false
     const { log, remoteReads } = this.#options.role
-    core.onLogStart(log.logStartOffset)
+    this.#followLogStart(core)
     const offset = core.nextOffsetFor(memberId) ?? Number.POSITIVE_INFINITY
     return offset < this.#readableEndOffset && remoteReads?.isLoading(log, offset) !== true
   }
@@ -196,6 +202,7 @@ export class SharePartitionHost implements PartitionWatcher {
     })
     this.#dueTimer.arm(core.nextDueMs)
     this.turns.onAcquired(acquired.length)
+    if (acquired.length > 0) this.#activeAtMs = request.nowMs
     if (core.revision !== revision) this.onChange()
     return { acquired, batches: batches.build() }
   }
@@ -207,8 +214,10 @@ export class SharePartitionHost implements PartitionWatcher {
     if (this.#options.role.hasEnded) this.#endLeadership()
     if (this.endError !== null || this.#loaded === null) return this.endError ?? noLocksError()
     const { core, stateWriter, predecessorStopped } = this.#loaded
-    const error = core.acknowledge(memberId, acknowledgements, this.#context.environment.clock.monotonicMs())
+    const nowMs = this.#context.environment.clock.monotonicMs()
+    const error = core.acknowledge(memberId, acknowledgements, nowMs)
     if (error !== null || acknowledgements.every(({ type }) => type === 'renew')) return error
+    this.#activeAtMs = nowMs
     this.onChange()
     const storeError = await stateWriter.whenStored()
     await predecessorStopped
@@ -307,6 +316,7 @@ export class SharePartitionHost implements PartitionWatcher {
     })
     const parts = { id, role, core, stateWriter, reader: this.#reader, onWritten: () => this.onChange() }
     const hadOtherLeader = snapshot.leaderEpoch >= 0 && snapshot.leaderEpoch !== leaderEpoch
+    this.#activeAtMs = environment.clock.monotonicMs()
     this.#loaded = {
       stateEpoch,
       core,
@@ -338,13 +348,22 @@ export class SharePartitionHost implements PartitionWatcher {
     if (role.hasEnded) this.#endLeadership()
     if (this.endError !== null || this.#loaded === null) return
     const { core, stateWriter, deadLetters } = this.#loaded
-    core.onLogStart(role.log.logStartOffset)
+    this.#followLogStart(core)
     stateWriter.storeChanges()
     deadLetters.wake()
     this.#dueTimer.arm(core.nextDueMs)
     const { sharePartition, shareRange } = MEMORY_BYTES_PER_ITEM
     this.#setMemoryBytes(sharePartition + shareRange * core.state.ranges.length + 2 * core.reasonCharacters)
     this.turns.serve()
+  }
+
+  #followLogStart(core: SharePartition): void {
+    const { counts, losses, image } = this.#context
+    const { lostToRetention } = counts
+    core.onLogStart(this.#options.role.log.logStartOffset)
+    if (counts.lostToRetention === lostToRetention) return
+    const topic = image().topics.get(this.id.topicId)
+    if (topic !== undefined) losses.record(this.id.groupId, topic.name)
   }
 
   #armUnloadTimer(): void {

@@ -78,6 +78,8 @@ export interface LoadedSharePartition extends TopicPartition {
   readonly groupId: string
   readonly stateEpoch: number
   readonly status: SharePartitionStatus
+  /** The time since it was loaded, or a member last took or finished a record. */
+  readonly idleMs: number
 }
 
 export interface ShareSessions {

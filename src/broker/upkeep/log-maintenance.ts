@@ -1,4 +1,5 @@
 // Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction and checkpoints.
+
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { isCleanupHeld } from '../../model/recovery.ts'
@@ -11,6 +12,7 @@ import { checkpointLogs, startCheckpoints } from './checkpointer.ts'
 import { ClockCheck } from './clock-check.ts'
 import { CompactionPeers } from './compaction-peers.ts'
 import { LogCleaner } from './log-cleaner.ts'
+import { logProblems } from './log-problems.ts'
 import { ReplicaRepairer, type ReplicaRepairerOptions } from './replica-repairer.ts'
 import { RetentionCheck, type RetentionCheckOptions } from './retention-check.ts'
 
@@ -61,6 +63,7 @@ export class LogMaintenance {
   }
 
   *problems(): Iterable<NodeFinding> {
+    yield* logProblems(this.#options.identity.nodeId, this.#options.registry, this.#scrub)
     if (!this.#isCleanupHeld) return
     yield {
       code: 'cleanup-held',

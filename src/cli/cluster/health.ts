@@ -45,14 +45,15 @@ interface HealthOptions extends CommonOptions {
 
 export function addHealthCommand(cluster: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(cluster.command('health'))
-    .description(
-      'check the quorum, brokers, partitions, disks, versions, consumer groups and queues of any cluster',
-    )
+    .description('list the problems of any cluster, each with its cause and remedy')
     .option(
       '--wait [duration]',
       `check again until the cluster is reachable and healthy, for at most this long (${WAIT_DEFAULT} without a value)`,
     )
-    .option('--strict', 'count warnings as degraded: stalled groups, low disk space, mixed versions')
+    .option(
+      '--strict',
+      'count warnings, such as stalled groups or low disk space, as degraded; notices never count',
+    )
     .option(
       '--timeout <duration>',
       'the time limit of one check; a node gets a fifth of it to respond',

@@ -29,7 +29,7 @@ export class ClusterAdmin {
   }
 
   /**
-   * Checks the quorum, the brokers, the partitions, the disks, the versions and the consumer groups. The result reflects every stop
+   * Lists the problems of the cluster, from its quorum to its queues and backups, each with its cause and remedy. The result reflects every stop
    * and restart before the call, so `healthy` can gate a rolling restart. A cluster that cannot be reached is `unknown`, not an
    * error. The client needs `describe` on the cluster, on all topics and on all groups.
    * @throws VltavaError INVALID_ARGUMENT

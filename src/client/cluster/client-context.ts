@@ -7,11 +7,13 @@ import type { MetadataChange } from './cluster-view.ts'
 import type { Connections } from './connections.ts'
 import type { MetadataCache } from './metadata-cache.ts'
 
+export type ConnectionPool = Pick<Connections, 'dial' | 'connectedTo' | 'isBackingOff' | 'close'>
+
 /** State shared by all producers, consumers and admin calls of one client. */
 export interface ClientContext {
   readonly environment: ClientEnvironment
   readonly settings: ResolvedClientSettings
-  readonly connections: Connections
+  readonly connections: ConnectionPool
   readonly anyBroker: AnyBrokerSender
   readonly metadata: MetadataCache
   /** For the waits of all calls. It stops when the client closes. */

@@ -3,29 +3,32 @@
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import { AnyBrokerSender } from './any-broker.ts'
-import { type ClientContext, FetchSessionIds } from './client-context.ts'
+import { type ClientContext, type ConnectionPool, FetchSessionIds } from './client-context.ts'
 import { CLIENT_SOFTWARE, type ClientInit, resolveBootstrap } from './client-init.ts'
 import { ClusterView } from './cluster-view.ts'
 import { Connections } from './connections.ts'
 import { MetadataCache } from './metadata-cache.ts'
 
-export function createClientContext(init: ClientInit): ClientContext {
+/** @param pool replaces the client's own connections */
+export function createClientContext(init: ClientInit, pool?: ConnectionPool): ClientContext {
   const { settings } = init
   const { environment, bootstrapUrls } = resolveBootstrap(init)
   const { clock, random, log } = environment
   const view = new ClusterView()
-  const connections = new Connections({
-    environment,
-    settings,
-    software: CLIENT_SOFTWARE,
-    clusterId: () => view.clusterId,
-    onMetadataChange: (change) => {
-      context.metadata.applyMetadataChange(change)
-      for (const member of context.groupMemberListeners.values()) member.applyMetadataChange(change)
-      for (const coordinator of context.transactionCoordinators) coordinator.applyMetadataChange(change)
-    },
-    onGroupChanged: (memberId) => context.groupMemberListeners.get(memberId)?.heartbeatNow(),
-  })
+  const connections =
+    pool ??
+    new Connections({
+      environment,
+      settings,
+      software: CLIENT_SOFTWARE,
+      clusterId: () => view.clusterId,
+      onMetadataChange: (change) => {
+        context.metadata.applyMetadataChange(change)
+        for (const member of context.groupMemberListeners.values()) member.applyMetadataChange(change)
+        for (const coordinator of context.transactionCoordinators) coordinator.applyMetadataChange(change)
+      },
+      onGroupChanged: (memberId) => context.groupMemberListeners.get(memberId)?.heartbeatNow(),
+    })
   const anyBroker = new AnyBrokerSender({ clock, random, connections, view, bootstrapUrls })
   const metadata = new MetadataCache({ clock, random, log, settings, anyBroker, view })
   const context: ClientContext = {

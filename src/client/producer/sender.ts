@@ -2,8 +2,8 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { produce } from '../../protocol/produce.ts'
+import type { ConnectionPool } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, type PartitionView } from '../cluster/cluster-view.ts'
-import type { Connections } from '../cluster/connections.ts'
 import { isAuthenticationError } from '../cluster/retry.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
@@ -30,7 +30,7 @@ const REPLACED_LEADER_GRACE_MS = 500
 const ACKS_0_SOCKET_BUFFER_MAX_BYTES = 8 * 1024 * 1024
 
 export interface SenderOptions extends ProduceResultHandlerOptions {
-  readonly connections: Connections
+  readonly connections: ConnectionPool
 }
 
 /** The batches to send to one broker together: at most one per partition. */

@@ -102,6 +102,23 @@ export function certificateInfo(cert: string): CertificateInfo {
   return { serialNumber, validFrom, validTo, allowsClientAuth }
 }
 
+/** The CAs above the first certificate of `cert`. A bundle may hold a renewed CA beside the old one, so the one that ends last counts. */
+export function issuerValidities({
+  cert = '',
+  ca = '',
+}: TlsCredentials): readonly Pick<X509Certificate, 'subject' | 'validFrom' | 'validTo'>[] {
+  const [leaf, ...rest] = parsePem(cert + ca).flatMap(({ label, der }) => parseCertificate(label, der) ?? [])
+  if (leaf === undefined) return []
+  const candidates = rest.toSorted((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo))
+  const chain = [leaf]
+  for (let last = leaf; last.subject !== last.issuer; last = chain.at(-1)!) {
+    const issuer = candidates.find((one) => !chain.includes(one) && last.checkIssued(one))
+    if (issuer === undefined) break
+    chain.push(issuer)
+  }
+  return chain.slice(1).map(({ subject, validFrom, validTo }) => ({ subject, validFrom, validTo }))
+}
+
 function validityPeriodError({ validFrom, validTo }: X509Certificate, nowMs: number): string | null {
   if (nowMs > Date.parse(validTo)) return `expired on ${validTo}; renew it`
   return nowMs < Date.parse(validFrom)

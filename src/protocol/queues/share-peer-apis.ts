@@ -5,7 +5,7 @@ import {
   PEER_REQUEST_ITEMS_MAX,
   SHARE_SNAPSHOT_MAX_BYTES,
 } from '../../model/limits.ts'
-import { bytes, list, nullable, struct } from '../../schema/schema.ts'
+import { bytes, list, nullable, optional, struct } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
@@ -122,6 +122,8 @@ export const describeSharePartitions = defineApi({
         stateEpoch: countSchema,
         /** The state in the leader's memory. */
         status: shareStatusSchema,
+        /** The time since the partition was loaded, or a member last took or finished a record. */
+        idleMs: optional(countSchema),
       }),
       PARTITIONS_PER_GROUP_MAX,
     ),

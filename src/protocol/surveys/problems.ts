@@ -1,10 +1,11 @@
-import { PROBLEM_SEVERITIES } from '../../model/problems.ts'
-import { list, nullable, oneOf, struct, text } from '../../schema/schema.ts'
-import { defineApi } from '../api.ts'
+import { type Finding, PROBLEM_SEVERITIES, type ProblemCode } from '../../model/problems.ts'
+import { boolean, integer, list, nullable, oneOf, struct, text } from '../../schema/schema.ts'
+import { defineApi, type ResponseOf } from '../api.ts'
 
 export const PROBLEM_TEXT_MAX_CHARACTERS = 2_000
 /** Leaves room for a hundred codes, each with its examples and a count of the rest. */
 export const PROBLEMS_PER_RESPONSE_MAX = 1_000
+export const PROBLEM_SURVEY_WAIT_MAX_MS = 10_000
 
 const problemText = text(PROBLEM_TEXT_MAX_CHARACTERS)
 
@@ -14,10 +15,15 @@ export const surveyProblems = defineApi({
   effect: 'read',
   version: 0,
   caller: 'client',
-  servedBy: 'broker',
+  servedBy: 'node',
   oneWay: false,
-  doc: 'Reports the problems that this broker knows of, each with its cause and remedy.',
-  request: struct({}),
+  doc: 'Reports the problems that this node knows of, each with its cause and remedy.',
+  request: struct({
+    /** How long a broker may wait for other nodes. It reports the queues that it could not measure by then as unchecked. */
+    waitMs: integer(0, PROBLEM_SURVEY_WAIT_MAX_MS),
+    /** Set by a broker that asks a controller for its client. The response then covers only the node's certificate and disk. */
+    isRelayed: boolean(),
+  }),
   response: struct({
     /** The worst first. After a few problems with one code, a last entry counts the rest. */
     problems: list(
@@ -38,3 +44,10 @@ export const surveyProblems = defineApi({
   }),
   errors: [],
 })
+
+export type ReportedProblem = ResponseOf<typeof surveyProblems>['problems'][number]
+
+/** A later release may report a code that this one does not know. It is shown like the others. */
+export function fromReportedProblem({ code, command, ...rest }: ReportedProblem): Finding {
+  return { ...rest, code: code as ProblemCode, command: command ?? undefined }
+}

@@ -1,8 +1,14 @@
 // Cluster-wide metrics with kafka_exporter's names. Dashboards sum them over all targets, so only the unfenced broker with the
 // lowest id reports them. The active controller does not, because some setups scrape only brokers.
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { type ClusterImage, isBrokerUnfenced } from '../../metadata/cluster-image.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, Sample } from './metric-row.ts'
+
+export function isClusterReporter({ image, services }: BrokerNode): boolean {
+  const unfenced = [...image.brokers.values()].filter(isBrokerUnfenced).map(({ brokerId }) => brokerId)
+  return Math.min(...unfenced) === services.nodeId
+}
 
 function clusterMetric(
   metric: Pick<MetricDefinition, 'name' | 'help' | 'labels'>,
@@ -13,13 +19,7 @@ function clusterMetric(
     type: 'gauge',
     // Omit the metric on stale metadata: this broker may have been fenced, and another may be reporting it.
     needsCurrentMetadata: true,
-    samples({ broker }) {
-      if (broker === null) return []
-      const unfenced = [...broker.image.brokers.values()]
-        .filter(isBrokerUnfenced)
-        .map(({ brokerId }) => brokerId)
-      return Math.min(...unfenced) === broker.services.nodeId ? samples(broker.image) : []
-    },
+    samples: ({ broker }) => (broker !== null && isClusterReporter(broker) ? samples(broker.image) : []),
   }
 }
 

@@ -1,4 +1,5 @@
 import type { BrokerNode } from '../../broker/broker-node.ts'
+import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import type { SecurityServices } from '../../guard/guard.ts'
 import type { ListenerCapacity } from '../../net/node/listening.ts'
@@ -34,5 +35,6 @@ export interface MetricDefinition {
     node: MetricsSource,
     lagReport: () => Promise<GroupLagReport>,
     queueReport: () => Promise<QueueReport>,
+    readHealth?: () => Promise<ClusterHealth | null>,
   ) => Iterable<Sample> | Promise<Iterable<Sample>>
 }

@@ -3,6 +3,7 @@
 
 import { createRequire } from 'node:module'
 import type { Counter, Gauge, Registry } from 'prom-client'
+import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
 import type { HttpResponse } from '../../net/transport.ts'
 import { AUDIT_METRICS } from './audit-metrics.ts'
 import { BROKER_METRICS } from './broker-metrics.ts'
@@ -11,10 +12,12 @@ import { CONTROLLER_METRICS } from './controller-metrics.ts'
 import { DISK_METRICS } from './disk-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
 import { type GroupLagReport, measureGroupLag } from './group-survey.ts'
+import { HealthMonitor } from './health-monitor.ts'
 import { JOURNAL_METRICS } from './journal-metrics.ts'
 import { MEMORY_METRICS } from './memory-metrics.ts'
 import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 import { PARTITION_METRICS } from './partition-metrics.ts'
+import { PROBLEM_METRICS } from './problem-metrics.ts'
 import { QUEUE_METRICS } from './queue-metrics.ts'
 import { measureQueues, type QueueReport } from './queue-survey.ts'
 import { QUOTA_METRICS } from './quota-metrics.ts'
@@ -26,6 +29,7 @@ import { TRANSACTION_METRICS } from './transaction-metrics.ts'
 export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...BROKER_METRICS,
   ...CLUSTER_METRICS,
+  ...PROBLEM_METRICS,
   ...PARTITION_METRICS,
   ...GROUP_METRICS,
   ...QUEUE_METRICS,
@@ -47,6 +51,7 @@ export class MetricsEndpoint {
   readonly #node: MetricsSource
   readonly #loadPrometheus: () => Prometheus
   #registry: Registry | null = null
+  #healthMonitor: HealthMonitor | null = null
   #reportsOfCurrentScrape: Promise<readonly [GroupLagReport, QueueReport]> | null = null
   #scrapeInProgress: Promise<string> | null = null
 
@@ -79,6 +84,11 @@ export class MetricsEndpoint {
     }
     const lagReport = async (): Promise<GroupLagReport> => (await reports())[0]
     const queueReport = async (): Promise<QueueReport> => (await reports())[1]
+    const readHealth = async (): Promise<ClusterHealth | null> => {
+      if (node.broker === null) return null
+      this.#healthMonitor ??= new HealthMonitor(node.broker)
+      return await this.#healthMonitor.read()
+    }
     for (const { name, help, type, labels, needsCurrentMetadata, samples } of METRIC_DEFINITIONS) {
       const metric = {
         name,
@@ -87,7 +97,7 @@ export class MetricsEndpoint {
         registers: [registry],
         async collect(this: Counter | Gauge) {
           const isUnknown = needsCurrentMetadata === true && node.broker?.isMetadataStale === true
-          const found = isUnknown ? [] : await samples(node, lagReport, queueReport)
+          const found = isUnknown ? [] : await samples(node, lagReport, queueReport, readHealth)
           this.reset()
           // For a metric without labels, reset() leaves a sample of 0, even if this node has no value to report.
           if (labels.length === 0) this.remove()

@@ -13,7 +13,6 @@ import { minIsrLookup } from '../../metadata/eligible-replicas.ts'
 import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { surveyProblems } from '../../protocol/surveys/problems.ts'
 import {
   PARTITION_CONDITIONS,
   STORE_PROBLEM_MAX_CHARACTERS,
@@ -24,8 +23,6 @@ import {
 } from '../../protocol/surveys/surveys.ts'
 import { surveyTraffic } from '../../protocol/surveys/traffic.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
-import { nodeProblems } from '../problems/node-problems.ts'
-import { reportProblems } from '../problems/problem-report.ts'
 import { measureGroupLag } from './group-survey.ts'
 import { countWhere, hostedPartitions, isUnderReplicated } from './hosted-partitions.ts'
 import { TrafficSampler, totalTraffic } from './traffic-sampler.ts'
@@ -47,9 +44,6 @@ export function addStatsHandlers(router: AuthorizingRouter, node: StatsSource): 
   const traffic = new TrafficSampler(broker, node.environment)
   router.handle(surveyTraffic, ({ body }) => ({ body: traffic.survey(body.topic) }))
   router.handle(surveyBroker, () => ({ body: brokerStats(node) }))
-  router.handle(surveyProblems, (_call, permissions) => ({
-    body: { problems: reportProblems(nodeProblems(node), permissions) },
-  }))
   router.handle(surveyTopics, ({ body }) => {
     broker.requireMetadata()
     const { metadataOffset, topics } = broker.image

@@ -1,6 +1,8 @@
 // Collects the problems that a node knows of.
+
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import { taskProblems } from './task-problems.ts'
 
 export interface ProblemSource {
   readonly broker: BrokerNode
@@ -8,5 +10,11 @@ export interface ProblemSource {
 
 /** Does no I/O. */
 export function nodeProblems({ broker }: ProblemSource): readonly NodeFinding[] {
-  return [...broker.featureProblems]
+  return [
+    ...broker.featureProblems,
+    ...taskProblems(broker.tasks.monitor, {
+      nodeId: broker.services.nodeId,
+      nowMs: broker.services.environment.clock.monotonicMs(),
+    }),
+  ]
 }

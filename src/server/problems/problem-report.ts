@@ -2,14 +2,12 @@
 import { groupBy } from '../../base/group-by.ts'
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import { compareSeverities, type NodeFinding, PROBLEMS, severityOf } from '../../model/problems.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
 import {
   PROBLEM_TEXT_MAX_CHARACTERS,
   PROBLEMS_PER_RESPONSE_MAX,
-  type surveyProblems,
+  type ReportedProblem,
 } from '../../protocol/surveys/problems.ts'
 
-type ReportedProblem = ResponseOf<typeof surveyProblems>['problems'][number]
 type Viewer = Pick<Permissions, 'may' | 'mayDescribe'>
 
 const EXAMPLES_PER_CODE_MAX = 5

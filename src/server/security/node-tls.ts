@@ -1,8 +1,10 @@
 // Hot-reloads a node's TLS files by polling, because file watchers miss the symlink swaps of Kubernetes and certbot.
+
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type CertificateInfo, certificateInfo } from '../../net/node/tls-credentials.ts'
+import type { NodeFinding } from '../../model/problems.ts'
+import { type CertificateInfo, certificateInfo, issuerValidities } from '../../net/node/tls-credentials.ts'
 import type { ListenerTls, TlsCredentials } from '../../net/tls.ts'
 import { withCredentials, withForcedTls } from '../../net/tls-transport.ts'
 import type { Transport } from '../../net/transport.ts'
@@ -12,6 +14,8 @@ import { parseTlsFiles, readTlsFiles, type TlsFiles } from './tls-files.ts'
 export const RELOAD_INTERVAL_MS = 1_000
 /** Warn during this final fraction of the certificate's lifetime. Renewal tools act in the last third. */
 const EXPIRY_WARNING_FRACTION = 0.1
+/** A tenth of a CA's lifetime would be years. */
+const CA_EXPIRY_WARNING_MAX_MS = 30 * 24 * 60 * 60 * 1_000
 
 export interface NodeTlsOptions {
   readonly config: TlsConfig
@@ -25,6 +29,7 @@ interface LoadedTls {
   readonly credentials: TlsCredentials
   readonly outgoingCredentials: TlsCredentials
   readonly certificate: CertificateInfo
+  readonly issuers: ReturnType<typeof issuerValidities>
 }
 
 export class NodeTls {
@@ -55,6 +60,43 @@ export class NodeTls {
     return [this.#reloadErrorMessage === null ? null : stale, this.#expiryWarning()].filter(
       (text) => text !== null,
     )
+  }
+
+  *problems(): Iterable<NodeFinding> {
+    const { certificate, issuers } = this.#loadedTls
+    const nowMs = this.#options.clock.wallMs()
+    // After the expiry, new connections fail, and a node that is stopped cannot join again.
+    const expiry = (what: string, validTo: string, advice: string): NodeFinding =>
+      Date.parse(validTo) < nowMs
+        ? {
+            code: 'certificate-expiring',
+            severity: 'degraded',
+            message: `${what} expired on ${validTo}`,
+            advice,
+          }
+        : { code: 'certificate-expiring', message: `${what} expires on ${validTo}`, advice }
+    if (isEnding(certificate, nowMs)) {
+      const advice = 'Renew the file in ssl.certificate.location. The node loads it without a restart.'
+      yield expiry('its certificate', certificate.validTo, advice)
+    }
+    for (const issuer of issuers) {
+      if (!isEnding(issuer, nowMs) || Date.parse(issuer.validTo) - nowMs > CA_EXPIRY_WARNING_MAX_MS) continue
+      const advice =
+        'Make all nodes and clients trust a new CA beside this one. Then issue new certificates with it.'
+      yield expiry(
+        `the CA of its certificate (${issuer.subject.replaceAll('\n', ', ')})`,
+        issuer.validTo,
+        advice,
+      )
+    }
+    if (this.#reloadErrorMessage !== null) {
+      yield {
+        code: 'tls-files-unusable',
+        message: 'its TLS files have changed and cannot be used, so it keeps the previous ones',
+        advice:
+          'Correct them before the node restarts, or it will not start. The event tls-reload-failed in its log has the reason.',
+      }
+    }
   }
 
   secure(transport: Transport): Transport {
@@ -107,11 +149,20 @@ export class NodeTls {
   }
 
   #expiryWarning(): string | null {
-    const { validFrom, validTo } = this.#loadedTls.certificate
-    const leftMs = Date.parse(validTo) - this.#options.clock.wallMs()
-    if (leftMs > (Date.parse(validTo) - Date.parse(validFrom)) * EXPIRY_WARNING_FRACTION) return null
-    return `The certificate ${leftMs < 0 ? 'expired' : 'expires'} on ${validTo}; renew ssl.certificate.location.`
+    const { certificate } = this.#loadedTls
+    const nowMs = this.#options.clock.wallMs()
+    if (!isEnding(certificate, nowMs)) return null
+    const { validTo } = certificate
+    return `The certificate ${Date.parse(validTo) < nowMs ? 'expired' : 'expires'} on ${validTo}; renew ssl.certificate.location.`
   }
+}
+
+function isEnding(
+  { validFrom, validTo }: Pick<CertificateInfo, 'validFrom' | 'validTo'>,
+  nowMs: number,
+): boolean {
+  const endMs = Date.parse(validTo)
+  return endMs - nowMs <= (endMs - Date.parse(validFrom)) * EXPIRY_WARNING_FRACTION
 }
 
 function tlsFiles({ config }: NodeTlsOptions): TlsFiles {
@@ -137,6 +188,7 @@ function parseAndCheckTlsFiles(rawPemFiles: TlsCredentials, options: NodeTlsOpti
     rawPemFiles,
     credentials,
     certificate,
+    issuers: issuerValidities(credentials),
     outgoingCredentials: allowsClientAuth ? credentials : { ca: credentials.ca },
   }
 }

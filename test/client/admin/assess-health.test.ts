@@ -4,6 +4,7 @@ import { assessHealth } from '../../../src/client/admin/health/assess-health.ts'
 import type { TopicCounts } from '../../../src/client/admin/health/conditions.ts'
 import type { BrokerContact, ObservedCluster } from '../../../src/client/admin/health/observation.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
+import type { ProblemSeverity } from '../../../src/model/problems.ts'
 
 const STATS = {
   software: 'vltava/1',
@@ -39,6 +40,8 @@ const HEALTHY: ObservedCluster = {
   ...second(UP),
   ...topic({}),
 }
+const reported = (code: string, severity: ProblemSeverity): Change =>
+  second({ ...UP, problems: [{ code, severity, message: 'm', advice: 'a', command: null }] })
 const SILENT = { kind: 'silent', reason: 'refused' } as const
 
 describe('assessHealth', () => {
@@ -74,6 +77,10 @@ describe('assessHealth', () => {
     ['a full follower', stats({ isDiskFull: true, leaders: 0 }), 'degraded disk-full'],
     ['a damaged log', stats({ offlineLogs: 1 }), 'degraded logs-offline'],
     ['stuck dead letters', { stuckQueues: [{ queue: 'q', error: 'no' }] }, 'healthy dead-letters-stuck'],
+    ['an older broker', second({ ...UP, problems: 'unsupported' }), 'healthy problems-unchecked'],
+    ['a broker whose report fails', second({ ...UP, problems: 'no response' }), 'unknown problems-unchecked'],
+    ["a later release's problem", reported('new-code', 'degraded'), 'degraded new-code'],
+    ['a notice', reported('dead-letters-pending', 'notice'), 'healthy'],
     ['a filling disk', stats({ isRoomScarce: true }), 'healthy disk-low'],
     ['two versions', stats({ software: 'vltava/2' }), 'healthy mixed-versions'],
     ['an older controller', { quorum: { ...QUORUM, olderNodes: [9] } }, 'healthy mixed-versions'],
@@ -100,6 +107,26 @@ describe('assessHealth', () => {
     const health = assessHealth({ error: new VltavaError(error) }, false)
     expect(health).toMatchObject({ status, problems: [{ code }], partitions: null, quorum: null })
   })
+
+  it.each<[string, Change, boolean]>([
+    ['every partition has an intact leader', {}, true],
+    ['a partition is offline', topic({ offline: 1 }), false],
+    ['ACLs hide topics', topic({}, true), false],
+    ['no controller is active', { quorum: 'no leader', topics: null }, false],
+    ['another broker has just died', second(SILENT), false],
+    ['another broker has lost a log', stats({ offlineLogs: 1 }), false],
+    ['another broker has corrupt records', reported('logs-damaged', 'degraded'), false],
+    ['another broker did not report', second({ ...UP, problems: 'no response' }), false],
+  ])(
+    'a broker is down, and %s -> giving it up is advised only if it holds no last copy',
+    (_, change, isSafe) => {
+      const cluster = { ...HEALTHY, ...change }
+      const brokers = [...cluster.brokers, { brokerId: 3, url: 'ws://c:1', fenced: true, contact: SILENT }]
+      const { problems } = assessHealth({ ...cluster, brokers }, false)
+      const { advice } = problems.find(({ code }) => code === 'broker-down')!
+      expect(advice).toContain(isSafe ? 'replace or decommission it' : 'do not erase its disk')
+    },
+  )
 
   it("a group's name with shell syntax -> stays one word of the suggested command", () => {
     const { problems } = assessHealth({ ...HEALTHY, groups: { ...GROUPS, stalled: ['a; b'] } }, false)

@@ -194,7 +194,7 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['list-partition-reassignments', ['describe cluster'], {}],
   ['read-metadata-log', ['describe cluster', 'describe-configs cluster'], { fromOffset: 0, maxBytes: 1 }],
   ['survey-broker', ['describe cluster'], {}],
-  ['survey-problems', ['describe cluster'], {}],
+  ['survey-problems', ['describe cluster'], { waitMs: 0, isRelayed: false }],
   ['survey-topics', [], { knownOffset: null }],
   ['survey-logs', [], { topic, everyReplica: false }],
   ['survey-lags', [], {}],

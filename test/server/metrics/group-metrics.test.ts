@@ -43,7 +43,8 @@ describe('metrics of groups', () => {
       'group_max_lag{group=G} 2',
       expect.stringMatching(/^group_max_lag_seconds\{group=G\} 1\d{3}\b/),
     ])
-    expect(measure).toHaveBeenCalledTimes(1)
+    // The second one is that of the health check behind vltava_problems.
+    expect(measure).toHaveBeenCalledTimes(2)
     await client.admin.groups.delete(group)
     expect(await scrape()).toBeNull()
   })

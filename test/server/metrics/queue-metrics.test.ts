@@ -126,6 +126,7 @@ describe('metrics of queues', () => {
       topicId,
       partition: 0,
       stateEpoch: 0,
+      idleMs: 0,
       status,
     })
     vi.spyOn(broker.services.shares, 'loadedPartitions').mockImplementation(function* () {

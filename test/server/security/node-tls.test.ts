@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { PEM_FILE_MAX_BYTES } from '../../../src/model/limits.ts'
+import { severityOf } from '../../../src/model/problems.ts'
 import type { Transport } from '../../../src/net/transport.ts'
 import { readConfig } from '../../../src/server/config.ts'
 import type { ConfigSource } from '../../../src/server/config-sources.ts'
@@ -10,7 +11,7 @@ import { NodeTls, RELOAD_INTERVAL_MS } from '../../../src/server/security/node-t
 import { readTlsConfig } from '../../../src/server/security/tls-config.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
-import { DAY_MS, testAuthority, writeCertificates } from '../../support/certificates.ts'
+import { DAY_MS, testAuthority, testCertificate, writeCertificates } from '../../support/certificates.ts'
 
 const authority = testAuthority()
 const own = authority.issue()
@@ -91,6 +92,7 @@ describe('the TLS files of a node', () => {
         { level: 'error', event: 'tls-reload-failed', fields: { reason: expect.stringMatching(reason) } },
       ])
       expect(tls.warnings).toEqual([expect.stringContaining('tls-reload-failed')])
+      expect([...tls.problems()]).toMatchObject([{ code: 'tls-files-unusable' }])
       reissue({})
       await settle(tls)
       expect(tls.listener.credentials().cert).not.toBe(own.cert)
@@ -159,5 +161,36 @@ describe('the TLS files of a node', () => {
     const reasons = log.events.map(({ fields }) => fields['reason'])
     expect(reasons).toEqual([expect.stringContaining('expires on'), expect.stringContaining('expired on')])
     expect(tls.warnings).toEqual([reasons[1]])
+  })
+
+  it('the certificate nears its end, and ends -> a warning, and then a problem that holds up a restart', async () => {
+    const tls = await open()
+    const seen = [20, 8, 3].map((days) => {
+      clock.advance(days * DAY_MS)
+      return [...tls.problems()]
+        .filter(({ message }) => message.startsWith('its certificate'))
+        .map(severityOf)
+    })
+    expect(seen).toEqual([[], ['warning'], ['degraded']])
+  })
+
+  it('only the CA nears its end -> a problem that names it; an unrelated CA in the bundle -> none', async () => {
+    const untilMs = Date.now() + 900 * DAY_MS
+    reissue({ untilMs })
+    const tls = await open()
+    const lasting = testCertificate({ commonName: 'Lasting', use: 'authority', untilMs }, null)
+    const { cert, key } = testCertificate({ untilMs }, lasting)
+    clock.advance(29 * DAY_MS)
+    expect([...tls.problems()]).toMatchObject([
+      { message: expect.stringContaining('CN=Test authority) expires') },
+    ])
+    for (const [name, text] of Object.entries({
+      'ca.pem': authority.ca + lasting.cert,
+      'node.pem': cert,
+      'node.key': key,
+    }))
+      put(name, text)
+    await settle(tls)
+    expect([...tls.problems()]).toEqual([])
   })
 })

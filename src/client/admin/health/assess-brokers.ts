@@ -7,16 +7,48 @@ import { brokerState, statsOf } from './broker-state.ts'
 import { DISK_SPACE_ADVICE, OFFLINE_LOGS_ADVICE } from './conditions.ts'
 import type { ObservedBroker, ObservedCluster } from './observation.ts'
 
+const LOOPBACK_URL = /^wss?:\/\/(127\.0\.0\.1|localhost|\[::1\]):/
+/** With these, a broker that is down may have records that no running one has intact. */
+const DAMAGE_CODES: ReadonlySet<string> = new Set([
+  'logs-damaged',
+  'logs-unreadable',
+  'history-damaged',
+  'history-lost',
+])
+
 export function brokerProblems(cluster: ObservedCluster): readonly Finding[] {
-  return cluster.brokers.flatMap((broker) => [...stateProblems(broker, cluster), ...diskProblems(broker)])
+  return cluster.brokers.flatMap((broker) =>
+    [...stateProblems(broker, cluster), ...diskProblems(broker)].map((finding) => ({
+      ...finding,
+      brokerId: broker.brokerId,
+    })),
+  )
 }
 
-function* stateProblems(broker: ObservedBroker, { quorum }: ObservedCluster): Iterable<Finding> {
+/** Whether every partition is known to have an intact leader, which has all committed records. */
+function areOtherCopiesKnown({ topics, brokers }: ObservedCluster): boolean {
+  if (topics === null || topics.hidesTopics || topics.topics.some(({ offline }) => offline > 0)) return false
+  return brokers.every((broker) => {
+    const state = brokerState(broker)
+    if (state !== 'up') return broker.fenced
+    const problems = 'problems' in broker.contact ? (broker.contact.problems ?? []) : []
+    const isDamaged =
+      typeof problems === 'string'
+        ? problems === 'no response'
+        : problems.some(({ code }) => DAMAGE_CODES.has(code))
+    return statsOf(broker)?.offlineLogs === 0 && !isDamaged
+  })
+}
+
+function* stateProblems(broker: ObservedBroker, cluster: ObservedCluster): Iterable<Finding> {
   const { brokerId, url, contact } = broker
   const name = `Broker ${brokerId}`
   const state = brokerState(broker)
   if (state === 'down') {
-    const advice = 'Start it again. If it is gone for good, decommission it.'
+    const start = `Start it again with its data directory${LOOPBACK_URL.test(url) ? ', in a local cluster with "vltava cluster up"' : ''}.`
+    const advice = areOtherCopiesKnown(cluster)
+      ? `${start} If it is gone for good, replace or decommission it.`
+      : `${start} It may hold the only copy of some records, so do not erase its disk or decommission it.`
     yield { code: 'broker-down', message: `${name} is down`, advice }
   } else if (contact.kind === 'silent') {
     yield {
@@ -27,7 +59,7 @@ function* stateProblems(broker: ObservedBroker, { quorum }: ObservedCluster): It
   } else if (state === 'starting' || state === 'stopping') {
     const advice = `Wait until it ${state === 'starting' ? 'is ready' : 'has stopped, and start it again'}. Its log shows the progress.`
     yield { code: 'broker-not-ready', message: `${name} is ${state}`, advice }
-  } else if (state === 'cut off' && quorum !== 'no leader') {
+  } else if (state === 'cut off' && cluster.quorum !== 'no leader') {
     yield {
       code: 'broker-cut-off',
       message: `${name} has no contact with the active controller`,

@@ -63,13 +63,14 @@ function statusOf(worst: ClusterProblem['severity'] | undefined, isStrict: boole
 /** Sorts the findings, the worst first. Several brokers may report the same one. */
 function listProblems(findings: readonly Finding[]): readonly (ClusterProblem | ClusterNotice)[] {
   const all = findings.map((finding) => {
-    const { code, message, advice, command } = finding
+    const { code, message, advice, command, brokerId } = finding
     return {
       code,
       severity: severityOf(finding),
       message,
       advice,
       command: command === undefined ? null : `vltava ${command}`,
+      ...(brokerId !== undefined && { brokerId }),
     }
   })
   return [...new Map(all.map((one) => [`${one.code} ${one.severity} ${one.message}`, one])).values()].sort(

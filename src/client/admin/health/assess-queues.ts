@@ -1,12 +1,15 @@
-// The problems of queues. No I/O.
+// The problems of queues whose coordinator is too old to report them. No I/O.
 import type { Finding } from '../../../model/problems.ts'
 import { stuckQueueRemedy } from './conditions.ts'
 import type { ObservedCluster } from './observation.ts'
 
-export function* queueProblems({ stuckQueues }: ObservedCluster): Iterable<Finding> {
-  const [first] = stuckQueues
-  if (first === undefined) return
-  const others = stuckQueues.length > 1 ? ` and ${stuckQueues.length - 1} more` : ''
-  const message = `Queue ${JSON.stringify(first.queue)}${others} cannot write dead letters`
-  yield { code: 'dead-letters-stuck', message, ...stuckQueueRemedy(first) }
+const QUEUES_NAMED_MAX = 10
+
+/** A newer coordinator reports the same message, so that the two are merged. */
+export function queueProblems({ stuckQueues }: ObservedCluster): readonly Finding[] {
+  return stuckQueues.slice(0, QUEUES_NAMED_MAX).map((stuck) => ({
+    code: 'dead-letters-stuck',
+    message: `Queue ${JSON.stringify(stuck.queue)} cannot write dead letters`,
+    ...stuckQueueRemedy(stuck),
+  }))
 }

@@ -1,5 +1,6 @@
 // The problems that the brokers report themselves. No I/O.
-import type { Finding, ProblemCode } from '../../../model/problems.ts'
+import type { Finding } from '../../../model/problems.ts'
+import { fromReportedProblem } from '../../../protocol/surveys/problems.ts'
 import type { ObservedCluster } from './observation.ts'
 
 export function* reportedProblems({ brokers }: ObservedCluster): Iterable<Finding> {
@@ -8,15 +9,21 @@ export function* reportedProblems({ brokers }: ObservedCluster): Iterable<Findin
     if (contact.kind !== 'serving' || typeof contact.stats === 'string') continue
     const { problems = [] } = contact
     if (problems === 'unsupported') {
+      // Only a warning, or the check could not gate an upgrade from that release.
       yield {
         code: 'problems-unchecked',
         message: `Broker ${brokerId} runs a release that does not report its problems`,
         advice: 'Read its log, and upgrade it.',
+        brokerId,
       }
-      continue
-    }
-    // A later release may report a code that this one does not know. It is shown like the others.
-    for (const { code, command, ...rest } of problems)
-      yield { ...rest, code: code as ProblemCode, command: command ?? undefined }
+    } else if (problems === 'no response') {
+      yield {
+        code: 'problems-unchecked',
+        severity: 'unknown',
+        message: `Broker ${brokerId} did not report its problems`,
+        advice: 'Check again, with a longer timeout if it is busy. If this stays, read its log.',
+        brokerId,
+      }
+    } else yield* problems.map(fromReportedProblem)
   }
 }

@@ -1,4 +1,4 @@
-// The conditions and the advice that `admin.cluster.health` and the console's alerts have in common.
+// The conditions and the remedies that several parts of the health check share.
 import { operand, printableLine, shellQuote } from '../../../base/printable.ts'
 import type { TopicHealth } from '../cluster-summary-admin.ts'
 
@@ -7,9 +7,9 @@ export const NO_CONTROLLER_ADVICE =
 export const SILENT_VOTER_ADVICE =
   'Elections need a majority of the controllers. Start it again, on an empty disk if its own is lost.'
 export const DISK_SPACE_ADVICE =
-  'Free space, lower retention.ms of the largest topics, or plan a move of its replicas.'
+  'Enlarge the disk, or move replicas to other brokers. Never delete files in the data directory. A lower retention.ms also frees space, but deletes the older records for good.'
 export const OFFLINE_LOGS_ADVICE =
-  'Its own log names the files. If the disk is failing, plan a move of its replicas.'
+  'Its own log names the files. Keep them while their partition has no leader, because they may be the only copy. If the disk is failing, move its replicas to other brokers.'
 
 type CountedCondition = 'offline' | 'belowMinimum' | 'underReplicated'
 
@@ -66,7 +66,7 @@ function isTypable(name: string): boolean {
 export function transactionRemedy(transactionalId: string | null): Remedy {
   return {
     advice:
-      'Consumers cannot read past an open transaction. Check its producer; if that is gone for good, abort the transaction.',
+      'Consumers cannot read past an open transaction. Check its producer; if that is gone for good, abort the transaction, which discards its uncommitted records.',
     command:
       transactionalId !== null && isTypable(transactionalId)
         ? `transaction describe ${shellQuote(transactionalId)}`
@@ -94,6 +94,10 @@ export function stuckQueueRemedy({
 }): Remedy {
   return {
     advice: `The failed records are kept until their letters are written. ${printableLine(error)}`,
-    command: isTypable(queue) ? `queue describe ${shellQuote(queue)}` : 'queue list',
+    command: queueCommand(queue),
   }
+}
+
+export function queueCommand(queue: string): string {
+  return isTypable(queue) ? `queue describe ${shellQuote(queue)}` : 'queue list'
 }

@@ -23,8 +23,10 @@ export interface ClusterProblem {
   readonly message: string
   /** What to do about it. */
   readonly advice: string
-  /** A `vltava` command that shows more, without connection options; null if there is none. */
+  /** A `vltava` command that shows more or applies the remedy, without connection options; null if there is none. */
   readonly command: string | null
+  /** The broker whose state or disk the problem is about; absent for other problems. */
+  readonly brokerId?: NodeId
 }
 
 /** Something that deserves a look, such as dead letters. It never changes the status, even with `strict`. */

@@ -2,8 +2,7 @@
 
 import type { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../../model/ids.ts'
-import type { ResponseOf } from '../../../protocol/api.ts'
-import type { surveyProblems } from '../../../protocol/surveys/problems.ts'
+import type { ReportedProblem } from '../../../protocol/surveys/problems.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
 import type { BlockingTransaction } from '../../common/blocking-transaction.ts'
 import type { TopicPartition } from '../../common/topic-partition.ts'
@@ -22,7 +21,7 @@ export type BrokerContact =
       /** `denied` by ACLs, or `unsupported` by release 0.1.0. */
       readonly stats: BrokerStats | 'denied' | 'unsupported'
       /** Absent unless there are stats. `unsupported` by releases before 0.4.0. */
-      readonly problems?: ResponseOf<typeof surveyProblems>['problems'] | 'unsupported' | undefined
+      readonly problems?: readonly ReportedProblem[] | 'unsupported' | 'no response' | undefined
     }
 
 export interface ObservedBroker extends Pick<BrokerView, 'brokerId' | 'url' | 'fenced'> {

@@ -9,7 +9,7 @@ import type { MetadataOffset, NodeId } from '../../../model/ids.ts'
 import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
 import { describeQuorum } from '../../../protocol/quorum-admin.ts'
 import { describePermissions } from '../../../protocol/security/permissions.ts'
-import { surveyProblems } from '../../../protocol/surveys/problems.ts'
+import { PROBLEM_SURVEY_WAIT_MAX_MS, surveyProblems } from '../../../protocol/surveys/problems.ts'
 import { surveyBroker } from '../../../protocol/surveys/surveys.ts'
 import type { Call } from '../../cluster/call.ts'
 import type { BrokerView, MetadataResponse } from '../../cluster/cluster-view.ts'
@@ -72,13 +72,16 @@ export async function observeCluster(call: Call, timeoutMs: number): Promise<Obs
     contact.kind === 'silent' ? broker.brokerId : [],
   )
   const isComplete = probes.every(({ broker, contact }) => broker.fenced || contact.kind === 'serving')
+  const hasOlderBroker = serving.some(
+    ({ contact }) => 'problems' in contact && contact.problems === 'unsupported',
+  )
   const [groups, stuckQueues, { quorum, current, topics }] = await Promise.all([
     observeGroups(call.renewed(stepMs), {
       brokers: serving.map(({ broker }) => broker),
       isComplete,
       isRestricted,
     }),
-    isComplete && first.controllerId !== null ? observeQueues(call.renewed(stepMs)) : [],
+    hasOlderBroker && isComplete && first.controllerId !== null ? observeQueues(call.renewed(stepMs)) : [],
     observeMetadata(call, serving, { startMs, stepMs, isRestricted, silentBrokers }),
   ])
   const contacts = new Map(probes.map(({ broker, contact }) => [broker.brokerId, contact]))
@@ -107,27 +110,31 @@ async function probe(call: Call, broker: BrokerView): Promise<Probe> {
   // Brokers without this API have no ACLs.
   const hasAcls = !(permissions instanceof VltavaError)
   if (!hasAcls && permissions.code !== 'UNSUPPORTED_VERSION') return failed(permissions)
+  const waitMs = Math.min(Math.floor(call.remainingMs / 2), PROBLEM_SURVEY_WAIT_MAX_MS)
   // Skip the request without permission: each denial would add a line to the audit log.
   const [stats, report] =
     hasAcls && !permissions.cluster.includes('describe')
       ? (['denied', undefined] as const)
       : await Promise.all([
           queryBroker(call, broker, surveyBroker, {}),
-          queryBroker(call, broker, surveyProblems, {}),
+          queryBroker(call, broker, surveyProblems, { waitMs, isRelayed: false }),
         ])
   if (stats instanceof VltavaError && stats.code !== 'UNSUPPORTED_VERSION') return failed(stats)
-  if (report instanceof VltavaError && report.code !== 'UNSUPPORTED_VERSION') return failed(report)
   return {
     broker,
     contact: {
       kind: 'serving',
       hasController: metadata.controllerId !== null,
       stats: stats instanceof VltavaError ? 'unsupported' : stats,
-      problems: report instanceof VltavaError ? 'unsupported' : report?.problems,
+      problems: report instanceof VltavaError ? whyUnreported(report) : report?.problems,
     },
     metadataOffset: metadata.metadataOffset,
     isRestricted: hasAcls && permissions.isEnforced,
   }
+}
+
+function whyUnreported({ code }: VltavaError): 'unsupported' | 'no response' {
+  return code === 'UNSUPPORTED_VERSION' ? 'unsupported' : 'no response'
 }
 
 async function observeMetadata(

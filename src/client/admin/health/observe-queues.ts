@@ -1,5 +1,5 @@
-// The queues' part of a health check. A queue that cannot be checked is left out: a silent broker, an offline partition or an ACL
-// that hides groups is a finding of another part.
+// The queues' part of a health check while a broker is too old to report its problems. A queue that cannot be checked is left out,
+// because that broker is a finding anyway.
 import type { Call } from '../../cluster/call.ts'
 import { attemptWithin } from '../admin-call.ts'
 import { fetchQueue, fetchQueues } from '../queues/queue-admin.ts'

@@ -1,0 +1,96 @@
+// Runs the client's health check inside a broker, so that the metrics have the very problems that `vltava cluster health` prints.
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { silentLog } from '../../base/log.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
+import { checkHealth } from '../../client/admin/health/check-health.ts'
+import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
+import type { ConnectionPool } from '../../client/cluster/client-context.ts'
+import { closeClientContext, createClientContext } from '../../client/cluster/create-client-context.ts'
+import { resolveCreateClientOptions } from '../../client/common/client-options.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Connection } from '../../net/connection.ts'
+import type { AnyApi } from '../../protocol/api.ts'
+import { describePermissions } from '../../protocol/security/permissions.ts'
+import { isClusterReporter } from './cluster-metrics.ts'
+
+/** Scrapes that follow each other this closely share a check. */
+const CHECK_INTERVAL_MIN_MS = 5_000
+/** A check takes longer only while a node is silent. The scrape then gets the previous result, and stays within Prometheus's timeout. */
+const SCRAPE_WAIT_MS = 2_000
+/** Prometheus's own limit for a sample. */
+const RESULT_AGE_MAX_MS = 5 * 60_000
+/** Stands for this broker until the check has metadata. */
+const OWN_URL = 'ws://self:1'
+
+export class HealthMonitor {
+  readonly #broker: BrokerNode
+  #latest: { readonly health: ClusterHealth; readonly atMs: number } | null = null
+  #running: Promise<void> | null = null
+
+  constructor(broker: BrokerNode) {
+    this.#broker = broker
+  }
+
+  /** Checks only when it is called. Returns null if another broker reports the cluster, or if there is no recent result. */
+  async read(): Promise<ClusterHealth | null> {
+    const broker = this.#broker
+    const { clock, log } = broker.services.environment
+    // Without a controller, the reporter may be dead and stay unfenced, so every broker reports.
+    if (broker.isStopped || !(broker.isMetadataStale || isClusterReporter(broker))) {
+      this.#latest = null
+      return null
+    }
+    const ageMs = (): number => clock.monotonicMs() - (this.#latest?.atMs ?? Number.NEGATIVE_INFINITY)
+    if (ageMs() >= CHECK_INTERVAL_MIN_MS) {
+      this.#running ??= this.#check()
+        .catch((error: unknown) => {
+          this.#latest = null
+          if (!broker.isStopped) log.error('problems-not-measured', { error })
+        })
+        .finally(() => {
+          this.#running = null
+        })
+      await settledWithin(clock, [this.#running], SCRAPE_WAIT_MS)
+    }
+    return ageMs() < RESULT_AGE_MAX_MS ? this.#latest!.health : null
+  }
+
+  async #check(): Promise<void> {
+    const { clock, random, cpu } = this.#broker.services.environment
+    const { bootstrap, settings } = resolveCreateClientOptions({ bootstrap: OWN_URL })
+    const transport = { connect: () => Promise.reject(new VltavaError('CONNECTION_FAILED')) }
+    const environment = { clock, random, cpu, log: silentLog, hashing: null, transport }
+    const client = createClientContext({ bootstrap, settings, environment }, peerPool(this.#broker))
+    // Ends with the broker, whose process the timers of a check would keep alive.
+    const scope = this.#broker.tasks.child()
+    scope.own({ cancel: () => void closeClientContext(client) })
+    try {
+      const health = await checkHealth(client, {})
+      this.#latest = { health, atMs: clock.monotonicMs() }
+    } finally {
+      scope.cancel()
+    }
+  }
+}
+
+/** Lends the broker's connections to its peers, so that the check needs no credentials, and no address that only clients reach. */
+function peerPool({ services }: BrokerNode): ConnectionPool {
+  return {
+    async dial({ brokerId }) {
+      const peer = await services.peers.connect(brokerId ?? services.nodeId)
+      const lent: Pick<Connection, 'supports' | 'request'> = {
+        // ACLs do not apply to peers.
+        supports: (api: AnyApi) => api !== describePermissions && peer.supports(api),
+        // A combined node gives a peer's request to its own controller, even if that is not the active one.
+        request: async (api, body, options) =>
+          api.servedBy === 'controller through any broker'
+            ? { body: await services.forward(api, body), payload: new Uint8Array(0) }
+            : await peer.request(api, body, options),
+      }
+      return lent as Connection
+    },
+    connectedTo: () => null,
+    isBackingOff: () => false,
+    close: () => Promise.resolve(),
+  }
+}

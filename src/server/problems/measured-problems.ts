@@ -1,0 +1,123 @@
+// The problems that a broker finds only by asking the leaders of partitions: those of queues, and pending dead letters.
+
+import { operand, shellQuote } from '../../base/printable.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
+import { GROUP_COORDINATOR_TOPIC } from '../../broker/cluster/coordinator-topic.ts'
+import { hasDeadLetterPrefix } from '../../client/dead-letters/dead-letter-names.ts'
+import { topicProgressGroup } from '../../client/dead-letters/progress-groups.ts'
+import type { ShareGroupView } from '../../groups/share/share-views.ts'
+import type { TopicImage } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { LAG_METRIC_PARTITIONS_MAX } from '../../model/limits.ts'
+import type { NodeFinding } from '../../model/problems.ts'
+import { fetchPositions } from '../../protocol/groups/positions.ts'
+import { selectWithinPartitionLimit } from '../metrics/group-survey.ts'
+import { isPartlyMeasured, queueProblems } from './queue-problems.ts'
+
+const PROGRESS_TIMEOUT_MS = 1_000
+/** Each takes a request to a coordinator, on a connection that also carries replication. */
+const DEAD_LETTER_TOPICS_MAX = 100
+
+export async function measureQueueProblems(broker: BrokerNode): Promise<readonly NodeFinding[]> {
+  const { chosen, isTruncated } = queuesToMeasure(broker)
+  const queues = await broker.groups.shareGroups.measure(chosen)
+  const findings = queues.flatMap((queue) => [...queueProblems(queue)])
+  if (isTruncated) {
+    findings.push({
+      code: 'queues-unchecked',
+      message: `Broker ${broker.services.nodeId} coordinates too many queues to check them all`,
+      advice: 'Check single queues by name.',
+      command: 'queue list',
+    })
+  }
+  return queues.some(isPartlyMeasured) ? [...findings, UNMEASURED_QUEUES] : findings
+}
+
+export const UNMEASURED_QUEUES: NodeFinding = {
+  code: 'queues-unchecked',
+  message: 'Some queues were not checked, because a leader of their partitions did not respond in time',
+  advice: 'Check again when all partitions have a leader, with a longer timeout if the brokers are busy.',
+}
+
+export async function measureDeadLetters(broker: BrokerNode): Promise<readonly NodeFinding[]> {
+  const nonEmpty = await withRecordsAfter(broker, deadLetterTopics(broker), { skipsAges: true })
+  const withProgress = await Promise.all(
+    nonEmpty.slice(0, DEAD_LETTER_TOPICS_MAX).map(({ topic }) => fetchProgress(broker, topic)),
+  )
+  // Measuring the ages also subtracts the transaction markers, which are no letters.
+  const pending = await withRecordsAfter(broker, withProgress.flat(), { skipsAges: false })
+  return pending.map(({ topic: { name } }) => ({
+    code: 'dead-letters-pending',
+    message: `Topic ${name} has dead letters that are yet to be replayed or skipped`,
+    advice: 'Fix the cause of the failures, and replay the letters before retention deletes them.',
+    command: `dlq list ${operand(shellQuote(name))}`,
+    topics: [name],
+  }))
+}
+
+interface Progress {
+  readonly topic: TopicImage
+  /** A partition without an entry starts at 0. */
+  readonly offsets?: ReadonlyMap<PartitionIndex, Offset>
+}
+
+function queuesToMeasure(broker: BrokerNode): {
+  readonly chosen: readonly ShareGroupView[]
+  readonly isTruncated: boolean
+} {
+  return selectWithinPartitionLimit(broker.groups.shareGroups.views(), ({ topics }) =>
+    topics.reduce((sum, { partitions }) => sum + partitions.length, 0),
+  )
+}
+
+/** The leader of partition 0 checks a topic with the usual prefix. Only a queue's coordinator knows one with another name. */
+function deadLetterTopics(broker: BrokerNode): readonly Progress[] {
+  const ofQueues = new Set(
+    queuesToMeasure(broker).chosen.flatMap(({ topics }) =>
+      topics.map(({ policy }) => policy.deadLetterTopic),
+    ),
+  )
+  let partitionsLeft = LAG_METRIC_PARTITIONS_MAX
+  return [...broker.image.topics.values()]
+    .filter(({ name, partitions }) =>
+      hasDeadLetterPrefix(name) ? partitions[0]?.leader === broker.services.nodeId : ofQueues.has(name),
+    )
+    .flatMap((topic) => {
+      if (topic.partitions.length > partitionsLeft) return []
+      partitionsLeft -= topic.partitions.length
+      return [{ topic }]
+    })
+}
+
+async function withRecordsAfter(
+  { lagMeter }: BrokerNode,
+  candidates: readonly Progress[],
+  { skipsAges }: { readonly skipsAges: boolean },
+): Promise<readonly Progress[]> {
+  const positions = candidates.flatMap(({ topic: { topicId, partitions }, offsets }) =>
+    partitions.map(({ partition }) => ({ topicId, partition, offset: offsets?.get(partition) ?? 0 })),
+  )
+  if (positions.length === 0) return []
+  const lags = await lagMeter.measure({ relay: true, positions, skipsAges })
+  const lagging = new Set(positions.filter((_, i) => (lags[i]?.lag ?? 0) > 0).map(({ topicId }) => topicId))
+  return candidates.filter(({ topic }) => lagging.has(topic.topicId))
+}
+
+/** Returns nothing if the coordinator fails, which is a problem that other parts of the check report. */
+async function fetchProgress({ services }: BrokerNode, topic: TopicImage): Promise<readonly Progress[]> {
+  const groupId = topicProgressGroup(topic.name)
+  const topics = [{ topicId: topic.topicId, partitions: topic.partitions.map(({ partition }) => partition) }]
+  try {
+    const { body } = await services.peers.toCoordinator(
+      { topic: GROUP_COORDINATOR_TOPIC, key: groupId },
+      fetchPositions,
+      { groupId, topics, requireStable: false },
+      { timeoutMs: PROGRESS_TIMEOUT_MS },
+    )
+    return [{ topic, offsets: new Map(body.positions.map(({ partition, offset }) => [partition, offset])) }]
+  } catch (error) {
+    if (!(error instanceof VltavaError)) throw error
+    return error.code === 'GROUP_ID_NOT_FOUND' ? [{ topic }] : []
+  }
+}

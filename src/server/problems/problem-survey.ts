@@ -1,0 +1,111 @@
+// Handles survey-problems, on brokers and on nodes that are controllers only.
+
+import { AssertionError } from '../../base/assert.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
+import { type ControllerAddress, knownControllers } from '../../broker/cluster/controller-channel.ts'
+import type { ConnectPeer } from '../../broker/common/broker-environment.ts'
+import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
+import type { NodeId } from '../../model/ids.ts'
+import type { NodeFinding } from '../../model/problems.ts'
+import { fromReportedProblem, surveyProblems } from '../../protocol/surveys/problems.ts'
+import type { LogDirectory } from '../../storage/log-directory.ts'
+import { measureDeadLetters, measureQueueProblems, UNMEASURED_QUEUES } from './measured-problems.ts'
+import { nodeProblems } from './node-problems.ts'
+import { reportProblems } from './problem-report.ts'
+
+const CONTROLLER_TIMEOUT_MS = 1_000
+
+export interface ProblemSurveyOptions {
+  readonly nodeId: NodeId
+  readonly broker: BrokerNode | null
+  readonly directory: Pick<LogDirectory, 'isDiskSpaceLow'>
+  readonly tlsProblems: () => readonly NodeFinding[]
+  readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
+  readonly connectPeer: ConnectPeer
+}
+
+type Measurement = () => Promise<readonly NodeFinding[]>
+
+export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyOptions): void {
+  const { broker } = node
+  const measure = broker === null ? null : measurements(broker, node)
+  router.handle(surveyProblems, async ({ body }, permissions) => {
+    // A broker that has not registered looks like a controller, and must not pass the request on.
+    const ofBroker =
+      measure === null || body.isRelayed
+        ? []
+        : [...(await measure(body.waitMs)), ...nodeProblems({ broker: broker! })]
+    return { body: { problems: reportProblems([...machineProblems(node), ...ofBroker], permissions) } }
+  })
+}
+
+/** These name no topic or group, so a broker may pass them on to any caller. */
+function* machineProblems({
+  nodeId,
+  broker,
+  directory,
+  tlsProblems,
+}: ProblemSurveyOptions): Iterable<NodeFinding> {
+  for (const finding of tlsProblems()) yield { ...finding, message: `Node ${nodeId}: ${finding.message}` }
+  if (broker === null && directory.isDiskSpaceLow) {
+    yield {
+      code: 'disk-low',
+      message: `Controller ${nodeId} is running out of disk space`,
+      advice: 'Enlarge the disk, or free space outside the data directory.',
+    }
+  }
+}
+
+/** Returns a function that reports what has been measured within its time, so that a silent node cannot hide the other problems. */
+function measurements(
+  broker: BrokerNode,
+  node: ProblemSurveyOptions,
+): (waitMs: number) => Promise<readonly NodeFinding[]> {
+  const { clock, log, process } = broker.services.environment
+  const parts: readonly { readonly run: Measurement; readonly ifLate: readonly NodeFinding[] }[] = [
+    { run: shared(() => measureQueueProblems(broker)), ifLate: [UNMEASURED_QUEUES] },
+    { run: shared(() => measureDeadLetters(broker)), ifLate: [] },
+    { run: shared(() => queryControllers(broker, node)), ifLate: [] },
+  ]
+  return async (waitMs) => {
+    const results = parts.map(({ ifLate }) => ifLate)
+    const runs = parts.map(async ({ run }, i) => {
+      try {
+        results[i] = await run()
+      } catch (error) {
+        if (error instanceof AssertionError) process.fail('measuring problems failed', error)
+        else log.error('problems-not-measured', { error })
+      }
+    })
+    await settledWithin(clock, runs, waitMs)
+    return results.flat()
+  }
+}
+
+/** Concurrent requests share one measurement. */
+function shared(measure: Measurement): Measurement {
+  let running: ReturnType<Measurement> | null = null
+  return () =>
+    (running ??= measure().finally(() => {
+      running = null
+    }))
+}
+
+/** Clients may not reach the nodes that are controllers only. The check of the quorum reports one that is silent or older. */
+async function queryControllers(
+  { image, services }: BrokerNode,
+  { nodeId, voters, connectPeer }: ProblemSurveyOptions,
+): Promise<readonly NodeFinding[]> {
+  const findings: NodeFinding[] = []
+  const queries = knownControllers(voters, image)
+    .filter((one) => one.isVoter && one.nodeId !== nodeId && !image.brokers.has(one.nodeId))
+    .map(async (voter) => {
+      const connection = await connectPeer(voter.nodeId, voter.url)
+      const request = { waitMs: 0, isRelayed: true }
+      const { body } = await connection.request(surveyProblems, request, { timeoutMs: CONTROLLER_TIMEOUT_MS })
+      findings.push(...body.problems.map(fromReportedProblem))
+    })
+  await settledWithin(services.environment.clock, queries, CONTROLLER_TIMEOUT_MS)
+  return [...findings]
+}

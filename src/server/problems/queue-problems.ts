@@ -1,0 +1,113 @@
+// The problems of queues, from what their coordinator has measured. They are an application's faults, and so never hold up a
+// rolling restart. No I/O.
+import { plural } from '../../base/number-text.ts'
+import type { SharePartitionProgress } from '../../broker/groups/share-progress.ts'
+import { losingQueueFinding } from '../../broker/share/retention-losses.ts'
+import { queueCommand, stuckQueueRemedy } from '../../client/admin/health/conditions.ts'
+import { describePauseReason } from '../../client/admin/queues/queue-description.ts'
+import type { ShareGroupView, ShareTopicView } from '../../groups/share/share-views.ts'
+import type { NodeFinding } from '../../model/problems.ts'
+import type { SharePauseReason } from '../../model/queues/share-state.ts'
+
+/** As for consumer groups. A longer lock duration replaces it, because it says how long a job may take. */
+const STALLED_AFTER_MIN_MS = 30_000
+
+const LIMIT_ADVICE: Readonly<Record<SharePauseReason, string>> = {
+  locks: 'Raise its group config share.partition.max.record.locks, or add partitions.',
+  'backoff-records': 'Find out why its handlers fail. It continues as the retries succeed.',
+  'state-ranges': 'Find out why its handlers fail. It continues as the retries succeed.',
+  'dead-letters': 'Repair its dead-letter topic. It continues once the letters are written.',
+}
+
+export type MeasuredQueue = ShareGroupView<SharePartitionProgress>
+type MeasuredTopic = ShareTopicView<SharePartitionProgress>
+
+export function* queueProblems(queue: MeasuredQueue): Iterable<NodeFinding> {
+  for (const topic of queue.topics) {
+    const names = { groups: [queue.groupId], topics: [topic.topic], command: queueCommand(queue.groupId) }
+    for (const finding of topicProblems(queue, topic)) yield { ...names, ...finding }
+  }
+}
+
+/** Whether a leader failed to report a partition whose position is known. */
+export function isPartlyMeasured({ topics }: MeasuredQueue): boolean {
+  return topics.some(({ partitions }) =>
+    partitions.some(
+      ({ status, start, undeliveredCount }) =>
+        undeliveredCount === null && (status !== null || start.type === 'beginning'),
+    ),
+  )
+}
+
+function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable<NodeFinding> {
+  const { groupId, members } = queue
+  const { topic, policy, partitions } = measured
+  const name = `Queue ${JSON.stringify(groupId)}`
+  const [error] = partitions.flatMap(({ status }) => status?.deadLetterError ?? [])
+  if (error !== undefined) {
+    yield {
+      code: 'dead-letters-stuck',
+      message: `${name} cannot write dead letters`,
+      ...stuckQueueRemedy({ queue: groupId, error }),
+      topics: [topic, policy.deadLetterTopic ?? topic],
+    }
+  }
+  if (partitions.some(hasLostRecords)) yield losingQueueFinding(groupId, topic)
+  const waiting = partitions.filter((partition) => waitingCount(partition) > 0)
+  if (waiting.length === 0) return
+  const [pauseReason] = waiting.flatMap(({ status }) => status?.pauseReason ?? [])
+  if (!members.some(({ topics }) => topics.includes(topic))) {
+    const count = waiting.reduce((sum, partition) => sum + waitingCount(partition), 0)
+    yield {
+      code: 'queue-without-workers',
+      message: `${name} has ${plural(count, 'record')} waiting in topic ${topic}, and no worker`,
+      advice: 'Start a worker before retention deletes the records.',
+    }
+  } else if (pauseReason !== undefined) {
+    yield {
+      code: 'queue-at-limit',
+      message: `${name} gets no new records from topic ${topic}, because ${describePauseReason(pauseReason, policy)}`,
+      advice: LIMIT_ADVICE[pauseReason],
+    }
+  } else if (isStalled(queue, measured)) {
+    const isBlocked = waiting.every(({ backlog }) => backlog?.openTransaction !== undefined)
+    yield isBlocked && policy.isolation === 'read_committed'
+      ? {
+          code: 'queue-stalled',
+          message: `${name} waits for an open transaction in topic ${topic}`,
+          advice: 'Workers cannot read past an open transaction. Check its producer.',
+          command: 'transaction list',
+        }
+      : {
+          code: 'queue-stalled',
+          message: `${name} is stalled: records wait in topic ${topic}, but its workers neither take nor finish any`,
+          advice:
+            'Read the logs of its workers. If its jobs are meant to take this long, add workers, or raise the lock duration.',
+        }
+  }
+}
+
+function waitingCount({ status, undeliveredCount }: SharePartitionProgress): number {
+  return (undeliveredCount ?? 0) + (status?.availableCount ?? 0)
+}
+
+/** A leader notices a loss only while it has loaded the partition, which it has not without workers. */
+function hasLostRecords({ status, backlog, idleMs }: SharePartitionProgress): boolean {
+  if (status === null || backlog === undefined || idleMs !== undefined) return false
+  // Records that a worker holds, or that wait for their dead letter, are still finished.
+  const mayBeKept = status.acquiredCount + status.archivingCount > 0
+  return backlog.logStartOffset > (mayBeKept ? status.endOffset : status.startOffset)
+}
+
+/** Busy workers may neglect one partition or topic for a while, so only a queue that moves nowhere is stalled. */
+function isStalled({ topics }: MeasuredQueue, { policy, partitions }: MeasuredTopic): boolean {
+  const afterMs = Math.max(STALLED_AFTER_MIN_MS, policy.lockDurationMs)
+  const idleTimes = topics.flatMap((topic) => topic.partitions.flatMap(({ idleMs }) => idleMs ?? []))
+  if (idleTimes.length === 0 || idleTimes.some((idleMs) => idleMs < afterMs)) return false
+  // A queue without work is idle too, so its next record must have waited as well.
+  return partitions.some(
+    ({ status, backlog }) =>
+      (status?.availableCount ?? 0) > 0 ||
+      (backlog !== undefined && backlog.lag > 0 && (backlog.lagMs ?? afterMs) >= afterMs),
+  )
+}

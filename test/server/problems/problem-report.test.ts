@@ -1,0 +1,43 @@
+import { describe, expect, it } from 'vitest'
+import type { NodeFinding } from '../../../src/model/problems.ts'
+import { surveyProblems } from '../../../src/protocol/surveys/problems.ts'
+import { reportProblems } from '../../../src/server/problems/problem-report.ts'
+
+const ANYTHING = { may: () => true, mayDescribe: () => true }
+const NOTHING = { may: () => false, mayDescribe: () => false }
+const FINDING: NodeFinding = { code: 'logs-damaged', message: 'secret', advice: 'secret', command: 'secret' }
+
+describe('reportProblems', () => {
+  it.each<Partial<NodeFinding>>([{ topics: ['secret'] }, { groups: ['secret'] }, { mayNameAnything: true }])(
+    'ACLs hide %j -> the code and its severity, but no text',
+    (names) => {
+      const findings = [{ ...FINDING, ...names }]
+      const hidden = reportProblems(findings, NOTHING)
+      expect(hidden).toMatchObject([{ code: 'logs-damaged', severity: 'degraded' }])
+      expect(JSON.stringify(hidden)).not.toContain('secret')
+      expect(reportProblems(findings, ANYTHING)).toMatchObject([FINDING])
+    },
+  )
+
+  it('many findings with long texts -> a response that a client accepts, with the worst first and the rest counted', () => {
+    const long = 'x'.repeat(5_000)
+    const warnings = Array.from(
+      { length: 5_000 },
+      (_, i): NodeFinding => ({
+        ...FINDING,
+        severity: 'warning',
+        message: `${i} ${long}`,
+        advice: long,
+        command: long,
+      }),
+    )
+    const problems = reportProblems([...warnings, FINDING, FINDING], ANYTHING)
+    const { encode, decode } = surveyProblems.response
+    expect(decode(encode({ problems }), 'response')).toEqual({ problems })
+    expect(problems.map(({ severity, command }) => `${severity} ${command}`)).toEqual([
+      'degraded secret',
+      ...Array(6).fill('warning null'),
+    ])
+    expect(problems.at(-1)!.message).toContain('4995 more')
+  })
+})
