@@ -11,6 +11,8 @@ export interface ProcessIdentity {
 
 export interface Process {
   readonly identity: ProcessIdentity
+  /** The name of the machine or container; absent if unknown. */
+  readonly hostName?: string
   /** The file descriptor limit; Infinity if there is none. */
   readonly descriptorsMax: number
   /** The container's memory limit, or else the machine's total memory. */

@@ -296,7 +296,8 @@ export class BrokerNode {
     )
     const { shares } = this.#add(queuesFeature(context(), { groups, budget, listOffsets }))
     const { timers } = this.#add(timersFeature(context(), { transactions, verifier, voterClockReader }))
-    this.remote = this.#add(new RemoteStorage({ ...context(), ...remoteReaders, transactions }))
+    const location = { dataPath: directory.path, advertisedUrl: identity.url }
+    this.remote = this.#add(new RemoteStorage({ ...context(), ...remoteReaders, transactions, location }))
 
     this.groups = groups
     this.lagTrends = lagTrends

@@ -120,6 +120,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async () => (await import('./backups/restore.ts')).addRestoreCommand,
   },
   {
+    usage: 'store',
+    summary: "take over the cluster's prefix in the object store",
+    load: async () => (await import('./backups/store.ts')).addStoreCommands,
+  },
+  {
     usage: 'quorum',
     summary: 'show the controller quorum and change its voters',
     load: async () => (await import('./quorum.ts')).addQuorumCommands,

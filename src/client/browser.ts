@@ -66,6 +66,13 @@ export type {
   StartRestoreOptions,
   WaitForRestoreOptions,
 } from './admin/backups/restore-types.ts'
+export type {
+  MissingHistory,
+  StoreAdmin,
+  TakeOverOptions,
+  TakeoverPlan,
+  UnknownObjects,
+} from './admin/backups/store-admin.ts'
 export type { BalanceOptions } from './admin/balance/balance-cluster.ts'
 export type {
   BalanceMove,

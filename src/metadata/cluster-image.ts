@@ -22,6 +22,7 @@ import type { Recovery } from '../model/recovery.ts'
 import type { BackupState } from '../model/tiering/backup-state.ts'
 import type { RemoteLog } from '../model/tiering/remote-log.ts'
 import type { RestoreState } from '../model/tiering/restore-state.ts'
+import type { StoreOwnership } from '../model/tiering/store-ownership.ts'
 import type { User } from '../model/users.ts'
 import type { TruncatedLogEnd } from './truncated-log-ends.ts'
 
@@ -128,6 +129,8 @@ export interface RemoteStorageImage {
   readonly producerIdBase: number
   /** Identifies the store that has this cluster's objects; null until a broker has reached one. */
   readonly objectStoreId: string | null
+  /** The cluster's claims on its prefix in that store; absent before the first. */
+  readonly storeOwnership?: StoreOwnership | undefined
 }
 
 export interface ClusterImage extends AccessImage, RemoteStorageImage {

@@ -136,6 +136,7 @@ class ImageBuilder {
       case 'restore-changed':
       case 'producer-id-base-raised':
       case 'object-store-changed':
+      case 'store-ownership-changed':
         this.#remoteStorage = applyRemoteStorageRecord(this.#remoteStorage, record)
         break
       case 'cluster-recovered':

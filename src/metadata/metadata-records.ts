@@ -29,6 +29,7 @@ import { recoverySchema } from '../model/recovery.ts'
 import { backupIdSchema, backupStateSchema } from '../model/tiering/backup-state.ts'
 import { remoteLogSchema } from '../model/tiering/remote-log.ts'
 import { restoreIdSchema, restoreStateSchema } from '../model/tiering/restore-state.ts'
+import { storeOwnershipSchema } from '../model/tiering/store-ownership.ts'
 import { credentialsSchema, userNameSchema } from '../model/users.ts'
 import {
   boolean,
@@ -166,6 +167,11 @@ export const objectStoreRecordSchema = struct({
 export const recoveryRecordSchema = struct({
   /** Where the new history begins. */
   recovery: recoverySchema,
+})
+
+export const storeOwnershipRecordSchema = struct({
+  /** The whole new state. */
+  ownership: storeOwnershipSchema,
 })
 
 export const metadataRecordSchema = union({
@@ -366,6 +372,8 @@ export const metadataRecordSchema = union({
   'cluster-recovered': recoveryRecordSchema,
   /** The latest change of a controller's vote. It is in the same batch as the change of the voters, if there is one. */
   'vote-changed': voteChangeSchema,
+  /** Records a step of a claim on the cluster's prefix in the object store. */
+  'store-ownership-changed': storeOwnershipRecordSchema,
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

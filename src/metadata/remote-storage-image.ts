@@ -5,12 +5,17 @@ import type { RemoteStorageImage } from './cluster-image.ts'
 import type { MetadataRecordOf } from './metadata-records.ts'
 
 type StateRecord = MetadataRecordOf<
-  'backup-changed' | 'backup-removed' | 'restore-changed' | 'producer-id-base-raised' | 'object-store-changed'
+  | 'backup-changed'
+  | 'backup-removed'
+  | 'restore-changed'
+  | 'producer-id-base-raised'
+  | 'object-store-changed'
+  | 'store-ownership-changed'
 >
 
 export function remoteStorageOf(image: RemoteStorageImage): RemoteStorageImage {
-  const { backups, removedBackups, restores, producerIdBase, objectStoreId } = image
-  return { backups, removedBackups, restores, producerIdBase, objectStoreId }
+  const { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership } = image
+  return { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership }
 }
 
 export function applyRemoteStorageRecord(
@@ -34,6 +39,8 @@ export function applyRemoteStorageRecord(
       return { ...image, producerIdBase: Math.max(image.producerIdBase, record.base) }
     case 'object-store-changed':
       return { ...image, objectStoreId: record.storeId }
+    case 'store-ownership-changed':
+      return { ...image, storeOwnership: record.ownership }
     default:
       return unreachable(record)
   }
@@ -46,6 +53,8 @@ export function* remoteStorageRecordsOf(image: RemoteStorageImage): Generator<St
   for (const restore of image.restores.values()) yield { type: 'restore-changed', restore }
   if (image.producerIdBase > 0) yield { type: 'producer-id-base-raised', base: image.producerIdBase }
   if (image.objectStoreId !== null) yield { type: 'object-store-changed', storeId: image.objectStoreId }
+  if (image.storeOwnership !== undefined)
+    yield { type: 'store-ownership-changed', ownership: image.storeOwnership }
 }
 
 /** False for a backup that is newer than the image, as after the controllers were started from old copies of their disks. */

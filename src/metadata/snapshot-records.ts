@@ -49,6 +49,7 @@ import {
   recoveryRecordSchema,
   removedBackupRecordSchema,
   restoreRecordSchema,
+  storeOwnershipRecordSchema,
   truncatedLogEndsSchema,
   userRecordSchema,
   voteChangeSchema,
@@ -141,6 +142,7 @@ export const snapshotRecordSchema = union({
   'object-store-changed': objectStoreRecordSchema,
   'cluster-recovered': recoveryRecordSchema,
   'vote-changed': voteChangeSchema,
+  'store-ownership-changed': storeOwnershipRecordSchema,
 })
 
 export type SnapshotRecord = Infer<typeof snapshotRecordSchema>

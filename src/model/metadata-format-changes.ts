@@ -43,6 +43,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'tiering-enabled' },
   { record: 'cluster-recovered' },
   { record: 'vote-changed' },
+  { record: 'store-ownership-changed' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */

@@ -63,6 +63,10 @@ export const PROBLEMS = {
 
   // The object store
   'object-store-unavailable': kind('warning', 'A broker cannot use the object store'),
+  'object-store-not-owned': kind('warning', 'The cluster does not own its prefix in the object store'),
+  'object-store-temporary': kind('warning', 'The object store is in a temporary directory'),
+  'object-store-refuses-deletes': kind('notice', 'The object store refuses deletions'),
+  'unknown-objects-kept': kind('notice', 'The object store has objects of a former cluster'),
 
   // Tiering and backups
   'uploads-failing': kind('warning', 'Uploads of a tiered topic fail'),

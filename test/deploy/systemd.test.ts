@@ -78,7 +78,7 @@ async function installMachine(
     openFilesMax: Number(directive('LimitNOFILE')),
     mounts: [
       { source: etc, target: '/etc', readOnly: true },
-      { source: state, target: `/var/lib/${directive('StateDirectory')}` },
+      { source: state, target: `/var/lib/${words('StateDirectory')[0]}` },
     ],
   }
 }

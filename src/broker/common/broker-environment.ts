@@ -13,6 +13,7 @@ import type { AdvertisedListeners, ClientListener } from '../../model/listeners/
 import type { Connection } from '../../net/connection.ts'
 import type { RequestMemoryTracker } from '../../net/transport.ts'
 import type { OpenObjectStore } from '../../remote/store/object-store.ts'
+import type { FileSystem } from '../../storage/files/file-system.ts'
 import type { LogScrubSettings } from '../../storage/upkeep/log-scrub.ts'
 
 export interface BrokerEnvironment {
@@ -24,6 +25,7 @@ export interface BrokerEnvironment {
   readonly hashing: Hashing
   readonly log: Log
   readonly process: Process
+  readonly fileSystem?: Pick<FileSystem, 'identify'>
   readonly openObjectStore?: OpenObjectStore
   /** The memory budget for requests; absent without real sockets. */
   readonly listenerCapacity?: { readonly memoryPool: RequestMemoryTracker }

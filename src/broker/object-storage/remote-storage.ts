@@ -5,6 +5,7 @@ import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { PartitionKey } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { RemoteLogReader } from '../../remote/log/remote-log-reader.ts'
+import { isTemporaryStore } from '../../remote/store/store-url.ts'
 import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import type { BrokerContext, BrokerFeature, FeatureMemory } from '../feature/broker-feature.ts'
 import { Backups, type BackupsOptions } from './backup/backups.ts'
@@ -13,9 +14,11 @@ import { partitionObjectsOf } from './reads/partition-objects-of.ts'
 import { RemoteHistory } from './reads/remote-history.ts'
 import { RemoteReads } from './reads/remote-reads.ts'
 import { RestoreManager } from './restore/restore-manager.ts'
+import { storeProblems, temporaryStoreProblem } from './store-problems.ts'
+import { addTakeoverHandlers, type TakeoverContext } from './takeover/takeover-handlers.ts'
 import { LogUploader } from './tiering/log-uploader.ts'
 import { ObjectCollector } from './tiering/object-collector.ts'
-import { StoreProbe } from './tiering/store-probe.ts'
+import { StoreProbe, type StoreProbeOptions } from './tiering/store-probe.ts'
 import { TieringManager } from './tiering/tiering-manager.ts'
 
 /** The components that partitions read through, which must therefore exist before them. */
@@ -51,6 +54,7 @@ export function createRemoteReaders(
 export interface RemoteStorageOptions
   extends BrokerContext,
     RemoteReaders,
+    Pick<StoreProbeOptions, 'location'>,
     Pick<BackupsOptions, 'transactions'> {}
 
 export class RemoteStorage implements BrokerFeature {
@@ -61,6 +65,8 @@ export class RemoteStorage implements BrokerFeature {
   readonly restores: RestoreManager
   readonly #backups: Backups
   readonly #cacheLimitBytes: number
+  readonly #context: TakeoverContext
+  readonly #temporaryUrl: string | null
 
   constructor(options: RemoteStorageOptions) {
     this.readers = options
@@ -68,6 +74,9 @@ export class RemoteStorage implements BrokerFeature {
     this.probe = new StoreProbe(options)
     const uploader = new LogUploader(options, options.reader.buffers)
     const context = { ...options, probe: this.probe, uploader }
+    this.#context = context
+    const url = options.stores.own?.url
+    this.#temporaryUrl = url !== undefined && isTemporaryStore(url, options.location.dataPath) ? url : null
     this.tiering = new TieringManager(context)
     this.#backups = new Backups(context)
     this.restores = new RestoreManager(context)
@@ -82,6 +91,7 @@ export class RemoteStorage implements BrokerFeature {
   }
 
   *problems(): Iterable<NodeFinding> {
+    yield* storeProblems({ probe: this.probe, collector: this.collector, temporaryUrl: this.#temporaryUrl })
     yield* this.tiering.problems()
     for (const { problem } of this.restores.localProgress)
       if (problem !== null)
@@ -96,6 +106,9 @@ export class RemoteStorage implements BrokerFeature {
 
   start(): void {
     this.collector.start()
+    if (this.#temporaryUrl === null) return
+    const { code, message, advice } = temporaryStoreProblem(this.#temporaryUrl)
+    this.#context.environment.log.warn(code, { reason: `${message}. ${advice}` })
   }
 
   onImage(): void {
@@ -107,6 +120,7 @@ export class RemoteStorage implements BrokerFeature {
 
   addHandlers(router: AuthorizingRouter): void {
     this.probe.addHandlers(router)
+    addTakeoverHandlers(router, this.#context)
     this.#backups.addHandlers(router)
     this.restores.addHandlers(router)
   }

@@ -46,6 +46,7 @@ import {
 } from './admin-options.ts'
 import { BackupAdmin } from './backups/backup-admin.ts'
 import { RestoreAdmin } from './backups/restore-admin.ts'
+import { StoreAdmin } from './backups/store-admin.ts'
 import { BrokerAdmin } from './broker-admin.ts'
 import { ClusterAdmin } from './cluster-admin.ts'
 import { ClusterSummaryAdmin } from './cluster-summary-admin.ts'
@@ -209,6 +210,8 @@ export class Admin {
   readonly backups: BackupAdmin
   /** Restores a cluster or a topic from a backup. */
   readonly restores: RestoreAdmin
+  /** Takes over the cluster's prefix in the object store. */
+  readonly store: StoreAdmin
 
   constructor(context: ClientContext, countPendingLetters: CountPendingLetters) {
     this.#context = context
@@ -226,6 +229,7 @@ export class Admin {
     this.transactions = new TransactionAdmin(context)
     this.backups = new BackupAdmin(context)
     this.restores = new RestoreAdmin(context)
+    this.store = new StoreAdmin(context)
   }
 
   /**

@@ -7,6 +7,7 @@ import {
   listStoredBackups,
   verifyBackup,
 } from '../../protocol/tiering/backup-apis.ts'
+import { planStoreTakeover, takeOverStore } from '../../protocol/tiering/store-ownership.ts'
 import { ACTIONS } from './actions.ts'
 import { type Policy, policiesWithoutTarget, policy, throwIfDenied } from './native-policy.ts'
 
@@ -18,6 +19,8 @@ export const BACKUP_POLICIES: readonly Policy[] = [
     listStoredBackups,
     verifyBackup,
     deleteBackup,
+    planStoreTakeover,
+    takeOverStore,
   ]),
   policy(listBackups, ACTIONS.describeCluster, async ({ check, permissions, serve }) => {
     throwIfDenied(check())

@@ -22,4 +22,11 @@ export const COLLECTOR_SETTINGS = {
     usedAs: 'remote.deleteDelayMs',
     doc: 'How long an object stays after it was found to be unneeded, so that reads in progress can finish.',
   },
+  'remote.storage.claim.wait.ms': {
+    ...DURATION,
+    fallback: 120_000,
+    min: 0,
+    usedAs: 'remote.claimWaitMs',
+    doc: 'How long no object and no uploaded segment is deleted after a takeover, or after all brokers were rebooted or moved at once. Another cluster with the same id needs up to a minute to notice.',
+  },
 } as const

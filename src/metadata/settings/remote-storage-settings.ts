@@ -42,6 +42,16 @@ export const REMOTE_STORAGE_SETTINGS = {
     ...OPTIONAL_TEXT,
     doc: "A PEM file with the CAs that sign the endpoint's certificate. Without it, brokers trust the CAs of Node.js.",
   },
+  'remote.storage.s3.sse': {
+    ...OPTIONAL_TEXT,
+    pattern: { regex: /^(AES256|aws:kms|aws:kms:dsse)$/, meaning: 'AES256, aws:kms or aws:kms:dsse' },
+    doc: "The server-side encryption of new objects: AES256 (SSE-S3), aws:kms (SSE-KMS) or aws:kms:dsse. The default is aws:kms if a key id is set, and else the bucket's default.",
+  },
+  'remote.storage.s3.sse.kms.key.id': {
+    ...OPTIONAL_TEXT,
+    pattern: { regex: /^[!-~]{1,2048}$/, meaning: 'the id, ARN or alias of a KMS key' },
+    doc: "The KMS key that encrypts new objects. Without it, aws:kms uses the store's own key.",
+  },
   'remote.storage.timeout.ms': {
     type: 'integer',
     unit: 'ms',
@@ -64,6 +74,8 @@ export interface StoreAccess {
   readonly usesAwsChain: boolean
   readonly caFile: string | null
   readonly timeoutMs: number
+  /** Absent for the bucket's default. */
+  readonly encryption?: { readonly algorithm: string; readonly kmsKeyId: string | null } | undefined
 }
 
 export interface StoreSettings {
@@ -77,6 +89,8 @@ export function storeSettings(
 ): StoreSettings {
   const text = (name: keyof typeof REMOTE_STORAGE_SETTINGS): string | null => read(name)?.toString() ?? null
   const pathStyle = text('remote.storage.s3.path.style')
+  const kmsKeyId = text('remote.storage.s3.sse.kms.key.id')
+  const algorithm = text('remote.storage.s3.sse') ?? (kmsKeyId === null ? null : 'aws:kms')
   return {
     url: text('remote.storage.url'),
     access: {
@@ -87,6 +101,7 @@ export function storeSettings(
       usesAwsChain: text('remote.storage.s3.credentials.provider') === 'aws-chain',
       caFile: text('remote.storage.s3.ca.location'),
       timeoutMs: Number(read('remote.storage.timeout.ms')),
+      encryption: algorithm === null ? undefined : { algorithm, kmsKeyId },
     },
   }
 }

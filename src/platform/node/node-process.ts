@@ -1,6 +1,6 @@
 // Node implementations of the interfaces in base/: process (this file), clock, randomness, checksums, hashes, codecs.
 import { readFileSync, writeSync } from 'node:fs'
-import { totalmem } from 'node:os'
+import { hostname, totalmem } from 'node:os'
 import { inspect } from 'node:util'
 import type { Process, ProcessIdentity } from '../../base/process.ts'
 
@@ -30,6 +30,7 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
   let memoryMaxBytes: number | null = null
   return {
     identity,
+    hostName: hostname(),
     get descriptorsMax() {
       return readDescriptorsMax(procDirectory)
     },

@@ -60,6 +60,7 @@ import { BACKUP_PEER_APIS } from '../tiering/backup-peer-apis.ts'
 import { commitRemoteLog } from '../tiering/commit-remote-log.ts'
 import { OBJECT_STORE_APIS } from '../tiering/object-store.ts'
 import { RESTORE_APIS } from '../tiering/restore-apis.ts'
+import { STORE_OWNERSHIP_APIS } from '../tiering/store-ownership.ts'
 import { TIMER_APIS } from '../timers/timers.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../topics.ts'
 import { createTransactionsTopic } from '../transactions/create-transactions-topic.ts'
@@ -150,6 +151,7 @@ export const APIS: readonly AnyApi[] = [
   ...TIMER_APIS,
   commitRemoteLog,
   ...OBJECT_STORE_APIS,
+  ...STORE_OWNERSHIP_APIS,
   ...BACKUP_APIS,
   ...BACKUP_PEER_APIS,
   ...RESTORE_APIS,

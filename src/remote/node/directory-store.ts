@@ -20,12 +20,14 @@ import type {
 import {
   checkKey,
   checkPrefix,
+  refusalError,
   type StoreOperation,
   shortObjectError,
   unavailableError,
   WHOLE_OBJECT_MAX_BYTES,
 } from '../store/store-checks.ts'
 import { isValidKey } from '../store/store-url.ts'
+import { isInPrivateTmp } from './private-tmp.ts'
 import { type WatchedCall, WatchedCalls } from './watched-calls.ts'
 
 /** A hung network mount blocks a thread of libuv's pool for each call, and the broker's own disk needs that pool. */
@@ -187,6 +189,11 @@ export class DirectoryStore implements ObjectStore {
 
   /** Creates the store, and deletes the partial files of crashed brokers. */
   async #prepare(io: Io): Promise<void> {
+    if (await io(() => isInPrivateTmp(this.#root)))
+      throw unavailableError(
+        this.url,
+        "it is in the service's PrivateTmp, which systemd erases at every stop. Use another directory, such as /var/lib/vltava-store.",
+      )
     const created = await io(() => mkdir(this.#incoming, { recursive: true, mode: DIRECTORY_MODE }))
     if (created !== undefined) await syncParents(io, this.#incoming, dirname(created))
     this.#hasIncoming = true
@@ -212,7 +219,8 @@ export class DirectoryStore implements ObjectStore {
     if (result.failure instanceof VltavaError) throw result.failure
     // Node appends the path, which for a put is random.
     const reason = messageWithCauses(result.failure).replace(/, \w+ '.*/, '')
-    throw unavailableError(
+    const toError = /^(EACCES|EPERM)\b/.test(reason) ? refusalError : unavailableError
+    throw toError(
       this.url,
       `${name} of ${key} failed: ${reason}. Check the directory's mount, permissions and free space.`,
     )

@@ -23,6 +23,7 @@ import {
   bodyBytes,
   checkKey,
   checkPrefix,
+  refusalError,
   type StoreOperation,
   shortObjectError,
   unavailableError,
@@ -37,11 +38,22 @@ import {
   reloadingFile,
   type Variables,
 } from './s3-credentials.ts'
-import { describeRefusal, errorCode, isTransient, parseListing } from './s3-responses.ts'
+import {
+  describeRefusal,
+  errorCode,
+  isForbidden,
+  isTransient,
+  parseListing,
+  retryAfterMs,
+} from './s3-responses.ts'
 import { type WatchedCall, WatchedCalls } from './watched-calls.ts'
 
 const ATTEMPTS = 3
 const BACKOFF_MS = 100
+/** A call waits this long for the end of a Retry-After. If more is left, it fails without a request. */
+const RETRY_WAIT_MAX_MS = 10_000
+/** A wrong header must not stop the uploads for days. */
+const RETRY_AFTER_MAX_MS = 300_000
 /** Short, because servers close idle connections, and a request on a closed one costs an attempt. */
 const IDLE_SOCKET_MS = 4_000
 const IDLE_SOCKETS_MAX = 32
@@ -65,6 +77,11 @@ interface S3Request {
   readonly body?: Uint8Array | StreamedBody
   readonly responseMaxBytes?: number
   readonly into?: Bytes | undefined
+}
+
+interface S3Response extends HttpResponse {
+  /** The credentials of the request, to keep them out of errors. */
+  readonly secrets: readonly string[]
 }
 
 interface BucketAddress {
@@ -101,6 +118,9 @@ export class S3Store implements ObjectStore {
   readonly #calls: WatchedCalls
   readonly #backoff: InterruptibleSleep
   readonly #signingKeys = new Map<string, ArrayBuffer>()
+  readonly #encryptionHeaders: Readonly<Record<string, string>>
+  /** The Retry-After in force. It also holds back other calls, because callers have retries of their own. */
+  readonly #pauses = new Map<StoreOperation, { readonly untilMs: number; readonly response: S3Response }>()
   #signer: typeof import('aws4fetch') | null = null
 
   constructor(
@@ -120,6 +140,7 @@ export class S3Store implements ObjectStore {
     this.#agent = new Agent({ keepAlive: true, timeout: IDLE_SOCKET_MS, maxFreeSockets: IDLE_SOCKETS_MAX })
     this.#rangeReads = new RangeReads(this.#agent)
     this.#calls = new WatchedCalls(url, clock, access.timeoutMs)
+    this.#encryptionHeaders = encryptionHeaders(access)
     this.#backoff = new InterruptibleSleep(clock)
   }
 
@@ -128,8 +149,12 @@ export class S3Store implements ObjectStore {
     const request = { operation: 'put', key, body } as const
     const md5 = await this.#calls.run((call) => md5Of(call.slices(body, 'checksum')))
     if ('failure' in md5) throw this.#error(request, `${messageWithCauses(md5.failure)}.`)
-    // The signature covers Content-MD5, so the body needs no second hash.
-    const headers = { 'content-md5': md5.value, 'content-length': String(bodyBytes(body)) }
+    // The signature covers Content-MD5, so the body needs no second hash. The ETag is not used: under KMS it is no MD5.
+    const headers = {
+      ...this.#encryptionHeaders,
+      'content-md5': md5.value,
+      'content-length': String(bodyBytes(body)),
+    }
     const response = await this.#send({ ...request, headers })
     if (!isSuccess(request, response)) throw this.#refusal(request, response)
   }
@@ -213,12 +238,19 @@ export class S3Store implements ObjectStore {
   }
 
   /** Repeats transient failures. Resolves to the last response, whatever its status. */
-  async #send(request: S3Request): Promise<HttpResponse> {
+  async #send(request: S3Request): Promise<S3Response> {
+    const { clock } = this.#options
     for (let attempt = 1; ; attempt++) {
+      const pause = this.#pauses.get(request.operation)
+      const leftMs = Math.ceil((pause?.untilMs ?? 0) - clock.monotonicMs())
+      if (pause !== undefined && leftMs > RETRY_WAIT_MAX_MS) return pause.response
+      if (pause !== undefined && leftMs > 0) await this.#backoff.sleep(leftMs)
       const result = await this.#calls.run((call) => this.#attempt(request, call))
       if ('value' in result) {
         const response = result.value
-        if (attempt === ATTEMPTS || isSuccess(request, response) || !isTransient(response)) return response
+        if (isSuccess(request, response) || !isTransient(response)) return response
+        this.#notePause(request.operation, response)
+        if (attempt === ATTEMPTS) return response
       } else if (result.failure instanceof VltavaError) {
         throw this.#error(request, `${result.failure.message}.`)
       } else if (attempt === ATTEMPTS) {
@@ -232,10 +264,19 @@ export class S3Store implements ObjectStore {
     }
   }
 
+  #notePause(operation: StoreOperation, response: S3Response): void {
+    const { clock } = this.#options
+    const delayMs = retryAfterMs(response, clock.wallMs())
+    if (delayMs === null) return
+    const untilMs = clock.monotonicMs() + Math.min(delayMs, RETRY_AFTER_MAX_MS)
+    if (untilMs > (this.#pauses.get(operation)?.untilMs ?? 0))
+      this.#pauses.set(operation, { untilMs, response })
+  }
+
   async #attempt(
     { operation, key, query, headers = {}, body, responseMaxBytes = 0, into }: S3Request,
     call: WatchedCall,
-  ): Promise<HttpResponse> {
+  ): Promise<S3Response> {
     const { accessKeyId, secretAccessKey, sessionToken = '' } = await this.#credentials()
     const ca = await this.#readCa?.()
     this.#signer ??= await import('aws4fetch')
@@ -258,19 +299,37 @@ export class S3Store implements ObjectStore {
       agent: this.#agent,
       ca,
     }
-    return await exchange(
+    const response = await exchange(
       { url: signed.url, options, body, into, responseMaxBytes: Math.max(responseMaxBytes, ERROR_MAX_BYTES) },
       call,
       this.#rangeReads,
     )
+    return { ...response, secrets: [accessKeyId, secretAccessKey, sessionToken] }
   }
 
-  #refusal(request: S3Request, response: HttpResponse): VltavaError {
-    return this.#error(request, describeRefusal(request.operation, response))
+  #refusal(request: S3Request, response: S3Response): VltavaError {
+    const problem = describeRefusal(request.operation, response, response.secrets)
+    return this.#error(request, problem, isForbidden(response) ? refusalError : unavailableError)
   }
 
-  #error({ operation, key }: S3Request, problem: string): VltavaError {
-    return unavailableError(this.url, `${operation} of ${key || '/'} failed: ${problem}`)
+  #error({ operation, key }: S3Request, problem: string, toError = unavailableError): VltavaError {
+    return toError(this.url, `${operation} of ${key || '/'} failed: ${problem}`)
+  }
+}
+
+/** Only a PUT takes them. S3 refuses a GET that has them, and decrypts by itself. */
+function encryptionHeaders({ encryption }: StoreAccess): Record<string, string> {
+  if (encryption === undefined) return {}
+  const { algorithm, kmsKeyId } = encryption
+  if (kmsKeyId === null) return { 'x-amz-server-side-encryption': algorithm }
+  if (algorithm === 'AES256')
+    throw new VltavaError(
+      'INVALID_CONFIG',
+      'remote.storage.s3.sse is AES256, which uses no KMS key. Set it to aws:kms, or remove remote.storage.s3.sse.kms.key.id.',
+    )
+  return {
+    'x-amz-server-side-encryption': algorithm,
+    'x-amz-server-side-encryption-aws-kms-key-id': kmsKeyId,
   }
 }
 

@@ -19,6 +19,7 @@ import {
   checkKey,
   checkPrefix,
   closedError,
+  refusalError,
   type StoreOperation,
   shortObjectError,
   unavailableError,
@@ -158,8 +159,9 @@ export class MemoryObjectStore implements ObjectStore {
         if (this.#isClosed) return
         const timer = schedule(clock, afterMs, () => {
           this.#calls.delete(reject)
+          const toError = outcome === 'denied' ? refusalError : unavailableError
           if (outcome === 'ok') resolve(result as Result)
-          else reject(unavailableError(this.url, `${operation} of ${key} failed: ${PROBLEMS[outcome]}.`))
+          else reject(toError(this.url, `${operation} of ${key} failed: ${PROBLEMS[outcome]}.`))
         })
         this.#calls.set(reject, timer)
       }

@@ -34,6 +34,20 @@ export function unavailableError(url: string, problem: string): VltavaError {
   return new VltavaError('REMOTE_STORAGE_UNAVAILABLE', `Object store ${url}: ${problem}`)
 }
 
+/** The store works, and has refused this request: a retry is futile until its policy changes or a retention period ends. */
+export function refusalError(url: string, problem: string): VltavaError {
+  return Object.assign(unavailableError(url, problem), { isRefusal: true })
+}
+
+export function isRefusal(thrown: unknown): thrown is VltavaError {
+  return thrown instanceof VltavaError && 'isRefusal' in thrown
+}
+
+/** For `catch`, where an object may stay because its bucket forbids deletions. */
+export function ignoreRefusal(thrown: unknown): undefined {
+  if (!isRefusal(thrown)) throw thrown
+}
+
 export function closedError(url: string): VltavaError {
   return unavailableError(url, 'the connection is closed, because the broker is stopping.')
 }

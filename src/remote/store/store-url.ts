@@ -52,3 +52,9 @@ export function parseStoreUrl(text: string): StoreLocation {
     throw new VltavaError('INVALID_CONFIG', `The URL of an object store ${read.problem}.`)
   return read
 }
+
+/** Whether the system may erase the store, by age or at a reboot, while it keeps the data directory. */
+export function isTemporaryStore(url: string, dataPath: string): boolean {
+  const temporary = /^(\/private)?\/(tmp|var\/tmp|dev\/shm|run(?!\/media\/))(\/|$)/
+  return url.startsWith('file://') && temporary.test(url.slice('file://'.length)) && !temporary.test(dataPath)
+}

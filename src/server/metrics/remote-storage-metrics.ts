@@ -74,6 +74,16 @@ export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
     "1 if this broker's last check of the object store passed, else 0. Absent without a store.",
     ({ remote }) => (remote.readers.stores.own === null ? undefined : Number(remote.probe.problem === null)),
   ),
+  optionalGauge(
+    'vltava_object_store_owned',
+    '1 if the cluster owns its prefix in the object store, and 0 if it may only read there. Absent until that is known.',
+    ({ remote: { probe } }) => (probe.ownership?.refusal ? 0 : probe.ownership?.isOwner ? 1 : undefined),
+  ),
+  brokerGauge(
+    'vltava_object_store_undeletable_objects',
+    'Unreferenced objects that the store refused to delete in the last search.',
+    ({ remote }) => remote.collector.refused?.objects ?? 0,
+  ),
   operationCounter(
     'vltava_object_store_requests_total',
     'Requests to object stores. The retries of a request do not count.',

@@ -89,7 +89,10 @@ function brokerStats({
     ...totalTraffic(broker),
     isStopping: broker.isStopped,
     replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
-    storeProblem: probe.hasFailed ? probe.problem?.slice(0, STORE_PROBLEM_MAX_CHARACTERS) : undefined,
+    storeProblem:
+      probe.hasFailed && !probe.ownership?.refusal
+        ? probe.problem?.slice(0, STORE_PROBLEM_MAX_CHARACTERS)
+        : undefined,
   }
 }
 

@@ -51,6 +51,13 @@ export interface DiskSpace {
   readonly availableBytes: number
 }
 
+/** A rename keeps it, and so does a snapshot of the whole volume. A copy of the files gets another. */
+export interface DirectoryIdentity {
+  readonly inode: string
+  /** In nanoseconds; empty if the file system does not record it. */
+  readonly createdAt: string
+}
+
 export interface FileSystem {
   open(path: string, mode: OpenMode): Promise<FileHandle>
   /**
@@ -71,6 +78,8 @@ export interface FileSystem {
   makeDirectory(path: string): Promise<void>
   /** Restricts the directory to its owner (mode 0700). Not implemented by file systems without users. */
   makePrivate?(directory: string): Promise<void>
+  /** Not implemented by file systems that cannot be copied. */
+  identify?(directory: string): Promise<DirectoryIdentity>
   /** Removes an empty directory (else ENOTEMPTY). */
   removeDirectory(path: string): Promise<void>
   /** Fsyncs the directory's own entries. EMFILE or ENFILE means that the sync never started, not that the disk failed. */

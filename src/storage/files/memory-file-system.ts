@@ -6,7 +6,7 @@ import type { DirectoryEntry, DiskSpace, FileHandle, FileSystem, OpenMode } from
 import { directoryOf, SECTOR_BYTES } from './file-system.ts'
 import { type FilePowerLoss, MemoryFile, type SectorOutcome } from './memory-file.ts'
 
-export type FileOperationKind = keyof FileHandle | Exclude<keyof FileSystem, 'openWriteThrough'>
+export type FileOperationKind = keyof FileHandle | Exclude<keyof FileSystem, 'openWriteThrough' | 'identify'>
 
 export interface FileOperation {
   readonly kind: FileOperationKind

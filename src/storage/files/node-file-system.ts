@@ -23,9 +23,17 @@ import {
   write,
   writev,
 } from 'node:fs'
+import { stat } from 'node:fs/promises'
 import { resolve as absolute } from 'node:path'
 import { promisify } from 'node:util'
-import type { DirectoryEntry, DiskSpace, FileHandle, FileSystem, OpenMode } from './file-system.ts'
+import type {
+  DirectoryEntry,
+  DirectoryIdentity,
+  DiskSpace,
+  FileHandle,
+  FileSystem,
+  OpenMode,
+} from './file-system.ts'
 
 const chmodAsync = promisify(chmod)
 const closeAsync = promisify(close)
@@ -168,6 +176,13 @@ export class NodeFileSystem implements FileSystem {
 
   makePrivate(directory: string): Promise<void> {
     return chmodAsync(directory, 0o700)
+  }
+
+  async identify(directory: string): Promise<DirectoryIdentity> {
+    const { ino, birthtimeNs, ctimeNs } = await stat(directory, { bigint: true })
+    // Without a creation time, Node reports 0 or the time of the last change.
+    const isKnown = birthtimeNs > 0n && birthtimeNs !== ctimeNs
+    return { inode: String(ino), createdAt: isKnown ? String(birthtimeNs) : '' }
   }
 
   removeDirectory(path: string): Promise<void> {

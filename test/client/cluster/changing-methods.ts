@@ -171,6 +171,7 @@ export const CHANGING_METHODS: readonly Row[] = [
       await admin.restores.cancel((await admin.restores.list())[0]!.restoreId, timeout)
     },
   ],
+  ['admin.store.takeOver', 'take-over-store', ({ admin }) => admin.store.takeOver(timeout)],
   [
     'admin.backups.delete',
     'delete-backup',

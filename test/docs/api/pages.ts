@@ -162,10 +162,11 @@ export const PAGES: readonly Page[] = [
   {
     file: 'admin-backups.md',
     title: 'Admin for backups',
-    purpose: 'Create, list, verify and delete backups.',
-    intro: '`client.admin.backups` does from code what `vltava backup` does from a shell.',
-    sources: /^src\/client\/admin\/backups\/backup/,
-    main: ['BackupAdmin'],
+    purpose: 'Create, list, verify and delete backups, and take over the object store.',
+    intro:
+      '`client.admin.backups` does from code what `vltava backup` does from a shell, and `client.admin.store` what `vltava store` does.',
+    sources: /^src\/client\/admin\/backups\/(backup|store)/,
+    main: ['BackupAdmin', 'StoreAdmin'],
   },
   {
     file: 'admin-transactions.md',

@@ -159,6 +159,8 @@ const NATIVE_BY_NAME: readonly Case[] = [
     ['alter cluster'],
     { restoreId: 'a', url: null, backupId: null, topic: null, configs: [], download: false, pin: true },
   ],
+  ['plan-store-takeover', ['alter cluster'], { token: 'a' }],
+  ['take-over-store', ['alter cluster'], { deletesUnknown: false }],
   ['list-restores', ['alter cluster'], {}],
   ['cancel-restore', ['alter cluster'], { restoreId: 'none' }],
   ['delete-backup', ['alter cluster'], { backupId: 'none', force: false }],

@@ -14,6 +14,7 @@ import { randomFrom } from '../../../src/base/random.ts'
 import type { StoreAccess } from '../../../src/metadata/settings/remote-storage-settings.ts'
 import { openNodeStore } from '../../../src/remote/node/open-store.ts'
 import { bucketAddress } from '../../../src/remote/node/s3-store.ts'
+import { isRefusal } from '../../../src/remote/store/store-checks.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { listAll } from '../../contracts/object-store-contract.ts'
 import { testAuthority } from '../../support/certificates.ts'
@@ -75,16 +76,16 @@ async function serve(
       return time.setTimer(delayMs, callback)
     },
   }
-  const open = (caFile: string | null = null) => {
+  const open = (caFile: string | null = null, encryption?: StoreAccess['encryption']) => {
     const store = openNodeStore(
       's3://bucket/p',
-      { ...ACCESS, endpoint, caFile },
+      { ...ACCESS, endpoint, caFile, encryption },
       { clock, random: randomFrom(() => 0), variables: KEYS },
     )
     onTestFinished(() => store.close())
     return store
   }
-  return { store: open(), open, requests, time }
+  return { store: open(), open, requests, time, clock }
 }
 
 test('OBJ-22: put: any object -> one plain PUT with a signed Content-MD5, and no condition or other checksum', async () => {
@@ -139,6 +140,85 @@ test.each([
     expect(requests).toHaveLength(5)
   },
 )
+
+test.each([
+  [
+    400,
+    'KMS.DisabledException',
+    'arn:aws:kms:eu:1:key/k is disabled.',
+    'KMS key exists and is enabled',
+    true,
+  ],
+  [403, 'AccessDenied', 'Not authorized to perform: kms:GenerateDataKey', 'KMS key exists', true],
+  [403, 'AccessDenied', 'User arn:aws:iam::1:role/kms-quota may not', 'need s3:PutObject', true],
+  [403, 'AccessDenied', 'Protected by object lock.', 'retention policy', true],
+  [403, 'RetentionPolicyNotMet', 'Too young.', 'retention policy', true],
+  [400, 'XMinioAdminBucketQuotaExceeded', 'Over the limit', 'Raise the quota', true],
+  [507, 'Unheard', 'No room', 'Raise the quota', false],
+  [307, 'TemporaryRedirect', 'Go elsewhere', 'another region', false],
+  [302, 'Found', 'Go elsewhere', 'follow no redirect', false],
+  [403, 'RequestTimeTooSkewed', 'Too large a difference', "broker's clock", false],
+])('put: %i %s (%s) -> quoted, with its remedy', async (status, code, message, remedy, isForbidden) => {
+  const { store } = await serve([
+    reply(status, `<Error><Code>${code}</Code><Message>${message}</Message></Error>`),
+  ])
+  const error: unknown = await store.put('a', BYTE).catch((thrown: unknown) => thrown)
+  expect(error).toMatchObject(unavailable(`${status} ${code} ("${message}")`))
+  expect([error, isRefusal(error)]).toMatchObject([unavailable(remedy), isForbidden])
+})
+
+test('put: a long message with control characters -> one short line of text', async () => {
+  const message = `a&#27;[2J\n&#x202e;&lt;b&gt;${' x'.repeat(5_000)}`
+  const { store } = await serve([reply(400, `<Error><Code>Odd</Code><Message>${message}</Message></Error>`)])
+  await expect(store.put('a', BYTE)).rejects.toThrow(/^[ -~]*"a \[2J <b> x[ -~]{300,500}$/)
+})
+
+test.each([
+  [{ 'retry-after': '3' }, 3_000],
+  [{ 'retry-after': 'Thu, 01 Jan 2099 00:00:07 GMT', date: 'Thu, 01 Jan 2099 00:00:00 GMT' }, 7_000],
+  [{ 'retry-after': 'Thu, 01 Jan 1970 00:00:00 GMT' }, 0],
+  [{ 'retry-after': '-5' }, 0],
+])('put: 503 with %j -> the retry comes after %i ms', async (headers, delayMs) => {
+  const { store, time, clock } = await serve([refuse(503, 'SlowDown', headers), reply(200)])
+  const { setTimer } = clock
+  clock.setTimer = (ms, callback) => {
+    if (ms === delayMs) setImmediate(() => time.advance(ms))
+    return setTimer(ms, callback)
+  }
+  const startMs = time.monotonicMs()
+  await store.put('a', BYTE)
+  expect(time.monotonicMs() - startMs).toBe(delayMs)
+})
+
+test('put: Retry-After of a year -> puts fail without a request for five minutes, and reads go on', async () => {
+  const { store, requests, time } = await serve([
+    refuse(429, 'Busy', { 'retry-after': '31536000' }),
+    reply(200),
+  ])
+  await expect(store.put('a', BYTE)).rejects.toMatchObject(unavailable('429 Busy'))
+  time.advance(200_000)
+  await expect(store.put('b', BYTE)).rejects.toMatchObject(unavailable('429 Busy'))
+  await store.get('a')
+  expect(requests).toHaveLength(2)
+  time.advance(100_000)
+  await store.put('b', BYTE)
+})
+
+test('server-side encryption -> signed headers on a PUT, and none on a GET', async () => {
+  const { open, requests } = await serve([reply(200)])
+  const store = open(null, { algorithm: 'aws:kms', kmsKeyId: 'alias/logs' })
+  await store.put('a', BYTE)
+  await store.get('a')
+  await open(null, { algorithm: 'AES256', kmsKeyId: null }).put('a', BYTE)
+  const name = 'x-amz-server-side-encryption'
+  expect(requests.map(({ headers }) => [headers[name], headers[`${name}-aws-kms-key-id`]])).toEqual([
+    ['aws:kms', 'alias/logs'],
+    [undefined, undefined],
+    ['AES256', undefined],
+  ])
+  expect(requests[0]!.headers.authorization).toContain(`${name};${name}-aws-kms-key-id`)
+  expect(() => open(null, { algorithm: 'AES256', kmsKeyId: 'k' })).toThrow('uses no KMS key')
+})
 
 test('OBJ-22: delete: NoSuchKey -> success', async () => {
   const { store } = await serve([refuse(404, 'NoSuchKey')])

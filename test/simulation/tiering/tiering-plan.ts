@@ -73,6 +73,7 @@ function randomSettings({ hasBackups }: TieringPlan, random: Random): Record<str
     'log.retention.check.interval.ms': randomElement(random, [300, 1_000]),
     'remote.storage.cleanup.interval.ms': randomElement(random, [200, 600]),
     'remote.storage.delete.delay.ms': randomElement(random, [0, 300]),
+    'remote.storage.claim.wait.ms': 500,
     'log.cleaner.backoff.ms': randomElement(random, [500, 1_500]),
     'replica.high.watermark.checkpoint.interval.ms': randomElement(random, [1_000, 5_000]),
     'backup.interval.ms': hasBackups && randomChance(random, 20) ? 1_500 : 0,

@@ -5,6 +5,7 @@ import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
+import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import {
   type BackupManifest,
@@ -14,6 +15,7 @@ import {
 } from '../../../model/tiering/backup-state.ts'
 import { DELETION_MARK_NAME, isPublished, MANIFEST_NAME } from '../../../remote/backups/backup-catalog.ts'
 import { MANIFEST_FILE } from '../../../remote/backups/backup-format.ts'
+import { isRefusal } from '../../../remote/store/store-checks.ts'
 import { expiredBackups, msUntilScheduledBackup } from '../../../tiering/backup-schedule.ts'
 import { isChoreBroker } from '../tiering/chore-broker.ts'
 import { type BackupContext, beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
@@ -52,6 +54,7 @@ export class BackupChores {
       ? JSON.stringify([
           settings.backup,
           image().topics.size > 0,
+          this.#deletionsWait,
           this.#backups.map((each) => [each.backupId, each.status, isUploading(each)]),
         ])
       : ''
@@ -73,6 +76,11 @@ export class BackupChores {
     )
   }
 
+  /** As after a takeover of the store. */
+  get #deletionsWait(): boolean {
+    return ownershipOf(this.#context.image()).waitingSince !== null
+  }
+
   get #backups(): BackupState[] {
     return [...this.#context.image().backups.values()]
   }
@@ -89,7 +97,7 @@ export class BackupChores {
     for (const { backupId } of expiredBackups(backups, context.settings.backup))
       chores.push(() => this.#expire(backupId))
     for (const { backupId, status } of backups)
-      if (status === 'deleting') chores.push(() => this.#remove(backupId))
+      if (status === 'deleting' && !this.#deletionsWait) chores.push(() => this.#remove(backupId))
     if (this.#msUntilScheduled() === 0)
       chores.push(() =>
         beginBackup(context, {
@@ -164,7 +172,7 @@ export class BackupChores {
   async #deleteUnusedFiles(): Promise<void> {
     const context = this.#context
     // No backup can have begun before the probe has succeeded once.
-    if (context.image().objectStoreId === null) return
+    if (context.image().objectStoreId === null || this.#deletionsWait) return
     const catalog = await readyCatalog(context)
     const clusterId = context.image().clusterId!
     const files = await catalog.files(clusterId)
@@ -175,8 +183,14 @@ export class BackupChores {
         this.#warnings.warn('backup-unknown', { backupId })
         continue
       }
-      for (const name of unusedFiles(image.backups.get(backupId), names))
-        await catalog.delete({ clusterId, backupId }, name)
+      try {
+        for (const name of unusedFiles(image.backups.get(backupId), names))
+          await catalog.delete({ clusterId, backupId }, name)
+      } catch (error) {
+        // The files stay until a retention period has ended.
+        if (!isRefusal(error)) throw error
+        this.#warnings.warn('remote-cleanup-failed', { backupId, error })
+      }
     }
   }
 

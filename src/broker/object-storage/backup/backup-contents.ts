@@ -63,6 +63,7 @@ export function contentsOf({ image }: ClusterCut, uploaded: readonly UploadedPar
   return {
     image: {
       ...image,
+      storeOwnership: undefined,
       backups,
       removedBackups,
       restores,

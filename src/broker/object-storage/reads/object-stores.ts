@@ -1,10 +1,11 @@
-import type { Bytes } from '../../../base/bytes.ts'
+import { type Bytes, equalBytes } from '../../../base/bytes.ts'
 import type { StoreSettings } from '../../../metadata/settings/remote-storage-settings.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { ObjectStore, OpenObjectStore } from '../../../remote/store/object-store.ts'
+import type { ObjectStore, OpenObjectStore, StreamedBody } from '../../../remote/store/object-store.ts'
 import {
   bodyBytes,
   closedError,
+  isRefusal,
   type StoreOperation,
   zeroPerOperation,
 } from '../../../remote/store/store-checks.ts'
@@ -26,16 +27,25 @@ export interface StoreCounters {
   downloadedBytes: number
 }
 
+/** Decides whether the cluster may change an object. */
+export interface StoreGate {
+  /** @throws VltavaError REMOTE_STORAGE_UNAVAILABLE if it may not */
+  admit(operation: 'put' | 'delete', key: string): Promise<void>
+  onChanged(key: string): void
+}
+
 interface OpenStore {
   readonly adapter: ObjectStore
   readonly handle: ObjectStore
   callsInFlight: number
 }
 
-/** The object stores of one broker: its own, and the sources of restores. */
+/** The object stores of one broker: its own, and the sources of restores. All their writes and deletions pass one gate. */
 export class ObjectStores {
   /** The store of `remote.storage.url`; null without that setting. */
   readonly own: ObjectStore | null
+  /** The same store without the gate, for the test objects and the claims on which the gate's verdict rests. */
+  readonly ungated: ObjectStore | null
   readonly counters: StoreCounters = {
     requests: zeroPerOperation(),
     errors: zeroPerOperation(),
@@ -44,12 +54,19 @@ export class ObjectStores {
   }
   readonly #options: ObjectStoresOptions
   readonly #stores = new Map<string, OpenStore>()
+  #gate: StoreGate | null = null
   #isClosed = false
 
   constructor(options: ObjectStoresOptions) {
     this.#options = options
     const { url } = options.settings.remote
     this.own = url === null ? null : this.open(url)
+    this.ungated = url === null ? null : this.#createHandle(parseStoreUrl(url).url)
+  }
+
+  /** Call before the first write. A broker without a store of its own owns nothing, and needs no gate. */
+  setGate(gate: StoreGate): void {
+    this.#gate = gate
   }
 
   /**
@@ -79,16 +96,32 @@ export class ObjectStores {
       other.adapter.close()
       this.#stores.delete(otherUrl)
     }
-    const store = { adapter, handle: this.#createHandle(url), callsInFlight: 0 }
+    const store = { adapter, handle: this.#behindGate(this.#createHandle(url)), callsInFlight: 0 }
     this.#stores.set(url, store)
     return store
+  }
+
+  #behindGate(store: ObjectStore): ObjectStore {
+    return {
+      ...store,
+      put: async (key, body): Promise<void> => {
+        await this.#gate?.admit('put', key)
+        await store.put(key, body)
+        this.#gate?.onChanged(key)
+      },
+      delete: async (key): Promise<void> => {
+        await this.#gate?.admit('delete', key)
+        await store.delete(key)
+        this.#gate?.onChanged(key)
+      },
+    }
   }
 
   #createHandle(url: string): ObjectStore {
     return {
       url,
       put: async (key, body): Promise<void> => {
-        await this.#call(url, 'put', (store) => store.put(key, body))
+        await this.#call(url, 'put', (store) => putOnce(store, key, body))
         this.counters.uploadedBytes += bodyBytes(body)
       },
       get: async (key, range): Promise<Bytes | null> => {
@@ -121,5 +154,16 @@ export class ObjectStores {
     } finally {
       store.callsInFlight--
     }
+  }
+}
+
+/** A bucket that forbids overwrites refuses the retry of a write whose response was lost. */
+async function putOnce(store: ObjectStore, key: string, body: Uint8Array | StreamedBody): Promise<void> {
+  try {
+    await store.put(key, body)
+  } catch (error) {
+    if (!isRefusal(error) || 'pieces' in body) throw error
+    const stored = await store.get(key).catch(() => null)
+    if (stored === null || !equalBytes(stored, body)) throw error
   }
 }

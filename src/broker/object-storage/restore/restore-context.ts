@@ -4,6 +4,7 @@ import type { RestoreChange } from '../../../model/tiering/restore-change.ts'
 import type { RestoreState } from '../../../model/tiering/restore-state.ts'
 import { changeRestore } from '../../../protocol/tiering/restore-apis.ts'
 import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
+import { isRefusal } from '../../../remote/store/store-checks.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import type { LogUploader } from '../tiering/log-uploader.ts'
@@ -40,12 +41,24 @@ export function newPinName({ environment, image }: RestoreContext, restoreId: st
   return `${restoreId}.${image().clusterId}.${environment.random.u32().toString(36)}`
 }
 
-/** Also removes the pins of attempts whose broker died. */
-export async function removePins(context: RestoreContext, restore: RestoreState): Promise<void> {
-  if (restore.pin === null) return
+/** Also removes the pins of attempts whose broker died. Resolves to false if one stays, because its bucket forbids deletions. */
+export async function removePins(context: RestoreContext, restore: RestoreState): Promise<boolean> {
+  if (restore.pin === null) return true
   const catalog = catalogAt(context, restore.url)
   const prefix = restore.pin.slice(0, restore.pin.lastIndexOf('.') + 1)
-  for (const pin of await catalog.pins(restore)) if (pin.startsWith(prefix)) await catalog.unpin(restore, pin)
+  try {
+    for (const pin of await catalog.pins(restore))
+      if (pin.startsWith(prefix)) await catalog.unpin(restore, pin)
+    return true
+  } catch (error) {
+    if (!isRefusal(error)) throw error
+    context.environment.log.warn('restore-pin-left', {
+      backupId: restore.backupId,
+      pin: restore.pin,
+      reason: error.message,
+    })
+    return false
+  }
 }
 
 export function activeBrokerIds({ brokers }: ClusterImage): NodeId[] {

@@ -97,8 +97,8 @@ export class RestoreManager {
     const restore = context.image().restores.get(restoreId)
     if (restore === undefined) return { isPinned: true }
     let isPinned = true
-    const removal = removePins(context, restore).then(() => {
-      isPinned = false
+    const removal = removePins(context, restore).then((isRemoved) => {
+      isPinned = !isRemoved
     })
     await settledWithin(context.environment.clock, [removal], OPTIONAL_WAIT_MS)
     return { isPinned }
@@ -123,7 +123,8 @@ function describe(image: ClusterImage, restore: RestoreState, all: BrokerReports
     ({ topic, partition, source }) =>
       partition.leader === null || (source.download && partition.isr.length < minIsrOf(topic, partition)),
   )
-  const outage = blocked && `${labelOf(blocked)} has too few in-sync replicas. \`vltava cluster health\` shows why.`
+  const outage =
+    blocked && `${labelOf(blocked)} has too few in-sync replicas. \`vltava cluster health\` shows why.`
   return {
     restore,
     downloadingPartitionCount: unfinished.filter(({ source }) => source.download).length,

@@ -35,13 +35,18 @@ export interface Garbage {
   readonly owner: ObjectOwner
 }
 
+interface Search extends GarbageSearch {
+  /** Whether everything counts that the metadata does not reach, even if a commit could still name it. */
+  readonly findsUnknown?: boolean
+}
+
 interface ListedPartition extends Omit<Garbage, 'key'> {
   readonly directory: string
   readonly candidates: GarbageCandidates
 }
 
 /** @throws VltavaError if the contents of a backup cannot be read, since they could refer to any object. */
-export async function findGarbage(search: GarbageSearch, keys: readonly string[]): Promise<Garbage[]> {
+export async function findGarbage(search: Search, keys: readonly string[]): Promise<Garbage[]> {
   const { store, cpu, clusterId } = search
   const byDirectory = groupByPartition(search, keys)
   const all = [...byDirectory.values()]
@@ -64,6 +69,17 @@ export async function findGarbage(search: GarbageSearch, keys: readonly string[]
   return all.flatMap(({ directory, candidates, partition, owner }) =>
     [...candidates.names].map((name) => ({ key: directory + name, partition, owner })),
   )
+}
+
+/** The objects that no partition and no backup is known to need. Another history of the cluster may need them. */
+export function findUnknownObjects(
+  search: Omit<GarbageSearch, 'onUnreadable'>,
+  keys: readonly string[],
+): Promise<Garbage[]> {
+  const onUnreadable = (error: VltavaError): void => {
+    if (error.code !== 'REMOTE_OBJECT_DAMAGED') throw error
+  }
+  return findGarbage({ ...search, onUnreadable, findsUnknown: true }, keys)
 }
 
 /** Includes the complete backups that the metadata has never had, because nobody has asked to delete those. */
@@ -89,16 +105,17 @@ export function mayBeRestored({ partition, owner }: Garbage, image: ClusterImage
 }
 
 function groupByPartition(
-  { clusterId, image }: GarbageSearch,
+  { clusterId, image, findsUnknown }: Search,
   keys: readonly string[],
 ): Map<string, ListedPartition> {
   const listed = new Map<string, ListedPartition>()
   for (const [directory, inside] of groupBy(keys, (key) => key.slice(0, key.lastIndexOf('/') + 1))) {
     const names = inside.map((key) => key.slice(directory.length))
     const partition = parsePartitionDirectory(clusterId, directory)
-    const owner = partition && findOwner(image, partition)
-    if (partition && owner)
-      listed.set(directory, { directory, partition, owner, candidates: new GarbageCandidates(names, owner) })
+    const owner = partition && (findOwner(image, partition) ?? (findsUnknown ? 'deleted' : null))
+    if (!partition || !owner) continue
+    const candidates = new GarbageCandidates(names, findsUnknown ? 'deleted' : owner)
+    listed.set(directory, { directory, partition, owner, candidates })
   }
   return listed
 }
@@ -114,7 +131,7 @@ function findOwner(image: ClusterImage, partition: TopicPartition): ObjectOwner 
 }
 
 async function keepRange(
-  { store, cpu, onUnreadable }: GarbageSearch,
+  { store, cpu, onUnreadable, findsUnknown }: Search,
   { directory, candidates }: ListedPartition,
   range: RemoteRange,
 ): Promise<void> {
@@ -128,7 +145,7 @@ async function keepRange(
     if (root !== null && candidates.keep(root)) await keepEntries(root)
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
-    candidates.keepAll()
+    if (!findsUnknown) candidates.keepAll()
     onUnreadable(error)
   }
 }

@@ -4,20 +4,24 @@
 // 1. List the keys.
 // 2. Get metadata that is newer than the listing, with no backup running. Every listed object then belongs to a topic that this
 //    metadata has seen, and every backup that wrote or reused one has ended.
-// 3. Find the garbage (tiering/garbage.ts).
+// 3. Find the garbage (tiering/garbage.ts), and leave out what was unknown at a takeover or a recovery (kept-objects.ts).
 // 4. Wait for readers that began with older metadata (OBJ-12), and delete.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId } from '../../../model/ids.ts'
 import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../../model/tiering/object-limits.ts'
-import type { ObjectPage, ObjectStore } from '../../../remote/store/object-store.ts'
+import { listInBatches } from '../../../remote/store/list-objects.ts'
+import type { ObjectStore } from '../../../remote/store/object-store.ts'
+import { isRefusal } from '../../../remote/store/store-checks.ts'
 import { logsDirectory } from '../../../tiering/object-names.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../common/broker-environment.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import { isChoreBroker } from './chore-broker.ts'
-import { findGarbage, type Garbage, mayBeRestored } from './garbage-search.ts'
+import { findGarbage, findUnknownObjects, type Garbage, mayBeRestored } from './garbage-search.ts'
+import { KeptObjects } from './kept-objects.ts'
 
 /** How soon the collector notices a changed setting, a new role or the end of a backup. */
 const POLL_MAX_MS = 30_000
@@ -41,7 +45,11 @@ export interface ObjectCollectorOptions
 interface Pass {
   readonly store: ObjectStore
   readonly clusterId: ClusterId
+  readonly keepId: string | null
   deletedObjects: number
+  refusedObjects: number
+  /** The store's response to the first deletion that it refused. */
+  refusal: string | null
   /** The first error that left garbage behind. */
   error: VltavaError | null
 }
@@ -53,6 +61,10 @@ export class ObjectCollector {
   #collected: Pick<ClusterImage, 'topics' | 'backups'> | null = null
   #deletedObjects = 0
   #failedPasses = 0
+  #lastPass: Pass | null = null
+  /** The consecutive passes in which the store refused a deletion. */
+  #refusedPasses = 0
+  #keptObjects = 0
 
   constructor(options: ObjectCollectorOptions) {
     this.#options = options
@@ -64,6 +76,17 @@ export class ObjectCollector {
 
   get failedPasses(): number {
     return this.#failedPasses
+  }
+
+  /** The deletions that the store refused in the last pass; null if there were none. */
+  get refused(): { readonly objects: number; readonly reason: string } | null {
+    const pass = this.#lastPass
+    return pass?.refusal && this.#mayCollect ? { objects: pass.refusedObjects, reason: pass.refusal } : null
+  }
+
+  /** How many unknown data objects the last pass spared; 0 on a broker that does not collect. */
+  get keptObjects(): number {
+    return this.#mayCollect ? this.#keptObjects : 0
   }
 
   start(): void {
@@ -78,6 +101,7 @@ export class ObjectCollector {
 
   get #mayCollect(): boolean {
     const { probe, image, nodeId } = this.#options
+    if (ownershipOf(image()).waitingSince !== null) return false
     return !this.#options.tasks.isStopped && probe.problem === null && isChoreBroker(image(), nodeId)
   }
 
@@ -87,12 +111,24 @@ export class ObjectCollector {
     run.skip()
     const { clusterId, topics, backups } = image()
     const isIdle = this.#collected?.topics === topics && this.#collected.backups === backups
-    const dueAtMs =
-      this.#lastPassAtMs + settings.remote.cleanupIntervalMs * (isIdle ? IDLE_INTERVAL_FACTOR : 1)
+    const { keepId } = ownershipOf(image())
+    const refusalFactor = Math.min(IDLE_INTERVAL_FACTOR, 2 ** Math.max(0, this.#refusedPasses - 1))
+    const factor = keepId !== this.#lastPass?.keepId ? 0 : isIdle ? IDLE_INTERVAL_FACTOR : refusalFactor
+    const dueAtMs = this.#lastPassAtMs + settings.remote.cleanupIntervalMs * factor
     if (clusterId === null || !this.#mayCollect || environment.clock.monotonicMs() < dueAtMs) return
-    const pass: Pass = { store, clusterId, deletedObjects: 0, error: null }
+    const pass: Pass = {
+      store,
+      clusterId,
+      keepId,
+      deletedObjects: 0,
+      refusedObjects: 0,
+      refusal: null,
+      error: null,
+    }
     const isComplete = await this.#collect(pass).catch((error: unknown) => noteFailure(pass, error))
-    this.#collected = isComplete && pass.error === null ? { topics, backups } : null
+    this.#collected = isComplete && pass.error === null && pass.refusal === null ? { topics, backups } : null
+    this.#refusedPasses = pass.refusal === null ? 0 : this.#refusedPasses + 1
+    this.#lastPass = pass
     this.#lastPassAtMs = environment.clock.monotonicMs()
     if (!this.#options.tasks.isStopped) this.#report(pass)
     if (pass.error !== null) run.recordFailure(pass.error)
@@ -105,7 +141,11 @@ export class ObjectCollector {
     const { environment, batchKeys = COLLECTOR_BATCH_KEYS } = this.#options
     const onUnreadable = (error: VltavaError): void => noteFailure(pass, error)
     let garbage: Garbage[] = []
-    for await (const keys of listInBatches(store, logsDirectory(clusterId), batchKeys)) {
+    const kept = await this.#keptFor(pass)
+    if (kept === null) return false
+    this.#keptObjects = kept.dataObjectCount
+    for await (const objects of listInBatches(store, logsDirectory(clusterId), batchKeys)) {
+      const keys = objects.map(({ key }) => key).filter((key) => !kept.has(key))
       const image = await this.#imageWithoutRunningBackup()
       if (image === null) return false
       garbage = garbage.concat(
@@ -115,6 +155,25 @@ export class ObjectCollector {
         return false
     }
     return garbage.length === 0 || this.#deleteAfterDelay(pass, garbage)
+  }
+
+  /** Makes the list if the store has none. Resolves to null if that was interrupted. */
+  async #keptFor({ store, clusterId, keepId }: Pass): Promise<KeptObjects | null> {
+    const { environment, batchKeys = COLLECTOR_BATCH_KEYS } = this.#options
+    if (keepId === null) return new KeptObjects()
+    const list = { store, clusterId, keepId, cpu: environment.cpu }
+    const stored = await KeptObjects.load(list)
+    if (stored !== null) return stored
+    const kept = new KeptObjects()
+    for await (const objects of listInBatches(store, logsDirectory(clusterId), batchKeys)) {
+      const image = await this.#imageWithoutRunningBackup()
+      if (image === null) return null
+      const keys = objects.map(({ key }) => key)
+      for (const { key } of await findUnknownObjects({ ...list, image }, keys)) kept.add(key)
+    }
+    await kept.save(list)
+    environment.log.info('remote-objects-kept', { objects: kept.dataObjectCount })
+    return kept
   }
 
   /** Waits instead of giving up, or backups on the same schedule as the collector would starve it. */
@@ -134,6 +193,7 @@ export class ObjectCollector {
     let failures = 0
     await forEachConcurrently(garbage, COLLECTOR_CONCURRENCY, async (object) => {
       isComplete &&= this.#mayCollect && failures < CONSECUTIVE_FAILURES_MAX
+      isComplete &&= ownershipOf(image()).keepId === pass.keepId
       if (!isComplete || mayBeRestored(object, image())) return
       try {
         await pass.store.delete(object.key)
@@ -141,6 +201,12 @@ export class ObjectCollector {
         this.#deletedObjects++
         failures = 0
       } catch (error) {
+        // Under a retention period the store refuses the young objects, which must not keep the pass from the old ones.
+        if (isRefusal(error)) {
+          pass.refusedObjects++
+          pass.refusal ??= error.message
+          return
+        }
         noteFailure(pass, error)
         failures++
       }
@@ -152,9 +218,10 @@ export class ObjectCollector {
     return Math.min(this.#options.settings.remote.cleanupIntervalMs, POLL_MAX_MS)
   }
 
-  #report({ deletedObjects, error }: Pass): void {
+  #report({ deletedObjects, refusedObjects, refusal, error }: Pass): void {
     const { log } = this.#options.environment
     if (deletedObjects > 0) log.info('remote-objects-deleted', { objects: deletedObjects })
+    if (refusal !== null) log.warn('remote-cleanup-failed', { refusedObjects, error: refusal })
     if (error === null) return
     this.#failedPasses++
     log.warn('remote-cleanup-failed', { error })
@@ -164,20 +231,4 @@ export class ObjectCollector {
 function noteFailure(pass: Pass, error: unknown): undefined {
   if (!(error instanceof VltavaError)) throw error
   pass.error ??= error
-}
-
-async function* listInBatches(
-  store: ObjectStore,
-  prefix: string,
-  batchKeys: number,
-): AsyncGenerator<string[]> {
-  const keys: string[] = []
-  let token: string | null = null
-  do {
-    const page: ObjectPage = await store.list(prefix, { token })
-    for (const { key } of page.objects) keys.push(key)
-    token = page.nextToken
-    if (keys.length >= batchKeys) yield keys.splice(0)
-  } while (token !== null)
-  if (keys.length > 0) yield keys
 }

@@ -19,12 +19,13 @@ import type { ObjectStores } from '../reads/object-stores.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import type { LogUploader } from './log-uploader.ts'
 import type { RemoteLogCommitter } from './remote-log-committer.ts'
+import type { StoreProbe } from './store-probe.ts'
 
 export interface RemoteLogServices extends BrokerContext {
   readonly stores: ObjectStores
   readonly reader: RemoteLogReader
   readonly uploader: LogUploader
-  readonly probe: { readonly problem: string | null }
+  readonly probe: Pick<StoreProbe, 'problem' | 'ownership'>
   readonly commit: RemoteLogCommitter
 }
 

@@ -1,14 +1,15 @@
-// Decides whether this broker may rely on its object store. Three things must hold:
-// 1. The broker can write, read, list and delete an object.
+// Decides whether this broker may rely on its object store. Four things must hold:
+// 1. The broker can write, read and list an object. A store that refuses to delete it is still usable.
 // 2. Every active broker sees an object that this one has just written. Equal URLs prove nothing: think of file:// on two machines.
 // 3. The store has the marker that the metadata names. A changed URL or an unmounted directory lacks it, and a full copy has it.
+// 4. The cluster owns its prefix there. A copy of its data directories does not.
 
 import { AssertionError } from '../../../base/assert.ts'
 import { settledWithin } from '../../../base/async/settled-within.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
-import type { Backoff } from '../../../base/backoff.ts'
-import { equalBytes, toBase64Url } from '../../../base/bytes.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+import { toBase64Url } from '../../../base/bytes.ts'
 import { messageWithCauses } from '../../../base/error-causes.ts'
 import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
 import { type BrokerImage, type ClusterImage, isBrokerActive } from '../../../metadata/cluster-image.ts'
@@ -16,41 +17,53 @@ import { isStorePinned } from '../../../metadata/tiering/decide-bind-store.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { BrokerEpoch, NodeId } from '../../../model/ids.ts'
 import { TIERING_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import type { BrokerSite } from '../../../model/tiering/store-ownership.ts'
 import {
   bindObjectStore,
   PROBE_PROBLEM_MAX_CHARACTERS,
   probeObjectStore,
 } from '../../../protocol/tiering/object-store.ts'
+import { describeBrokerSite } from '../../../protocol/tiering/store-ownership.ts'
 import type { ObjectStore } from '../../../remote/store/object-store.ts'
-import { unavailableError } from '../../../remote/store/store-checks.ts'
+import { ignoreRefusal, unavailableError } from '../../../remote/store/store-checks.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
+import { type BrokerLocation, readBrokerSite, readPeerSites } from '../ownership/broker-site.ts'
+import { type Inspection, NOT_OWNER_ADVICE, PrefixOwnership } from '../ownership/prefix-ownership.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
+import { TestObjects } from './test-objects.ts'
 
-/** While all is well, a check costs one request. */
+/** While all is well, a check costs two requests. */
 const CHECK_INTERVAL_MS = 30_000
 const BACKOFF: Backoff = { baseMs: 250, maxMs: 10_000 }
 const REQUEST_TIMEOUT_MS = 20_000
 /** Below the timeouts of clients, so that they get the reason. */
 const READY_WAIT_MS = 5_000
-const PROBE_BYTES = 16
-const LIST_PAGES_MAX = 100
+const STORE_ID_BYTES = 16
+/** Between attempts to delete the test objects that the store has refused to delete. */
+const CLEANUP_BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 3_600_000 }
 
 export interface StoreProbeOptions extends BrokerContext {
-  readonly stores: Pick<ObjectStores, 'own'>
+  readonly stores: Pick<ObjectStores, 'own' | 'ungated' | 'setGate'>
+  readonly location: BrokerLocation
 }
 
 export class StoreProbe {
+  /** null without a store. */
+  readonly ownership: PrefixOwnership | null = null
   readonly #options: StoreProbeOptions
   readonly #loop: TaskLoop
   #problem: string | null
   #hasPermissions = false
-  #undeletedKey: string | null = null
+  #testObjects: TestObjects | null = null
+  #cleanup = { attempts: 0, dueAtMs: 0 }
+  #site: BrokerSite | null = null
   /** The brokers that saw this one's object. A restart can change a broker's store, and changes its epoch. */
   readonly #confirmedPeers = new Map<NodeId, BrokerEpoch>()
   /** Kept until the controller responds, so that retries do not leave a marker each. */
   #proposedStoreId: string | null = null
   #seen: Pick<ClusterImage, 'brokers' | 'objectStoreId'> | null = null
-  #round: Promise<void> | null = null
+  #seenClaim: string | null = null
+  #round: Promise<unknown> | null = null
   #hasFailed = false
 
   constructor(options: StoreProbeOptions) {
@@ -59,7 +72,17 @@ export class StoreProbe {
       { name: 'object-store-check', onError: { retry: Error, backoff: BACKOFF } },
       (run) => this.#runRound(run),
     )
-    const { own } = options.stores
+    const { own, ungated } = options.stores
+    if (ungated !== null) {
+      this.ownership = new PrefixOwnership({
+        ...options,
+        store: ungated,
+        site: () => this.#readSite(),
+        peerSites: () => readPeerSites(options),
+        onRival: () => this.#loop.wake(),
+      })
+      options.stores.setGate(this.ownership)
+    }
     this.#problem =
       own === null
         ? `Broker ${options.nodeId} has no object store. Set remote.storage.url on every broker.`
@@ -74,6 +97,11 @@ export class StoreProbe {
   /** Whether a check has found the problem. False in a cluster that needs no store, and until the first check ends. */
   get hasFailed(): boolean {
     return this.#hasFailed
+  }
+
+  /** The store's response, if it refuses to delete a test object. */
+  get deletionRefusal(): string | null {
+    return this.#testObjects?.refusal ?? null
   }
 
   /** Checks again if there is a problem. @throws VltavaError INVALID_CONFIG without a store; REMOTE_STORAGE_UNAVAILABLE */
@@ -96,9 +124,13 @@ export class StoreProbe {
       this.#checkMissingUrl()
       return
     }
-    const { brokers, objectStoreId } = this.#options.image()
-    if (brokers === this.#seen?.brokers && objectStoreId === this.#seen.objectStoreId) return
+    const { brokers, objectStoreId, storeOwnership } = this.#options.image()
+    // The claim of another broker matters if it may end a refusal, or starts or ends a wait.
+    const claim = `${storeOwnership?.waitingSince} ${this.ownership?.isOwner || storeOwnership?.generation}`
+    const isSame = brokers === this.#seen?.brokers && objectStoreId === this.#seen.objectStoreId
+    if (isSame && claim === this.#seenClaim) return
     this.#seen = { brokers, objectStoreId }
+    this.#seenClaim = claim
     this.#loop.runNow()
   }
 
@@ -107,6 +139,17 @@ export class StoreProbe {
       const problem = await this.#lookFor(body.key).catch(messageWithCauses)
       return { body: { problem: problem?.slice(0, PROBE_PROBLEM_MAX_CHARACTERS) ?? null } }
     })
+    router.handle(describeBrokerSite, async () => ({ body: { site: await this.#readSite() } }))
+  }
+
+  /** @throws VltavaError REMOTE_STORAGE_UNAVAILABLE if the URL names another store than that of the metadata */
+  async requireRightStore(store: ObjectStore): Promise<void> {
+    if (isStorePinned(this.#options.image())) await this.#requireMarker(store)
+  }
+
+  async #readSite(): Promise<BrokerSite> {
+    this.#site ??= await readBrokerSite(this.#options.environment, this.#options.location)
+    return this.#site
   }
 
   /** If every broker has lost the setting, no other broker can report it. */
@@ -129,19 +172,37 @@ export class StoreProbe {
     const self = image().brokers.get(nodeId)
     // Before that, the broker may still be replaying old metadata.
     const isActive = isBrokerActive(self) && self?.brokerEpoch === brokerEpoch()
-    if (stores.own === null || !isActive) {
+    if (stores.ungated === null || this.ownership === null || !isActive) {
       run.skip()
       return NEVER
     }
-    this.#round = this.#check(stores.own).then(
-      () => this.#finishRound(null),
+    const { ownership } = this
+    const round = this.#check(stores.ungated, ownership).then(
+      (inspection) => {
+        this.#finishRound(inspection === null ? `${ownership.refusal}. ${NOT_OWNER_ADVICE}` : null)
+        return inspection
+      },
       (error: unknown) => {
         this.#finishRound(messageWithCauses(error))
         throw error
       },
     )
-    await this.#round
-    return CHECK_INTERVAL_MS
+    this.#round = round
+    const inspection = await round
+    if (inspection === null || this.#options.tasks.isStopped) return CHECK_INTERVAL_MS
+    await ownership.renew(inspection)
+    await this.#retryCleanup()
+    return Math.ceil(Math.max(BACKOFF.baseMs, Math.min(CHECK_INTERVAL_MS, ownership.waitLeftMs ?? NEVER)))
+  }
+
+  async #retryCleanup(): Promise<void> {
+    const nowMs = this.#options.environment.clock.monotonicMs()
+    if (this.deletionRefusal === null) this.#cleanup = { attempts: 0, dueAtMs: 0 }
+    if (this.deletionRefusal === null || nowMs < this.#cleanup.dueAtMs) return
+    const attempts = this.#cleanup.attempts + 1
+    this.#cleanup = { attempts, dueAtMs: nowMs + backoffDelayMs(CLEANUP_BACKOFF, attempts) }
+    if (attempts > 1) await this.#testObjects?.deleteAll()
+    else this.#options.environment.log.warn('object-store-refuses-deletes', { reason: this.deletionRefusal })
   }
 
   #finishRound(problem: string | null): void {
@@ -150,18 +211,34 @@ export class StoreProbe {
     const { log } = this.#options.environment
     if (problem !== this.#problem) {
       if (problem === null) log.info('object-store-ready', { url: this.#options.stores.own?.url })
-      else log.warn('object-store-unusable', { reason: problem })
+      else
+        log.warn(this.ownership?.refusal ? 'object-store-not-owned' : 'object-store-unusable', {
+          reason: problem,
+        })
     }
     this.#problem = problem
     this.#hasFailed = problem !== null
   }
 
-  async #check(store: ObjectStore): Promise<void> {
-    // The marker comes first, so that nothing is written to a wrong store.
+  /** Resolves to null if another cluster owns the prefix. */
+  async #check(store: ObjectStore, ownership: PrefixOwnership): Promise<Inspection | null> {
+    // The marker and the claims come first, so that nothing is written to a wrong store, or by a copy.
     const isPinned = isStorePinned(this.#options.image())
     if (isPinned) await this.#requireMarker(store)
+    const inspection = await ownership.inspect().catch(async (error: unknown) => {
+      // A directory store does not exist before its first write.
+      if (isPinned || ownership.isOwner || ownership.refusal !== null || error instanceof AssertionError)
+        throw error
+      await this.#checkAccess(store)
+      return await ownership.inspect()
+    })
+    if (inspection === null) return null
     await this.#checkAccess(store)
-    if (isPinned) return
+    if (!isPinned) await this.#bindUnlessBound(store)
+    return await ownership.establish(inspection)
+  }
+
+  async #bindUnlessBound(store: ObjectStore): Promise<void> {
     const { objectStoreId } = this.#options.image()
     if (objectStoreId !== null) {
       if (await this.#hasMarker(store, objectStoreId)) return
@@ -182,29 +259,19 @@ export class StoreProbe {
       (peer) => peer.brokerId !== nodeId && isBrokerActive(peer) && !this.#confirmedPeers.has(peer.brokerId),
     )
     if (this.#hasPermissions && peers.length === 0) return
-    const directory = `${clusterId}/probes/broker-${nodeId}/`
-    const bytes = this.#randomBytes()
-    const key = directory + toBase64Url(bytes)
+    const { random } = this.#options.environment
+    this.#testObjects ??= new TestObjects(store, `${clusterId}/probes/broker-${nodeId}/`, random)
+    const objects = this.#testObjects
     try {
-      // Clean up first, or each retry would add an object if the permission to delete is missing.
-      if (this.#undeletedKey !== null) await store.delete(this.#undeletedKey)
-      await store.put(key, bytes)
-      this.#undeletedKey = key
-      if (!this.#hasPermissions) await checkReads(store, { directory, key, bytes })
+      const key = await objects.write()
       const problems = await Promise.all(peers.map((peer) => this.#ask(peer, key)))
-      await store.delete(key)
-      this.#undeletedKey = null
+      await objects.deleteAll()
       this.#hasPermissions = true
       const problem = problems.find((one) => one !== null)
       if (problem !== undefined) throw unavailableError(store.url, problem)
     } catch (error) {
       if (error instanceof AssertionError) throw error
-      // Without the random name, a lasting problem keeps its text, and is logged once.
-      const text = messageWithCauses(error).replaceAll(
-        new RegExp(`${directory}[\\w-]+`, 'g'),
-        'a test object',
-      )
-      throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', text)
+      throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', objects.withoutNames(messageWithCauses(error)))
     }
   }
 
@@ -236,7 +303,7 @@ export class StoreProbe {
     this.#proposedStoreId = null
     // Another id has replaced the previous one, so not even a delayed request can bind this marker.
     if (bound.storeId !== storeId && bound.storeId !== previousStoreId)
-      await store.delete(this.#markerKey(storeId))
+      await store.delete(this.#markerKey(storeId)).catch(ignoreRefusal)
     if (!this.#options.tasks.isStopped) await whenApplied(bound.metadataOffset, REQUEST_TIMEOUT_MS)
   }
 
@@ -262,37 +329,8 @@ export class StoreProbe {
   }
 
   #randomBytes(): Uint8Array {
-    const bytes = new Uint8Array(PROBE_BYTES)
+    const bytes = new Uint8Array(STORE_ID_BYTES)
     this.#options.environment.random.fill(bytes)
     return bytes
   }
-}
-
-/** Also deletes the test objects that earlier runs of this broker left behind. */
-async function checkReads(
-  store: ObjectStore,
-  { directory, key, bytes }: { readonly directory: string; readonly key: string; readonly bytes: Uint8Array },
-): Promise<void> {
-  const read = await store.get(key, { position: 1, length: bytes.length - 2 })
-  if (read === null || !equalBytes(read, bytes.subarray(1, -1)))
-    throw unavailableError(
-      store.url,
-      'it does not return what was just written. Use a strongly consistent store.',
-    )
-  let isListed = false
-  let token: string | null = null
-  for (let pages = 0; pages < LIST_PAGES_MAX; pages++) {
-    const page = await store.list(directory, { token })
-    for (const object of page.objects) {
-      if (object.key === key) isListed = true
-      else await store.delete(object.key)
-    }
-    token = page.nextToken
-    if (token === null) break
-  }
-  if (!isListed)
-    throw unavailableError(
-      store.url,
-      'it does not list what was just written. Use a strongly consistent store.',
-    )
 }

@@ -148,7 +148,7 @@ export class TieringManager {
     const configs = this.#tieredConfigsOf(partition)
     if (configs === null) return
     const offset = await planLocalRetention(partition, { ...localRetentionOf(configs), time })
-    if (offset === null) return
+    if (offset === null || !(await this.#options.probe.ownership?.mayDelete())) return
     const previousStartOffset = partition.log.localLogStartOffset
     await partition.deleteLocalBefore(offset)
     const { topicId, partition: index, localLogStartOffset } = partition.log

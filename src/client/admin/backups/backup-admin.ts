@@ -204,7 +204,7 @@ async function waitWhileRunning(
 }
 
 /** Needs no pause, because the broker waits before it responds without a result. */
-async function pollResult<Request, Result>(
+export async function pollResult<Request, Result>(
   call: Call,
   api: Api<Request, { readonly result: Result | null }>,
   request: NoInfer<Request>,

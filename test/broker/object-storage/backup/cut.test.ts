@@ -3,7 +3,7 @@ import { deferred } from '../../../../src/base/async/deferred.ts'
 import { OFFSETS_TOPIC } from '../../../../src/model/group-names.ts'
 import { TRANSACTIONS_TOPIC } from '../../../../src/model/topic-name.ts'
 import { createPartitions } from '../../../../src/protocol/topics.ts'
-import { lines } from '../../../scenarios/virtual-topic.ts'
+import { lines, VirtualTopic } from '../../../scenarios/virtual-topic.ts'
 import { BackupStage } from './backup-stage.ts'
 
 /** Writes the value to `a` and `b` in one transaction. */
@@ -82,12 +82,10 @@ describe('the cut of a backup', () => {
     const commit = transfer(stage, 'half', mayCommit.promise)
     await stage.virtual.pass(1_000)
     delayLink(stage, 3, 2, 1_500)
+    const { log } = (await VirtualTopic.find(stage.virtual, 'a')).replicaOn(stage.node(1))!
+    const { lastMarkerOffset } = log.transactions
     mayCommit.resolve()
-    await stage.virtual.until(() =>
-      [...stage.node(1).server!.broker!.registry.hostedPartitions].some(
-        ({ log }) => log.transactions.lastMarkerOffset === 3,
-      ),
-    )
+    await stage.virtual.until(() => log.transactions.lastMarkerOffset > lastMarkerOffset)
     await stage.done(Promise.all([stage.backups.create(), commit]))
     for (const topic of ['a', 'b']) expect(await stage.values(topic)).toEqual(['first', 'half'])
   })

@@ -6,6 +6,7 @@ import { VirtualCluster } from '../../../scenarios/virtual-cluster.ts'
 
 const STORE = 'memory://store'
 const OTHER = 'memory://other'
+const CLAIM = expect.stringContaining('/owner/')
 
 function setUp(nodes: number, seed = 1) {
   const buckets = new MemoryBuckets()
@@ -47,13 +48,13 @@ function setUp(nodes: number, seed = 1) {
   }
 }
 
-test('probe: three brokers start at once -> one marker stays, and an idle broker makes two requests a minute', async () => {
+test('probe: three brokers start at once -> one marker and one claim stay, and an idle broker checks twice a minute without writing', async () => {
   const { world, bucket, start, untilReady, marker } = setUp(3)
   bucket.faults.delayMs = 50
   await start({ 1: STORE, 2: STORE, 3: STORE })
   await untilReady()
   await world.pass(1_000)
-  expect(bucket.keys()).toEqual([marker()])
+  expect(bucket.keys()).toEqual([CLAIM, marker()])
   expect(world.events).not.toContain('object-store-unusable')
   const { head, put } = bucket.requests
   await world.pass(61_000)
@@ -70,7 +71,7 @@ test('probe: no URL -> no failure, no metadata, and requireReady names the setti
   expect([probe(1).hasFailed, broker(1).image.objectStoreId]).toEqual([false, null])
 })
 
-test.each(STORE_OPERATIONS.filter((name) => name !== 'head'))(
+test.each(STORE_OPERATIONS.filter((name) => name !== 'head' && name !== 'delete'))(
   'OBJ-22: probe: %s is denied -> named once, nothing piles up, and ready once it is granted',
   async (denied) => {
     const { world, bucket, probe, start, marker } = setUp(1)
@@ -82,9 +83,24 @@ test.each(STORE_OPERATIONS.filter((name) => name !== 'head'))(
     expect(bucket.keys().length).toBeLessThanOrEqual(1)
     bucket.heal()
     await world.done(probe(1).requireReady())
-    expect(bucket.keys()).toEqual([marker()])
+    expect(bucket.keys()).toEqual([CLAIM, marker()])
   },
 )
+
+test('probe: delete is denied -> ready with a notice, few retries, and clean once it is granted', async () => {
+  const { world, bucket, broker, probe, start, marker } = setUp(1)
+  bucket.intercept = ({ operation }) => (operation === 'delete' ? { outcome: 'denied' } : undefined)
+  await start({ 1: STORE })
+  await world.pass(130_000)
+  expect([probe(1).problem, bucket.requests.delete]).toEqual([null, 3])
+  expect(broker(1).featureProblems).toMatchObject([
+    { code: 'object-store-refuses-deletes', advice: expect.stringContaining('403 AccessDenied') },
+  ])
+  expect(world.events.filter((event) => event === 'object-store-refuses-deletes')).toHaveLength(1)
+  bucket.heal()
+  await world.pass(130_000)
+  expect([broker(1).featureProblems, bucket.keys()]).toEqual([[], [CLAIM, marker()]])
+})
 
 test('OBJ-22: probe: the store drops what it acknowledges -> refused', async () => {
   const { bucket, probe, start } = setUp(1)
@@ -128,7 +144,7 @@ test('probe: a new URL -> accepted while the store is unused, afterwards only wi
   const { buckets, bucket, probe, start, untilReady, createTieredTopic, marker } = setUp(1)
   await start({ 1: OTHER })
   await start({ 1: STORE })
-  expect([probe(1).problem, bucket.keys()]).toEqual([null, [marker()]])
+  expect([probe(1).problem, bucket.keys()]).toEqual([null, [CLAIM, marker()]])
   await createTieredTopic()
   const other = buckets.get('other')
   const { put } = other.requests

@@ -1,0 +1,52 @@
+import { isBrokerActive } from '../../../metadata/cluster-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { NodeId } from '../../../model/ids.ts'
+import type { BrokerSite } from '../../../model/tiering/store-ownership.ts'
+import { describeBrokerSite } from '../../../protocol/tiering/store-ownership.ts'
+import type { BrokerEnvironment } from '../../common/broker-environment.ts'
+import type { BrokerContext } from '../../feature/broker-feature.ts'
+
+const PEER_TIMEOUT = { timeoutMs: 5_000 }
+
+export interface BrokerLocation {
+  /** Absolute. */
+  readonly dataPath: string
+  readonly advertisedUrl: string
+}
+
+export interface PeerSites {
+  readonly sites: ReadonlyMap<NodeId, BrokerSite>
+  readonly silent: readonly NodeId[]
+}
+
+export async function readBrokerSite(
+  { fileSystem, process, cpu }: Pick<BrokerEnvironment, 'fileSystem' | 'process' | 'cpu'>,
+  { dataPath, advertisedUrl }: BrokerLocation,
+): Promise<BrokerSite> {
+  const directory = (await fileSystem?.identify?.(dataPath)) ?? { inode: '', createdAt: '' }
+  const location = cpu.crc32c(
+    new TextEncoder().encode(JSON.stringify([process.hostName, dataPath, advertisedUrl])),
+  )
+  return { ...directory, location: location.toString(16), bootId: process.identity.bootId }
+}
+
+/** The sites of the other active brokers. Those that do not respond are left out. */
+export async function readPeerSites({
+  nodeId,
+  image,
+  peers,
+}: Pick<BrokerContext, 'nodeId' | 'image' | 'peers'>): Promise<PeerSites> {
+  const others = [...image().brokers.values()].filter(
+    (peer) => peer.brokerId !== nodeId && isBrokerActive(peer),
+  )
+  const sites = new Map<NodeId, BrokerSite>()
+  const requests = others.map(async ({ brokerId }) => {
+    try {
+      sites.set(brokerId, (await peers.toBroker(brokerId, describeBrokerSite, {}, PEER_TIMEOUT)).body.site)
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+    }
+  })
+  await Promise.all(requests)
+  return { sites, silent: others.map(({ brokerId }) => brokerId).filter((id) => !sites.has(id)) }
+}

@@ -1,0 +1,274 @@
+// Knows whether this broker's cluster owns its prefix in the store, and admits every write and deletion accordingly (ADR 70).
+// The store probe drives it: `inspect` before it writes anything, `establish` before it reports the store as ready, and then `renew`.
+
+import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
+import { isStorePinned } from '../../../metadata/tiering/decide-bind-store.ts'
+import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { type BrokerSite, highestGeneration } from '../../../model/tiering/store-ownership.ts'
+import { BackupCatalog, DELETION_MARK_NAME, isPublished } from '../../../remote/backups/backup-catalog.ts'
+import type { ObjectStore } from '../../../remote/store/object-store.ts'
+import { unavailableError } from '../../../remote/store/store-checks.ts'
+import { type ClaimPlan, matchSites, planClaim, type SiteMatch } from '../../../tiering/claims.ts'
+import type { StoreGate } from '../reads/object-stores.ts'
+import type { PeerSites } from './broker-site.ts'
+import { ClaimChain, type ClaimContext, type ClaimListing, type ClaimRequest } from './claim-chain.ts'
+
+/** How old the last listing may be. Both are well below the default of `remote.storage.claim.wait.ms`. */
+const LISTING_MAX_AGE_MS = { put: 60_000, delete: 5_000 } as const
+/** Times the square of the old claims that cannot be deleted. A bucket that deletes nothing then has about 300 after ten years. */
+const RENEWAL_PAUSE_MS = 30_000
+/** Beyond this number of claims in the store, a restart in place adds none. */
+const RESTART_CLAIMS_MAX = 4
+const CLAIM_ATTEMPTS = 3
+
+const REFUSALS = {
+  outbid:
+    'another cluster with the same id has claimed it. One of the two is a copy, or this one was rolled back to old data',
+  copy: 'no running broker has the data directory or the address with which it was claimed, so this cluster seems to be a copy',
+  outdated:
+    'it has a backup that this cluster has never heard of, so this cluster is a copy or was rolled back',
+} as const
+
+export const NOT_OWNER_ADVICE =
+  'The cluster reads from the store, but writes and deletes nothing there. A copy for tests can stay that way. ' +
+  'If this is the real cluster, stop the other one and run `vltava store take-over`, which first shows what that means.'
+
+type AllowedPlan = Extract<ClaimPlan, { readonly refusal: null }>
+
+export interface PrefixOwnershipOptions extends ClaimContext {
+  readonly settings: { readonly remote: { readonly claimWaitMs: number } }
+  /** Not behind the gate. */
+  readonly store: ObjectStore
+  readonly site: () => Promise<BrokerSite>
+  readonly peerSites: () => Promise<PeerSites>
+  /** Called when the gate has seen a rival. */
+  readonly onRival: () => void
+}
+
+export interface Inspection {
+  readonly listing: ClaimListing
+  readonly plan: AllowedPlan
+}
+
+export class PrefixOwnership implements StoreGate {
+  readonly #options: PrefixOwnershipOptions
+  readonly #chain: ClaimChain
+  #refusal: string | null = null
+  /** The last listing without a rival, since this process first became the owner; null while it is not. */
+  #verified: ClaimListing | null = null
+  #verifying: Promise<ClaimListing> | null = null
+  #claimedAtMs = Number.NEGATIVE_INFINITY
+  /** The highest generation at this broker's last change of the store. A snapshot is outdated only by a later claim. */
+  #changedAtGeneration = -1
+  #wait: { readonly since: number; readonly startedAtMs: number } | null = null
+
+  constructor(options: PrefixOwnershipOptions) {
+    this.#options = options
+    this.#chain = new ClaimChain(options, options.store)
+  }
+
+  /** Why the cluster is not the owner, without a final period; null if it is, or if that is not known yet. */
+  get refusal(): string | null {
+    return this.#refusal
+  }
+
+  get isOwner(): boolean {
+    return this.#verified !== null
+  }
+
+  /** The time until deletions may begin; null if they do not wait. */
+  get waitLeftMs(): number | null {
+    const { image, settings } = this.#options
+    const { waitingSince } = ownershipOf(image())
+    if (waitingSince === null) return null
+    const waitedMs = this.#wait?.since === waitingSince ? this.#nowMs - this.#wait.startedAtMs : 0
+    return Math.max(0, settings.remote.claimWaitMs - waitedMs)
+  }
+
+  /** Only reads. Resolves to null if the cluster is not the owner. */
+  async inspect(): Promise<Inspection | null> {
+    const listing = await this.#chain.list()
+    const { ownership, rivals } = listing
+    const hasWaited = this.isOwner && this.#wait?.since === ownership.waitingSince && this.waitLeftMs === 0
+    const match = rivals.some(({ isFirm }) => isFirm) ? 'copy' : await this.#match(listing)
+    const plan = planClaim({ ownership, rivals, match, hasWaited })
+    if (plan.refusal !== null) return this.#refuse(plan.refusal)
+    // Release 0.3.0 made no claims, so a later backup is the only trace of another history.
+    const isFirst = ownership.generation === 0 && ownership.keepId === null && !this.isOwner
+    if (isFirst && (await this.#hasUnknownBackup())) return this.#refuse('outdated')
+    return { listing, plan }
+  }
+
+  /** Claims the prefix unless this process already owns it. Resolves to null if another cluster wins. */
+  async establish(first: Inspection): Promise<Inspection | null> {
+    let inspection: Inspection | null = first
+    for (let attempt = 0; inspection !== null; attempt++) {
+      if (attempt === CLAIM_ATTEMPTS) throw this.#error('another cluster with the same id keeps claiming it.')
+      const { listing, plan }: Inspection = inspection
+      const after = (await this.#needsClaim(listing)) ? await this.#claim(inspection) : listing
+      if (after.rivals.length === 0) {
+        this.#accept(after)
+        return { listing: after, plan }
+      }
+      inspection = await this.inspect()
+    }
+    return null
+  }
+
+  /** Claims again if the wait is over or the store has changed. A failure leaves the cluster the owner. */
+  async renew(inspection: Inspection): Promise<void> {
+    const { listing, plan } = inspection
+    const { generation, waitingSince } = listing.ownership
+    const pauseMs = RENEWAL_PAUSE_MS * (listing.claims.length - 1) ** 2
+    const isDue =
+      generation === 0 ||
+      (waitingSince !== null && plan.kind === 'firm') ||
+      (generation <= this.#changedAtGeneration && this.#nowMs >= this.#claimedAtMs + pauseMs)
+    const after = isDue ? await this.#claim(inspection) : listing
+    if (after.rivals.length > 0) this.#options.onRival()
+    else if (after.atMs <= this.#claimedAtMs) await this.#chain.deleteOldClaims(after).catch(ignoreStoreError)
+  }
+
+  /** @throws VltavaError REMOTE_STORAGE_UNAVAILABLE if another cluster claims at the same moment */
+  async takeOver(unknownObjects: 'keep' | 'delete'): Promise<void> {
+    const { site, image, environment } = this.#options
+    const request: ClaimRequest = { kind: 'takeover', site: await site(), unknownObjects }
+    // A chain of its own, because the probe may be making a claim too.
+    const chain = new ClaimChain(this.#options, this.#options.store)
+    const after = await chain.claim(await chain.list(), request)
+    if (after.rivals.length > 0 || (ownershipOf(image()).keepId === null) !== (unknownObjects === 'delete'))
+      throw this.#error('another claim was made at the same moment. Try again.')
+    environment.log.warn('object-store-taken-over', {
+      generation: after.ownership.generation,
+      unknownObjects,
+    })
+    this.#accept(after)
+  }
+
+  async admit(request: 'put' | 'delete', key: string): Promise<void> {
+    // A deletion mark ends a backup, while the removal of a pin destroys nothing.
+    const isDeletion = request === 'put' ? key.endsWith(`/${DELETION_MARK_NAME}`) : !key.includes('/pins/')
+    const operation = isDeletion ? 'delete' : 'put'
+    const isOwnKey = this.#isOwnKey(key)
+    if (
+      isOwnKey &&
+      this.#verified !== null &&
+      this.#nowMs - this.#verified.atMs > LISTING_MAX_AGE_MS[operation]
+    )
+      await this.#verify()
+    // That includes the pins in the prefixes of others, which a copy shares with its original.
+    if (this.#refusal !== null)
+      throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', `${this.#refusal}. ${NOT_OWNER_ADVICE}`)
+    if (!isOwnKey) return
+    if (!this.isOwner) throw this.#error('this broker has not yet confirmed that its cluster owns it.')
+    if (isDeletion && this.waitLeftMs !== null)
+      throw this.#error('deletions wait until no other cluster has objected (remote.storage.claim.wait.ms).')
+  }
+
+  onChanged(key: string): void {
+    if (this.#isOwnKey(key)) this.#changedAtGeneration = highestGeneration(ownershipOf(this.#options.image()))
+  }
+
+  /** Whether local records may be deleted because the store has them. Another owner could delete their objects. */
+  async mayDelete(): Promise<boolean> {
+    if (this.waitLeftMs !== null) return false
+    const admitted = this.admit('delete', `${this.#options.image().clusterId}/`).then(() => true)
+    return (await admitted.catch(ignoreStoreError)) ?? false
+  }
+
+  async #verify(): Promise<void> {
+    this.#verifying ??= this.#chain.list().finally(() => {
+      this.#verifying = null
+    })
+    const listing = await this.#verifying
+    if (listing.rivals.length === 0 && !listing.isClaimMissing) {
+      if (this.isOwner) this.#verified = listing
+      return
+    }
+    this.#options.onRival()
+    throw this.#error("this cluster's claim is no longer the latest. Another cluster may have taken over.")
+  }
+
+  async #match({ ownership, claims }: ClaimListing): Promise<SiteMatch> {
+    const { nodeId, site, peerSites, image } = this.#options
+    const isUnused = claims.length === 0 && !isStorePinned(image())
+    if (this.isOwner || ownership.generation === 0 || isUnused) return 'restarted'
+    const own = new Map([[nodeId, await site()]])
+    if (matchSites(ownership, own) === 'restarted') return 'restarted'
+    const { sites, silent } = await peerSites()
+    const match = matchSites(ownership, new Map([...sites, ...own]))
+    // Either verdict would last, so it needs every response.
+    if ((match === 'copy' || match === 'replaced') && silent.length > 0)
+      throw this.#error(`broker ${silent[0]} has not yet confirmed that this cluster owns it.`)
+    return match
+  }
+
+  async #hasUnknownBackup(): Promise<boolean> {
+    const { store, environment, image, freshImage } = this.#options
+    if (image().objectStoreId === null) return false
+    const files = await new BackupCatalog(store, environment.cpu).files(image().clusterId!)
+    const published = [...files].filter(([, names]) => isPublished(names))
+    if (published.every(([backupId]) => hasKnownBackup(image(), backupId))) return false
+    const fresh = await freshImage()
+    return published.some(([backupId]) => !hasKnownBackup(fresh, backupId))
+  }
+
+  async #needsClaim({ claims, rivals, ownership, isClaimMissing }: ClaimListing): Promise<boolean> {
+    const { nodeId, site } = this.#options
+    if (rivals.length > 0 || isClaimMissing) return true
+    if (this.isOwner) return false
+    const isInPlace = matchSites(ownership, new Map([[nodeId, await site()]])) === 'restarted'
+    return !isInPlace || claims.length <= RESTART_CLAIMS_MAX
+  }
+
+  async #claim({ listing, plan }: Inspection): Promise<ClaimListing> {
+    const { site, image } = this.#options
+    const unknownObjects = plan.keepsUnknown ? 'keep' : 'unchanged'
+    try {
+      const after = await this.#chain.claim(listing, { kind: plan.kind, site: await site(), unknownObjects })
+      this.#claimedAtMs = this.#nowMs
+      return after
+    } catch (error) {
+      // Until every node is upgraded, the cluster uses its prefix as release 0.3.0 does.
+      const isTooOld = error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION'
+      if (isTooOld && image().storeOwnership === undefined) return listing
+      throw error
+    }
+  }
+
+  #accept(listing: ClaimListing): void {
+    const { environment, settings } = this.#options
+    const { waitingSince: since } = listing.ownership
+    if (since !== null && (this.#wait?.since !== since || !this.isOwner)) {
+      this.#wait = { since, startedAtMs: this.#nowMs }
+      environment.log.info('object-store-deletions-wait', { waitMs: settings.remote.claimWaitMs })
+    }
+    this.#verified = listing
+    this.#refusal = null
+  }
+
+  #refuse(reason: keyof typeof REFUSALS): null {
+    const { store, image } = this.#options
+    this.#refusal = `This cluster does not own ${store.url}/${image().clusterId}: ${REFUSALS[reason]}`
+    this.#verified = null
+    return null
+  }
+
+  #isOwnKey(key: string): boolean {
+    return key.startsWith(`${this.#options.image().clusterId}/`)
+  }
+
+  #error(problem: string): VltavaError {
+    return unavailableError(this.#options.store.url, problem)
+  }
+
+  get #nowMs(): number {
+    return this.#options.environment.clock.monotonicMs()
+  }
+}
+
+/** The store probe reports a store that fails, or that refuses deletions. */
+function ignoreStoreError(error: unknown): undefined {
+  if (!(error instanceof VltavaError)) throw error
+}

@@ -1,0 +1,56 @@
+import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
+import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import {
+  planStoreTakeover,
+  type StoreTakeoverReport,
+  takeOverStore,
+} from '../../../protocol/tiering/store-ownership.ts'
+import type { ObjectStore } from '../../../remote/store/object-store.ts'
+import type { BrokerContext } from '../../feature/broker-feature.ts'
+import { PolledCalls } from '../backup/polled-calls.ts'
+import type { PrefixOwnership } from '../ownership/prefix-ownership.ts'
+import type { ObjectStores } from '../reads/object-stores.ts'
+import type { StoreProbe } from '../tiering/store-probe.ts'
+import { compareWithStore } from './takeover-plan.ts'
+
+/** Each lists the whole prefix. */
+const PLANS_MAX = 2
+
+export interface TakeoverContext extends BrokerContext {
+  readonly stores: Pick<ObjectStores, 'own'>
+  readonly probe: StoreProbe
+}
+
+export function addTakeoverHandlers(router: AuthorizingRouter, context: TakeoverContext): void {
+  const plans = new PolledCalls<StoreTakeoverReport>(context, 'takeover-plan', PLANS_MAX)
+  router.handle(planStoreTakeover, async ({ body }) => ({
+    body: { result: await plans.poll(body, () => plan(context)) },
+  }))
+  router.handle(takeOverStore, async ({ body }) => {
+    const { ownership, refusal } = await inspect(context)
+    // So a repeated request changes nothing.
+    if (refusal !== null || (body.deletesUnknown && ownershipOf(context.image()).keepId !== null))
+      await ownership.takeOver(body.deletesUnknown ? 'delete' : 'keep')
+    return { body: {} }
+  })
+}
+
+async function plan(context: TakeoverContext): Promise<StoreTakeoverReport> {
+  const { store, refusal } = await inspect(context)
+  const { cpu } = context.environment
+  return { refusal, ...(await compareWithStore({ store, cpu, image: context.image() })) }
+}
+
+async function inspect({ stores, probe, freshImage }: TakeoverContext): Promise<{
+  readonly store: ObjectStore
+  readonly ownership: PrefixOwnership
+  readonly refusal: string | null
+}> {
+  const { ownership } = probe
+  if (stores.own === null || ownership === null) throw new VltavaError('INVALID_CONFIG', probe.problem!)
+  await freshImage()
+  await probe.requireRightStore(stores.own)
+  const refusal = (await ownership.inspect()) === null ? ownership.refusal : null
+  return { store: stores.own, ownership, refusal }
+}

@@ -1,0 +1,145 @@
+// Compares the metadata with the store, to show what a takeover means. It only reads.
+import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import type { ChecksumsAndCodecs } from '../../../base/cpu.ts'
+import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { BACKUPS_MAX } from '../../../model/tiering/backup-state.ts'
+import { COLLECTOR_BATCH_KEYS, COLLECTOR_CONCURRENCY } from '../../../model/tiering/object-limits.ts'
+import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
+import { type StoreTakeoverReport, TAKEOVER_ROWS_MAX } from '../../../protocol/tiering/store-ownership.ts'
+import { BackupCatalog, isPublished } from '../../../remote/backups/backup-catalog.ts'
+import { loadManifest } from '../../../remote/log/object-loads.ts'
+import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import { listInBatches, listObjects } from '../../../remote/store/list-objects.ts'
+import type { ObjectStore } from '../../../remote/store/object-store.ts'
+import { type ManifestReference, rootOf } from '../../../tiering/manifest.ts'
+import { logsDirectory, parseObjectName, partitionDirectory } from '../../../tiering/object-names.ts'
+import { findUnknownObjects } from '../tiering/garbage-search.ts'
+
+interface Comparison {
+  readonly store: ObjectStore
+  readonly cpu: ChecksumsAndCodecs
+  readonly image: ClusterImage
+}
+
+type Report<Field extends keyof StoreTakeoverReport> = Pick<StoreTakeoverReport, Field>
+
+export async function compareWithStore(
+  comparison: Comparison,
+): Promise<Omit<StoreTakeoverReport, 'refusal'>> {
+  const { store, image } = comparison
+  const backups = await compareBackups(comparison)
+  // The list of partitions of a backup that is gone cannot be read, and protects nothing.
+  const present = [...image.backups].filter(([backupId]) => !backups.missingBackups.includes(backupId))
+  return {
+    prefix: `${store.url}/${image.clusterId}`,
+    ...(await findUnknown({ ...comparison, image: { ...image, backups: new Map(present) } })),
+    ...(await findMissing(comparison)),
+    ...backups,
+  }
+}
+
+async function compareBackups({
+  store,
+  cpu,
+  image,
+}: Comparison): Promise<Report<'unknownBackups' | 'missingBackups'>> {
+  const files = await new BackupCatalog(store, cpu).files(image.clusterId!)
+  const published = [...files].filter(([, names]) => isPublished(names)).map(([backupId]) => backupId)
+  return {
+    unknownBackups: published.filter((backupId) => !hasKnownBackup(image, backupId)).slice(-BACKUPS_MAX),
+    missingBackups: [...image.backups.values()]
+      .filter(({ backupId, status }) => status === 'complete' && !published.includes(backupId))
+      .map(({ backupId }) => backupId),
+  }
+}
+
+async function findUnknown(
+  comparison: Comparison,
+): Promise<Report<'unknown' | 'unknownObjectCount' | 'unknownBytes'>> {
+  const { store, image } = comparison
+  const clusterId = image.clusterId!
+  const rows = new Map<string, StoreTakeoverReport['unknown'][number]>()
+  const totals = { unknownObjectCount: 0, unknownBytes: 0 }
+  for await (const objects of listInBatches(store, logsDirectory(clusterId), COLLECTOR_BATCH_KEYS)) {
+    const sizes = new Map(objects.map(({ key, sizeBytes }) => [key, sizeBytes]))
+    for (const unknown of await findUnknownObjects({ ...comparison, clusterId }, [...sizes.keys()])) {
+      if (!unknown.key.endsWith('.log')) continue
+      const { topicId, partition } = unknown.partition
+      const directory = partitionDirectory(clusterId, topicId, partition)
+      const { baseOffset } = parseObjectName(unknown.key.slice(directory.length))!
+      const sizeBytes = sizes.get(unknown.key)!
+      totals.unknownObjectCount++
+      totals.unknownBytes += sizeBytes
+      const row = rows.get(directory)
+      if (row === undefined && rows.size === TAKEOVER_ROWS_MAX) continue
+      rows.set(directory, {
+        topic: image.topics.get(topicId)?.name ?? topicId,
+        partition,
+        startOffset: Math.min(row?.startOffset ?? baseOffset, baseOffset),
+        objectCount: (row?.objectCount ?? 0) + 1,
+        sizeBytes: (row?.sizeBytes ?? 0) + sizeBytes,
+      })
+    }
+  }
+  return { ...totals, unknown: [...rows.values()].sort(byPartition) }
+}
+
+async function findMissing(comparison: Comparison): Promise<Report<'missing' | 'missingPartitionCount'>> {
+  const { clusterId, topics } = comparison.image
+  const stored = [...topics.values()].flatMap(({ topicId, name, partitions }) =>
+    partitions.flatMap(({ partition, remoteLog }) =>
+      remoteLog?.range.manifest && remoteLog.source === null
+        ? { topic: name, partition, range: remoteLog.range, topicId }
+        : [],
+    ),
+  )
+  const missing: StoreTakeoverReport['missing'][number][] = []
+  await forEachConcurrently(stored, COLLECTOR_CONCURRENCY, async ({ topic, topicId, partition, range }) => {
+    const offsets = await missingOffsets(
+      comparison,
+      partitionDirectory(clusterId!, topicId, partition),
+      range,
+    )
+    if (offsets !== null) missing.push({ topic, partition, ...offsets })
+  })
+  return {
+    missingPartitionCount: missing.length,
+    missing: missing.sort(byPartition).slice(0, TAKEOVER_ROWS_MAX),
+  }
+}
+
+/** From the first offset that the store cannot serve to the last; null if it has all of them. */
+async function missingOffsets(
+  { store, cpu }: Comparison,
+  directory: string,
+  range: RemoteRange,
+): Promise<{ readonly startOffset: Offset; readonly endOffset: Offset } | null> {
+  const names = new Set<string>()
+  for await (const { key } of listObjects(store, directory)) names.add(key.slice(directory.length))
+  const context = { objects: new PartitionObjects({ store, directory }), cpu }
+  let startOffset = range.endOffset
+  let endOffset = range.startOffset
+  const visit = async (entry: ManifestReference): Promise<void> => {
+    try {
+      if (entry.level !== 0)
+        for (const child of (await loadManifest(context, entry)).entries) await visit(child)
+      if (names.has(entry.name)) return
+    } catch (error) {
+      if (!(error instanceof VltavaError && error.code === 'REMOTE_OBJECT_DAMAGED')) throw error
+    }
+    startOffset = Math.min(startOffset, Math.max(entry.baseOffset ?? 0, range.startOffset))
+    endOffset = Math.max(endOffset, entry.endOffset)
+  }
+  await visit(rootOf(range)!)
+  return startOffset < endOffset ? { startOffset, endOffset } : null
+}
+
+function byPartition(
+  a: { readonly topic: string; readonly partition: number },
+  b: { readonly topic: string; readonly partition: number },
+): number {
+  return a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1
+}

@@ -1,0 +1,14 @@
+import { readFile } from 'node:fs/promises'
+
+/** Whether the absolute path is on a mount of systemd's `PrivateTmp=yes`. False without /proc. */
+export async function isInPrivateTmp(path: string, mountTable = '/proc/self/mountinfo'): Promise<boolean> {
+  let innermost = { source: '', target: '' }
+  for (const line of (await readFile(mountTable, 'utf8').catch(() => '')).split('\n')) {
+    // Fields 4 and 5 of proc_pid_mountinfo(5). Of two mounts on one directory, the later hides the earlier.
+    const [, , , source = '', target = ''] = line.replaceAll('\\040', '\0').split(' ')
+    const directory = `${target.replaceAll('\0', ' ').replace(/\/$/, '')}/`
+    if (target !== '' && `${path}/`.startsWith(directory) && target.length >= innermost.target.length)
+      innermost = { source, target }
+  }
+  return innermost.source.includes('/systemd-private-')
+}
