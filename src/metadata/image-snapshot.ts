@@ -12,12 +12,12 @@ import {
   EMPTY_IMAGE,
   type PartitionImage,
   type TopicImage,
-  type VoteChange,
 } from './cluster-image.ts'
 import { applyRemoteStorageRecord, remoteStorageOf, remoteStorageRecordsOf } from './remote-storage-image.ts'
 import { toConfigList, toConfigMap } from './settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from './settings/topic-defaults.ts'
 import type { SnapshotRecord } from './snapshot-records.ts'
+import { withVoteChange } from './vote-changes.ts'
 
 /** The metadata image must not be EMPTY_IMAGE. */
 export function* recordsOfImage(image: ClusterImage): Generator<SnapshotRecord> {
@@ -69,7 +69,7 @@ class ImageBuilder {
   readonly #deletionOffsetByTopicId = new Map<TopicId, MetadataOffset>()
   readonly #brokerConfigs = new Map<NodeId | null, ReadonlyMap<string, string>>()
   readonly #groupConfigs: [string, ReadonlyMap<string, string>][] = []
-  readonly #voteChanges = new Map<NodeId, VoteChange>()
+  #voteChanges = EMPTY_IMAGE.voteChanges
   #staticTopicDefaults = EMPTY_IMAGE.staticTopicDefaults
   #remoteStorage = remoteStorageOf(EMPTY_IMAGE)
   #recovery: ClusterImage['recovery']
@@ -85,6 +85,11 @@ class ImageBuilder {
       (this.#header === null) === (record.type === 'snapshot'),
       'does not begin with one header',
     )
+    this.#apply(record)
+    this.#recordsCount++
+  }
+
+  #apply(record: SnapshotRecord): void {
     switch (record.type) {
       case 'snapshot':
         this.#header = record
@@ -121,11 +126,9 @@ class ImageBuilder {
       case 'static-topic-defaults':
         this.#staticTopicDefaults = toConfigMap(record.configs)
         break
-      case 'vote-changed': {
-        const { type: _, ...change } = record
-        this.#voteChanges.set(change.nodeId, change)
+      case 'vote-changed':
+        this.#voteChanges = withVoteChange(this.#voteChanges, record)
         break
-      }
       case 'user-changed':
       case 'acl-added':
       case 'quota-changed':
@@ -152,7 +155,6 @@ class ImageBuilder {
       default:
         unreachable(record)
     }
-    this.#recordsCount++
   }
 
   #addPartition(record: Extract<SnapshotRecord, { readonly type: 'partition' }>): void {

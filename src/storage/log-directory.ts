@@ -17,7 +17,6 @@ import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
 import { ProducerBudget } from '../log/producer-budget.ts'
-import { VltavaError } from '../model/errors.ts'
 import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
 import {
   type BrokerEpoch,
@@ -36,6 +35,7 @@ import { DirectoryFiles } from './directory/directory-files.ts'
 import { DirectoryLock } from './directory/directory-lock.ts'
 import { JournalManager } from './directory/journal-manager.ts'
 import { checkClusterId, type DirectoryRecovery } from './directory/meta-file.ts'
+import { missingLogError } from './directory/missing-log-error.ts'
 import { type DeletedPartition, TopicDirectories } from './directory/topic-directories.ts'
 import { DelayedRemovals } from './files/delayed-removals.ts'
 import {
@@ -368,7 +368,7 @@ export class LogDirectory {
     const key = partitionKey(partition.topicId, partition.partition)
     const isNew = !this.#partitionsOnDisk.has(key)
     if (isNew) {
-      if (!options.create) throw this.#unknownPartitionError(key, partition)
+      if (!options.create) throw missingLogError(partition, this.#files.recoveryPoint(key))
       await this.#directoryChangeQueue.run(async () => {
         await this.#files.removeFromCheckpoints(key)
         await this.#topicDirectories.create(partition)
@@ -586,16 +586,6 @@ export class LogDirectory {
       // Indexes can be rebuilt from the log; a full disk must not stop the checkpoint.
       this.#options.log.warn('index-not-written', { topicId: log.topicId, partition: log.partition, error })
     }
-  }
-
-  #unknownPartitionError(key: PartitionKey, { topicId, partition }: TopicPartition): VltavaError {
-    const recoveryPoint = this.#files.recoveryPoint(key)
-    const lost =
-      recoveryPoint === 0 ? '' : `, although it had ${recoveryPoint} offsets flushed here: it is lost`
-    return new VltavaError(
-      'UNKNOWN_TOPIC_OR_PARTITION',
-      `The data directory has no log of partition ${partition} of topic ${topicId}${lost}.`,
-    )
   }
 }
 

@@ -7,6 +7,18 @@ import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start, s
 const status = (page: Page): Promise<string | null> => page.locator('#drain-status').textContent()
 
 describeInChromium('console: brokers', (open) => {
+  it('a voter is removed -> the list of controllers says why it has no vote', async () => {
+    const { cluster, admin } = await start({ brokers: 3 })
+    await admin.quorum.removeVoter({ nodeId: 3 })
+    const page = await open(consoleUrl(cluster, '/brokers'))
+    await follow(page, 'Controllers')
+    await eventually(async () => (await column(page, 'Controllers', 1)).toSorted()).toEqual([
+      'Active controller',
+      expect.stringContaining('None: an operator removed it'),
+      'Voter',
+    ])
+  })
+
   it('a dead broker -> a drain is offered only while it can finish', async () => {
     const { cluster, admin } = await start({ brokers: 3 })
     await admin.createTopic({ name: 'three', replicationFactor: 3 })
