@@ -21,7 +21,7 @@ const smallApis: Plugin = {
 
 /** Imports of the client that the page never uses, or loads on demand. */
 const LEFT_OUT = [
-  /^\.\/(group\/group-(consumer|options)|session\/session|causal-batch-splitter|drain-plan|(acl|cluster|quota|token|user)-admin)\.ts$/,
+  /^\.\/(group\/group-(consumer|options)|session\/session|causal-batch-splitter|drain-plan|replication-factor|(acl|cluster|quota|token|user)-admin)\.ts$/,
   /^(\.\/common\/default-log|\.\.\/\.\.\/base\/logger-adapter|\.\/unknown-field-warner)\.ts$/,
   /^\.\/(consistency-token-waiter|replica-lag-poller)\.ts$/,
   /^\.\/(common\/)?tls-option\.ts$/,

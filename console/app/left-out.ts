@@ -3,6 +3,7 @@
 // on demand. That keeps the first view below 170 KB.
 import { type Log, silentLog } from '../../src/base/log.ts'
 import type { drainPlan as realDrainPlan } from '../../src/client/admin/drain-plan.ts'
+import type { changeReplicationFactor as realChangeFactor } from '../../src/client/admin/replication-factor.ts'
 import type { ClientContext } from '../../src/client/cluster/client-context.ts'
 import type { TLS_OPTION as RealTlsOption, ResolvedTls } from '../../src/client/common/tls-option.ts'
 import type { ConsistencyTokenWaiter as RealTokenWaiter } from '../../src/client/consumer/consistency-token-waiter.ts'
@@ -64,6 +65,13 @@ export let drainPlan: typeof realDrainPlan = leftOut
 
 export function provideDrainPlan(real: typeof realDrainPlan): void {
   drainPlan = real
+}
+
+/** The dialog that changes a replication factor provides the real function when it loads. */
+export let changeReplicationFactor: typeof realChangeFactor = leftOut
+
+export function provideChangeFactor(real: typeof realChangeFactor): void {
+  changeReplicationFactor = real
 }
 
 /** The view of users, ACLs and quotas loads the real classes on demand, and builds them from this context. */

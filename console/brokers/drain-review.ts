@@ -70,7 +70,8 @@ function stuckReason({ broker, plan, replicas, brokers }: DrainState): string | 
   const hosts = replicas.find((replica) => replica.name === name)?.replicas ?? [broker]
   const others = brokers.filter(({ brokerId }) => !hosts.includes(brokerId))
   const summary = `${plural(plan.stuck.length, 'replica')} cannot move.`
-  if (others.length === 0) return `${summary} Every broker already hosts ${name}. Add a broker first.`
+  if (others.length === 0)
+    return `${summary} Every broker already hosts ${name}. Add a broker first, or shrink the cluster with "vltava broker drain ${broker} --allow-fewer-replicas".`
   if (others.some(({ fenced, cordoned }) => !fenced && !cordoned))
     return `${summary} ${name}: ${first.reason}.`
   const unavailable = others.map(

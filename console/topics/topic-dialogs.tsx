@@ -11,6 +11,7 @@ const DELETE_CONCURRENCY = 16
 export interface TopicDialogProps {
   readonly topic: string
   readonly partitions: number
+  readonly replicationFactor: number
   readonly onClose: () => void
   readonly onChanged: () => void
 }

@@ -4,7 +4,7 @@ import type { TopicHealthSnapshot } from '../../src/client/admin/cluster-summary
 import { hasDeadLetterPrefix } from '../../src/client/dead-letters/dead-letter-names.ts'
 import { isInternalTopicName } from '../../src/model/topic-name.ts'
 import { useClient } from '../app/client.ts'
-import { useOperations } from '../app/permissions.ts'
+import { useOperations, usePermissions } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
 import { Page } from '../ui/page.tsx'
@@ -12,7 +12,7 @@ import { Empty, Loaded } from '../ui/states.tsx'
 import { Tabs } from '../ui/tabs.tsx'
 import { Activity } from './activity.tsx'
 import { TopicConfigs } from './configs.tsx'
-import { DeadLettersView, RecordsView, TimersView } from './lazy-tabs.ts'
+import { ChangeReplicas, DeadLettersView, RecordsView, TimersView } from './lazy-tabs.ts'
 import { Partitions } from './partitions.tsx'
 import { AddPartitions, DeleteTopic, EmptyTopic } from './topic-dialogs.tsx'
 
@@ -27,6 +27,7 @@ const TABS = [
 
 const ACTIONS = [
   { label: 'Add partitions', needs: 'alter', Dialog: AddPartitions },
+  { label: 'Change replicas', needs: 'alter-cluster', Dialog: ChangeReplicas },
   { label: 'Empty', needs: 'delete', Dialog: EmptyTopic },
   { label: 'Delete', needs: 'delete-topic', Dialog: DeleteTopic },
 ] as const
@@ -42,6 +43,7 @@ export function TopicPage({
   const polled = usePoll(useCallback((last: TopicHealthSnapshot | null) => surveys.topics(last), [surveys]))
   const found = polled.value?.topics.find(({ name }) => name === topic)
   const allowed = useOperations('topic', topic) ?? []
+  const mayAlterCluster = usePermissions().cluster.includes('alter')
   const [action, setAction] = useState<(typeof ACTIONS)[number] | null>(null)
   const [changes, setChanges] = useState(0)
   const onChanged = (): void => {
@@ -58,7 +60,9 @@ export function TopicPage({
   )
   const shown = tabs.find(({ path }) => path === tab) ?? tabs[0]
   const buttons = ACTIONS.filter(
-    ({ needs }) => found && !isInternalTopicName(topic) && allowed.includes(needs),
+    ({ needs }) =>
+      found &&
+      (needs === 'alter-cluster' ? mayAlterCluster : !isInternalTopicName(topic) && allowed.includes(needs)),
   ).map((one) => (
     <button
       key={one.label}
@@ -88,6 +92,7 @@ export function TopicPage({
           <action.Dialog
             topic={topic}
             partitions={found.partitions}
+            replicationFactor={found.replicationFactor}
             onChanged={onChanged}
             onClose={() => setAction(null)}
           />

@@ -14,6 +14,7 @@ import type { MetadataOffset } from '../model/ids.ts'
 import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import type { NodeFinding } from '../model/problems.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
+import { type InternalTopicFactors, internalTopicFactorsOf } from '../model/topic-replication.ts'
 import { describeQuorum } from '../protocol/quorum-admin.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerServices } from './broker-flows.ts'
@@ -385,6 +386,10 @@ export class BrokerNode {
   }
 
   /** What the features report. `tasks.monitor` has the background tasks that are failing. */
+  get internalTopicFactors(): InternalTopicFactors {
+    return internalTopicFactorsOf(this.#options.settings)
+  }
+
   get featureProblems(): readonly NodeFinding[] {
     return this.#features.flatMap((feature) => [...(feature.problems?.() ?? [])])
   }

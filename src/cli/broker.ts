@@ -26,6 +26,7 @@ type BrokerChange = 'cordon' | 'uncordon' | 'unregister'
 
 interface DrainOptions extends CommonOptions {
   readonly atOnce: string
+  readonly allowFewerReplicas?: boolean
   readonly dryRun?: boolean
 }
 
@@ -39,6 +40,10 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
       'prepare a broker for decommissioning: cordon it, move all its replicas to other brokers, and wait until none is left',
     )
     .option(...AT_ONCE_OPTION)
+    .option(
+      '--allow-fewer-replicas',
+      'drop the replicas that no other broker can take, to shrink the cluster',
+    )
     .option('--dry-run', 'only show what would move')
     .addHelpText('after', examples('vltava broker drain 4 --dry-run'))
     .action((id: string, options: DrainOptions) => run(() => drain(id, options, terminal)))
@@ -117,9 +122,10 @@ const DONE_MESSAGES: Readonly<Record<BrokerChange, (broker: number) => string>> 
 async function drain(id: string, options: DrainOptions, terminal: Terminal): Promise<number> {
   const broker = parseId(id, '<broker>')
   const movesMax = parseAtOnce(options.atOnce)
+  const wanted = { broker, movesMax, allowFewerReplicas: options.allowFewerReplicas === true }
   return withClient(options, terminal, async (client) => {
-    if (options.dryRun !== true) return drainAll(client, { broker, movesMax }, terminal)
-    const plan = await client.admin.brokers.drain({ broker, movesMax: 0 })
+    if (options.dryRun !== true) return drainAll(client, wanted, terminal)
+    const plan = await client.admin.brokers.drain({ ...wanted, movesMax: 0 })
     for (const { topic, partition, replicas } of plan.moves)
       terminal.stdout.write(`${topic}/${partition} to ${replicas!.join(',')}\n`)
     reportUnmovablePartitions(plan.stuck, terminal)
@@ -133,7 +139,7 @@ async function drain(id: string, options: DrainOptions, terminal: Terminal): Pro
 
 async function drainAll(
   client: Client,
-  wanted: { readonly broker: number; readonly movesMax: number },
+  wanted: { readonly broker: number; readonly movesMax: number; readonly allowFewerReplicas: boolean },
   terminal: Terminal,
 ): Promise<number> {
   const { broker } = wanted

@@ -1,5 +1,4 @@
 import type { Command } from 'commander'
-import { splitList } from '../base/text-list.ts'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { offlineReason } from '../client/cluster/cluster-view.ts'
 import { toVltavaError } from '../model/errors.ts'
@@ -13,14 +12,7 @@ import type { ConfigureCommand } from './terminal/command-entry.ts'
 import { examples } from './terminal/help-text.ts'
 import { withOptionAliases } from './terminal/option-alias.ts'
 import { formatByteSize, formatSeconds, plural, table } from './terminal/output.ts'
-import {
-  EXIT,
-  printJson,
-  printToStderr,
-  type RunAction,
-  type Terminal,
-  UsageError,
-} from './terminal/terminal.ts'
+import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
 import {
   collectRepeatedOption,
   parseConfigs,
@@ -28,6 +20,7 @@ import {
   parseInteger,
   parseOptionalInteger,
 } from './terminal/text-options.ts'
+import { type AlterOptions, alter, REPLICATION_FACTOR_OPTIONS } from './topic-alter.ts'
 import { noteIneffectiveConfigs } from './topics/config-notes.ts'
 import { changeEachTopic, oneTopicName, type TopicOption, topicNames } from './topics/topic-batch.ts'
 import { type ListOptions, listTopics } from './topics/topic-list.ts'
@@ -52,12 +45,6 @@ interface DeleteRecordsOptions extends DeleteOptions {
 
 interface DeleteTopicsOptions extends DeleteOptions, TopicOption {
   readonly ifExists?: boolean
-}
-
-interface AlterOptions extends CommonOptions, TopicOption {
-  readonly partitions?: string
-  readonly config: readonly string[]
-  readonly deleteConfig: readonly string[]
 }
 
 interface CreateOptions extends CommonOptions, TopicOption {
@@ -159,8 +146,8 @@ function addCreateCommand(command: Command, terminal: Terminal, run: RunAction):
 }
 
 function addAlterCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withTopicArgument(command, 'one')
-    .description('change the configs of a topic, or add partitions to it')
+  withTopicArgument(command, 'several')
+    .description('change the configs or the replication factor of a topic, or add partitions to it')
     .option(
       '-p, --partitions <count>',
       'the new total number of partitions, which cannot decrease; keys may map to different partitions afterwards',
@@ -172,46 +159,25 @@ function addAlterCommand(command: Command, terminal: Terminal, run: RunAction): 
       collectRepeatedOption,
       [],
     )
+    .option(...REPLICATION_FACTOR_OPTIONS.factor)
+    .option(...REPLICATION_FACTOR_OPTIONS.wait)
+    .option(...REPLICATION_FACTOR_OPTIONS.throttle)
     .addHelpText(
       'after',
       examples(
         'vltava topic alter orders --partitions 12',
+        'vltava topic alter orders payments --replication-factor 3 --wait',
         'vltava topic alter orders --config retention.ms=3d --delete-config retention.bytes',
       ),
     )
-    .action((name: string | undefined, options: AlterOptions) =>
-      run(() => alter(oneTopicName(name, options), options, terminal)),
+    .action((names: readonly string[], options: AlterOptions) =>
+      run(() => alter(topicNames(names, options), options, terminal)),
     )
   withOptionAliases(command, {
     '-s, --set': '--config',
     '--add-config': '--config',
     '-d, --delete': '--delete-config',
   })
-}
-
-async function alter(name: string, options: AlterOptions, terminal: Terminal): Promise<number> {
-  const partitions = parseOptionalInteger(options.partitions, { option: '--partitions', ...INT32_RANGE })
-  const given = { set: options.config, delete: options.deleteConfig.flatMap(splitList) }
-  const hasConfigs = given.set.length + given.delete.length > 0
-  if (partitions === null && !hasConfigs)
-    throw new UsageError('give --partitions <count>, --config <name=value> or --delete-config <name>')
-  const { parseConfigChange, withStoredNoLimits } = await import('./config.ts')
-  const typed = hasConfigs ? { topic: name, ...parseConfigChange(given, '--config') } : null
-  await withClient(options, terminal, async ({ admin }) => {
-    const change = typed && (await withStoredNoLimits(admin, { kind: 'topic', topic: name }, typed))
-    if (partitions !== null) {
-      // Partitions cannot be removed again, so a wrong config must be found first.
-      if (change !== null) await admin.alterConfigs({ ...change, validateOnly: true })
-      await admin.createPartitions(name, partitions)
-      printToStderr(terminal, `Topic ${name} has ${plural(partitions, 'partition')}.`)
-    }
-    if (change !== null) {
-      await admin.alterConfigs(change)
-      printToStderr(terminal, `Changed the configs of ${name}.`)
-      noteIneffectiveConfigs(terminal, change)
-    }
-  })
-  return EXIT.done
 }
 
 async function create(names: readonly string[], options: CreateOptions, terminal: Terminal): Promise<number> {

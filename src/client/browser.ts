@@ -156,6 +156,11 @@ export type {
   WantedReplicas,
   WantedReplicas as NewPartitionReassignment,
 } from './admin/reassign-calls.ts'
+export type {
+  AlterReplicationFactorOptions,
+  ReplicationFactorAltered,
+  ReplicationFactorProgress,
+} from './admin/replication-factor.ts'
 export type { TimerAdmin } from './admin/timers/timer-admin.ts'
 export type {
   CountTimersOptions,

@@ -49,6 +49,7 @@ import type { Controller, DecideCommand } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
 import { withoutCredentials } from './credential-secrecy.ts'
 import { RefusedTopics } from './refused-topics.ts'
+import type { ReplicaAdjuster } from './replica-adjuster.ts'
 
 export interface AdminHandlersOptions {
   readonly controller: Controller
@@ -56,6 +57,7 @@ export interface AdminHandlersOptions {
   readonly random: Random
   readonly groupConfigBounds: GroupConfigBounds
   readonly brokersExpectedToRegister: (image: ClusterImage) => BrokersExpectedToRegister
+  readonly replicaAdjuster: ReplicaAdjuster
   readonly log: Log
 }
 
@@ -180,10 +182,13 @@ export class AdminHandlers {
   async alterPartitionReassignments({
     body: request,
   }: Call<typeof alterPartitionReassignments>): Reply<typeof alterPartitionReassignments> {
-    const { metadataOffset, partitions } = await this.#options.controller.runNonIdempotent(
-      (context) => decideReassign(context, request.partitions),
-      request.timeoutMs,
-    )
+    const { controller, replicaAdjuster } = this.#options
+    const { metadataOffset, partitions } = await controller.runNonIdempotent((context) => {
+      const decision = decideReassign(context, request.partitions)
+      for (const [i, { topic, error }] of decision.response.partitions.entries())
+        if (error === null && request.partitions[i]!.replicas === null) replicaAdjuster.onCancel(topic)
+      return decision
+    }, request.timeoutMs)
     const results = partitions.map(({ error, ...row }) => ({ ...row, error: wireErrorOrNone(error) }))
     return { body: { metadataOffset, partitions: results } }
   }
@@ -191,6 +196,7 @@ export class AdminHandlers {
   async listPartitionReassignments({
     body: request,
   }: Call<typeof listPartitionReassignments>): Reply<typeof listPartitionReassignments> {
+    this.#options.replicaAdjuster.stepIfDue()
     const body = await this.#options.controller.run(({ image }) => {
       const all = [...reassignmentsOf(image)]
       const partitions = all.slice(0, PARTITIONS_PER_REQUEST_MAX)

@@ -28,10 +28,12 @@ import type { Snapshot } from '../raft/types.ts'
 import type { Controller, DecideCommand } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
 import { StaticDefaultsAdopter } from './defaults/static-defaults-adopter.ts'
+import type { ReplicaAdjuster } from './replica-adjuster.ts'
 
 export interface BrokerHandlersOptions {
   readonly nodeId: NodeId
   readonly controller: Controller
+  readonly replicaAdjuster: ReplicaAdjuster
   readonly log: Log
 }
 
@@ -76,6 +78,7 @@ export class BrokerHandlers {
     // Renew the session synchronously, so that liveness does not depend on commit latency.
     sessions?.recordBrokerRequest(identity, connection)
     sessions?.heartbeat({ brokerId, brokerEpoch: body.brokerEpoch }, body)
+    this.#options.replicaAdjuster.onHeartbeat(brokerId, body)
     const appliedByOthers = sessions?.minAppliedOffsetExcluding(brokerId) ?? 0
     const decide: DecideCommand<HeartbeatResponse> = (context) => {
       const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers })

@@ -29,6 +29,7 @@ import { findController, quorumProbe, raftMessage } from '../protocol/quorum.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../protocol/quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
 import { changeReplicaRole } from '../protocol/replica-role.ts'
+import { alterReplicationFactor, describeReplicationFactor } from '../protocol/replication-factor.ts'
 import { createTimersTopic } from '../protocol/timers/timers.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
 import { createTransactionsTopic } from '../protocol/transactions/create-transactions-topic.ts'
@@ -206,6 +207,9 @@ export class ControllerNode {
     router.handle(changeReplicaRole, (call) => admin().changeReplicaRole(call))
     router.handle(alterPartitionReassignments, (call) => admin().alterPartitionReassignments(call))
     router.handle(listPartitionReassignments, (call) => admin().listPartitionReassignments(call))
+    const adjuster = (): Voter['replicaAdjuster'] => this.#requireVoter().replicaAdjuster
+    router.handle(alterReplicationFactor, (call) => adjuster().alterReplicationFactor(call))
+    router.handle(describeReplicationFactor, (call) => adjuster().describeReplicationFactor(call))
     router.handle(readMetadataLog, (call) => admin().readMetadataLog(call))
     router.handle(cordonBroker, (call) => admin().cordonBroker(call))
     router.handle(unregisterBroker, (call) => admin().unregisterBroker(call))

@@ -15,6 +15,7 @@ import { QuorumHandlers } from './quorum-flows.ts'
 import { RaftDriver, type RaftStore } from './raft-driver.ts'
 import type { StoredLog } from './raft-log-store.ts'
 import { RaftPeers, type RaftPeersOptions } from './raft-peers.ts'
+import { ReplicaAdjuster } from './replica-adjuster.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 
 /** The leader steps down if a disk write takes longer than this many election timeouts. */
@@ -40,6 +41,7 @@ export class Voter {
   readonly adminHandlers: AdminHandlers
   readonly brokerHandlers: BrokerHandlers
   readonly quorumHandlers: QuorumHandlers
+  readonly replicaAdjuster: ReplicaAdjuster
   readonly driver: RaftDriver
   readonly autoJoiner: AutoJoiner
   readonly expectedBrokers: AdminHandlersOptions['brokersExpectedToRegister']
@@ -86,14 +88,17 @@ export class Voter {
     const isNewCluster = storedLog.loadedSnapshot === null && storedLog.entries.length === 0
     this.expectedBrokers = (image) =>
       brokersExpectedToRegister(image, { uptimeMs: this.#uptimeMs, isNewCluster })
+    const replicaAdjuster = new ReplicaAdjuster({ ...environment, controller: this.controller })
+    this.replicaAdjuster = replicaAdjuster
     this.adminHandlers = new AdminHandlers({
       ...parts,
+      replicaAdjuster,
       clock,
       random,
       groupConfigBounds: settings,
       brokersExpectedToRegister: this.expectedBrokers,
     })
-    this.brokerHandlers = new BrokerHandlers(parts)
+    this.brokerHandlers = new BrokerHandlers({ ...parts, replicaAdjuster })
     this.autoJoiner = new AutoJoiner({
       ...parts,
       environment,
@@ -137,6 +142,7 @@ export class Voter {
   /** Resigns leadership. Resolves when no write is in flight. */
   async stop(): Promise<void> {
     this.quorumHandlers.stop()
+    this.replicaAdjuster.stop()
     const stopped = this.driver.stop()
     const written = this.controller.stop()
     this.#peers.stop()

@@ -101,6 +101,14 @@ export interface PartitionImage {
   readonly remoteLog?: RemoteLog | undefined
 }
 
+/** What the owner of a topic has said about its replication factor (ADR 66). */
+export interface TopicReplication {
+  /** The replication factor that the owner asked for; null if the topic took the default, or if that is unknown. */
+  readonly requested: number | null
+  /** The replication factor to which the controller is changing the partitions; null if no change is in progress. */
+  readonly target: number | null
+}
+
 export interface TopicImage {
   readonly topicId: TopicId
   readonly name: TopicName
@@ -110,6 +118,8 @@ export interface TopicImage {
   readonly configs: ReadonlyMap<string, string>
   /** Indexed by partition number. */
   readonly partitions: readonly PartitionImage[]
+  /** Absent while both of its fields would be null. */
+  readonly replication?: TopicReplication | undefined
 }
 
 /** Users, ACLs and quotas. Each Map object is reused until a record changes it, so it can serve as a cache key. */

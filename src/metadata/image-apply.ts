@@ -81,6 +81,9 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'topic-configs-changed':
       draft.setOverrides(record.topicId, toConfigMap(record.configs))
       return
+    case 'replication-factor-changed':
+      draft.setReplication(record.topicId, record.replication)
+      return
     case 'topic-deleted':
       applyTopicDeleted(draft, record, metadataOffset)
       return
@@ -167,6 +170,8 @@ function applyTopicCreated(draft: ImageDraft, record: MetadataRecordOf<'topic-cr
   assert(draft.topic(record.topicId) === undefined, `topic id ${record.topicId} is used twice`)
   assert(draft.topicIdOf(record.name) === undefined, `topic ${record.name} exists already`)
   draft.addTopic({ topicId: record.topicId, name: record.name, overrides: toConfigMap(record.configs) })
+  const requested = record.requestedReplicationFactor
+  if (requested !== undefined) draft.setReplication(record.topicId, { requested, target: null })
 }
 
 function applyBrokerChange(

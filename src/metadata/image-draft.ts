@@ -11,6 +11,7 @@ import type {
   PartitionImage,
   RemoteStorageImage,
   TopicImage,
+  TopicReplication,
 } from './cluster-image.ts'
 import { remoteStorageOf } from './remote-storage-image.ts'
 import type { ConfigMap } from './settings/topic-configs.ts'
@@ -87,6 +88,14 @@ export class ImageDraft {
     assert(topic !== undefined, `settings of unknown topic ${topicId}`)
     const changed = { ...topic, overrides }
     this.#setConfigs(changed, this.#configResolver()(changed))
+  }
+
+  setReplication(topicId: TopicId, replication: TopicReplication): void {
+    const topic = this.topic(topicId)
+    assert(topic !== undefined, `replication factor of unknown topic ${topicId}`)
+    const { replication: _, ...rest } = topic
+    const isEmpty = replication.requested === null && replication.target === null
+    this.#writableTopics().set(topicId, isEmpty ? rest : { ...rest, replication })
   }
 
   setStaticTopicDefaults(configs: ConfigMap): void {

@@ -33,8 +33,14 @@ function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> 
   const { metadataOffset, clusterId, voters, metadataVersion } = image
   yield { type: 'snapshot', metadataOffset, clusterId, voters, metadataVersion }
   for (const broker of image.brokers.values()) yield { type: 'broker', ...broker }
-  for (const { topicId, name, overrides, partitions } of image.topics.values()) {
-    yield { type: 'topic', topicId, name, configs: toConfigList(overrides) }
+  for (const { topicId, name, overrides, partitions, replication } of image.topics.values()) {
+    yield {
+      type: 'topic',
+      topicId,
+      name,
+      configs: toConfigList(overrides),
+      ...(replication && { replication }),
+    }
     for (const partition of partitions) yield { type: 'partition', ...partition }
   }
   for (const [topicId, deletedAt] of image.deletedTopics) {
@@ -100,14 +106,21 @@ class ImageBuilder {
         break
       }
       case 'topic': {
-        const { topicId, name } = record
+        const { topicId, name, replication } = record
         requireValidSnapshot(
           !this.#topics.has(topicId) && !this.#topicIdsByName.has(name),
           `has topic ${name} twice`,
         )
         this.#partitions = []
         const overrides = toConfigMap(record.configs)
-        this.#topics.set(topicId, { topicId, name, overrides, partitions: this.#partitions })
+        const partitions = this.#partitions
+        this.#topics.set(topicId, {
+          topicId,
+          name,
+          overrides,
+          partitions,
+          ...(replication && { replication }),
+        })
         this.#topicIdsByName.set(name, topicId)
         break
       }

@@ -30,6 +30,7 @@ import { backupIdSchema, backupStateSchema } from '../model/tiering/backup-state
 import { remoteLogSchema } from '../model/tiering/remote-log.ts'
 import { restoreIdSchema, restoreStateSchema } from '../model/tiering/restore-state.ts'
 import { storeOwnershipSchema } from '../model/tiering/store-ownership.ts'
+import { replicationFactorSchema, topicReplicationSchema } from '../model/topic-replication.ts'
 import { credentialsSchema, userNameSchema } from '../model/users.ts'
 import {
   boolean,
@@ -38,6 +39,7 @@ import {
   list,
   nullable,
   oneOf,
+  optional,
   struct,
   text,
   union,
@@ -206,6 +208,8 @@ export const metadataRecordSchema = union({
     topicId: topicIdSchema,
     name: text(TOPIC_NAME_MAX_CHARACTERS),
     configs: configsSchema,
+    /** The replication factor, if the owner chose it. Older nodes may ignore it: the choice is then unknown. */
+    requestedReplicationFactor: optional(replicationFactorSchema),
   }),
   /** Deletes the topic with its partitions. Brokers delete the data after this record is committed. */
   'topic-deleted': struct({ topicId: topicIdSchema }),
@@ -374,6 +378,13 @@ export const metadataRecordSchema = union({
   'vote-changed': voteChangeSchema,
   /** Records a step of a claim on the cluster's prefix in the object store. */
   'store-ownership-changed': storeOwnershipRecordSchema,
+  /** Records the replication factor that a topic's owner asks for, and starts or ends a change of its partitions to it. */
+  'replication-factor-changed': struct({
+    topicId: topicIdSchema,
+    /** The complete new state. */
+    replication: topicReplicationSchema,
+    cause: causeSchema,
+  }),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

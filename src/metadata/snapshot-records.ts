@@ -25,6 +25,7 @@ import { advertisedListenersSchema } from '../model/listeners/advertised-listene
 import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { rackSchema } from '../model/rack.ts'
 import { remoteLogSchema } from '../model/tiering/remote-log.ts'
+import { topicReplicationSchema } from '../model/topic-replication.ts'
 import {
   boolean,
   type Infer,
@@ -116,6 +117,8 @@ export const snapshotRecordSchema = union({
     topicId: topicIdSchema,
     name: text(TOPIC_NAME_MAX_CHARACTERS),
     configs: configsSchema,
+    /** Absent unless the owner chose the replication factor, or it is being changed. */
+    replication: optional(topicReplicationSchema),
   }),
   partition: struct(partitionFields),
   'deleted-topic': struct({ topicId: topicIdSchema, metadataOffset: metadataOffsetSchema }),

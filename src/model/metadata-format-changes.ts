@@ -44,6 +44,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'cluster-recovered' },
   { record: 'vote-changed' },
   { record: 'store-ownership-changed' },
+  { record: 'replication-factor-changed' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
@@ -66,6 +67,9 @@ export const TIERING_METADATA_VERSION = versionOfRecord('tiering-enabled')
 
 /** From this version on, controllers join the voters by themselves. */
 export const AUTO_JOIN_METADATA_VERSION = versionOfRecord('vote-changed')
+
+/** From this version on, the controller changes the replication factor of topics. */
+export const REPLICATION_FACTOR_METADATA_VERSION = versionOfRecord('replication-factor-changed')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

@@ -61,6 +61,11 @@ export const PROBLEMS = {
   'partitions-below-minimum': kind('unavailable', 'Partitions have too few in-sync replicas for acks=all'),
   'partitions-under-replicated': kind('degraded', 'Partitions have a replica that is out of sync'),
 
+  // Replication factors
+  'too-few-replicas': kind('warning', 'Topics have fewer replicas than they should'),
+  'too-few-brokers': kind('warning', 'There are too few brokers for the replicas that topics should have'),
+  'min-isr-equals-replicas': kind('warning', 'A topic needs all of its replicas for acks=all'),
+
   // The object store
   'object-store-unavailable': kind('warning', 'A broker cannot use the object store'),
   'object-store-not-owned': kind('warning', 'The cluster does not own its prefix in the object store'),

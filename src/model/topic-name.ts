@@ -26,6 +26,11 @@ export function isCoordinatorTopic(name: string): boolean {
   return name === OFFSETS_TOPIC || name === TRANSACTIONS_TOPIC || name === TIMERS_TOPIC
 }
 
+/** Whether the name is like those of the dead-letter and retry topics that workers create. */
+export function hasWorkerTopicPrefix(name: string): boolean {
+  return name.startsWith('dlq.') || name.startsWith('retry.')
+}
+
 /** Whether this is a coordinator's topic to which clients cannot produce. */
 export function isWrittenOnlyByBrokers(name: string): boolean {
   return isCoordinatorTopic(name) && name !== TIMERS_TOPIC

@@ -20,12 +20,14 @@ import {
 import { advertisedListenersSchema } from '../model/listeners/advertised-listeners.ts'
 import { METADATA_VERSION, metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { rackSchema } from '../model/rack.ts'
+import { internalTopicFactorsSchema } from '../model/topic-replication.ts'
 import {
   boolean,
   bytes,
   integer,
   list,
   nullable,
+  optional,
   struct,
   text,
   withFallback,
@@ -129,6 +131,8 @@ export const brokerHeartbeat = defineApi({
     listeners: advertisedListenersSchema,
     /** The topic defaults in the broker's configuration, by their broker names; null if it has none. */
     topicDefaults: withOmittedFallback(nullable(configListSchema), null),
+    /** The replication factors of the internal topics in the broker's configuration; absent from older releases. */
+    internalTopicFactors: optional(internalTopicFactorsSchema),
   }),
   response: struct({ fenced: boolean(), mayShutDown: boolean() }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],

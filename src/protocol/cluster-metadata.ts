@@ -16,7 +16,17 @@ import {
   TOPICS_PER_REQUEST_MAX,
 } from '../model/limits.ts'
 import { rackSchema } from '../model/rack.ts'
-import { boolean, list, nullable, struct, text, withFallback, withOmittedFallback } from '../schema/schema.ts'
+import { topicReplicationSchema } from '../model/topic-replication.ts'
+import {
+  boolean,
+  list,
+  nullable,
+  optional,
+  struct,
+  text,
+  withFallback,
+  withOmittedFallback,
+} from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
@@ -61,6 +71,8 @@ const topicMetadataSchema = struct({
     100,
   ),
   partitions: list(partitionMetadataSchema, PARTITIONS_PER_TOPIC_MAX),
+  /** Absent unless the owner chose the replication factor, or it is being changed. */
+  replication: optional(topicReplicationSchema),
 })
 
 export const clusterMetadata = defineApi({

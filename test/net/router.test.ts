@@ -305,6 +305,8 @@ describe('router', () => {
         'change-replica-role': client,
         'alter-partition-reassignments': client,
         'list-partition-reassignments': client,
+        'alter-replication-factor': client,
+        'describe-replication-factor': client,
         'create-partitions': client,
         'describe-quorum': client,
         'add-voter': client,

@@ -8,6 +8,7 @@ import type { BrokerEpoch, DirectoryId, MetadataOffset, TopicPartition } from '.
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { internalTopicFactorsOf } from '../../model/topic-replication.ts'
 import { brokerHeartbeat, registerBroker } from '../../protocol/broker-lifecycle.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { BrokerEnvironment, BrokerIdentity, BrokerSettings } from '../common/broker-environment.ts'
@@ -202,6 +203,7 @@ export class BrokerLifecycle {
           wantsJournal: directory.wantsJournal,
           listeners: this.#options.identity.listeners ?? null,
           topicDefaults: settings.topicDefaults.length === 0 ? null : settings.topicDefaults,
+          internalTopicFactors: internalTopicFactorsOf(settings),
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.
         {

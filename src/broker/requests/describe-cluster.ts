@@ -31,6 +31,7 @@ function topicMetadata(topic: TopicImage): TopicMetadata {
       cutOff: partition.droppedTails.map(({ brokerId }) => brokerId),
       observers: partition.observers,
     })),
+    ...(topic.replication && { replication: topic.replication }),
   }
 }
 

@@ -17,10 +17,12 @@ export interface ReplicaCounts {
 export interface ActualTopic {
   readonly name: string
   readonly partitions: number
-  /** The distinct counts of its partitions, the highest replication factor first. Reassignments can make them differ. */
+  /** The distinct counts of its partitions, the highest replication factor first. Reassignments can make them differ. A change of the factor counts as done. */
   readonly replicaCounts: readonly [ReplicaCounts, ...ReplicaCounts[]]
   /** The overrides, without defaults. Incomplete without the permission `describe-configs`. */
   readonly configs: Configs
+  /** Whether its owner is known to have chosen the replication factor. */
+  readonly isReplicationChosen?: boolean
 }
 
 /** A section that the caller may not read, or that the broker's release lacks. */

@@ -41,6 +41,7 @@ interface ApplyOptions extends CommonOptions {
   readonly prune?: readonly string[]
   readonly pruneTopic?: readonly string[]
   readonly allowMassDelete?: boolean
+  readonly allowFewerReplicas?: boolean
   readonly yes?: boolean
 }
 
@@ -72,6 +73,7 @@ export function addApplyCommand(command: Command, terminal: Terminal, run: RunAc
       collectRepeatedOption,
     )
     .option('--allow-mass-delete', 'let --prune delete more than half of the topics, ACLs or quotas')
+    .option('--allow-fewer-replicas', 'let the file lower the replication factor of topics')
     .option('--yes', 'confirm that pruning deletes records permanently; required without a terminal')
     .option('--json', 'print one JSON object')
     .addHelpText(
@@ -128,7 +130,12 @@ function parsePlanOptions(options: ApplyOptions, sections: readonly Section[]): 
   const skipped = needed.find((section) => !sections.includes(section))
   if (skipped !== undefined)
     throw new UsageError(`--only skips ${skipped}, so nothing can be pruned there; add it to --only`)
-  return { prune, pruneTopics, allowMassDelete: options.allowMassDelete === true }
+  return {
+    prune,
+    pruneTopics,
+    allowMassDelete: options.allowMassDelete === true,
+    allowFewerReplicas: options.allowFewerReplicas === true,
+  }
 }
 
 async function readInput(path: string, { terminal, fileName }: Run): Promise<Uint8Array> {
@@ -198,7 +205,10 @@ async function carryOut(
     finish('failed', `${doneText()} Run the command again to make the rest.`)
     return terminal.interrupted.aborted ? EXIT.interrupted : EXIT.failed
   }
-  finish('applied', `Made ${plural(changes.length, 'change')}.`)
+  const goesOn = changes.some(({ action }) => action === 'alter-replication-factor')
+    ? ' The controller changes the replicas in the background; "vltava partition reassign --list" shows its moves.'
+    : ''
+  finish('applied', `Made ${plural(changes.length, 'change')}.${goesOn}`)
   return EXIT.done
 }
 

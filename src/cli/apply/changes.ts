@@ -12,6 +12,8 @@ export interface PlanOptions {
   /** Topics to delete even if they are protected. */
   readonly pruneTopics: readonly string[]
   readonly allowMassDelete: boolean
+  /** An outdated file must not take away replicas that were added since. */
+  readonly allowFewerReplicas?: boolean
 }
 
 /** A config or a quota. Null means that it is not set. */
@@ -33,6 +35,8 @@ export type Change = { readonly warnings: readonly string[] } & (
       readonly topic: string
       readonly partitions: number
       readonly replicationFactor: number
+      /** Set if the file gives no replication factor, so that none is recorded as the owner's choice. */
+      readonly isDefaultFactor?: true
       readonly observers: number
       readonly configs: readonly ValueChange[]
     }
@@ -45,6 +49,12 @@ export type Change = { readonly warnings: readonly string[] } & (
       readonly prunesRecords: boolean
       /** The cluster-wide defaults of the configs that change, if any are set. */
       readonly defaults?: Readonly<Record<string, string>>
+    }
+  | {
+      readonly action: 'alter-replication-factor'
+      readonly topic: string
+      readonly from: number
+      readonly to: number
     }
   | { readonly action: 'delete-topic'; readonly topic: string }
   | {

@@ -49,6 +49,8 @@ export function changeLines(change: Change): readonly string[] {
         `+ topic ${change.topic}: ${plural(change.partitions, 'partition')}, ${describeReplicaCounts(change)}`,
         ...change.configs.map(({ name, to }) => `    ${name}: ${topicConfigText(name, to!)}`),
       ]
+    case 'alter-replication-factor':
+      return [`~ topic ${change.topic}: replication factor ${change.from} -> ${change.to}`]
     case 'add-partitions':
       return [`~ topic ${change.topic}: ${change.from} -> ${plural(change.to, 'partition')}`]
     case 'alter-configs':

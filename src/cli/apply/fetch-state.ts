@@ -68,8 +68,12 @@ export async function fetchState(admin: Admin, listedTopics: readonly string[]):
     topics: visible.map((topic) => ({
       name: topic.name,
       partitions: topic.partitions.length,
-      replicaCounts: distinctReplicaCounts(topic.partitions.map((one) => settle(topic.name, one))),
+      replicaCounts: distinctReplicaCounts(
+        topic.partitions.map((one) => settle(topic.name, one)),
+        topic.replication?.target ?? null,
+      ),
       configs: overridesOf(topic),
+      isReplicationChosen: (topic.replication?.requested ?? null) !== null,
     })),
     mayHideTopics: metadata.hidesTopics || !permissions.cluster.includes('describe'),
     brokerSettings: isUnreadable(settings)
@@ -145,14 +149,15 @@ async function fetchPermissions(admin: Admin, names: readonly string[]): Promise
   }
 }
 
-function distinctReplicaCounts(partitions: readonly Placement[]): ActualTopic['replicaCounts'] {
+function distinctReplicaCounts(
+  partitions: readonly Placement[],
+  target: number | null,
+): ActualTopic['replicaCounts'] {
   const distinct = new Map<string, ReplicaCounts>()
   for (const partition of partitions) {
     const observers = partition.replicas.filter((id) => partition.observers.includes(id)).length
-    distinct.set(`${partition.replicas.length}/${observers}`, {
-      replicationFactor: partition.replicas.length - observers,
-      observers,
-    })
+    const replicationFactor = target ?? partition.replicas.length - observers
+    distinct.set(`${replicationFactor}/${observers}`, { replicationFactor, observers })
   }
   const [first, ...rest] = [...distinct.values()].sort(
     (a, b) => b.replicationFactor - a.replicationFactor || b.observers - a.observers,

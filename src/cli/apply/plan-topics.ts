@@ -1,5 +1,4 @@
 import { operand } from '../../base/printable.ts'
-import { hasDeadLetterPrefix } from '../../client/dead-letters/dead-letter-names.ts'
 import { builtInReplicationFactor } from '../../metadata/settings/topic-default-settings.ts'
 import {
   configResolver,
@@ -9,6 +8,7 @@ import {
 } from '../../metadata/settings/topic-defaults.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
+import { hasWorkerTopicPrefix } from '../../model/topic-name.ts'
 import { formatCount, plural } from '../terminal/output.ts'
 import {
   type ActualState,
@@ -64,7 +64,7 @@ function lookAlikeKey(name: string): string {
 
 /** Workers create these topics themselves, so files rarely list them, and they hold records that nobody has processed. */
 export function isWorkerTopic(name: string): boolean {
-  return hasDeadLetterPrefix(name) || name.startsWith('retry.')
+  return hasWorkerTopicPrefix(name)
 }
 
 class TopicPlanner {
@@ -125,13 +125,23 @@ class TopicPlanner {
     )
     this.#checkMinIsr(topic, replicationFactor)
     const { changed: configs } = diffValues(plainConfigs(topic.configs), new Map<string, string>(), false)
-    this.#add({ action: 'create-topic', topic: name, partitions, ...counts, configs, warnings: [] })
+    const isDefault = topic.replicationFactor === null && { isDefaultFactor: true as const }
+    this.#add({
+      action: 'create-topic',
+      topic: name,
+      partitions,
+      ...counts,
+      ...isDefault,
+      configs,
+      warnings: [],
+    })
   }
 
   alter(topic: DesiredTopic, found: ActualTopic): void {
     const { name, partitions } = topic
-    if (this.#checkReplicaCounts(topic, found))
-      this.#checkMinIsr(topic, found.replicaCounts[0].replicationFactor)
+    const newFactor = this.#newReplicationFactor(topic, found)
+    const replicationFactor = newFactor ?? found.replicaCounts[0].replicationFactor
+    if (this.#checkObservers(topic, found)) this.#checkMinIsr(topic, replicationFactor)
     if (partitions !== null && partitions.value < found.partitions)
       this.refuse(
         partitions.line,
@@ -155,9 +165,11 @@ class TopicPlanner {
         warnings,
       })
     }
-    if (mayOnTopic(this.#actual.permissions, 'describe-configs', name)) this.#alterConfigs(topic, found)
+    if (mayOnTopic(this.#actual.permissions, 'describe-configs', name))
+      this.#alterConfigs(topic, found, newFactor)
     else if (topic.configs.size > 0 || this.#options.prune.includes('configs'))
       this.requirePermission('describe-configs', topic)
+    if (newFactor !== null) this.#alterReplicationFactor(topic, found, newFactor)
   }
 
   deleteOrKeep(name: string): void {
@@ -183,11 +195,19 @@ class TopicPlanner {
       )
   }
 
-  #alterConfigs(topic: DesiredTopic, { name, configs: before, replicaCounts }: ActualTopic): void {
+  #alterConfigs(
+    topic: DesiredTopic,
+    { name, configs: before, replicaCounts }: ActualTopic,
+    newFactor: number | null,
+  ): void {
     const desired = plainConfigs(topic.configs)
     const { replicationFactor } = replicaCounts[0]
     // Brokers cap min.insync.replicas at the replication factor, so a higher stored value already has this effect.
-    if (Number(desired.get(MIN_ISR)) === replicationFactor && Number(before.get(MIN_ISR)) > replicationFactor)
+    if (
+      newFactor === null &&
+      Number(desired.get(MIN_ISR)) === replicationFactor &&
+      Number(before.get(MIN_ISR)) > replicationFactor
+    )
       desired.set(MIN_ISR, before.get(MIN_ISR)!)
     const prunes = this.#options.prune.includes('configs')
     const { changed, kept } = diffValues(desired, before, prunes)
@@ -213,28 +233,65 @@ class TopicPlanner {
     })
   }
 
-  #checkReplicaCounts(
-    { name, replicationFactor, observers }: DesiredTopic,
-    { replicaCounts }: ActualTopic,
-  ): boolean {
+  /** Null if the factor stays. Partitions that an operator has given another factor than the rest are left alone. */
+  #newReplicationFactor({ replicationFactor }: DesiredTopic, { replicaCounts }: ActualTopic): number | null {
+    const wanted = replicationFactor?.value ?? null
+    return replicaCounts.some((counts) => counts.replicationFactor === wanted) ? null : wanted
+  }
+
+  #alterReplicationFactor(topic: DesiredTopic, found: ActualTopic, to: number): void {
+    const { name } = topic
+    const { line } = topic.replicationFactor!
+    const { replicationFactor: from, observers } = found.replicaCounts[0]
+    const partitions = Math.max(found.partitions, topic.partitions?.value ?? 0)
+    if (to > from) {
+      this.#placeReplicas({ name, line }, 0, { replicationFactor: to, observers })
+      this.#newReplicasCount += partitions * (to - from)
+    } else if (this.#options.allowFewerReplicas !== true)
+      this.refuse(
+        line,
+        `Topic ${name} has replication factor ${from}, and the file would lower it to ${to}. Write "replicationFactor: ${from}", or add --allow-fewer-replicas.${this.#doubt()}`,
+      )
+    const kept: Configs = this.#options.prune.includes('configs') ? new Map() : found.configs
+    const minIsr = Number(this.#resolve({ name, overrides: kept }).get(MIN_ISR))
+    if (to < from && !topic.configs.has(MIN_ISR) && minIsr > to)
+      this.refuse(
+        line,
+        `Topic ${name} has ${MIN_ISR} ${minIsr}. With replication factor ${to}, write at most ${to} for that config.`,
+      )
+    const warning =
+      to > from
+        ? 'Every partition is copied to its new replicas.'
+        : 'Replicas are deleted, so the topic survives fewer failures.'
+    this.#add({ action: 'alter-replication-factor', topic: name, from, to, warnings: [warning] })
+  }
+
+  #checkObservers(topic: DesiredTopic, found: ActualTopic): boolean {
+    const { name, replicationFactor, observers } = topic
+    const { replicaCounts } = found
+    const stays = this.#newReplicationFactor(topic, found) === null
     const matching = replicaCounts.filter(
-      (counts) => (replicationFactor?.value ?? counts.replicationFactor) === counts.replicationFactor,
+      (counts) =>
+        !stays || (replicationFactor?.value ?? counts.replicationFactor) === counts.replicationFactor,
     )
     if (matching.some((counts) => (observers?.value ?? counts.observers) === counts.observers)) {
-      if (replicaCounts.length > 1 && (replicationFactor ?? observers) !== null)
+      if (stays && replicaCounts.length > 1 && (replicationFactor ?? observers) !== null)
         this.#plan.warnings.push(
           `Only some partitions of ${name} have the replicas that the file says; see vltava topic describe ${operand(name)}.`,
         )
       return true
     }
-    const doubt = this.#actual.permissions.cluster.includes('describe')
-      ? ''
-      : ' If it is being reassigned, try again later: without "describe" on the cluster, its old and new replicas both count.'
     this.refuse(
-      (matching.length === 0 ? replicationFactor : observers)!.line,
-      `Topic ${name} has ${describeReplicaCounts(replicaCounts[0])}, and apply does not move replicas. Write what it has, or change it first with vltava partition ${matching.length === 0 ? 'reassign' : 'reassign, promote or demote'}.${doubt}`,
+      observers!.line,
+      `Topic ${name} has ${describeReplicaCounts(replicaCounts[0])}, and apply does not change observers. Write what it has, or change it first with vltava partition reassign, promote or demote.${this.#doubt()}`,
     )
     return false
+  }
+
+  #doubt(): string {
+    return this.#actual.permissions.cluster.includes('describe')
+      ? ''
+      : ' If it is being reassigned, try again later: without "describe" on the cluster, its old and new replicas both count.'
   }
 
   #checkMinIsr({ name, configs }: DesiredTopic, replicationFactor: number): void {

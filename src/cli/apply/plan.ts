@@ -24,6 +24,7 @@ export const SECTION_BY_PRUNE_KIND: Readonly<Record<PruneKind, Section>> = {
 
 const CLUSTER_PERMISSIONS: readonly (readonly [Section, AclOperation, readonly Change['action'][]])[] = [
   ['brokerSettings', 'alter-configs', ['alter-broker-settings']],
+  ['topics', 'alter', ['alter-replication-factor']],
   ['quotas', 'alter-configs', ['alter-quotas']],
   ['acls', 'alter', ['add-acl', 'remove-acl']],
 ]

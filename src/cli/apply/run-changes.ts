@@ -15,6 +15,8 @@ const REQUESTS_AT_ONCE = 32
 const PHASES: readonly { readonly actions: readonly Change['action'][]; readonly concurrency: number }[] = [
   { actions: ['alter-broker-settings'], concurrency: 1 },
   { actions: ['create-topic', 'add-partitions', 'alter-configs'], concurrency: REQUESTS_AT_ONCE },
+  // A lower factor may need the new min.insync.replicas.
+  { actions: ['alter-replication-factor'], concurrency: REQUESTS_AT_ONCE },
   { actions: ['delete-topic'], concurrency: REQUESTS_AT_ONCE },
   { actions: ['alter-quotas'], concurrency: REQUESTS_AT_ONCE },
   { actions: ['add-acl', 'remove-acl'], concurrency: 1 },
@@ -77,13 +79,15 @@ function send(admin: Admin, request: readonly Change[]): Promise<unknown> {
       return admin.createTopic({
         name,
         partitions,
-        replicationFactor,
+        replicationFactor: change.isDefaultFactor ? null : replicationFactor,
         observers,
         configs: toAlteration(change.configs).set,
       })
     }
     case 'add-partitions':
       return admin.createPartitions(change.topic, change.to)
+    case 'alter-replication-factor':
+      return admin.alterReplicationFactor({ topic: change.topic, replicationFactor: change.to })
     case 'alter-configs':
       return admin.alterConfigs({ topic: change.topic, ...toAlteration(change.configs) })
     case 'delete-topic':

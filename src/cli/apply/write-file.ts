@@ -1,6 +1,8 @@
 // Writes a cluster's state as an apply file. The same state always gives the same text, so that exports can be compared.
 import { Document, isScalar, visit } from 'yaml'
 import { starredPrefix, toPrincipal } from '../../client/common/acl-shorthands.ts'
+import { builtInReplicationFactor } from '../../metadata/settings/topic-default-settings.ts'
+import { defaultReplicationFactor } from '../../metadata/settings/topic-defaults.ts'
 import { ACL_OPERATIONS, ACL_WILDCARD, type Acl } from '../../model/acls.ts'
 import { userNameOf } from '../../model/login.ts'
 import { QUOTA_ENTITY_FIELDS, type Quota, quotaKey, toQuotaValueList } from '../../model/quotas.ts'
@@ -16,6 +18,7 @@ import {
   type Unreadable,
 } from './actual-state.ts'
 import { EXPORT_FOOTER, EXPORT_HEADER, PARTIAL_EXPORT_KEY, SECTIONS, type Section } from './desired-state.ts'
+import { defaultsAfter } from './plan-defaults.ts'
 import { aclDoubt, KEY_BY_RESOURCE, ROLES, roleOperations } from './read-acls.ts'
 import { configText, quotaText } from './value-text.ts'
 
@@ -100,11 +103,14 @@ function topicEntries(
     notes.omissions.push(
       `Topic ${hidden[0]!.name}${hidden.length > 1 ? ` and ${hidden.length - 1} more are` : ' is'} missing: ${principal} lacks the permission "describe-configs" there.`,
     )
-  return topics.filter((topic) => !hidesConfigs(topic)).map((topic) => topicEntry(topic, notes.warnings))
+  return topics
+    .filter((topic) => !hidesConfigs(topic))
+    .map((topic) => topicEntry(topic, actual, notes.warnings))
 }
 
 function topicEntry(
-  { name, partitions, replicaCounts, configs: stored }: ActualTopic,
+  { name, partitions, replicaCounts, configs: stored, isReplicationChosen }: ActualTopic,
+  actual: ActualState,
   warnings: string[],
 ): object {
   const { replicationFactor, observers } = replicaCounts[0]
@@ -119,10 +125,22 @@ function topicEntry(
     )
     configs.set(MIN_ISR, String(replicationFactor))
   }
+  // In a file, the number would become the owner's choice on the next cluster, and health would no longer report it there.
+  const isShort =
+    isReplicationChosen === false &&
+    replicationFactor <
+      Math.min(
+        builtInReplicationFactor(actual.brokersCount - observers),
+        defaultReplicationFactor(defaultsAfter(actual, [])) ?? Number.POSITIVE_INFINITY,
+      )
+  if (isShort)
+    warnings.push(
+      `${name} has replication factor ${replicationFactor}, which is below the default, and nobody is known to have chosen it. The file leaves it out.`,
+    )
   return {
     name,
     partitions,
-    replicationFactor,
+    ...(!isShort && { replicationFactor }),
     ...(observers > 0 && { observers }),
     ...(configs.size > 0 && { configs: configEntries(configs) }),
   }

@@ -76,6 +76,11 @@ import {
   type WantedReplicas,
 } from './reassign-calls.ts'
 import { fetchReplicaStates, type PartitionTiers, type ReplicaState } from './replica-calls.ts'
+import {
+  type AlterReplicationFactorOptions,
+  changeReplicationFactor,
+  type ReplicationFactorAltered,
+} from './replication-factor.ts'
 import { TimerAdmin } from './timers/timer-admin.ts'
 import { TokenAdmin } from './token-admin.ts'
 import { TransactionAdmin } from './transaction-admin.ts'
@@ -261,6 +266,16 @@ export class Admin {
       call.context.metadata.invalidateTopic(topic)
       await awaitPropagation(call, metadataOffset, topic)
     })
+  }
+
+  /**
+   * Raises or lowers a topic's replication factor while it is in use, and records that its owner wants this factor. The controller
+   * reassigns ten partitions at a time, and keeps only replicas that are in sync. Observers stay as they are.
+   * @throws VltavaError INVALID_REPLICATION_FACTOR, UNKNOWN_TOPIC_OR_PARTITION, INVALID_ARGUMENT; UNSUPPORTED_VERSION while a node
+   * runs an older release; with `wait`, REASSIGNMENT_IN_PROGRESS if somebody else ends the change
+   */
+  alterReplicationFactor(options: AlterReplicationFactorOptions): Promise<ReplicationFactorAltered> {
+    return changeReplicationFactor(this.#context, options)
   }
 
   /**

@@ -31,6 +31,11 @@ export interface DrainOptions extends TimeoutOptions {
    * Default 100, because each one copies a whole partition over the network.
    */
   readonly movesMax?: number
+  /**
+   * Drops the replicas that no other broker can take, which shrinks a cluster below the replication factor of its topics. A
+   * partition's last replica is never dropped. Default false.
+   */
+  readonly allowFewerReplicas?: boolean
 }
 
 /** The options of `brokers.cordon`, `brokers.uncordon` and `brokers.unregister`. */
@@ -119,11 +124,16 @@ export class BrokerAdmin {
     const {
       broker: drainedBrokerId,
       movesMax = DRAIN_REASSIGNMENTS_DEFAULT,
+      allowFewerReplicas = false,
       ...rest
     } = requireObject(options, 'brokers.drain')
     requireNonNegativeInteger(drainedBrokerId, 'brokers.drain: the broker')
     if (!Number.isInteger(movesMax) || movesMax < 0 || movesMax > CONCURRENT_MOVES_MAX) {
       const detail = `brokers.drain: movesMax must be a whole number from 0 to ${CONCURRENT_MOVES_MAX}, got ${showValue(movesMax)}.`
+      throw new VltavaError('INVALID_ARGUMENT', detail)
+    }
+    if (typeof allowFewerReplicas !== 'boolean') {
+      const detail = `brokers.drain: allowFewerReplicas must be true or false, got ${showValue(allowFewerReplicas)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     return await startCall(this.#context, rest, 'brokers.drain').run(async (call) => {
@@ -140,7 +150,7 @@ export class BrokerAdmin {
           `A drain needs the right "describe" on all topics, and rules hide some (vltava acl add --topic '*').${movesMax > 0 ? ` Broker ${drainedBrokerId} stays cordoned.` : ''}`,
         )
       }
-      const plan = drainPlan({ drainedBrokerId, brokers, topics, ongoingReassignments })
+      const plan = drainPlan({ drainedBrokerId, brokers, topics, ongoingReassignments, allowFewerReplicas })
       const partitions = plan.moves.slice(0, Math.max(0, movesMax - plan.underWay))
       if (partitions.length === 0) return { ...plan, results: [] }
       return { ...plan, results: await startMoves(call, partitions) }

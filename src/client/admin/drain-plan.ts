@@ -1,4 +1,5 @@
 import type { NodeId } from '../../model/ids.ts'
+import { hasWorkerTopicPrefix, isCoordinatorTopic } from '../../model/topic-name.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import { type OngoingReassignment, partitionName, type WantedReplicas } from './reassign-calls.ts'
@@ -8,9 +9,11 @@ export interface DrainInput {
   readonly brokers: readonly Pick<BrokerView, 'brokerId' | 'fenced' | 'rack' | 'cordoned'>[]
   readonly topics: readonly {
     readonly name: string
-    readonly partitions: readonly Pick<PartitionView, 'partition' | 'replicas'>[]
+    readonly partitions: readonly (Pick<PartitionView, 'partition' | 'replicas'> &
+      Partial<Pick<PartitionView, 'observers'>>)[]
   }[]
   readonly ongoingReassignments: readonly OngoingReassignment[]
+  readonly allowFewerReplicas?: boolean
 }
 
 /** A partition whose replica cannot be moved. */
@@ -42,10 +45,10 @@ export function drainPlan(input: DrainInput): DrainPlan {
   const stuck: StuckPartition[] = []
   let underWay = 0
   for (const { name: topic, partitions } of topics) {
-    for (const { partition, replicas } of partitions) {
+    for (const { partition, replicas, observers = [] } of partitions) {
       if (!replicas.includes(drainedBrokerId)) continue
       const move = ongoing.get(partitionName({ topic, partition }))
-      if (move !== undefined && !move.target.includes(drainedBrokerId)) {
+      if (move !== undefined && (!move.target.includes(drainedBrokerId) || isGrowthAboutToEnd(move, input))) {
         underWay++
         continue
       }
@@ -54,7 +57,10 @@ export function drainPlan(input: DrainInput): DrainPlan {
           ? pickReplacementBroker(replicaCounts, { broker: drainedBrokerId, replicas, rackOf })
           : null
       if (target === null) {
-        stuck.push({ topic, partition, reason: whyPartitionCannotMove(move, replicas) })
+        const outcome =
+          move === undefined ? withoutReplacement(input, { replicas, observers }) : whyMoveBlocks(move)
+        if (typeof outcome === 'string') stuck.push({ topic, partition, reason: outcome })
+        else moves.push({ topic, partition, replicas: outcome })
         continue
       }
       replicaCounts.set(target, replicaCounts.get(target)! + 1)
@@ -66,6 +72,38 @@ export function drainPlan(input: DrainInput): DrainPlan {
     }
   }
   return { moves, underWay, stuck }
+}
+
+/** The controller may have started this move, to give one of the product's topics more replicas. It is no obstacle for long. */
+function isGrowthAboutToEnd(move: OngoingReassignment, { drainedBrokerId, brokers }: DrainInput): boolean {
+  const { topic, leader, original, target } = move
+  const isAwaited = (id: NodeId): boolean => target.includes(id) && id !== drainedBrokerId
+  return (
+    (isCoordinatorTopic(topic) || hasWorkerTopicPrefix(topic)) &&
+    leader !== null &&
+    target.length > original.length &&
+    original.every((id, i) => target[i] === id) &&
+    !brokers.some(({ brokerId, fenced }) => fenced && isAwaited(brokerId))
+  )
+}
+
+/** The replicas that remain if the drained one may be dropped, or else why the partition stays. */
+function withoutReplacement(
+  { drainedBrokerId, brokers, allowFewerReplicas = false }: DrainInput,
+  { replicas, observers }: Pick<PartitionView, 'replicas' | 'observers'>,
+): readonly NodeId[] | string {
+  const cause = `no other broker is alive and not cordoned that has none of its ${replicas.length} replicas`
+  const rest = replicas.filter((brokerId) => brokerId !== drainedBrokerId)
+  const voters = rest.filter((brokerId) => !observers.includes(brokerId))
+  // A broker that is only down could take the replica, and its restart must not cost one.
+  if (brokers.some(({ brokerId, cordoned }) => !cordoned && !replicas.includes(brokerId)))
+    return `${cause}; start one`
+  if (voters.length === 0) return `${cause}; add or uncordon one`
+  if (!allowFewerReplicas) return `${cause}; add one, or drain with --allow-fewer-replicas`
+  const down = brokers.find(({ brokerId, fenced }) => fenced && voters.includes(brokerId))
+  return down === undefined
+    ? rest
+    : `its replica on broker ${down.brokerId} is down; start that broker, or keep only live replicas with vltava topic alter --replication-factor`
 }
 
 function countReplicas({ drainedBrokerId, brokers, topics }: DrainInput): Map<NodeId, number> {
@@ -112,8 +150,6 @@ function pickReplacementBroker(
   return first?.brokerId ?? null
 }
 
-function whyPartitionCannotMove(move: OngoingReassignment | undefined, replicas: readonly NodeId[]): string {
-  return move === undefined
-    ? `no other broker is alive and not cordoned that has none of its ${replicas.length} replicas; start one, or ask for fewer replicas`
-    : `it moves to [${move.target.join(', ')}] already; wait for the end or cancel it`
+function whyMoveBlocks({ target }: OngoingReassignment): string {
+  return `it moves to [${target.join(', ')}] already; wait for the end or cancel it`
 }

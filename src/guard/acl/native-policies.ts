@@ -20,6 +20,7 @@ import { initProducerId, produce } from '../../protocol/produce.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../../protocol/quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import { changeReplicaRole } from '../../protocol/replica-role.ts'
+import { alterReplicationFactor, describeReplicationFactor } from '../../protocol/replication-factor.ts'
 import {
   alterQuotas,
   alterUser,
@@ -194,6 +195,7 @@ const CLUSTER_POLICIES: readonly Policy[] = [
   ...policiesWithoutTarget(ACTIONS.describeCluster, [
     describeQuorum,
     listPartitionReassignments,
+    describeReplicationFactor,
     surveyBroker,
     surveyProblems,
   ]),
@@ -202,6 +204,7 @@ const CLUSTER_POLICIES: readonly Policy[] = [
     electLeaders,
     changeReplicaRole,
     alterPartitionReassignments,
+    alterReplicationFactor,
   ]),
   ...policiesWithoutTarget(ACTIONS.alterCluster, [addVoter, removeVoter, transferController]),
   ...policiesWithoutTarget(ACTIONS.alterCluster, [

@@ -6,7 +6,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import { checkNameNotBeingRestored } from '../../model/tiering/restore-state.ts'
-import { checkTopicName } from '../../model/topic-name.ts'
+import { checkTopicName, isCoordinatorTopic } from '../../model/topic-name.ts'
 import { type BrokerImage, type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
 import type { MetadataRecord, MetadataRecordOf } from '../metadata-records.ts'
 import { partitionsOf } from '../partition-change.ts'
@@ -112,7 +112,12 @@ export function createWithoutNameCheck(
   const topicId = newTopicId(image, random)
   const cause = causeOf(context, 'topic-created', `topic ${name} was created`)
   const synced = topicConfigOf(configResolver(defaults)({ name, overrides: configs })).flushMessages === 1
-  const records: MetadataRecord[] = [{ type: 'topic-created', topicId, name, configs: toConfigList(configs) }]
+  // The factor of an internal topic comes from a broker setting, which stays in force and may be raised later.
+  const isChosen = (request.replicationFactor !== null || Boolean(assignments)) && !isCoordinatorTopic(name)
+  const chosen = isChosen && { requestedReplicationFactor: replicationFactor }
+  const records: MetadataRecord[] = [
+    { type: 'topic-created', topicId, name, configs: toConfigList(configs), ...chosen },
+  ]
   for (const [partition, replicas] of placed.entries()) {
     records.push(
       partitionCreatedRecord({ topicId, partition, cause, synced }, { image, replicas, replicationFactor }),

@@ -1,5 +1,5 @@
 // Starts or cancels partition reassignments. Rejects any that could lose records or leave too few replicas.
-import type { MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
+import type { MetadataOffset, NodeId, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import {
   type ClusterImage,
@@ -11,7 +11,7 @@ import {
 import { computeElr, minIsrOf } from '../eligible-replicas.ts'
 import { applyRecord } from '../image-apply.ts'
 import { ImageDraft } from '../image-draft.ts'
-import type { MetadataRecord } from '../metadata-records.ts'
+import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import {
   brokerEligibility,
   changeRecordIfDifferent,
@@ -22,7 +22,9 @@ import {
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
 import { combinedReplicas } from '../reassignment.ts'
+import { explicitMinIsr } from '../replication-factor.ts'
 import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
+import { dropsOnlyCordonedReplicas, recordsOfOperatorsChoice } from './operator-replication-factor.ts'
 
 export interface PartitionReassignRequest {
   readonly topic: string
@@ -51,6 +53,7 @@ export function decideReassign(
   const draft = new ImageDraft(context.image)
   const replicaCounts = replicaCountsByBroker(context.image)
   const records: MetadataRecord[] = []
+  const changedTopics = new Set<TopicId>()
   const partitions = request.map((wanted): PartitionReassignResult => {
     const { topic: name, partition } = wanted
     const outcome = reassign(context, { draft, replicaCounts, wanted })
@@ -62,8 +65,11 @@ export function decideReassign(
       if (!before.includes(brokerId)) replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
     }
     records.push(outcome)
+    changedTopics.add(outcome.topicId)
     return { topic: name, partition, error: null }
   })
+  for (const topicId of changedTopics)
+    records.push(...recordsOfOperatorsChoice(context, draft.topic(topicId)!))
   const metadataOffset = records.length === 0 ? context.image.metadataOffset : context.nextOffset
   return { records, response: { metadataOffset, partitions } }
 }
@@ -102,12 +108,14 @@ function reassign(
   }
   const problem = invalidAssignmentReason(context, { ...target, replicas, replicaCounts })
   if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${label}: ${problem}` }
-  return startReassignment(context, target, replicas)
+  const detail = `an operator moves the replicas from [${partition.replicas.join(', ')}] to [${replicas.join(', ')}]`
+  return startReassignment(context, { ...target, cause: causeOf(context, 'operator', detail) }, replicas)
 }
 
-function startReassignment(
+/** The reassignment completes in the same record if all its replicas are in sync already. */
+export function startReassignment(
   context: DecisionContext,
-  target: TopicAndPartitionImage,
+  target: TopicAndPartitionImage & { readonly cause: Cause },
   wanted: readonly NodeId[],
 ): PartitionChanged | null {
   const { partition } = target
@@ -121,10 +129,8 @@ function startReassignment(
     replicas: combinedReplicas(original, wanted),
     reassignment: { original, target: wanted },
   }
-  const detail = `an operator moves the replicas from [${original.join(', ')}] to [${wanted.join(', ')}]`
-  const cause = causeOf(context, 'operator', detail)
   return changeRecordIfDifferent(
-    { ...target, cause },
+    target,
     maybeCompleteReassignment({ partition, brokers: brokerEligibility(context.image) }, state),
   )
 }
@@ -192,7 +198,10 @@ function invalidAssignmentReason(
   const minIsr = minIsrOf(topic, partition)
   const { observers } = partition
   const voters = nonObserverReplicas({ replicas, observers }).length
-  if (voters < minIsr) {
+  // The built-in min.insync.replicas follows the replication factor down, or no cluster could shrink to one broker.
+  const isShrinking =
+    explicitMinIsr(topic) === null && dropsOnlyCordonedReplicas(context.image, partition.replicas, replicas)
+  if (voters < (isShrinking ? 1 : minIsr)) {
     const which =
       voters === replicas.length ? 'replicas' : `replicas that are not observers [${observers.join(', ')}]`
     return `${shown} has fewer ${which} than min.insync.replicas asks for, which is ${minIsr}.`
@@ -230,7 +239,7 @@ function invalidTargetBrokerReason(
     : null
 }
 
-function replicaCountsByBroker(image: ClusterImage): Map<NodeId, number> {
+export function replicaCountsByBroker(image: ClusterImage): Map<NodeId, number> {
   const replicaCounts = new Map<NodeId, number>()
   for (const { partition } of partitionsOf(image)) {
     for (const brokerId of partition.replicas)

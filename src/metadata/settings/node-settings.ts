@@ -352,7 +352,7 @@ export const NODE_SETTINGS = {
   'offsets.topic.replication.factor': readOnlySetting(
     'groups.topicReplicationFactor',
     { unit: 'count', fallback: 0, min: 0, max: REPLICAS_MAX },
-    'The replication factor with which __consumer_offsets is created. 0 means min(3, registered brokers). A reassignment can add replicas later.',
+    'The replication factor of __consumer_offsets. 0 means min(3, registered brokers). The topic grows to it by itself, but never shrinks.',
   ),
   'offsets.commit.timeout.ms': readOnlySetting(
     'groups.commitTimeoutMs',

@@ -18,6 +18,6 @@ export const TIMER_SETTINGS = {
     min: 0,
     max: REPLICAS_MAX,
     usedAs: 'timers.topicReplicationFactor',
-    doc: 'The replication factor with which __vltava_timers is created. 0 means min(3, registered brokers). A reassignment can add replicas later.',
+    doc: 'The replication factor of __vltava_timers. 0 means min(3, registered brokers). The topic grows to it by itself, but never shrinks.',
   },
 } as const

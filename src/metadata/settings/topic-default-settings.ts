@@ -6,7 +6,7 @@ import { REPLICAS_MAX } from '../../model/limits.ts'
 import { allowedValues, canonicalValue, type TopicSetting } from './topic-config-values.ts'
 import { TOPIC_SETTINGS, type TopicSettingName } from './topic-configs.ts'
 
-const REPLICATION_FACTOR_DEFAULT = 3
+export const REPLICATION_FACTOR_DEFAULT = 3
 
 /** The replication factor of a new topic while default.replication.factor is not set. */
 export function builtInReplicationFactor(brokersCount: number): number {

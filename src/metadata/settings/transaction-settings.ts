@@ -22,7 +22,7 @@ export const TRANSACTION_SETTINGS = {
     min: 0,
     max: REPLICAS_MAX,
     usedAs: 'transactions.topicReplicationFactor',
-    doc: 'The replication factor with which __transaction_state is created. 0 means min(3, registered brokers). A reassignment can add replicas later.',
+    doc: 'The replication factor of __transaction_state. 0 means min(3, registered brokers). The topic grows to it by itself, but never shrinks.',
   },
   'transaction.state.log.commit.timeout.ms': {
     ...DURATION,

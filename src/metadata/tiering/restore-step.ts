@@ -104,7 +104,14 @@ function topicRecords(
   const overrides = existing?.overrides ?? restoredOverrides(image, part)
   if (firstPartition === 0) {
     checkTopicIsNew(image, part)
-    records.push({ type: 'topic-created', topicId, name, configs: toConfigList(overrides) })
+    const { requestedReplicationFactor } = part
+    records.push({
+      type: 'topic-created',
+      topicId,
+      name,
+      configs: toConfigList(overrides),
+      requestedReplicationFactor,
+    })
   } else if (existing?.partitions.length !== firstPartition) {
     // An operator has deleted or extended the topic since the last step.
     return []

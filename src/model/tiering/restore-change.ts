@@ -1,5 +1,5 @@
 // The changes with which brokers take a restore through the metadata. A backup can exceed one metadata batch, so it arrives in steps.
-import { boolean, type Infer, integer, list, struct, text, union } from '../../schema/schema.ts'
+import { boolean, type Infer, integer, list, optional, struct, text, union } from '../../schema/schema.ts'
 import { aclSchema } from '../acls.ts'
 import { leaderEpochSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
 import { GROUP_NAME_MAX_CHARACTERS, REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
@@ -38,6 +38,8 @@ const topicPartSchema = struct({
     }),
     RESTORE_STEP_ENTRIES_MAX,
   ),
+  /** The replication factor that the topic's owner had asked for, if any. */
+  requestedReplicationFactor: optional(integer(1, REPLICAS_MAX)),
 })
 
 export type RestoredTopicPart = Infer<typeof topicPartSchema>

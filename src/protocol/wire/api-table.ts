@@ -40,6 +40,7 @@ import {
 } from '../replica-fetch.ts'
 import { replicaRead } from '../replica-read.ts'
 import { changeReplicaRole } from '../replica-role.ts'
+import { alterReplicationFactor, describeReplicationFactor } from '../replication-factor.ts'
 import {
   alterQuotas,
   alterUser,
@@ -87,10 +88,12 @@ export const APIS: readonly AnyApi[] = [
   readMetadataLog,
   describeReplicas,
   changeReplicaRole,
+  describeReplicationFactor,
   alterPartitionReassignments,
   listPartitionReassignments,
   createPartitions,
   changeTopic,
+  alterReplicationFactor,
   replicaFetch,
   flushNotification,
   highWatermarkNotification,

@@ -2,6 +2,7 @@
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import { replicaProblems } from './replica-problems.ts'
 import { taskProblems } from './task-problems.ts'
 
 export interface ProblemSource {
@@ -16,5 +17,6 @@ export function nodeProblems({ broker }: ProblemSource): readonly NodeFinding[] 
       nodeId: broker.services.nodeId,
       nowMs: broker.services.environment.clock.monotonicMs(),
     }),
+    ...replicaProblems(broker.image, broker.internalTopicFactors),
   ]
 }

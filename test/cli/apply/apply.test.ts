@@ -83,6 +83,26 @@ describe('vltava apply', () => {
     expect(await apply(changed, '--check')).toMatchObject({ code: 0 })
   })
 
+  it('another replication factor -> changed, by apply and by topic alter; export omits one that nobody chose', async () => {
+    const file = (factor: number): string => `topics: [{ name: a, replicationFactor: ${factor} }]`
+    await cluster.client().admin.brokers.cordon({ broker: 3 })
+    await apply('topics: [{ name: a, replicationFactor: 2 }, { name: b }]')
+    await cluster.client().admin.brokers.uncordon({ broker: 3 })
+    const { text } = await vltava('export --only topics --json')
+    expect(text).toMatch(/"a",\s+"partitions": 1,\s+"replicationFactor": 2.*"b",\s+"partitions": 1\s+\}/s)
+    expect(text).toContain('b has replication factor 2, which is below the default')
+    expect(await apply(file(3))).toEqual(ends(0, /topic a: replication factor 2 -> 3/))
+    expect(await apply(file(3), '--check')).toMatchObject({ code: 0 })
+    expect(await vltava('topic alter a b --replication-factor 3 --wait --throttle 1MiB')).toEqual(
+      ends(0, /a has replication factor 3.*b has replication factor 3.*throttle was taken away/s),
+    )
+    expect(await apply(file(1))).toEqual(ends(2, /--allow-fewer-replicas/))
+    expect(await apply(file(1), '--allow-fewer-replicas')).toEqual(ends(0, /3 -> 1/))
+    expect(await vltava('topic alter b missing -r 2')).toEqual(ends(1, /no topic "missing"/))
+    expect(await vltava('topic alter b -r 2', as('team'))).toMatchObject({ code: 1 })
+    expect(await apply('topics: [{ name: b, replicationFactor: 3 }]', '--check')).toMatchObject({ code: 0 })
+  })
+
   it('a problem that only the cluster can tell -> nothing changes', async () => {
     const result = await apply(FILE.replace('1.10', '1.10, replicationFactor: 4'), '--json')
     expect(result).toEqual(ends(2, /"status":"refused".*"line":5.*\nstandard input:5: .*needs 4 brokers/))

@@ -86,10 +86,23 @@ describe('the planner', () => {
   it.each<[string, Partial<ActualState>, Partial<PlanOptions>, RegExp]>([
     ['topics:\n- name: a\n  partitions: 1', {}, {}, /^3: Topic a has 2 partitions and cannot have fewer/],
     [
+      'topics:\n- name: a\n  replicationFactor: 1',
+      {},
+      {},
+      /^3: Topic a has replication factor 2, and the file would lower it.*--allow-fewer-replicas/,
+    ],
+    ['topics:\n- name: a\n  replicationFactor: 4', {}, {}, /^3: .*needs 4 brokers/],
+    [
       'topics:\n- name: a\n  replicationFactor: 3',
+      allowing(['describe']),
       {},
-      {},
-      /^3: Topic a has replication factor 2, and apply does not move/,
+      /^null: .*"alter" on the cluster/,
+    ],
+    [
+      'topics:\n- name: a\n  replicationFactor: 1',
+      { topics: [actualTopic('a', { 'min.insync.replicas': '2' })] },
+      { allowFewerReplicas: true },
+      /^3: Topic a has min.insync.replicas 2/,
     ],
     ['topics:\n- name: a\n  replicationFactor: 2\n  observers: 1', {}, {}, /^4: .*promote or demote/],
     [

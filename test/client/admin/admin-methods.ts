@@ -58,6 +58,8 @@ export const READS: Readonly<Record<string, Call>> = {
 export const CHANGES: Readonly<Record<string, Call>> = {
   alterConfigs: (admin, options) =>
     admin.alterConfigs({ topic: 't', set: { 'retention.ms': '-1' }, ...options }),
+  alterReplicationFactor: (admin, options) =>
+    admin.alterReplicationFactor({ topic: 't', replicationFactor: 1, ...options }),
   createPartitions: (admin, options) => admin.createPartitions('t', 3, options),
   createTopic: (admin, options) => admin.createTopic({ name: 'new', ifNotExists: true, ...options }),
   deleteRecords: (admin, options) =>

@@ -37,10 +37,49 @@ describe('a plan to drain a broker', () => {
         {
           topic: 't',
           partition: 0,
-          reason:
-            'no other broker is alive and not cordoned that has none of its 2 replicas; start one, or ask for fewer replicas',
+          reason: 'no other broker is alive and not cordoned that has none of its 2 replicas; start one',
         },
       ],
+    })
+  })
+
+  it.each([
+    ['all others have a replica', [1, 2, 3], {}, [2, 3]],
+    ['the only other broker is cordoned', [1, 2], { cordoned: 3 }, [2]],
+    ['the only other broker is down', [1, 2], { fenced: 3 }, /start one$/],
+    ['a remaining replica is down', [1, 2, 3], { fenced: 3 }, /broker 3 is down/],
+  ])(
+    'fewer replicas are allowed, and %s -> %j',
+    (_, replicas, state: { fenced?: number; cordoned?: number }, expected) => {
+      const brokers = [1, 2, 3].map((brokerId) => ({
+        ...{ brokerId, rack: null },
+        fenced: brokerId === state.fenced,
+        cordoned: brokerId === state.cordoned,
+      }))
+      const { moves, stuck } = drainPlan(input([replicas], { brokers, allowFewerReplicas: true }))
+      if (expected instanceof RegExp) expect(stuck[0]!.reason).toMatch(expected)
+      else expect(moves[0]!.replicas).toEqual(expected)
+    },
+  )
+
+  it('the last replica that is no observer -> stays, even if fewer replicas are allowed', () => {
+    const topics = [
+      { name: 't', partitions: [{ partition: 0, replicas: [1, 2, 3, 4], observers: [2, 3, 4] }] },
+    ]
+    expect(drainPlan(input([], { topics, allowFewerReplicas: true }))).toMatchObject({
+      moves: [],
+      stuck: [{}],
+    })
+  })
+
+  it('an internal topic grows onto it -> waits for that', () => {
+    const topic = '__consumer_offsets'
+    const topics = [{ name: topic, partitions: [{ partition: 0, replicas: [1, 2, 3] }] }]
+    const ongoingReassignments = [{ ...move([1, 2, 3]), topic }]
+    expect(drainPlan(input([], { topics, ongoingReassignments }))).toEqual({
+      moves: [],
+      underWay: 1,
+      stuck: [],
     })
   })
 

@@ -42,6 +42,11 @@ const acl = { principal: 'User:ada', operation: 'read', resource: 'topic', name:
 
 export const CHANGING_METHODS: readonly Row[] = [
   ['admin.createTopic', 'create-topic', ({ admin }) => admin.createTopic({ name: 't', ...timeout })],
+  [
+    'admin.alterReplicationFactor',
+    'alter-replication-factor',
+    ({ admin }) => admin.alterReplicationFactor({ topic: 't', replicationFactor: 1, ...timeout }),
+  ],
   ['admin.createPartitions', 'create-partitions', ({ admin }) => admin.createPartitions('t', 2, timeout)],
   [
     'admin.alterConfigs',

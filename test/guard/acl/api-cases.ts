@@ -193,6 +193,12 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['elect-leaders', ['alter cluster'], { topic, partitions: null, election: 'preferred', replica: null }],
   ['change-replica-role', ['alter cluster'], { topic, partition: 0, brokerId: 9, role: 'voter' }],
   ['alter-partition-reassignments', ['alter cluster'], { partitions: [] }],
+  [
+    'alter-replication-factor',
+    ['alter cluster'],
+    { topic: 'missing', replicationFactor: 1, validateOnly: true },
+  ],
+  ['describe-replication-factor', ['describe cluster'], { topic: 'missing', replicationFactor: 1 }],
   ['list-partition-reassignments', ['describe cluster'], {}],
   ['read-metadata-log', ['describe cluster', 'describe-configs cluster'], { fromOffset: 0, maxBytes: 1 }],
   ['survey-broker', ['describe cluster'], {}],

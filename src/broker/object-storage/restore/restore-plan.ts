@@ -98,6 +98,7 @@ function restoredTopic(
     inherited: toConfigList(topic.configs).filter((config) => !topic.overrides.has(config.name)),
     replicationFactor,
     observerCount: Math.max(...sizes.map(({ all }) => all)) - replicationFactor,
+    requestedReplicationFactor: topic.replication?.requested ?? undefined,
     firstPartition: 0,
     partitions: topic.partitions.map(({ partition, leaderEpoch }) => {
       const range = ranges.get(partitionKey(topic.topicId, partition))

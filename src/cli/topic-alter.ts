@@ -1,0 +1,171 @@
+// `vltava topic alter`: partitions, configs and the replication factor.
+import { splitList } from '../base/text-list.ts'
+import type { Admin } from '../client/admin/admin.ts'
+import { removeThrottleIfUnused, setThrottle } from '../client/admin/move-throttle.ts'
+import type { ReplicationFactorProgress } from '../client/admin/replication-factor.ts'
+import { REPLICAS_MAX } from '../model/limits.ts'
+import { parseThrottle, printThrottleState } from './moves/move-options.ts'
+import { progressBar } from './moves/progress-bar.ts'
+import { type CommonOptions, withClient } from './terminal/client-options.ts'
+import { plural } from './terminal/output.ts'
+import { ProgressLine } from './terminal/progress-line.ts'
+import { EXIT, printToStderr, type Terminal, UsageError } from './terminal/terminal.ts'
+import { parseOptionalInteger } from './terminal/text-options.ts'
+import { noteIneffectiveConfigs } from './topics/config-notes.ts'
+import type { TopicOption } from './topics/topic-batch.ts'
+
+const INT32_RANGE = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
+
+export const REPLICATION_FACTOR_OPTIONS = {
+  factor: [
+    '-r, --replication-factor <count>',
+    'the new number of replicas of each partition, or "default"; only this option takes several topics',
+  ],
+  wait: ['--wait', 'wait until every partition has the new replication factor'],
+  throttle: [
+    '--throttle <bytes>',
+    'the most bytes per second that each broker copies to and from new replicas, such as 50MiB',
+  ],
+} as const
+
+export interface AlterOptions extends CommonOptions, TopicOption {
+  readonly partitions?: string
+  readonly config: readonly string[]
+  readonly deleteConfig: readonly string[]
+  readonly replicationFactor?: string
+  readonly wait?: boolean
+  readonly throttle?: string
+}
+
+interface FactorChange {
+  readonly topics: readonly string[]
+  readonly replicationFactor: number | 'default'
+  readonly waits: boolean
+  readonly throttle: number | null
+}
+
+export async function alter(
+  names: readonly string[],
+  options: AlterOptions,
+  terminal: Terminal,
+): Promise<number> {
+  const name = names[0]!
+  const partitions = parseOptionalInteger(options.partitions, { option: '--partitions', ...INT32_RANGE })
+  const factor = parseFactorChange(names, options)
+  const given = { set: options.config, delete: options.deleteConfig.flatMap(splitList) }
+  const hasConfigs = given.set.length + given.delete.length > 0
+  const changesMore = partitions !== null || hasConfigs
+  if (!changesMore && factor === null)
+    throw new UsageError(
+      'give --partitions <count>, --config <name=value> or --delete-config <name>, or --replication-factor <count>',
+    )
+  if (changesMore && names.length > 1)
+    throw new UsageError('this command takes one topic; run it once for each')
+  const { parseConfigChange, withStoredNoLimits } = await import('./config.ts')
+  const typed = hasConfigs ? { topic: name, ...parseConfigChange(given, '--config') } : null
+  return await withClient(options, terminal, async ({ admin }) => {
+    const change = typed && (await withStoredNoLimits(admin, { kind: 'topic', topic: name }, typed))
+    // A new min.insync.replicas may be what allows the factor, which is then checked only afterwards.
+    if (
+      factor !== null &&
+      ![...given.set, ...given.delete].some((text) => text.includes('min.insync.replicas'))
+    )
+      for (const topic of names)
+        await admin.alterReplicationFactor({
+          topic,
+          replicationFactor: factor.replicationFactor,
+          validateOnly: true,
+        })
+    if (partitions !== null) {
+      // Partitions cannot be removed again, so a wrong config must be found first.
+      if (change !== null) await admin.alterConfigs({ ...change, validateOnly: true })
+      await admin.createPartitions(name, partitions)
+      printToStderr(terminal, `Topic ${name} has ${plural(partitions, 'partition')}.`)
+    }
+    if (change !== null) {
+      await admin.alterConfigs(change)
+      printToStderr(terminal, `Changed the configs of ${name}.`)
+      noteIneffectiveConfigs(terminal, change)
+    }
+    return factor === null ? EXIT.done : await changeFactor(admin, factor, terminal)
+  })
+}
+
+function parseFactorChange(topics: readonly string[], options: AlterOptions): FactorChange | null {
+  const replicationFactor =
+    options.replicationFactor === 'default'
+      ? 'default'
+      : parseOptionalInteger(options.replicationFactor, {
+          option: '--replication-factor',
+          min: 1,
+          max: REPLICAS_MAX,
+        })
+  const waits = options.wait === true
+  const throttle = options.throttle === undefined ? null : parseThrottle(options.throttle)
+  if (replicationFactor !== null) return { topics, replicationFactor, waits, throttle }
+  if (waits || throttle !== null)
+    throw new UsageError('--wait and --throttle need --replication-factor <count>')
+  return null
+}
+
+async function changeFactor(admin: Admin, change: FactorChange, terminal: Terminal): Promise<number> {
+  const { topics, waits, throttle } = change
+  if (throttle !== null) await setThrottle(admin, throttle)
+  // With one topic after the other, an interrupted wait would leave some of them unchanged.
+  for (const topic of waits && topics.length === 1 ? [] : topics) {
+    const { replicationFactor } = await admin.alterReplicationFactor({
+      topic,
+      replicationFactor: change.replicationFactor,
+    })
+    if (!waits)
+      printToStderr(
+        terminal,
+        `Topic ${topic} is set to replication factor ${replicationFactor}. The controller changes its replicas; --wait follows that.`,
+      )
+  }
+  for (const topic of waits ? topics : [])
+    if (!(await follow(admin, { ...change, topic }, terminal))) return EXIT.interrupted
+  if (throttle !== null) printThrottleState((await removeThrottleIfUnused(admin)).throttle, terminal)
+  return EXIT.done
+}
+
+/** @returns false if the user interrupted it */
+async function follow(
+  admin: Admin,
+  change: FactorChange & { readonly topic: string },
+  terminal: Terminal,
+): Promise<boolean> {
+  const { topic } = change
+  let last: ReplicationFactorProgress | null = null
+  let hasShownObstacle = false
+  const line = new ProgressLine(terminal, () =>
+    last === null
+      ? ''
+      : `${progressBar(1 - last.partitionsLeft / last.partitions)}  ${plural(last.partitionsLeft, 'partition')} of ${topic} left`,
+  )
+  const onProgress = (progress: ReplicationFactorProgress): void => {
+    // An obstacle that is gone by the next look is not worth a line.
+    const lasts = progress.obstacle !== null && progress.obstacle === last?.obstacle
+    if (lasts && !hasShownObstacle) line.printLine(`Waiting: ${progress.obstacle}.`)
+    hasShownObstacle = lasts
+    last = progress
+  }
+  try {
+    const { replicationFactor } = await admin.alterReplicationFactor({
+      topic,
+      replicationFactor: change.replicationFactor,
+      wait: true,
+      onProgress,
+      signal: terminal.interrupted,
+    })
+    line.printLine(`Topic ${topic} has replication factor ${replicationFactor}.`)
+    return true
+  } catch (error) {
+    if (!terminal.interrupted.aborted || last === null) throw error
+    line.printLine('The change goes on. Run the command again to wait for it.')
+    if (change.throttle !== null) printThrottleState('kept', terminal)
+    return false
+  } finally {
+    line.end()
+  }
+}

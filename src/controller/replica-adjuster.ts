@@ -1,0 +1,189 @@
+// Takes the active controller's steps toward the replication factor that topics should have, and handles the requests that set it.
+import type { Clock, Timer } from '../base/clock.ts'
+import type { Log } from '../base/log.ts'
+import type { Process } from '../base/process.ts'
+import { type ClusterImage, topicNamed } from '../metadata/cluster-image.ts'
+import {
+  type AdjustmentFacts,
+  decideAdjustReplicas,
+  needsAdjustment,
+  obstacleTo,
+} from '../metadata/decisions/decide-adjust-replicas.ts'
+import { decideReplicationFactor, partitionsLeft } from '../metadata/decisions/decide-replication-factor.ts'
+import { highestInternalFactors } from '../metadata/replication-factor.ts'
+import { VltavaError } from '../model/errors.ts'
+import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../model/ids.ts'
+import { checkExistingTopicName, isCoordinatorTopic } from '../model/topic-name.ts'
+import type { Call } from '../net/router.ts'
+import type { RequestOf } from '../protocol/api.ts'
+import type { brokerHeartbeat } from '../protocol/broker-lifecycle.ts'
+import type { alterReplicationFactor, describeReplicationFactor } from '../protocol/replication-factor.ts'
+import type { Controller } from './controller.ts'
+import type { Reply } from './controller-environment.ts'
+
+/** Lets one step see the ends of several moves. */
+const STEP_DELAY_MS = 50
+/** After a cancellation, the operator has this long to reassign the topic before it grows by itself again. */
+const PAUSE_AFTER_CANCEL_MS = 10 * 60_000
+
+type Heartbeat = Pick<
+  RequestOf<typeof brokerHeartbeat>,
+  'brokerEpoch' | 'internalTopicFactors' | 'damagedLogs'
+>
+
+interface Report extends Omit<Heartbeat, 'damagedLogs'> {
+  /** The controller's term. A report from an earlier one may be outdated. */
+  readonly term: number
+  readonly damagedLogs: ReadonlySet<PartitionKey>
+}
+
+export interface ReplicaAdjusterOptions {
+  readonly controller: Controller
+  readonly clock: Clock
+  readonly log: Log
+  readonly process: Process
+}
+
+export class ReplicaAdjuster {
+  readonly #options: ReplicaAdjusterOptions
+  readonly #reports = new Map<NodeId, Report>()
+  readonly #pausedUntilMs = new Map<TopicId, number>()
+  #timer: Timer | null = null
+  /** Whether the last look found work. If so, a heartbeat may bring what it waits for. */
+  #hasWork = false
+
+  constructor(options: ReplicaAdjusterOptions) {
+    this.#options = options
+    let seen = options.controller.image
+    options.controller.onImage((image) => {
+      if (
+        image.topics !== seen.topics ||
+        image.brokers !== seen.brokers ||
+        image.brokerConfigs !== seen.brokerConfigs
+      )
+        this.#schedule()
+      seen = image
+    })
+  }
+
+  onHeartbeat(brokerId: NodeId, { brokerEpoch, internalTopicFactors, damagedLogs }: Heartbeat): void {
+    const { activeTerm: term, image } = this.#options.controller
+    if (term === null || image.brokers.get(brokerId)?.brokerEpoch !== brokerEpoch) return
+    const isFirst = this.#reportOf(image, brokerId) === null
+    const damaged = new Set(damagedLogs.map(({ topicId, partition }) => partitionKey(topicId, partition)))
+    this.#reports.set(brokerId, { term, brokerEpoch, internalTopicFactors, damagedLogs: damaged })
+    if (isFirst || this.#hasWork || this.#pausedUntilMs.size > 0) this.#schedule()
+  }
+
+  /** Call as the cancellation is decided, so that no step starts the move again in between. */
+  onCancel(topicName: string): void {
+    const { controller, clock } = this.#options
+    const topicId = controller.image.topicIds.get(topicName)
+    if (topicId !== undefined) this.#pausedUntilMs.set(topicId, clock.monotonicMs() + PAUSE_AFTER_CANCEL_MS)
+  }
+
+  /** Proposes a step that is due at once, so that a balance or a drain that lists the moves does not plan between two steps. */
+  stepIfDue(): void {
+    if (this.#timer !== null) this.#step()
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    this.#timer = null
+  }
+
+  async alterReplicationFactor({
+    body,
+  }: Call<typeof alterReplicationFactor>): Reply<typeof alterReplicationFactor> {
+    const { controller, log } = this.#options
+    const accepted = await controller.run((context) => {
+      const { internalFactors } = this.#facts(context.image)
+      if (
+        body.replicationFactor === null &&
+        isCoordinatorTopic(body.topic) &&
+        !this.#hasAllReports(context.image)
+      )
+        throw new VltavaError(
+          'NOT_CONTROLLER',
+          'The controller does not know the settings of the brokers yet.',
+        )
+      return decideReplicationFactor(context, body, internalFactors)
+    }, body.timeoutMs)
+    if (!body.validateOnly)
+      log.info('replication-factor-set', { topic: body.topic, replicationFactor: accepted.replicationFactor })
+    return { body: accepted }
+  }
+
+  async describeReplicationFactor({
+    body: { topic: name, replicationFactor, timeoutMs },
+  }: Call<typeof describeReplicationFactor>): Reply<typeof describeReplicationFactor> {
+    const body = await this.#options.controller.run((context) => {
+      const { image } = context
+      const topic = topicNamed(image, checkExistingTopicName(name))
+      const response = {
+        metadataOffset: image.metadataOffset,
+        partitions: topic.partitions.length,
+        partitionsLeft: partitionsLeft(topic, replicationFactor),
+        target: topic.replication?.target ?? null,
+        obstacle: obstacleTo(context, { topic, replicationFactor }, this.#facts(image)),
+      }
+      return { records: [], response }
+    }, timeoutMs)
+    return { body }
+  }
+
+  #schedule(): void {
+    if (this.#options.controller.activeTerm === null) return
+    this.#timer ??= this.#options.clock.setTimer(STEP_DELAY_MS, () => this.#step())
+  }
+
+  #step(): void {
+    const { controller, log, process } = this.#options
+    this.stop()
+    const { image, activeTerm } = controller
+    if (activeTerm === null) return
+    const facts = this.#facts(image)
+    this.#hasWork = [...image.topics.values()].some((topic) => needsAdjustment(image, topic, facts))
+    if (!this.#hasWork) return
+    controller
+      .run((context) => decideAdjustReplicas(context, this.#facts(context.image)))
+      .catch((error: unknown) => {
+        if (!(error instanceof VltavaError)) return process.fail('the controller contradicts itself', error)
+        log.warn('controller-command-failed', {
+          what: 'adjust-replicas',
+          code: error.code,
+          reason: error.message,
+        })
+      })
+  }
+
+  #facts(image: ClusterImage): AdjustmentFacts {
+    const { controller, clock } = this.#options
+    for (const [topicId, untilMs] of this.#pausedUntilMs)
+      if (untilMs <= clock.monotonicMs()) this.#pausedUntilMs.delete(topicId)
+    for (const brokerId of this.#reports.keys())
+      if (!image.brokers.has(brokerId)) this.#reports.delete(brokerId)
+    return {
+      internalFactors: highestInternalFactors(
+        [...image.brokers.keys()].flatMap((id) => this.#reportOf(image, id)?.internalTopicFactors ?? []),
+      ),
+      pausedTopics: new Set(this.#pausedUntilMs.keys()),
+      isDiskFull: (brokerId) => controller.sessions?.health.isDiskFull(brokerId) ?? false,
+      isKnownIntact: (brokerId, { topicId, partition }) =>
+        this.#reportOf(image, brokerId)?.damagedLogs.has(partitionKey(topicId, partition)) === false,
+    }
+  }
+
+  #hasAllReports(image: ClusterImage): boolean {
+    const running = [...image.brokers.values()].filter(({ fenced }) => !fenced)
+    return running.length > 0 && running.every(({ brokerId }) => this.#reportOf(image, brokerId) !== null)
+  }
+
+  #reportOf(image: ClusterImage, brokerId: NodeId): Report | null {
+    const report = this.#reports.get(brokerId)
+    const isCurrent =
+      report?.term === this.#options.controller.activeTerm &&
+      report.brokerEpoch === image.brokers.get(brokerId)?.brokerEpoch
+    return isCurrent ? report : null
+  }
+}

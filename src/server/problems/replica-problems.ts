@@ -1,0 +1,163 @@
+// Finds the topics that would lose records, or refuse writes, after the loss of one broker although nobody asked for that (ADR 66).
+import { groupBy } from '../../base/group-by.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
+import {
+  assuredReplicationFactor,
+  expectedReplicationFactor,
+  growsAutomatically,
+  reachableReplicationFactor,
+} from '../../metadata/replication-factor.ts'
+import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
+import type { NodeFinding } from '../../model/problems.ts'
+import type { InternalTopicFactors } from '../../model/topic-replication.ts'
+
+/** With fewer nodes or replicas than this, the loss of one stops the quorum or the writes whatever is configured. */
+const FAULT_TOLERANT_COUNT = 3
+/** The names in one finding. Its texts must stay below PROBLEM_TEXT_MAX_CHARACTERS. */
+const NAMES_MAX_CHARACTERS = 1_500
+
+interface Shortage {
+  readonly topic: TopicImage
+  /** The replicas of the partition that has the fewest. */
+  readonly actual: number
+  readonly expected: number
+  /** The most replicas that every partition can get. */
+  readonly reachable: number
+}
+
+export function replicaProblems(
+  image: ClusterImage,
+  internalFactors: InternalTopicFactors,
+): readonly NodeFinding[] {
+  const nodes = new Set([...image.brokers.keys(), ...image.voters.map(({ nodeId }) => nodeId)]).size
+  const shortages: Shortage[] = []
+  const findings: NodeFinding[] = []
+  for (const topic of image.topics.values()) {
+    const actual = lowest(topic, assuredReplicationFactor)
+    const expected = expectedReplicationFactor(image, topic, internalFactors)
+    if (actual < expected) {
+      const reachable = lowest(topic, (partition) => reachableReplicationFactor(image, partition))
+      shortages.push({ topic, actual, expected, reachable })
+    }
+    if (actual >= FAULT_TOLERANT_COUNT) findings.push(...minIsrFindings(topic, actual))
+  }
+  const lackBrokers = shortages.filter(
+    ({ expected, reachable }) =>
+      nodes >= FAULT_TOLERANT_COUNT && reachable < Math.min(expected, FAULT_TOLERANT_COUNT),
+  )
+  return [...tooFewReplicas(shortages), ...tooFewBrokers(lackBrokers, nodes), ...findings]
+}
+
+function lowest({ partitions }: TopicImage, factorOf: (partition: PartitionImage) => number): number {
+  return partitions.reduce(
+    (least, partition) => Math.min(least, factorOf(partition)),
+    Number.POSITIVE_INFINITY,
+  )
+}
+
+function tooFewReplicas(shortages: readonly Shortage[]): readonly NodeFinding[] {
+  // A smaller number in the command would replace what the owner asked for.
+  const fixable = shortages.filter(
+    ({ topic, actual, expected, reachable }) => reachable >= (isRequested(topic) ? expected : actual + 1),
+  )
+  const kinds = groupBy(
+    fixable,
+    (one) => `${one.actual} ${one.expected} ${factorArgument(one)} ${adviceFor(one.topic)}`,
+  )
+  return [...kinds.values()].flatMap((ofKind) => {
+    const first = ofKind[0]!
+    const whose = isRequested(first.topic) ? 'that were asked for' : 'of the default'
+    return chunksOfNames(ofKind).map((topics) => ({
+      code: 'too-few-replicas',
+      topics,
+      message: `${subject(topics)} ${replicasText(first.actual)} instead of the ${first.expected} ${whose}`,
+      advice: adviceFor(first.topic),
+      command: `topic alter ${topics.map(topicArgument).join(' ')} --replication-factor ${factorArgument(first)} --wait`,
+    }))
+  })
+}
+
+function tooFewBrokers(shortages: readonly Shortage[], nodes: number): readonly NodeFinding[] {
+  return [...groupBy(shortages, ({ reachable }) => reachable)].flatMap(([reachable, ofKind]) =>
+    chunksOfNames(ofKind).map((topics) => ({
+      code: 'too-few-brokers',
+      topics,
+      message: `${subject(topics)} brokers for only ${replicasText(reachable)}, although the cluster has ${nodes} nodes`,
+      advice:
+        `The loss of one broker ${reachable === 1 ? 'loses their records' : 'stops their writes, unless min.insync.replicas is 1'}. ` +
+        'Add a broker, or uncordon one; a broker with an observer of the partition does not count. If the cluster is being shrunk, ' +
+        'finish the decommission.',
+      command: 'broker list',
+    })),
+  )
+}
+
+function minIsrFindings({ name, configs }: TopicImage, actual: number): readonly NodeFinding[] {
+  // The built-in default is below 3, and most topics have no other.
+  if (!configs.has('min.insync.replicas')) return []
+  const { minInsyncReplicas } = topicConfigOf(configs)
+  if (minInsyncReplicas < actual) return []
+  return [
+    {
+      code: 'min-isr-equals-replicas',
+      topics: [name],
+      message: `Topic ${name} has ${replicasText(actual)} and min.insync.replicas ${minInsyncReplicas}`,
+      advice:
+        'The loss of one broker stops its writes with acks=all. Lower min.insync.replicas, or raise the replication factor above it.',
+      command: `topic alter ${topicArgument(name)} --config min.insync.replicas=${actual - 1}`,
+    },
+  ]
+}
+
+function isRequested({ replication }: TopicImage): boolean {
+  return (replication?.requested ?? null) !== null
+}
+
+/** A number is recorded as the owner's choice, which must not happen to a factor that a small cluster or a broker setting dictates. */
+function factorArgument({ topic, expected, reachable }: Shortage): string {
+  if (isRequested(topic)) return String(expected)
+  return growsAutomatically(topic) || reachable < expected || expected < FAULT_TOLERANT_COUNT
+    ? 'default'
+    : String(expected)
+}
+
+function adviceFor(topic: TopicImage): string {
+  if ((topic.replication?.target ?? null) !== null)
+    return 'The controller is adding replicas. The command waits for that, and says what holds it up.'
+  if (growsAutomatically(topic))
+    return 'The controller adds replicas by itself while the brokers are up and all nodes run this release. The command waits for that, and says what holds it up.'
+  if (isRequested(topic))
+    return 'The cluster was smaller for a time, or the change was cancelled. Add the replicas.'
+  return (
+    'The cluster was smaller when they were made, or an earlier release made them and did not record why. Add replicas. ' +
+    'If fewer are intended, give that number to the same command, which records it.'
+  )
+}
+
+function chunksOfNames(shortages: readonly Shortage[]): readonly (readonly string[])[] {
+  const chunks: string[][] = []
+  let free = 0
+  for (const name of shortages.map(({ topic }) => topic.name).sort()) {
+    const characters = topicArgument(name).length + ', '.length
+    if (characters > free) {
+      chunks.push([])
+      free = NAMES_MAX_CHARACTERS
+    }
+    chunks.at(-1)!.push(name)
+    free -= characters
+  }
+  return chunks
+}
+
+/** Topic names need no quotes, but one that begins with a dash would read as an option. */
+function topicArgument(name: string): string {
+  return name.startsWith('-') ? `--topic=${name}` : name
+}
+
+function subject(topics: readonly string[]): string {
+  return topics.length === 1 ? `Topic ${topics[0]} has` : `Topics ${topics.join(', ')} have`
+}
+
+function replicasText(count: number): string {
+  return count === 1 ? '1 replica' : `${count} replicas`
+}
