@@ -89,6 +89,17 @@ export async function createTopics(
   return refusals
 }
 
+/** In a request, this stands for the cluster's default. */
+export const DEFAULT_REPLICATION_FACTOR = -1
+
+/** The replication factor that a new topic of this name would get by default; null if the cluster would refuse it. */
+export async function defaultReplicationFactor(cluster: KafkaCluster, name: string): Promise<number | null> {
+  const topic = { name, numPartitions: 1, replicationFactor: DEFAULT_REPLICATION_FACTOR, configs: [] }
+  const request = { topics: [topic], timeoutMs: CREATE_TIMEOUT_MS, validateOnly: true }
+  const { topics } = await cluster.retrying(() => cluster.send(null, [createTopicsApi, 5, 7], request))
+  return topics[0]?.errorCode === 0 ? topics[0].replicationFactor : null
+}
+
 export async function setTopicConfigs(
   cluster: KafkaCluster,
   changes: readonly { readonly name: string; readonly configs: ConfigValues }[],

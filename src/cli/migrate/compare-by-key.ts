@@ -3,6 +3,7 @@ import { MIGRATE_KEYS_PER_PASS_MAX } from '../../model/limits.ts'
 import { plural } from '../terminal/output.ts'
 import {
   type Comparison,
+  doubtAboutOldRecord,
   EMPTY_TALLY,
   extendHash,
   isExpired,
@@ -11,6 +12,7 @@ import {
   shortHash,
   type Tally,
 } from './comparison.ts'
+import { UnmatchedRecords } from './unmatched-records.ts'
 
 /** The keys whose hash leaves this remainder. */
 interface Shard {
@@ -26,6 +28,8 @@ interface KeyRange {
   minOffset: number
   maxOffset: number
   newestMs: number
+  /** The offset of the record with that timestamp. */
+  newestOffset: number
 }
 
 /** A partition with more than `keysMax` keys is read several times, each time for a part of its keys. */
@@ -63,6 +67,7 @@ async function readLatest(
   for await (const chunk of log.read(log.startOffset))
     for (const record of chunk) {
       totals.locateCommitted(side, record)
+      totals.unmatched.add(side, record)
       if (shortHash(record.keyDigest) % modulus !== remainder) continue
       if (latest.set(record.keyDigest, record).size <= keysMax) continue
       const shareRead = (record.offset + 1 - log.startOffset) / (log.endOffset - log.startOffset)
@@ -72,8 +77,9 @@ async function readLatest(
 }
 
 class KeyTotals {
+  readonly unmatched: UnmatchedRecords
   readonly #pair: PartitionPair
-  readonly #tally: { -readonly [Field in keyof Tally]: number } = { ...EMPTY_TALLY }
+  readonly #tally: { -readonly [Field in keyof Tally]: Tally[Field] } = { ...EMPTY_TALLY }
   readonly #changed = emptyRange()
   readonly #onlyOnSource = emptyRange()
   readonly #onlyOnTarget = emptyRange()
@@ -87,6 +93,7 @@ class KeyTotals {
 
   constructor(pair: PartitionPair) {
     this.#pair = pair
+    this.unmatched = new UnmatchedRecords(pair)
     this.#translations = new Map(pair.committedOffsets.map((offset) => [offset, pair.target.endOffset]))
     this.#upcoming = [...this.#translations.keys()].sort((a, b) => b - a)
   }
@@ -141,7 +148,14 @@ class KeyTotals {
     const stale = this.#changed.count + (isTargetTrimmed ? 0 : onSource.count)
     const staleFrom = Math.min(this.#changed.minOffset, isTargetTrimmed ? Infinity : onSource.minOffset)
     const foreign = isSourceTrimmed ? 0 : onTarget.count
-    const base = { ...this.#tally, trimmed, translations: this.#translations }
+    const { count: unverified, firstSourceTimestampMs } = this.unmatched
+    const newestOldKey = { offset: onTarget.newestOffset, timestampMs: onTarget.newestMs }
+    const doubt =
+      this.unmatched.doubt ||
+      (isSourceTrimmed && onTarget.count > 0
+        ? doubtAboutOldRecord(pair, newestOldKey, firstSourceTimestampMs)
+        : '')
+    const base = { ...this.#tally, trimmed, unverified, doubt, translations: this.#translations }
     if (stale > 0) {
       const detail = `the target lacks the latest record of ${plural(stale, 'key')}, from offset ${staleFrom} of the source`
       // MirrorMaker copies in order, so it has passed these records if a later one has arrived.
@@ -162,12 +176,14 @@ class KeyTotals {
 }
 
 function emptyRange(): KeyRange {
-  return { count: 0, minOffset: Infinity, maxOffset: -1, newestMs: -1 }
+  return { count: 0, minOffset: Infinity, maxOffset: -1, newestMs: -1, newestOffset: -1 }
 }
 
 function note(keys: KeyRange, { offset, timestampMs }: RecordDigest): void {
   keys.count++
   keys.minOffset = Math.min(keys.minOffset, offset)
   keys.maxOffset = Math.max(keys.maxOffset, offset)
+  if (timestampMs > keys.newestMs || (timestampMs === keys.newestMs && offset > keys.newestOffset))
+    keys.newestOffset = offset
   keys.newestMs = Math.max(keys.newestMs, timestampMs)
 }

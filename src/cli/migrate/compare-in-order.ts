@@ -1,9 +1,12 @@
 // Compares a partition record by record. The copy is equal if the source's records are a subsequence of the target's, and each
 // other record of the target repeats an earlier one (MirrorMaker restarted) or precedes them all (the source's retention).
+// The latter cannot be compared, so they are counted as unverified.
 import { MIGRATE_DUPLICATE_WINDOW_RECORDS } from '../../model/limits.ts'
 import { plural } from '../terminal/output.ts'
 import {
   type Comparison,
+  DeletionBudget,
+  doubtAboutOldRecord,
   EMPTY_TALLY,
   extendHash,
   isExpired,
@@ -19,6 +22,8 @@ interface Checkpoint extends Tally {
   readonly sourceOffset: number
   readonly targetOffset: number
   readonly lastDigest: string | null
+  /** A record that only the target has, after the first match. It is an old one only if the source's first record follows it. */
+  readonly strayOffset: number | null
 }
 
 export interface OrderedComparison extends Comparison {
@@ -91,6 +96,8 @@ class Matcher {
   readonly #checkpoints: Checkpoint[] = []
   #lastMatch: Checkpoint | null = null
   #lastTargetDigest: string | null
+  readonly #deletionBudget: DeletionBudget
+  #firstDigest: string | null = null
   #firstTimestampMs: number | null = null
   #matchedBytes = 0
 
@@ -102,6 +109,7 @@ class Matcher {
   ) {
     const { source, target } = pair
     this.#pair = pair
+    this.#deletionBudget = new DeletionBudget(source.startOffset)
     this.#sourceDuplicatesBefore = options.sourceDuplicatesBefore ?? 0
     this.#seen = new RecentDigests(options.windowRecords ?? MIGRATE_DUPLICATE_WINDOW_RECORDS)
     this.#state = from
@@ -111,6 +119,7 @@ class Matcher {
           sourceOffset: source.startOffset,
           targetOffset: target.startOffset,
           lastDigest: null,
+          strayOffset: null,
         }
     this.#source = new Cursor(source, this.#state.sourceOffset)
     this.#target = new Cursor(target, this.#state.targetOffset)
@@ -151,6 +160,7 @@ class Matcher {
     let source = await this.#source.peek()
     let target = await this.#target.peek()
     for (; ; source = await this.#source.peek(), target = await this.#target.peek()) {
+      if (target?.digest === this.#firstDigest) state.strayOffset = null
       if (source !== null && source.digest === target?.digest) {
         this.#match(source, target)
         this.#source.skip()
@@ -159,7 +169,7 @@ class Matcher {
         state.sourceRecords++
         state.duplicates++
         this.#source.skip()
-      } else if (target !== null && this.#skipExtra(target)) this.#target.skip()
+      } else if (target !== null && this.#skipExtra(target, source)) this.#target.skip()
       else break
     }
     if (target !== null) {
@@ -174,6 +184,11 @@ class Matcher {
       return await this.#finish('behind', `the copy has not reached offset ${source.offset} of the source`)
     if (state.matched > 0 && this.#lastTargetDigest !== state.lastDigest)
       return await this.#finish('behind', 'MirrorMaker is still repeating records after a restart')
+    if (state.strayOffset !== null)
+      return await this.#finish(
+        'different',
+        `the record at offset ${state.strayOffset} of the target is not on the source`,
+      )
     return await this.#finish('equal', '')
   }
 
@@ -186,6 +201,7 @@ class Matcher {
     if ((this.#upcoming.at(-1) ?? Infinity) <= source.offset && this.#lastMatch !== null)
       this.#checkpoints.push(this.#lastMatch)
     this.#translate(source, target.offset)
+    if (state.matched === 0) this.#firstDigest = source.digest
     if (state.matched === 0) this.#firstTimestampMs = source.timestampMs
     else if (this.#firstTimestampMs !== source.timestampMs) this.#firstTimestampMs = null
     state.matched++
@@ -209,13 +225,18 @@ class Matcher {
   }
 
   /** Returns false if the target's record is neither older than the source's first one nor a duplicate. */
-  #skipExtra(record: RecordDigest): boolean {
+  #skipExtra(record: RecordDigest, nextOnSource: RecordDigest | null): boolean {
     const state = this.#state
     // Records of one millisecond can be identical, so the first matches may have come too early.
     const isAtHead = state.matched === 0 || record.timestampMs === this.#firstTimestampMs
     if (this.#isRepeat(record)) state.duplicates++
     else if (isAtHead && this.#pair.source.startOffset > 0) {
+      const firstTimestampMs = this.#firstTimestampMs ?? nextOnSource?.timestampMs ?? null
+      state.doubt ||=
+        doubtAboutOldRecord(this.#pair, record, firstTimestampMs) || this.#deletionBudget.take(record)
+      if (state.matched > 0) state.strayOffset ??= record.offset
       state.trimmed++
+      state.unverified++
       this.#seen.add(record.digest)
     } else return false
     state.targetRecords++

@@ -1,4 +1,5 @@
 // What the two ways of comparing a partition share. They see records only through `LogReader`, and do no I/O themselves.
+import { MIGRATE_KEYS_PER_PASS_MAX } from '../../model/limits.ts'
 
 export interface RecordDigest {
   readonly offset: number
@@ -37,6 +38,10 @@ export interface Tally {
   readonly duplicates: number
   /** Old records on one side, which retention has deleted on the other. */
   readonly trimmed: number
+  /** Records that only the target has. The source may have deleted them, but nothing is left there to prove that. */
+  readonly unverified: number
+  /** Why one of the `unverified` records does not look like one that the source has deleted; empty if all do. */
+  readonly doubt: string
   /** Of the compared records, so without `duplicates` and `trimmed`. Only for display: the status depends on each digest. */
   readonly sourceHash: number
   readonly targetHash: number
@@ -60,6 +65,8 @@ export const EMPTY_TALLY: Tally = {
   targetRecords: 0,
   duplicates: 0,
   trimmed: 0,
+  unverified: 0,
+  doubt: '',
   sourceHash: 0,
   targetHash: 0,
 }
@@ -84,4 +91,45 @@ export function formatHash(hash: number): string {
 /** Whether the source's own retention is due to delete its records up to `newestMs`, before which `keptBytes` would remain. */
 export function isExpired({ retention }: PartitionPair, newestMs: number, keptBytes: number): boolean {
   return retention !== null && (newestMs < retention.expiredBeforeMs || keptBytes >= retention.bytes)
+}
+
+/**
+ * A log is deleted from its start. So a deleted record has expired, or is no newer than the first that is left, unless the timestamps
+ * are out of order.
+ * @param firstTimestampMs null if the source has no records
+ * @returns why this record of the target does not look like one; empty if it does
+ */
+export function doubtAboutOldRecord(
+  { retention }: PartitionPair,
+  { offset, timestampMs }: Pick<RecordDigest, 'offset' | 'timestampMs'>,
+  firstTimestampMs: number | null,
+): string {
+  if (
+    timestampMs < (retention?.expiredBeforeMs ?? -Infinity) ||
+    timestampMs <= (firstTimestampMs ?? -Infinity)
+  )
+    return ''
+  const source =
+    firstTimestampMs === null ? 'the source is empty' : 'it is newer than the first record of the source'
+  return `the record at offset ${offset} of the target has not expired, and ${source}`
+}
+
+/** Counts distinct records, until they are more than the source can have deleted or than fit into memory. */
+export class DeletionBudget {
+  readonly #deletedMax: number
+  readonly #hashes = new Set<number>()
+
+  constructor(deletedMax: number) {
+    this.#deletedMax = deletedMax
+  }
+
+  /** @returns the doubt if the source cannot have deleted so many records; otherwise an empty string */
+  take({ digest }: RecordDigest): string {
+    const max = this.#deletedMax
+    if (max >= MIGRATE_KEYS_PER_PASS_MAX) return ''
+    if (this.#hashes.size <= max) this.#hashes.add(shortHash(digest))
+    return this.#hashes.size > max
+      ? `the target has more such records than the ${max} that the source can have deleted`
+      : ''
+  }
 }

@@ -64,5 +64,10 @@ function withVerifyOptions(command: Command): Command {
   return command
     .option('--wait <time>', 'follow both clusters for up to this long, until it is safe')
     .option('--quiet-period <time>', 'how long the source must be without writes and commits', '5s')
+    .option(
+      '--allow-unverified <topics>',
+      'accept records that only the target has in these topics, if the source may have deleted them',
+      collectRepeatedOption,
+    )
     .option('--back', 'for the way back: treat Vltava as the source and Kafka as the target')
 }

@@ -2,7 +2,11 @@ import { shellQuote } from '../../base/printable.ts'
 import { createAcls, describeAcls, listQuotas, listScramUsers } from '../kafka-client/access-admin.ts'
 import { listGroups } from '../kafka-client/group-admin.ts'
 import type { KafkaCluster } from '../kafka-client/kafka-cluster.ts'
-import { createTopics } from '../kafka-client/topic-admin.ts'
+import {
+  createTopics,
+  DEFAULT_REPLICATION_FACTOR,
+  defaultReplicationFactor,
+} from '../kafka-client/topic-admin.ts'
 import { plural, table } from '../terminal/output.ts'
 import { EXIT, printJson, type Terminal } from '../terminal/terminal.ts'
 import { formatFindings } from './findings.ts'
@@ -25,16 +29,12 @@ export function runPlan(options: PlanOptions, terminal: Terminal): Promise<numbe
   const copiesAcls = options.acls === true
   return withSides(options, terminal, async (sides) => {
     const target = sides.target.cluster
-    const plan = await validated(planMigration(await takeInventory(sides, selection), { copiesAcls }), target)
+    const inventory = await takeInventory(sides, selection)
+    const plan = await validated(planMigration(inventory, { copiesAcls }), target)
     const isBlocked = plan.blockers.list.length > 0
     let propertiesFile: string | null = null
     if (options.apply === true && !isBlocked) {
-      const [refusal] = (
-        await createTopics(
-          target,
-          plan.topics.filter(({ exists }) => !exists),
-        )
-      ).values()
+      const [refusal] = (await createTopics(target, await topicsToCreate(plan, inventory, target))).values()
       if (refusal !== undefined) throw refusal
       if (copiesAcls) await createAcls(target, plan.acls)
       // Written last: started earlier, MirrorMaker would create the missing topics with the wrong configs.
@@ -74,6 +74,28 @@ async function takeInventory(sides: Sides, selection: Selection): Promise<Invent
     targetTopics,
     targetBrokers: sides.target.cluster.metadata.brokers.size,
   }
+}
+
+/**
+ * A factor that is low only because the target has few brokers is left to the target's default, if that gives the same. A number would
+ * be recorded as the owner's choice, and health would not ask for more replicas once the target has grown.
+ */
+async function topicsToCreate(
+  plan: MigrationPlan,
+  inventory: Inventory,
+  target: KafkaCluster,
+): Promise<readonly PlannedTopic[]> {
+  const onSource = new Map(inventory.topics.map(({ name, replicationFactor }) => [name, replicationFactor]))
+  const isCapped = ({ name, replicationFactor }: PlannedTopic): boolean =>
+    replicationFactor < onSource.get(name)!
+  const topics = plan.topics.filter(({ exists }) => !exists)
+  const example = topics.find(isCapped)
+  const byDefault = example === undefined ? null : await defaultReplicationFactor(target, example.name)
+  return topics.map((topic) =>
+    isCapped(topic) && topic.replicationFactor === byDefault
+      ? { ...topic, replicationFactor: DEFAULT_REPLICATION_FACTOR }
+      : topic,
+  )
 }
 
 /** Lets the target judge the new topics, and takes out the configs that it refuses and that no record depends on. */

@@ -79,6 +79,23 @@ export function selectTopics(
   return selected.sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
+/** The names of the selected topics that `cluster` has and `other` lacks, without those that MirrorMaker leaves behind. */
+export function topicsOnlyOn(
+  cluster: Pick<KafkaCluster, 'metadata'>,
+  other: Pick<KafkaCluster, 'metadata'>,
+  selection: Selection,
+): string[] {
+  const [isIncluded, isExcluded] = [matcherOf(selection.topics), matcherOf(selection.excludedTopics)]
+  return [...cluster.metadata.topics.values()]
+    .filter(
+      ({ name, isInternal }) =>
+        !isInternal && !SYSTEM_TOPIC.test(name) && name !== 'heartbeats' && !RENAMED_TOPIC.test(name),
+    )
+    .map(({ name }) => name)
+    .filter((name) => isIncluded(name) && !isExcluded(name) && !other.metadata.topics.has(name))
+    .sort()
+}
+
 /** MirrorMaker's replication policy treats these names as internal, whatever its topic filter says. */
 export function isSkippedByMirrorMaker(topic: string): boolean {
   return topic.startsWith('__') || topic.startsWith('.')

@@ -6,7 +6,7 @@ import { type LogOffsets, listLogOffsets, type TopicPartition } from '../kafka-c
 import { describeTopicConfigs } from '../kafka-client/topic-admin.ts'
 import { mirrorGroupOf } from './mirror-properties.ts'
 import type { DescribedTopic } from './plan-migration.ts'
-import { matcherOf, type Selection, selectTopics } from './selection.ts'
+import { matcherOf, type Selection, selectTopics, topicsOnlyOn } from './selection.ts'
 import type { Sides } from './sides.ts'
 
 export interface GroupState {
@@ -25,6 +25,8 @@ export interface SideSnapshot {
 export interface Snapshot {
   readonly source: SideSnapshot
   readonly target: SideSnapshot
+  /** The topics that match the selection, and that only the target has. */
+  readonly extraTopics: readonly string[]
   readonly isMirrorRunning: boolean
 }
 
@@ -52,11 +54,15 @@ export async function takeSnapshot(sides: Sides, selection: Selection): Promise<
     ({ name, type }) => type !== 'share' && !isExcluded(name),
   )
   const targetListings = await listGroups(target)
+  const mirrorGroup = mirrorGroupOf(sides.source.alias)
   // The order matters. No committed offset is beyond the end of its log, and the target has no record beyond the source's end.
   const sourceGroups = await withOffsets(source, sourceListings, topics)
   const targetGroups = await withOffsets(
     target,
-    targetListings.filter(({ name }) => sourceGroups.has(name)),
+    targetListings.filter(
+      ({ name, type }) =>
+        sourceGroups.has(name) || (type !== 'share' && !isExcluded(name) && name !== mirrorGroup),
+    ),
     topics,
   )
   const targetLogs = await listLogOffsets(target, partitionsOf(targetTopics.values()))
@@ -64,9 +70,8 @@ export async function takeSnapshot(sides: Sides, selection: Selection): Promise<
   return {
     source: { topics, logs: sourceLogs, groups: sourceGroups },
     target: { topics: targetTopics, logs: targetLogs, groups: targetGroups },
-    isMirrorRunning: targetListings.some(
-      ({ name, isActive }) => isActive && name === mirrorGroupOf(sides.source.alias),
-    ),
+    extraTopics: topicsOnlyOn(target, source, selection),
+    isMirrorRunning: targetListings.some(({ name, isActive }) => isActive && name === mirrorGroup),
   }
 }
 

@@ -20,7 +20,7 @@ import {
   type Verification,
   type VerifyOptions,
   verdictJson,
-  verdictTables,
+  verdictText,
   withVerification,
 } from './verify.ts'
 
@@ -143,5 +143,5 @@ function switchText(verdict: Verdict, targetName: string, wayBackFile: string | 
       ? ''
       : `To keep Kafka up to date for a way back:\n  connect-mirror-maker.sh ${shellQuote(wayBackFile)}\n`
   const done = `Committed ${plural(verdict.offsets.length, 'offset')}. Start your clients on ${targetName}.`
-  return `${verdictTables(verdict)}\n${done}\n${wayBack}`
+  return `${verdictText(verdict)}\n${done}\n${wayBack}`
 }

@@ -1,6 +1,7 @@
 // Decides whether it is safe to switch, from the comparisons and from snapshots before and after them.
 import type { CommittedOffset } from '../kafka-client/group-admin.ts'
 import { partitionName, type TopicPartition } from '../kafka-client/partition-logs.ts'
+import { plural } from '../terminal/output.ts'
 import type { Comparison } from './comparison.ts'
 import { type Finding, Findings } from './findings.ts'
 import { isSkippedByMirrorMaker } from './selection.ts'
@@ -21,6 +22,8 @@ export interface Verdict {
   readonly offsets: readonly OffsetVerdict[]
   /** Empty if it is safe to switch. */
   readonly problems: readonly Finding[]
+  /** What only the target has, and does not prevent the switch. */
+  readonly notes: readonly Finding[]
 }
 
 const PROBLEMS = {
@@ -30,6 +33,10 @@ const PROBLEMS = {
   'config-conflict':
     'The target would delete records that the source keeps. Set these configs on the target.',
   'records-differ': 'The records of these partitions differ.',
+  'records-only-on-target':
+    'The target has records that the source lacks, and that do not look like old ones that it has deleted. Copy these topics again, or inspect the records and accept them with --allow-unverified.',
+  'offset-only-on-target':
+    'These groups have committed offsets only on the target, and would skip the records before them. Delete the groups on the target, or leave them out with --exclude-groups.',
   'name-not-mirrored':
     'MirrorMaker does not copy topics with these names. Refill them, or leave them out with --exclude-topics.',
   'unread-records-lost':
@@ -39,6 +46,8 @@ const PROBLEMS = {
   'not-compared': 'These partitions could not be compared.',
   'source-written': 'These partitions are still being written on the source. Stop their producers.',
   'open-transaction': 'These partitions have an open transaction on the source.',
+  'open-transaction-on-target':
+    'These partitions have an open transaction on the target, whose records cannot be compared.',
   'target-changed': 'These partitions changed on the target during the comparison.',
   'topics-changed': 'These topics were created, deleted or altered during the comparison.',
   'group-active': 'These groups are still consuming on the source. Stop their consumers.',
@@ -50,6 +59,15 @@ const PROBLEMS = {
     'These groups would skip records on the target. "vltava migrate switch" corrects their offsets.',
 } as const
 
+const NOTES = {
+  'records-unverified':
+    'The source no longer has these records, so they could not be compared. Consumers that start from the beginning will read them.',
+  'group-only-on-target':
+    'Only the target has these groups. Consumers with these names continue at their offsets there.',
+  'topic-only-on-target': 'Only the target has these topics. They were not compared.',
+} as const
+
+type AddNote = (code: keyof typeof NOTES, subject: string) => void
 type Problem = keyof typeof PROBLEMS
 type AddProblem = (code: Problem, subject: string) => void
 
@@ -59,6 +77,8 @@ const PERMANENT: readonly string[] = [
   'partition-count',
   'config-conflict',
   'records-differ',
+  'records-only-on-target',
+  'offset-only-on-target',
   'name-not-mirrored',
 ] satisfies Problem[]
 
@@ -70,20 +90,35 @@ export function isSolvedBySwitch({ code }: Finding): boolean {
   return code === 'offset-missing' || code === 'offset-skips'
 }
 
-/** `comparisons` are by `partitionName`, and cover the logs of `before`. */
+/**
+ * @param comparisons by `partitionName`; they cover the logs of `before`
+ * @param allowsUnverified whether the user accepts all unverified records of a topic
+ */
 export function judge(
   before: Snapshot,
   comparisons: ReadonlyMap<string, Comparison>,
   after: Snapshot,
+  allowsUnverified: (topic: string) => boolean = () => false,
 ): Verdict {
-  const findings = new Findings()
+  const [findings, notes] = [new Findings(), new Findings()]
+  const note: AddNote = (code, subject) => notes.add(code, NOTES[code], subject)
   const add: AddProblem = (code, subject) => findings.add(code, PROBLEMS[code], subject)
   judgeTopics(before, after, add)
   const partitions = partitionsOf(before.source.topics.values()).flatMap((partition) => {
-    const comparison = comparisons.get(partitionName(partition))
+    const name = partitionName(partition)
+    const compared = comparisons.get(name)
+    const comparison = compared && allowsUnverified(partition.topic) ? { ...compared, doubt: '' } : compared
     judgePartition(partition, comparison, { before, after }, add)
-    return comparison === undefined ? [] : [{ ...partition, ...comparison }]
+    if (comparison === undefined) return []
+    if (comparison.status !== 'equal') return [{ ...partition, ...comparison }]
+    if (comparison.doubt !== '')
+      return [{ ...partition, ...comparison, status: 'different' as const, detail: comparison.doubt }]
+    if (comparison.unverified > 0)
+      note('records-unverified', `${name}: ${plural(comparison.unverified, 'record')}`)
+    return [{ ...partition, ...comparison }]
   })
+  judgeTargetGroups(before, after, add, note)
+  for (const name of after.extraTopics) note('topic-only-on-target', name)
   const offsets = [...after.source.groups].flatMap(([group, state]) => {
     const earlier = before.source.groups.get(group)
     if (state.offsets.length === 0) return []
@@ -98,6 +133,7 @@ export function judge(
     partitions,
     offsets,
     problems: findings.list.toSorted((a, b) => order.indexOf(a.code) - order.indexOf(b.code)),
+    notes: notes.list,
   }
 }
 
@@ -147,6 +183,8 @@ function judgePartition(
   if (isWritten) add('source-written', name)
   else if (source.endOffset < source.highWatermark) add('open-transaction', name)
   else if (hasTargetChanged) add('target-changed', name)
+  else if (target !== undefined && target.endOffset < target.highWatermark)
+    add('open-transaction-on-target', name)
   if (comparison === undefined) {
     if (before.target.topics.has(partition.topic))
       add('copy-behind', `${name}: the target lacks the partition`)
@@ -156,11 +194,41 @@ function judgePartition(
   // Compaction during the read can fake a difference, but only in a log that is being written.
   const isCompacted = cleanupPolicies(before.source.topics.get(partition.topic)!.configs).includes('compact')
   const isCertain = !(isCompacted && (isWritten || hasTargetChanged))
+  // Reported while the copy is still behind, so that it is not found only after the producers have stopped.
+  if (comparison.doubt !== '' && comparison.status !== 'different' && isCertain) {
+    add('records-only-on-target', `${name}: ${comparison.doubt}`)
+    return
+  }
   if (comparison.status === 'equal') return
   if (comparison.status === 'unknown') add('not-compared', subject)
   else if (isSkippedByMirrorMaker(partition.topic)) add('name-not-mirrored', name)
   else if (comparison.status === 'different' && isCertain) add('records-differ', subject)
   else if (!isWritten) add('copy-behind', subject)
+}
+
+/** The switch replaces only the offsets that the source has, so any other stays, and decides where its group starts. */
+function judgeTargetGroups(
+  before: Snapshot,
+  { source, target }: Snapshot,
+  add: AddProblem,
+  note: AddNote,
+): void {
+  for (const [group, { offsets }] of target.groups) {
+    const onSource = source.groups.get(group)
+    if (onSource === undefined) {
+      if (offsets.length > 0) note('group-only-on-target', group)
+      continue
+    }
+    const earlier = new Set(before.target.groups.get(group)?.offsets.map(partitionName))
+    const known = new Set(onSource.offsets.map(partitionName))
+    for (const committed of offsets) {
+      const name = partitionName(committed)
+      if (known.has(name) || committed.offset <= (target.logs.get(name)?.startOffset ?? Infinity)) continue
+      // A new one may be MirrorMaker's copy of a commit that the source got just after it was read.
+      if (earlier.has(name)) add('offset-only-on-target', `${group}: ${name} is at ${committed.offset}`)
+      else add('target-changed', name)
+    }
+  }
 }
 
 function offsetsKey(group: GroupState | undefined): string {

@@ -26,6 +26,8 @@ import { judge, topicKey, type Verdict } from './verdict.ts'
 
 export interface VerifierOptions {
   readonly selection: Selection
+  /** Whether the user accepts the records of a topic that only the target has, however they look. */
+  readonly allowsUnverified: (topic: string) => boolean
   /** The least time between the two snapshots of a round, in which nothing may change. */
   readonly quietMs: number
   /** On the way back, the source's end offsets at the switch. */
@@ -85,7 +87,7 @@ export class Verifier {
     const after = await takeSnapshot(this.#sides, selection)
     this.#latest = after
     this.#earlierLogs = before.source.logs
-    return { verdict: judge(before, comparisons, after), snapshot: after }
+    return { verdict: judge(before, comparisons, after, this.#options.allowsUnverified), snapshot: after }
   }
 
   async #compare(

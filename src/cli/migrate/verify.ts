@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { groupBy } from '../../base/group-by.ts'
+import { splitCommas } from '../access/acl-options.ts'
 import { formatCount, plural, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, printJson, type Terminal } from '../terminal/terminal.ts'
@@ -7,7 +8,7 @@ import { parseDuration } from '../terminal/text-options.ts'
 import { formatHash } from './comparison.ts'
 import { type Finding, formatFindings } from './findings.ts'
 import { MigrationFiles } from './migration-files.ts'
-import { parseSelection, type Selection, type SelectionOptions } from './selection.ts'
+import { matcherOf, parseSelection, type Selection, type SelectionOptions } from './selection.ts'
 import { type SideOptions, type Sides, withSides } from './sides.ts'
 import type { Snapshot } from './snapshot.ts'
 import { isPermanent, type OffsetVerdict, type Verdict } from './verdict.ts'
@@ -17,6 +18,7 @@ export interface VerifyOptions extends SideOptions, SelectionOptions {
   readonly dir: string
   readonly wait?: string
   readonly quietPeriod: string
+  readonly allowUnverified?: readonly string[]
 }
 
 export interface Verification {
@@ -55,7 +57,8 @@ export function withVerification(
     const signal = terminal.interrupted
     const switchOffsets =
       options.back === true ? files.readSwitchOffsets(sides.source.cluster.metadata.clusterId) : null
-    const verifier = new Verifier(sides, { selection, quietMs, switchOffsets, signal })
+    const allowsUnverified = matcherOf(splitCommas(options.allowUnverified))
+    const verifier = new Verifier(sides, { selection, allowsUnverified, quietMs, switchOffsets, signal })
     const progress = new ProgressLine(terminal, () => verifier.progressText)
     try {
       for (let announced: string[] = []; ; await delay(ROUND_PAUSE_MS, undefined, { signal })) {
@@ -79,24 +82,30 @@ export function withVerification(
 
 /** Prints the verdict and returns the exit code. */
 export function reportVerdict(verdict: Verdict, options: VerifyOptions, terminal: Terminal): number {
-  const { problems, partitions, offsets } = verdict
+  const { problems, partitions, offsets, notes } = verdict
   if (options.json === true) printJson(terminal, verdictJson(verdict))
   else {
     const groups = new Set(offsets.map(({ group }) => group)).size
     const conclusion =
       problems.length === 0
-        ? `Safe to switch: the records of ${plural(partitions.length, 'partition')} and the offsets of ${plural(groups, 'group')} are on the target.`
+        ? `Safe to switch: the records of ${plural(partitions.length, 'partition')} and the offsets of ${plural(groups, 'group')} are on the target.${notes.length > 0 ? ' It also has what is listed above, which could not be verified.' : ''}`
         : `NOT safe to switch${problems.some(isPermanent) ? '' : ' yet'}.`
-    terminal.stdout.write(`${verdictTables(verdict)}${formatFindings('Problems', problems)}\n${conclusion}\n`)
+    terminal.stdout.write(`${verdictText(verdict)}${formatFindings('Problems', problems)}\n${conclusion}\n`)
   }
   if (problems.length === 0) return EXIT.done
   return problems.some(isPermanent) ? EXIT.failed : EXIT.degraded
 }
 
-export function verdictJson({ problems, partitions, offsets }: Verdict): Readonly<Record<string, unknown>> {
+export function verdictJson({
+  problems,
+  notes,
+  partitions,
+  offsets,
+}: Verdict): Readonly<Record<string, unknown>> {
   return {
     isSafe: problems.length === 0,
     problems,
+    notes,
     partitions: partitions.map((one) => ({
       topic: one.topic,
       partition: one.partition,
@@ -106,6 +115,7 @@ export function verdictJson({ problems, partitions, offsets }: Verdict): Readonl
       target: { records: one.targetRecords, hash: formatHash(one.targetHash) },
       duplicates: one.duplicates,
       trimmed: one.trimmed,
+      unverified: one.unverified,
     })),
     offsets: offsets.map(({ group, topic, partition, status, offset, targetOffset, exactOffset }) => ({
       ...{ group, topic, partition, status },
@@ -114,7 +124,11 @@ export function verdictJson({ problems, partitions, offsets }: Verdict): Readonl
   }
 }
 
-export function verdictTables({ partitions, offsets }: Verdict): string {
+export function verdictText(verdict: Verdict): string {
+  return `${verdictTables(verdict)}${formatFindings('Only on the target', verdict.notes)}`
+}
+
+function verdictTables({ partitions, offsets }: Verdict): string {
   const partitionRows = partitions.map((one) => [
     one.topic,
     one.partition,

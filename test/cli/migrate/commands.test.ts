@@ -111,6 +111,39 @@ function fileWith(name: string, text: string): string {
   return join(directory, name)
 }
 
+describe('what only the target has', () => {
+  it('a new record before the copy of a trimmed source -> neither verify nor switch, until it is accepted', async () => {
+    for (const side of [source, target]) await createTopic(side, 'extra')
+    await write(source, 'extra', 'abc')
+    await source.client.admin.deleteRecords({ topic: 'extra', partition: 0, before: 2 })
+    const producer = target.client.producer()
+    await producer.send({ topic: 'extra', value: 'a test' })
+    await producer.close()
+    await write(target, 'extra', 'c')
+    await createTopic(target, 'extra2')
+    await commit(target, 'tester', 'extra', 1)
+    for (const verb of ['verify', 'switch'])
+      expect(await json(verb, 'extra*')).toMatchObject({
+        code: 1,
+        problems: [{ code: 'records-only-on-target' }],
+        partitions: [{ status: 'different', unverified: 1 }],
+      })
+    expect(await json('verify', 'extra*', '--allow-unverified', 'extra')).toMatchObject({
+      code: 0,
+      notes: [
+        { code: 'records-unverified', subjects: ['extra/0: 1 record'] },
+        { code: 'group-only-on-target', subjects: ['tester'] },
+        { code: 'topic-only-on-target', subjects: ['extra2'] },
+      ],
+    })
+    const { text } = await migrate('verify', 'extra*', ['--allow-unverified', 'ex*'])
+    expect(text).toMatch(/Only on the target:.*Safe to switch.*could not be verified/s)
+    await target.client.admin.groups.delete('tester')
+    for (const topic of ['extra', 'extra2']) await target.client.admin.deleteTopic(topic)
+    await source.client.admin.deleteTopic('extra')
+  })
+})
+
 describe('vltava migrate', () => {
   it('plan -> changes nothing; with --apply, twice -> the topic, the ACLs and the properties', async () => {
     await createTopic(source, 'plan', { 'cleanup.policy': 'compact' })

@@ -58,6 +58,44 @@ describe('compareInOrder', () => {
     expect(await compareInOrder(pairOf(parseLog(source), parseLog(target), more))).toMatchObject(expected)
   })
 
+  it.each([
+    ['2: c@6 d@7', 'a@5 b@6 c@6 d@7', 'equal', 2, /^$/],
+    ['2: c@6 d@7', 'a@5 b@5 a@5 b@5 c@6 d@7', 'equal', 4, /^$/],
+    ['2: c@3 d@7', 'b@4 c@3 d@7', 'equal', 1, /^$/],
+    ['2:', 'a@1 b@2', 'equal', 2, /^$/],
+    ['2: c@6 d@7', 'x@9 c@6 d@7', 'equal', 1, /offset 0 .* newer than the first/],
+    ['2: c@6 d@9', 'x@7 b@5 c@6 d@9', 'equal', 2, /offset 0 .* newer than the first/],
+    ['2: c@6 d@7', 'x@9', 'behind', 1, /newer than the first/],
+    ['2:', 'a@1 x@9', 'equal', 2, /offset 1 .* the source is empty/],
+    ['1: c@6', 'x@1 b@2 c@6', 'equal', 2, /more such records than the 1/],
+    ['2: c@6 d@6', 'c@6 x@6 d@6', 'different', 1, /^$/],
+    ['2: c@6 d@7', 'c@6 d@7 x@1', 'different', 0, /^$/],
+  ])(
+    'source %j, target %j -> %s with %i unverified records and the doubt %s',
+    async (source, target, status, unverified, doubt) => {
+      expect(
+        await compareInOrder(pairOf(parseLog(source), parseLog(target), EXPIRED_BEFORE_5)),
+      ).toMatchObject({
+        status,
+        unverified,
+        doubt: expect.stringMatching(doubt),
+      })
+    },
+  )
+
+  it('a foreign record anywhere in the copy of a trimmed source -> never equal without saying so', () =>
+    forSeeds(async (random, seed) => {
+      const all = randomRecords(random, 1_000)
+      const source = logOf(all, all[below(random, all.length)]!.offset)
+      const kept = source.records
+      const foreign = record(`foreign@${below(random, 2) === 0 ? kept[0]!.timestampMs : below(random, 50)}`)
+      const at = below(random, kept.length + 1)
+      const result = await compareInOrder(pairOf(source, logOf(renumbered(kept.toSpliced(at, 0, foreign)))))
+      if (result.status !== 'equal') return
+      expect([at, result.unverified], seed).toEqual([0, 1])
+      expect(result.doubt !== '', seed).toBe(foreign.timestampMs > kept[0]!.timestampMs)
+    }))
+
   it('a group has not read an expired record that the target lacks -> it has no translation', async () => {
     const pair = pairOf(parseLog('a@1 b@2 c@9'), parseLog('5: c@9'), {
       ...EXPIRED_BEFORE_5,
@@ -174,6 +212,27 @@ describe('compareByKey', () => {
     expect((await compareByKey(pairOf(parseLog(source), parseLog(target), more))).status).toBe(status)
   })
 
+  it.each([
+    ['a=1@1 a=2@2', 'a=1@1 a=1@1 a=2@2', COMPACT_ONLY, 0, /^$/],
+    ['- a=2@2', 'a=1@1 a=2@2', COMPACT_ONLY, 1, /^$/],
+    ['- a=2@2', 'a=x@9 a=2@2', COMPACT_ONLY, 1, /offset 0 .* newer than all/],
+    ['a=2@2', 'a=x@1 a=2@2', COMPACT_ONLY, 1, /more such records than the 0/],
+    ['a=2@2', 'a=2@2 x@1', COMPACT_ONLY, 1, /more such records than the 0/],
+    ['2: b=1@6 c=1@9', 'a=1@6 b=1@6 c=1@9', EXPIRED_BEFORE_5, 1, /^$/],
+    ['2: b=1@6 c=1@9', 'x=1@7 b=1@6 c=1@9', EXPIRED_BEFORE_5, 1, /offset 0 .* newer than the first/],
+    ['2:', 'a=1@1', EXPIRED_BEFORE_5, 1, /^$/],
+    ['2:', 'x=1@9', EXPIRED_BEFORE_5, 1, /newer than all/],
+  ])(
+    'source %j, target %j, %j -> %i unverified records and the doubt %s',
+    async (source, target, more, unverified, doubt) => {
+      expect(await compareByKey(pairOf(parseLog(source), parseLog(target), more))).toMatchObject({
+        status: 'equal',
+        unverified,
+        doubt: expect.stringMatching(doubt),
+      })
+    },
+  )
+
   it('a group -> resumes at its first unread record, and has no translation if it would miss a deletion', async () => {
     const pair = pairOf(parseLog('x a=1 a=2 a=3'), parseLog('4: a=1 a=2 a=3'), {
       committedOffsets: [0, 2, 4],
@@ -196,6 +255,7 @@ describe('compareByKey', () => {
         status: 'equal',
         targetHash: result.sourceHash,
         targetRecords: result.sourceRecords,
+        doubt: '',
       })
       expect(await compareByKey(pair, 2), seed).toEqual(result)
       const latest = compacted(all, Infinity)

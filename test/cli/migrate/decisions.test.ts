@@ -211,6 +211,7 @@ describe('judge', () => {
   const snapshot = ({ source, target }: Case): Snapshot => ({
     source: side(source),
     target: side(target),
+    extraTopics: [],
     isMirrorRunning: false,
   })
   const compacted = (log: Partial<LogOffsets>): Case => {
@@ -226,6 +227,12 @@ describe('judge', () => {
     [['offset-missing'], always({ target: { committed: null } }), {}],
     [['offset-missing'], always({ target: { committed: 2, log: { startOffset: 3 } } }), {}],
     [['unread-records-lost'], always({}), { translations: new Map([[5, null]]) }],
+    [['offset-only-on-target'], always({ source: { committed: null } }), {}],
+    [[], always({ source: { committed: null }, target: { committed: 0 } }), {}],
+    [[], always({}), { unverified: 1 }],
+    [['records-only-on-target'], always({}), { unverified: 1, doubt: 'it is new' }],
+    [['records-only-on-target'], always({}), { status: 'behind', unverified: 1, doubt: 'it is new' }],
+    [['open-transaction-on-target'], always({ target: { log: { highWatermark: 10 } } }), {}],
     [['group-active'], always({ source: { isActive: true } }), {}],
     [['group-active'], [{ source: { committed: null } }, {}], {}],
     [['group-active-on-target'], always({ target: { isActive: true } }), {}],

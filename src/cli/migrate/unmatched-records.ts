@@ -1,0 +1,62 @@
+// Finds the records of a compacted partition that only the target has: superseded values, tombstones, and keys. A comparison by key
+// does not see the first two, but a consumer that reads from the start does.
+import { MIGRATE_DUPLICATE_WINDOW_RECORDS } from '../../model/limits.ts'
+import { DeletionBudget, type PartitionPair, type RecordDigest, shortHash } from './comparison.ts'
+
+export class UnmatchedRecords {
+  count = 0
+  /** Why one of them does not look like a record that the source has compacted away; empty if all do. */
+  doubt = ''
+  firstSourceTimestampMs: number | null = null
+  readonly #pair: PartitionPair
+  readonly #nextOffset = { source: 0, target: 0 }
+  #sourceRecords = 0
+  #newestSourceMs = -Infinity
+  #unsorted: number[] = []
+  #sorted: Float64Array | null = null
+  #budget: DeletionBudget | null = null
+
+  constructor(pair: PartitionPair) {
+    this.#pair = pair
+  }
+
+  /** Takes all records of the source before any of the target. A log may be read again, and each record counts once. */
+  add(side: 'source' | 'target', record: RecordDigest): void {
+    if (record.offset < this.#nextOffset[side]) return
+    this.#nextOffset[side] = record.offset + 1
+    if (side === 'target') {
+      this.#addFromTarget(record)
+      return
+    }
+    this.firstSourceTimestampMs ??= record.timestampMs
+    this.#newestSourceMs = Math.max(this.#newestSourceMs, record.timestampMs)
+    if (++this.#sourceRecords <= MIGRATE_DUPLICATE_WINDOW_RECORDS)
+      this.#unsorted.push(shortHash(record.digest))
+  }
+
+  #addFromTarget(record: RecordDigest): void {
+    if (this.#sorted === null) {
+      this.#sorted = Float64Array.from(this.#unsorted).sort()
+      this.#unsorted = []
+    }
+    if (includes(this.#sorted, shortHash(record.digest))) return
+    this.count++
+    const { source, retention } = this.#pair
+    const isExpired = record.timestampMs < (retention?.expiredBeforeMs ?? -Infinity)
+    if (record.timestampMs > this.#newestSourceMs && !isExpired)
+      this.doubt ||= `the record at offset ${record.offset} of the target is newer than all records of the source`
+    // The source's records beyond the limit are unknown here, so their copies count as unverified, and must not raise a doubt.
+    this.#budget ??= new DeletionBudget(source.endOffset - this.#sorted.length)
+    this.doubt ||= this.#budget.take(record)
+  }
+}
+
+function includes(sorted: Float64Array, value: number): boolean {
+  let [low, high] = [0, sorted.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (sorted[middle]! < value) low = middle + 1
+    else high = middle
+  }
+  return sorted[low] === value
+}
