@@ -76,7 +76,10 @@ export class RemoteStorage implements BrokerFeature {
     const context = { ...options, probe: this.probe, uploader }
     this.#context = context
     const url = options.stores.own?.url
-    this.#temporaryUrl = url !== undefined && isTemporaryStore(url, options.location.dataPath) ? url : null
+    // The disks of a test cluster are in memory, and outlast no store.
+    const hasRealDisk = options.environment.fileSystem?.identify !== undefined
+    const isTemporary = url !== undefined && hasRealDisk && isTemporaryStore(url, options.location.dataPath)
+    this.#temporaryUrl = isTemporary ? url : null
     this.tiering = new TieringManager(context)
     this.#backups = new Backups(context)
     this.restores = new RestoreManager(context)
