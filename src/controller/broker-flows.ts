@@ -33,7 +33,7 @@ import type { ReplicaAdjuster } from './replica-adjuster.ts'
 export interface BrokerHandlersOptions {
   readonly nodeId: NodeId
   readonly controller: Controller
-  readonly replicaAdjuster: ReplicaAdjuster
+  readonly replicaAdjuster: Pick<ReplicaAdjuster, 'onHeartbeat'>
   readonly log: Log
 }
 

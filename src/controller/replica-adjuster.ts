@@ -23,6 +23,8 @@ import type { Reply } from './controller-environment.ts'
 
 /** Lets one step see the ends of several moves. */
 const STEP_DELAY_MS = 50
+/** A step reads all partitions, so heartbeats cause few steps, however many brokers there are. */
+const RETRY_INTERVAL_MS = 1_000
 /** After a cancellation, the operator has this long to reassign the topic before it grows by itself again. */
 const PAUSE_AFTER_CANCEL_MS = 10 * 60_000
 
@@ -51,6 +53,7 @@ export class ReplicaAdjuster {
   #timer: Timer | null = null
   /** Whether the last look found work. If so, a heartbeat may bring what it waits for. */
   #hasWork = false
+  #lastStepMs = 0
 
   constructor(options: ReplicaAdjusterOptions) {
     this.#options = options
@@ -72,7 +75,8 @@ export class ReplicaAdjuster {
     const isFirst = this.#reportOf(image, brokerId) === null
     const damaged = new Set(damagedLogs.map(({ topicId, partition }) => partitionKey(topicId, partition)))
     this.#reports.set(brokerId, { term, brokerEpoch, internalTopicFactors, damagedLogs: damaged })
-    if (isFirst || this.#hasWork || this.#pausedUntilMs.size > 0) this.#schedule()
+    const mayRetry = this.#options.clock.monotonicMs() - this.#lastStepMs >= RETRY_INTERVAL_MS
+    if (isFirst || (mayRetry && (this.#hasWork || this.#pausedUntilMs.size > 0))) this.#schedule()
   }
 
   /** Call as the cancellation is decided, so that no step starts the move again in between. */
@@ -138,8 +142,11 @@ export class ReplicaAdjuster {
   }
 
   #step(): void {
-    const { controller, log, process } = this.#options
+    const { controller, clock, log, process } = this.#options
     this.stop()
+    this.#lastStepMs = clock.monotonicMs()
+    for (const [topicId, untilMs] of this.#pausedUntilMs)
+      if (untilMs <= this.#lastStepMs) this.#pausedUntilMs.delete(topicId)
     const { image, activeTerm } = controller
     if (activeTerm === null) return
     const facts = this.#facts(image)
@@ -158,9 +165,7 @@ export class ReplicaAdjuster {
   }
 
   #facts(image: ClusterImage): AdjustmentFacts {
-    const { controller, clock } = this.#options
-    for (const [topicId, untilMs] of this.#pausedUntilMs)
-      if (untilMs <= clock.monotonicMs()) this.#pausedUntilMs.delete(topicId)
+    const { controller } = this.#options
     for (const brokerId of this.#reports.keys())
       if (!image.brokers.has(brokerId)) this.#reports.delete(brokerId)
     return {

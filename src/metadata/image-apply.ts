@@ -76,16 +76,10 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'tiering-enabled':
       return
     case 'topic-created':
-      applyTopicCreated(draft, record)
-      return
     case 'topic-configs-changed':
-      draft.setOverrides(record.topicId, toConfigMap(record.configs))
-      return
     case 'replication-factor-changed':
-      draft.setReplication(record.topicId, record.replication)
-      return
     case 'topic-deleted':
-      applyTopicDeleted(draft, record, metadataOffset)
+      applyTopicRecord(draft, record, metadataOffset)
       return
     case 'broker-configs-changed':
       draft.setBrokerConfigs(record.brokerId, toConfigMap(record.configs))
@@ -124,6 +118,20 @@ function applyQuorumRecord(
   assert(draft.clusterId !== null, 'the voters change before the cluster is formed')
   if (record.type === 'vote-changed') draft.voteChanges = withVoteChange(draft.voteChanges, record)
   else draft.voters = record.voters
+}
+
+function applyTopicRecord(
+  draft: ImageDraft,
+  record: MetadataRecordOf<
+    'topic-created' | 'topic-configs-changed' | 'replication-factor-changed' | 'topic-deleted'
+  >,
+  metadataOffset: MetadataOffset,
+): void {
+  if (record.type === 'topic-created') applyTopicCreated(draft, record)
+  else if (record.type === 'topic-deleted') applyTopicDeleted(draft, record, metadataOffset)
+  else if (record.type === 'topic-configs-changed')
+    draft.setOverrides(record.topicId, toConfigMap(record.configs))
+  else draft.setReplication(record.topicId, record.replication)
 }
 
 function applyPartitionRecord(

@@ -105,25 +105,9 @@ class ImageBuilder {
         this.#brokers.set(broker.brokerId, broker)
         break
       }
-      case 'topic': {
-        const { topicId, name, replication } = record
-        requireValidSnapshot(
-          !this.#topics.has(topicId) && !this.#topicIdsByName.has(name),
-          `has topic ${name} twice`,
-        )
-        this.#partitions = []
-        const overrides = toConfigMap(record.configs)
-        const partitions = this.#partitions
-        this.#topics.set(topicId, {
-          topicId,
-          name,
-          overrides,
-          partitions,
-          ...(replication && { replication }),
-        })
-        this.#topicIdsByName.set(name, topicId)
+      case 'topic':
+        this.#addTopic(record)
         break
-      }
       case 'partition':
         this.#addPartition(record)
         break
@@ -168,6 +152,25 @@ class ImageBuilder {
       default:
         unreachable(record)
     }
+  }
+
+  #addTopic(record: Extract<SnapshotRecord, { readonly type: 'topic' }>): void {
+    const { topicId, name, replication } = record
+    requireValidSnapshot(
+      !this.#topics.has(topicId) && !this.#topicIdsByName.has(name),
+      `has topic ${name} twice`,
+    )
+    this.#partitions = []
+    const overrides = toConfigMap(record.configs)
+    const partitions = this.#partitions
+    this.#topics.set(topicId, {
+      topicId,
+      name,
+      overrides,
+      partitions,
+      ...(replication && { replication }),
+    })
+    this.#topicIdsByName.set(name, topicId)
   }
 
   #addPartition(record: Extract<SnapshotRecord, { readonly type: 'partition' }>): void {

@@ -15,6 +15,12 @@ const CALLS: readonly [string, (client: Client, wrong: never) => unknown, readon
   ['admin.createTopic', ({ admin }, wrong) => admin.createTopic(wrong), [undefined, ...NO_OBJECTS]],
   ['admin.createTopic name', ({ admin }, wrong) => admin.createTopic({ name: wrong }), NO_TEXTS],
   ['admin.createPartitions', ({ admin }, wrong) => admin.createPartitions(wrong, 2), NO_TEXTS],
+  ['admin.alterReplicationFactor', ({ admin }, wrong) => admin.alterReplicationFactor(wrong), NO_OBJECTS],
+  [
+    'admin.alterReplicationFactor factor',
+    ({ admin }, wrong) => admin.alterReplicationFactor({ topic: 't', replicationFactor: wrong }),
+    NO_OBJECTS.filter((one) => typeof one !== 'number'),
+  ],
   ['admin.deleteTopic', ({ admin }, wrong) => admin.deleteTopic(wrong), NO_TEXTS],
   ['admin.describeTopic', ({ admin }, wrong) => admin.describeTopic(wrong), NO_TEXTS],
   ['admin.describeTopic options', ({ admin }, wrong) => admin.describeTopic('t', wrong), NO_OBJECTS],

@@ -102,6 +102,12 @@ describeInChromium('console: overview, topics and login', (open) => {
 
     await client.producer().send({ topic: 'orders', value: 'x' })
     await follow(page, 'Partitions')
+    await button(page, 'Change replicas').click()
+    await submit(page, /^Replicas/, '1')
+    await eventually(
+      async () =>
+        (await client.admin.surveys.metadata()).topics.find(({ name }) => name === 'orders')?.replication,
+    ).toEqual({ requested: 1, target: null })
     await button(page, 'Add partitions').click()
     await page.getByLabel('New total').fill('2')
     // The page draws in a microtask, so no answer can arrive before this look.

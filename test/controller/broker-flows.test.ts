@@ -39,7 +39,8 @@ class Heartbeats {
       return Promise.resolve(decision.response)
     }
     const controller = { sessions, run, image, activeTerm: 1 } as unknown as Controller
-    this.#flows = new BrokerHandlers({ controller } as BrokerHandlersOptions)
+    const replicaAdjuster: BrokerHandlersOptions['replicaAdjuster'] = { onHeartbeat: () => {} }
+    this.#flows = new BrokerHandlers({ controller, replicaAdjuster } as BrokerHandlersOptions)
   }
 
   change(change: (image: ClusterImage) => ClusterImage): void {

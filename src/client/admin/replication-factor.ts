@@ -20,6 +20,9 @@ import { TIMEOUT_OPTIONS } from './admin-options.ts'
 import { followMoves } from './follow-moves.ts'
 import { awaitPropagation } from './propagation.ts'
 
+/** Each look makes the controller read all partitions of the topic, so a large topic is asked about less often. */
+const PARTITIONS_PER_PAUSE_MS = 20
+
 /** How far a change of the replication factor is. */
 export interface ReplicationFactorProgress {
   /** The number of partitions of the topic. */
@@ -97,12 +100,14 @@ function followChange(
   change: { readonly topic: string; readonly replicationFactor: number },
   onProgress: ((progress: ReplicationFactorProgress) => void) | null,
 ): Promise<MetadataOffset> {
+  let pauseMinMs = 0
   return followMoves<MetadataOffset>(
     async () => {
       const { metadataOffset, target, ...progress } = await call
         .renewed()
         .send(describeReplicationFactor, change, CONTROLLER)
       onProgress?.(progress)
+      pauseMinMs = progress.partitions / PARTITIONS_PER_PAUSE_MS
       if (target === change.replicationFactor) return { left: progress.partitionsLeft }
       if (progress.partitionsLeft === 0) return { outcome: metadataOffset }
       throw new VltavaError(
@@ -112,6 +117,6 @@ function followChange(
           'Repeat the change if you still want it.',
       )
     },
-    (ms) => call.pause(ms),
+    (ms) => call.pause(Math.max(ms, pauseMinMs)),
   )
 }

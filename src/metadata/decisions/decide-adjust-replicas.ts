@@ -86,10 +86,10 @@ export function obstacleTo(
   for (const partition of topic.partitions) {
     const isSettled = partition.reassignment === null
     if (isSettled && settledReplicationFactor(partition) === replicationFactor) continue
-    const plan = isSettled
-      ? step.plan({ topic, partition }, replicationFactor)
+    const outcome = isSettled
+      ? step.candidates({ topic, partition }, replicationFactor)
       : whyMoveWaits(context.image, partition)
-    if (typeof plan === 'string') return `${topic.name}/${partition.partition} ${plan}`
+    if (typeof outcome === 'string') return `${topic.name}/${partition.partition} ${outcome}`
   }
   return null
 }
@@ -133,11 +133,17 @@ class Step {
   readonly #context: DecisionContext
   readonly #facts: AdjustmentFacts
   readonly #loads: Map<NodeId, number>
+  readonly #usableBrokers: readonly NodeId[]
 
   constructor(context: DecisionContext, facts: AdjustmentFacts) {
     this.#context = context
     this.#facts = facts
     this.#loads = replicaCountsByBroker(context.image)
+    this.#usableBrokers = [...context.image.brokers.values()]
+      .filter(
+        (broker) => isBrokerActive(broker) && mayTakeReplicas(broker) && !facts.isDiskFull(broker.brokerId),
+      )
+      .map(({ brokerId }) => brokerId)
   }
 
   /** The topics share one budget of copies. A move that waits for a broker copies nothing, and takes none of it. */
@@ -156,50 +162,47 @@ class Step {
         const goal = goalOf(image, { topic, partition }, this.#facts)
         const missing = goal - settledReplicationFactor(partition)
         if (missing === 0 || (missing > 0 && copies >= CONCURRENT_COPIES_MAX)) continue
-        const replicas = this.plan({ topic, partition }, goal)
-        if (typeof replicas === 'string') continue
-        this.#start({ topic, partition }, replicas)
+        const candidates = this.candidates({ topic, partition }, goal)
+        if (typeof candidates === 'string') continue
+        const resize = { image, partition, replicationFactor: goal, candidates, loads: this.#loads }
+        this.#start({ topic, partition }, missing > 0 ? withMoreReplicas(resize) : withFewerReplicas(resize))
         if (missing > 0) copies++
       }
       this.#endChangeIfDone(topic)
     }
   }
 
-  /** The new replicas of a partition that is not being reassigned, or why it has to wait. */
-  plan({ topic, partition }: TopicAndPartitionImage, replicationFactor: number): readonly NodeId[] | string {
+  /** The brokers to keep or to add for a partition that is not being reassigned, or why it has to wait. */
+  candidates(
+    { topic, partition }: TopicAndPartitionImage,
+    replicationFactor: number,
+  ): readonly NodeId[] | string {
     const { image } = this.#context
     if (partition.leader === null) return 'has no leader; start its brokers'
     if (partition.remoteLog?.source?.download === true) return 'is being restored; wait for the restore'
     const voters = nonObserverReplicas(partition)
-    const resize = { image, partition, replicationFactor, loads: this.#loads }
     if (replicationFactor < voters.length) {
       const log = { topicId: topic.topicId, partition: partition.partition }
       // With only these left, the reassignment ends in the record that starts it, so nothing can fail in between.
-      const candidates = partition.isr.filter(
+      const intact = partition.isr.filter(
         (id) => isBrokerActive(image.brokers.get(id)) && this.#facts.isKnownIntact(id, log),
       )
-      return candidates.length >= replicationFactor
-        ? withFewerReplicas({ ...resize, candidates })
-        : `has too few replicas that are in sync and undamaged: [${candidates.join(', ')}]; start its brokers, and let them catch up`
+      return intact.length >= replicationFactor
+        ? intact
+        : `has too few replicas that are in sync and undamaged: [${intact.join(', ')}]; start its brokers, and let them catch up`
     }
     // The reassignment would wait for them, and block the drain that replaces them.
     const lagging = voters.filter((id) => !partition.isr.includes(id))
     if (lagging.length > 0)
       return `waits for replicas that are out of sync: ${lagging.join(', ')}; start or drain their brokers`
+    const limits = isCoordinatorTopic(topic.name) ? undefined : this.#context.replicasMax
+    const free = this.#usableBrokers.filter(
+      (id) => !partition.replicas.includes(id) && (this.#loads.get(id) ?? 0) < replicaLimit(limits, id),
+    )
     // All new replicas are added at once: two replicas need both for a write, so stopping at two would make the topic less available.
-    const candidates = this.#brokersWithSpace(topic).filter((id) => !partition.replicas.includes(id))
-    return voters.length + candidates.length >= replicationFactor
-      ? withMoreReplicas({ ...resize, candidates })
+    return voters.length + free.length >= replicationFactor
+      ? free
       : 'needs more brokers that are up, not cordoned, and neither out of disk space nor at their limit of replicas'
-  }
-
-  #brokersWithSpace({ name }: TopicImage): readonly NodeId[] {
-    const { image, replicasMax } = this.#context
-    const limits = isCoordinatorTopic(name) ? undefined : replicasMax
-    return [...image.brokers.values()]
-      .filter((broker) => isBrokerActive(broker) && mayTakeReplicas(broker))
-      .map(({ brokerId }) => brokerId)
-      .filter((id) => !this.#facts.isDiskFull(id) && (this.#loads.get(id) ?? 0) < replicaLimit(limits, id))
   }
 
   #start(target: TopicAndPartitionImage, replicas: readonly NodeId[]): void {

@@ -45,7 +45,7 @@ export const CHANGING_METHODS: readonly Row[] = [
   [
     'admin.alterReplicationFactor',
     'alter-replication-factor',
-    ({ admin }) => admin.alterReplicationFactor({ topic: 't', replicationFactor: 1, ...timeout }),
+    ({ admin }) => admin.alterReplicationFactor({ topic: 't', replicationFactor: 'default', ...timeout }),
   ],
   ['admin.createPartitions', 'create-partitions', ({ admin }) => admin.createPartitions('t', 2, timeout)],
   [

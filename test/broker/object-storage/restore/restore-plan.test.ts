@@ -130,6 +130,16 @@ describe('the steps of a restore', () => {
     )
   })
 
+  it('a smaller cluster -> the replication factor that the owner chose stays known, and none is made up', () => {
+    const create = { name: 'chosen', partitions: 1, replicationFactor: 2, configs: [] }
+    const image = restored(decided(ONE_TOPIC, decideCreateTopic(placing(ONE_TOPIC), create)), clusterOf([1]))
+    const replicationOf = (name: string) => image.topics.get(image.topicIds.get(name)!)!.replication
+    expect([replicationOf('chosen'), replicationOf(`name-of-${TOPIC}`)]).toEqual([
+      { requested: 2, target: null },
+      undefined,
+    ])
+  })
+
   it('other defaults in the new cluster -> the topic keeps its retention, and the cluster its own settings', () => {
     const defaults = (node: Record<string, string>, dynamic: Record<string, string>): MetadataRecord[] => [
       { type: 'static-topic-defaults-changed', configs: configs(node), cause: CAUSE },
