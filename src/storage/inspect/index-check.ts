@@ -118,9 +118,11 @@ export class TimeIndexCheck {
       const entry = this.#entries[this.#nextEntryIndex]
       if (entry === undefined || entry.offset > offset) return
       const before = this.#entries[this.#nextEntryIndex - 1]
+      // The last entry may repeat a timestamp, to say how far the index reaches.
+      const minStepMs = this.#nextEntryIndex === this.#entries.length - 1 ? 0 : 1
       if (
         before !== undefined &&
-        (entry.offset <= before.offset || entry.timestampMs <= before.timestampMs)
+        (entry.offset <= before.offset || entry.timestampMs - before.timestampMs < minStepMs)
       ) {
         this.#recordInvalidEntry('it does not ascend')
       } else if (entry.timestampMs < this.#maxTimestampMs) {

@@ -427,7 +427,7 @@ async function truncateSegment(segment: Segment, end: OffsetPosition): Promise<v
   }
   const lastIndexed = open.truncateIndexes(end.offset)
   // New records will reuse the truncated offsets, so the old index files would be wrong.
-  await open.removeIndexFiles()
+  await open.removeIndexFilesDurably()
   await open.truncate(end.position)
   await segment.indexBatches(open, lastIndexed, end.offset)
   segment.endOffset = end.offset

@@ -7,7 +7,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import type { Offset } from '../../model/ids.ts'
 import { baseOffsetOf, batchSizeOf, HEADER_BYTES, maxTimestampOf } from '../../record/batch-format.ts'
 import { readSmallFile, writeFully } from '../files/file-io.ts'
-import type { FileSystem, ReadableFile } from '../files/file-system.ts'
+import { directoryOf, type FileSystem, type ReadableFile } from '../files/file-system.ts'
 import { hasValidCrc, type ScannedBatch } from './batch-scan.ts'
 import type { SegmentView } from './log-segment.ts'
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, type OffsetPosition } from './offset-index.ts'
@@ -44,6 +44,8 @@ export class OpenSegment implements SegmentView, ReadableFile {
   #timeEntriesWritten = 0
   /** The checksum of the time entries already in the file; null if it must be recomputed. */
   #writtenTimeIndexCrc: number | null = 0
+  /** The offset below which the index files describe batches; Infinity if they have content that could not be loaded. */
+  #indexFilesEndOffset: Offset = 0
   #areIndexesDownsampled = false
 
   constructor(options: OpenSegmentOptions) {
@@ -155,15 +157,26 @@ export class OpenSegment implements SegmentView, ReadableFile {
     const { baseOffset } = this
     const offsetBytes = await readSmallFile(this.#fileSystem, this.files.offsetIndex)
     const timeBytes = await readSmallFile(this.#fileSystem, this.files.timeIndex)
-    if (offsetBytes === null || timeBytes === null) return
-    const timeIndex = TimeIndex.fromBytes(timeBytes, { baseOffset, endOffset })
-    if (timeIndex === null) return
+    const timeIndex = timeBytes && TimeIndex.fromBytes(timeBytes, { baseOffset, endOffset })
+    if (offsetBytes !== null || timeBytes !== null) this.#indexFilesEndOffset = Number.POSITIVE_INFINITY
+    if (offsetBytes === null || timeIndex === null) return
     this.#offsetIndex = OffsetIndex.fromBytes(offsetBytes, { baseOffset, sizeBytes: this.#sizeBytes })
+    const { coveredOffset } = timeIndex
+    if (this.#offsetIndex.count * OFFSET_INDEX_ENTRY_BYTES === offsetBytes.length)
+      this.#indexFilesEndOffset = Math.max(coveredOffset, this.#offsetIndex.last.offset)
+    // Indexing resumes at the last offset entry, and takes the max timestamp below it from the time index. A power loss may have
+    // kept a newer offset index than time index.
+    this.#offsetIndex.truncate(coveredOffset + 1)
     this.#timeIndex = timeIndex
     this.#lastIndexEntryPosition = this.#offsetIndex.last.position
     this.#maxTimestampMs = this.#timeIndex.last?.timestampMs ?? -1
     this.#offsetEntriesWritten = this.#offsetIndex.count
     this.#setValidTimeEntriesOnDisk(this.#timeIndex.count)
+  }
+
+  /** Whether the loaded index files may describe batches at or after the offset. */
+  indexFilesExceed(endOffset: Offset): boolean {
+    return this.#indexFilesEndOffset > endOffset
   }
 
   /** Drops the entries at or beyond `offset`. Returns the last remaining one, from which the caller must re-index the batches. */
@@ -222,8 +235,8 @@ export class OpenSegment implements SegmentView, ReadableFile {
     const offsetEntries = this.#offsetIndex.count
     const added = this.#offsetIndex.toBytes(this.#offsetEntriesWritten)
     const position = this.#offsetEntriesWritten * OFFSET_INDEX_ENTRY_BYTES
-    // The time index goes first: recovery resumes at the last offset entry, and needs the max timestamp below it.
-    await this.#writeTimeIndex()
+    // The time index goes first, because `loadIndexes` ignores the offset entries that it does not reach.
+    if (added.length > 0 || this.#timeIndex.count !== this.#timeEntriesWritten) await this.#writeTimeIndex()
     await this.#write(this.files.offsetIndex, added, position)
     this.#offsetEntriesWritten = offsetEntries
   }
@@ -231,13 +244,14 @@ export class OpenSegment implements SegmentView, ReadableFile {
   async #writeTimeIndex(): Promise<void> {
     const written = this.#timeEntriesWritten
     const count = this.#timeIndex.count
-    if (count === written) return
+    if (count === 0) return
     const added = this.#timeIndex.toBytes(written)
     const crc =
       this.#writtenTimeIndexCrc === null
         ? crc32c(this.#timeIndex.toBytes(0))
         : crc32c(added, this.#writtenTimeIndexCrc)
-    const bytes = concatBytes([added, timeIndexTrailer(crc)])
+    const repeated = this.#timeIndex.repeatedEntryBytes(this.#offsetIndex.last.offset)
+    const bytes = concatBytes([added, repeated, timeIndexTrailer(crc32c(repeated, crc))])
     await this.#write(this.files.timeIndex, bytes, written * TIME_INDEX_ENTRY_BYTES)
     this.#timeEntriesWritten = count
     this.#writtenTimeIndexCrc = crc
@@ -268,6 +282,12 @@ export class OpenSegment implements SegmentView, ReadableFile {
     this.#offsetEntriesWritten = 0
     this.#setValidTimeEntriesOnDisk(0)
     await removeIndexFiles(this.#fileSystem, this.files)
+  }
+
+  /** For before offsets are reused: files that a power loss brought back would pass as indexes of the new batches. */
+  async removeIndexFilesDurably(): Promise<void> {
+    await this.removeIndexFiles()
+    await this.#fileSystem.syncDirectory(directoryOf(this.files.log))
   }
 
   async #write(path: string, bytes: Uint8Array, position: number): Promise<void> {

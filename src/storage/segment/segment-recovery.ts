@@ -65,12 +65,12 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
   }
   const recovered = { endOffset: validEnd.offset, corruptions, isCorruptToEndOfFile: false }
   const bytes = open.sizeBytes - validEnd.position
+  // The index files are written before the batches are fsynced, so they may have entries for lost ones, whose offsets will be reused.
+  if (open.indexFilesExceed(validEnd.offset)) await open.removeIndexFilesDurably()
   if (bytes === 0) return { ...recovered, recoveryTruncation: null }
   if (!(await wasNeverWritten(open.handle, { position: validEnd.position, sizeBytes: open.sizeBytes }))) {
     await options.beforeTruncate()
   }
-  // The index files may have entries for the truncated records, whose offsets will be reused.
-  await open.removeIndexFiles()
   await open.truncate(validEnd.position)
   return {
     ...recovered,

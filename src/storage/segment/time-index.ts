@@ -7,6 +7,10 @@
 // delete them too early. So the file ends with a checksum, in an entry with an impossible timestamp:
 //
 //   i64 -2 | u32 CRC-32C of all entries before
+//
+// Batches that do not raise the max timestamp add no entry, so the entries alone cannot show whether a power loss has kept an
+// older version of the file. Its last entry may therefore repeat the timestamp before it, to say how far the file reaches. Older
+// releases stop reading at that entry.
 import { equalBytes, viewOf } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -36,6 +40,7 @@ export class TimeIndex {
   #timestampsMs: Float64Array
   #relativeOffsets: Uint32Array
   #count = 0
+  #repeatedUpTo: Offset = 0
 
   constructor(baseOffset: Offset, capacity: number = INITIAL_CAPACITY) {
     this.#baseOffset = baseOffset
@@ -56,8 +61,9 @@ export class TimeIndex {
     for (let at = 0; at + TIME_INDEX_ENTRY_BYTES <= bytes.length; at += TIME_INDEX_ENTRY_BYTES) {
       const timestampMs = view.getInt32(at) * 2 ** 32 + view.getUint32(at + 4)
       const offset = segment.baseOffset + view.getUint32(at + 8)
-      if (!(timestampMs > before.timestampMs && Number.isSafeInteger(timestampMs))) break
       if (offset <= before.offset || offset > segment.endOffset) break
+      if (timestampMs === before.timestampMs) index.#repeatedUpTo = offset
+      if (!(timestampMs > before.timestampMs && Number.isSafeInteger(timestampMs))) break
       before = { timestampMs, offset }
       index.#push(before)
     }
@@ -66,6 +72,11 @@ export class TimeIndex {
 
   get count(): number {
     return this.#count
+  }
+
+  /** Right after `fromBytes`: the offset below which the file has seen every batch. */
+  get coveredOffset(): Offset {
+    return Math.max(this.#repeatedUpTo, this.last?.offset ?? this.#baseOffset)
   }
 
   get memoryBytes(): number {
@@ -119,13 +130,22 @@ export class TimeIndex {
   toBytes(fromEntry: number): Uint8Array {
     const bytes = new Uint8Array((this.#count - fromEntry) * TIME_INDEX_ENTRY_BYTES)
     const view = viewOf(bytes)
-    for (let i = fromEntry; i < this.#count; i++) {
-      const at = (i - fromEntry) * TIME_INDEX_ENTRY_BYTES
-      const timestampMs = this.#timestampsMs[i]!
-      view.setInt32(at, Math.floor(timestampMs / 2 ** 32))
-      view.setUint32(at + 4, timestampMs >>> 0)
-      view.setUint32(at + 8, this.#relativeOffsets[i]!)
-    }
+    for (let i = fromEntry; i < this.#count; i++)
+      writeEntry(
+        view,
+        (i - fromEntry) * TIME_INDEX_ENTRY_BYTES,
+        this.#timestampsMs[i]!,
+        this.#relativeOffsets[i]!,
+      )
+    return bytes
+  }
+
+  /** The entry which says that the last timestamp holds up to the offset; empty if the last entry reaches that far. */
+  repeatedEntryBytes(offset: Offset): Uint8Array {
+    const { last } = this
+    if (last === undefined || last.offset >= offset) return new Uint8Array(0)
+    const bytes = new Uint8Array(TIME_INDEX_ENTRY_BYTES)
+    writeEntry(viewOf(bytes), 0, last.timestampMs, offset - this.#baseOffset)
     return bytes
   }
 
@@ -149,6 +169,12 @@ export class TimeIndex {
     this.#relativeOffsets[this.#count] = offset - this.#baseOffset
     this.#count++
   }
+}
+
+function writeEntry(view: DataView, at: number, timestampMs: number, relativeOffset: number): void {
+  view.setInt32(at, Math.floor(timestampMs / 2 ** 32))
+  view.setUint32(at + 4, timestampMs >>> 0)
+  view.setUint32(at + 8, relativeOffset)
 }
 
 /** The last entry of the file, which holds the checksum of all others. */
