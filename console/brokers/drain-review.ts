@@ -47,7 +47,7 @@ export function drainBlocker(state: DrainState): string | null {
   if (stuck !== null) return stuck
   const offline = replicas.find(({ leader }) => leader === null)
   if (offline !== undefined)
-    return `${offline.name} is offline, so there is no leader to copy it from. Start the brokers that host it.`
+    return `${offline.name} is offline, so there is no leader to copy it from. The page of its topic shows how to bring it back.`
   // A reassignment completes only when all remaining replicas, except observers, are in sync.
   for (const { brokerId } of brokers.filter(({ brokerId, fenced }) => fenced && brokerId !== broker)) {
     const shared = replicas.find(

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import type { Admin, PartitionDescription } from '../../src/client/browser.ts'
-import { offlineReason } from '../../src/client/cluster/cluster-view.ts'
+import { isAliveAmong, offlineReason } from '../../src/model/offline-cause.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { usePermissions } from '../app/permissions.ts'
@@ -12,7 +12,7 @@ import { Loaded } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { ReassignDialog, Reassignments } from './reassignments.tsx'
 
-type Row = PartitionDescription & { readonly bytes: number | null }
+type Row = PartitionDescription & { readonly bytes: number | null; readonly offlineReason: string | null }
 
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'Partition', sortBy: (row) => row.partition, cell: (row) => <strong>{row.partition}</strong> },
@@ -26,7 +26,7 @@ const COLUMNS: readonly Column<Row>[] = [
     sortBy: (row) => row.isr.length,
     cell: (row) =>
       row.leader === null ? (
-        <div class="prose">{offlineReason(row)}</div>
+        <div class="prose">{row.offlineReason}</div>
       ) : (
         row.replicas.map((id) => <Replica key={id} id={id} row={row} />)
       ),
@@ -100,7 +100,13 @@ async function loadRows(admin: Admin, topic: string): Promise<readonly Row[]> {
   const sizes = new Map(
     brokers.flatMap(({ answer }) => answer?.logs ?? []).map((log) => [log.partition, log.bytes]),
   )
-  return partitions.map((row) => ({ ...row, bytes: sizes.get(row.partition) ?? null }))
+  const isOffline = partitions.some(({ leader }) => leader === null)
+  const isAlive = isAliveAmong(isOffline ? (await admin.describeCluster(SHORT_TIMEOUT)).brokers : [])
+  return partitions.map((row) => ({
+    ...row,
+    bytes: sizes.get(row.partition) ?? null,
+    offlineReason: row.leader === null ? offlineReason(topic, row, isAlive) : null,
+  }))
 }
 
 function Leader({ id }: { readonly id: number | null }): VNode | string {

@@ -21,6 +21,7 @@ import {
 } from '../protocol/replica-fetch.ts'
 import { replicaRead } from '../protocol/replica-read.ts'
 import { describePermissions } from '../protocol/security/permissions.ts'
+import { describeLogEnds } from '../protocol/unclean-elections.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
 import type { BrokerServices } from './broker-flows.ts'
 import type { MetadataNotifier } from './cluster/metadata-notifier.ts'
@@ -33,6 +34,7 @@ import type { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
 import { checkDeadLetterConfig } from './groups/dead-letter-config.ts'
 import { ClientAddresses } from './requests/client-addresses.ts'
 import { describeCluster } from './requests/describe-cluster.ts'
+import { handleDescribeLogEnds } from './requests/describe-log-ends.ts'
 import type { LagMeter } from './requests/lag-meter.ts'
 import type { CompactionPeers } from './upkeep/compaction-peers.ts'
 
@@ -116,6 +118,7 @@ function addReplicationHandlers(router: AuthorizingRouter, options: NativeHandle
   const { registry } = options.services
   router.handle(replicaFetch, (call) => followerFetch.handle(call.body, call.connection, call.response))
   router.handle(replicaRead, (call) => handleRepairRead(call, registry, responseBudget))
+  router.handle(describeLogEnds, ({ body }) => ({ body: handleDescribeLogEnds(registry, body) }))
   router.handle(compactionProgress, ({ body }) => ({
     body: compactionPeers.handle(body),
   }))

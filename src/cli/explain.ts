@@ -3,10 +3,12 @@ import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { TopicListing } from '../client/admin/admin.ts'
 import type { Client } from '../client/client.ts'
+import type { PartitionView } from '../client/cluster/cluster-view.ts'
 import type { MetadataRecord } from '../metadata/metadata-records.ts'
 import { type HistoryEvent, type InitialPartition, PartitionHistory } from '../metadata/partition-history.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
+import { isAliveAmong, offlineReason } from '../model/offline-cause.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { describeArguments, examples } from './terminal/help-text.ts'
@@ -47,9 +49,12 @@ export function parseSince(text: string, nowMs: number): number {
 async function explain(name: string, options: ExplainOptions, terminal: Terminal): Promise<number> {
   const { topic, partition } = parsePartitionName(name)
   const sinceMs = options.since === undefined ? null : parseSince(options.since, wallMs())
-  const { history, startOffset } = await withClient(options, terminal, (client) =>
-    loadHistory(client, topic, partition),
-  )
+  const { history, startOffset, remedy } = await withClient(options, terminal, async (client) => {
+    const loaded = await loadHistory(client, topic, partition)
+    if (loaded.current?.leader !== null) return { ...loaded, remedy: null }
+    const { brokers } = await client.admin.describeCluster()
+    return { ...loaded, remedy: offlineReason(topic, loaded.current, isAliveAmong(brokers)) }
+  })
   const events = history.events.filter(
     ({ observedAtMs }) => sinceMs === null || (observedAtMs !== null && observedAtMs >= sinceMs),
   )
@@ -68,6 +73,7 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
       sinceMs === null ? 'The metadata log has no entries for it.' : 'Nothing happened since then.',
     )
   for (const event of events) terminal.stdout.write(`${formatEvent(event)}\n`)
+  if (remedy !== null) printToStderr(terminal, `${topic}/${partition} is offline. ${remedy}`)
   return EXIT.done
 }
 
@@ -81,6 +87,8 @@ interface LoadedHistory {
   readonly history: PartitionHistory
   /** The start offset of the metadata log; earlier history was compacted into a snapshot. */
   readonly startOffset: MetadataOffset
+  /** The partition as it is now; undefined if it was deleted. */
+  readonly current: PartitionView | undefined
 }
 
 /** Throws UNKNOWN_TOPIC_OR_PARTITION if the partition is in neither the current metadata nor the metadata log. */
@@ -101,7 +109,7 @@ export async function loadHistory(client: Client, topic: string, partition: numb
     startOffset > 1 && replicas !== undefined ? { topicName: topic, replicas } : null
   const history = new PartitionHistory(target, before)
   for (const { metadataOffset, records } of batches) history.addBatch(metadataOffset, records)
-  return { history, startOffset }
+  return { history, startOffset, current: current?.partitions[partition] }
 }
 
 interface MetadataLogBatch {

@@ -13,17 +13,14 @@ import {
   UsageError,
 } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
-
-export const UNCLEAN_ELECTION_WARNING =
-  'an unclean election makes a replica the leader that may lack acknowledged records. Records that only the other replicas have ' +
-  'are lost for good, also when these come back later. Start the brokers of the ISR and the ELR instead if you can ' +
-  '(vltava topic describe shows them); if you cannot, add --yes'
+import { electUncleanly } from './topics/unclean-election.ts'
 
 interface RoleOptions extends CommonOptions {
   readonly broker: string
 }
 
 interface ElectOptions extends CommonOptions {
+  readonly all?: boolean
   readonly partition?: string
   readonly preferred?: boolean
   readonly to?: string
@@ -32,25 +29,29 @@ interface ElectOptions extends CommonOptions {
 }
 
 export function addPartitionCommands(partition: Command, terminal: Terminal, run: RunAction): void {
-  withConnectionOptions(partition.command('elect').argument('<topic>', 'the name of the topic'))
+  withConnectionOptions(
+    partition.command('elect').argument('[topic]', 'the name of the topic; omit it with --all'),
+  )
     .description('elect another leader for the partitions of a topic')
     .option('--partition <number>', 'only this partition (default: all)')
+    .option('--all', 'with --unclean: all offline partitions of all topics, including internal ones')
     .option('--preferred', 'elect the preferred replica, which is the first in the list of replicas')
     .option('--to <broker>', 'elect the replica on this broker, which must be in sync')
     .option(
       '--unclean',
-      'for partitions without a leader, elect a replica that may lack acknowledged records; --to chooses which',
+      'for partitions without a leader, show what each replica has and would lose, then elect the most recent one, or the one that --to names',
     )
-    .option('--yes', 'confirm that records may be lost; required with --unclean')
+    .option('--yes', 'accept the loss that --unclean shows; required without a terminal')
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',
       examples(
         'vltava partition elect orders --preferred',
         'vltava partition elect orders --partition 0 --to 2',
+        'vltava partition elect --all --unclean',
       ),
     )
-    .action((name: string, options: ElectOptions) => run(() => elect(name, options, terminal)))
+    .action((name: string | undefined, options: ElectOptions) => run(() => elect(name, options, terminal)))
   withConnectionOptions(
     partition.command('promote').argument('<topic/partition>', 'the topic and partition, such as orders/0'),
   )
@@ -80,29 +81,31 @@ export function parseElection(options: ElectOptions): LeaderElection {
       'give one of --preferred, --to <broker> or --unclean (with or without --to <broker>)',
     )
   }
-  if (unclean && options.yes !== true) throw new UsageError(UNCLEAN_ELECTION_WARNING)
   if (preferred) return { kind: 'preferred' }
   if (unclean) return { kind: 'unclean', replica }
   return { kind: 'replica', replica: replica! }
 }
 
-async function elect(topic: string, options: ElectOptions, terminal: Terminal): Promise<number> {
+async function elect(topic: string | undefined, options: ElectOptions, terminal: Terminal): Promise<number> {
   const election = parseElection(options)
   const partitions = options.partition === undefined ? null : [parseId(options.partition, '--partition')]
+  const { all = false, yes = false, json = false } = options
+  if (all ? topic !== undefined || partitions !== null || election.kind !== 'unclean' : topic === undefined)
+    throw new UsageError('give either a topic, or --all --unclean without a topic and --partition')
+  if (election.kind === 'unclean') {
+    const selection = { topic: topic ?? null, partitions, replica: election.replica, yes, json }
+    return await withClient(options, terminal, ({ admin }) => electUncleanly(admin, selection, terminal))
+  }
   const results = await withClient(options, terminal, (client) =>
-    client.admin.electLeaders({ topic, partitions, election }),
+    client.admin.electLeaders({ topic: topic!, partitions, election }),
   )
-  if (options.json === true) {
+  if (json) {
     const shown = results.map(({ error, ...result }) => ({ ...result, error: error?.message ?? null }))
     printJson(terminal, { topic, partitions: shown })
   } else {
-    for (const { partition, leader, error, unclean } of results) {
+    for (const { partition, leader, error } of results) {
       if (error !== null) printToStderr(terminal, `Partition ${partition}: ${error.message}`)
-      else
-        printToStderr(
-          terminal,
-          `Partition ${partition}: broker ${leader} leads${unclean ? ', elected uncleanly' : ''}.`,
-        )
+      else printToStderr(terminal, `Partition ${partition}: broker ${leader} leads.`)
     }
   }
   return results.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
-import { offlineReason } from '../client/cluster/cluster-view.ts'
 import { toVltavaError } from '../model/errors.ts'
+import { isAliveAmong, offlineReason } from '../model/offline-cause.ts'
 import {
   type CommonOptions,
   requireYes,
@@ -226,7 +226,11 @@ async function fencedReplicaBrokers(admin: Admin, replicasCount: number): Promis
 }
 
 async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<number> {
-  const topic = await withClient(options, terminal, (client) => client.admin.describeTopic(name))
+  const { topic, brokers } = await withClient(options, terminal, async ({ admin }) => {
+    const topic = await admin.describeTopic(name)
+    const isOffline = topic.partitions.some(({ leader }) => leader === null)
+    return { topic, brokers: isOffline ? (await admin.describeCluster()).brokers : [] }
+  })
   if (options.json === true) {
     const partitions = topic.partitions.map((partition) => ({
       partition: partition.partition,
@@ -269,7 +273,9 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
     if (details !== '') terminal.stdout.write(`\n${details}`)
   for (const partition of topic.partitions) {
     if (partition.leader === null)
-      terminal.stdout.write(`partition ${partition.partition}: ${offlineReason(partition)}\n`)
+      terminal.stdout.write(
+        `partition ${partition.partition} is offline. ${offlineReason(topic.name, partition, isAliveAmong(brokers))}\n`,
+      )
     else if (partition.lastStableOffset !== partition.highWatermark)
       terminal.stdout.write(
         `partition ${partition.partition}: consumers wait at offset ${partition.lastStableOffset} for an open transaction\n`,

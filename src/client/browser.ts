@@ -44,6 +44,7 @@ export type {
   ListOffsetsOptions,
   ListTopicsOptions,
   OffsetAt,
+  PlanUncleanElectionsOptions,
   ReadMetadataLogOptions,
   ReplicaRoleOptions,
   TimeoutOptions,
@@ -179,6 +180,11 @@ export type {
   TransactionList,
   TransactionListing,
 } from './admin/transaction-types.ts'
+export type {
+  ReplicaInElection,
+  UncleanElectionPlan,
+  UncleanLeaderElected,
+} from './admin/unclean-elections.ts'
 export type { UserAdmin, UserOptions } from './admin/user-admin.ts'
 export type { Client } from './client.ts'
 export type { BrokerView, PartitionView } from './cluster/cluster-view.ts'

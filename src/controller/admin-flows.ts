@@ -21,10 +21,10 @@ import {
   type PlacementContext,
 } from '../metadata/decisions/decide-create-topic.ts'
 import { decideDeleteTopic } from '../metadata/decisions/decide-delete-topic.ts'
-import { decideElectLeaders } from '../metadata/decisions/decide-elect-leader.ts'
 import { decideReassign } from '../metadata/decisions/decide-reassign.ts'
 import { decideReplicaRole } from '../metadata/decisions/decide-replica-role.ts'
 import type { DecisionContext } from '../metadata/decisions/decision.ts'
+import type { ElectLeadersResult } from '../metadata/decisions/election-results.ts'
 import type { BrokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
 import { reassignmentsOf } from '../metadata/reassignment.ts'
 import type { GroupConfigBounds } from '../metadata/settings/group-configs.ts'
@@ -45,6 +45,7 @@ import type { changeReplicaRole } from '../protocol/replica-role.ts'
 import type { createTimersTopic } from '../protocol/timers/timers.ts'
 import type { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
 import type { createTransactionsTopic } from '../protocol/transactions/create-transactions-topic.ts'
+import type { electUncleanLeaders, planUncleanElections } from '../protocol/unclean-elections.ts'
 import type { Controller, DecideCommand } from './controller.ts'
 import type { Reply } from './controller-environment.ts'
 import { withoutCredentials } from './credential-secrecy.ts'
@@ -135,17 +136,18 @@ export class AdminHandlers {
     return this.#runNonIdempotent(body, (context) => decideDeleteTopic(context, body))
   }
 
-  async electLeaders({ body: request }: Call<typeof electLeaders>): Reply<typeof electLeaders> {
-    const { controller, log } = this.#options
-    const { metadataOffset, partitions } = await controller.runNonIdempotent(
-      (context) => decideElectLeaders(context, request),
-      request.timeoutMs,
-    )
-    for (const { partition, leader, unclean } of partitions) {
-      if (unclean) log.warn('unclean-election', { topic: request.topic, partition, leader })
-    }
-    const results = partitions.map(({ error, ...row }) => ({ ...row, error: wireErrorOrNone(error) }))
-    return { body: { metadataOffset, partitions: results } }
+  async electLeaders({ body }: Call<typeof electLeaders>): Reply<typeof electLeaders> {
+    return electionReply(await this.#options.controller.uncleanElections.elect(body))
+  }
+
+  async planUncleanElections({
+    body,
+  }: Call<typeof planUncleanElections>): Reply<typeof planUncleanElections> {
+    return { body: await this.#options.controller.uncleanElections.plan(body) }
+  }
+
+  async electUncleanLeaders({ body }: Call<typeof electUncleanLeaders>): Reply<typeof electUncleanLeaders> {
+    return electionReply(await this.#options.controller.uncleanElections.electAsPlanned(body))
   }
 
   alterConfigs({ body, connection }: Call<typeof alterConfigs>): Reply<typeof alterConfigs> {
@@ -277,4 +279,11 @@ export class AdminHandlers {
     const { random, brokersExpectedToRegister } = this.#options
     return { ...context, random, expectedBrokers: brokersExpectedToRegister(context.image) }
   }
+}
+
+function electionReply({ metadataOffset, partitions }: ElectLeadersResult): {
+  readonly body: ResponseOf<typeof electLeaders>
+} {
+  const results = partitions.map(({ error, ...row }) => ({ ...row, error: wireErrorOrNone(error) }))
+  return { body: { metadataOffset, partitions: results } }
 }

@@ -130,6 +130,12 @@ export class BrokerSessions {
     return clock.monotonicMs() - activity.lastRequestAtMs < settings.sessionTimeoutMs
   }
 
+  /** The connection of the incarnation's last request; null if there is none, or it has closed. */
+  connectionOf(incarnationId: IncarnationId): Connection | null {
+    const connection = this.#activityByIncarnation.get(incarnationId)?.lastRequestConnection
+    return connection?.isOpen === true ? connection : null
+  }
+
   /** Like `isAlive`, but returns `unknown` instead of `silent` until this controller has been active for a session timeout. */
   incarnationLiveness(incarnationId: IncarnationId): IncarnationLiveness {
     if (this.isAlive(incarnationId)) return 'heard'

@@ -33,6 +33,7 @@ import { alterReplicationFactor, describeReplicationFactor } from '../protocol/r
 import { createTimersTopic } from '../protocol/timers/timers.ts'
 import { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
 import { createTransactionsTopic } from '../protocol/transactions/create-transactions-topic.ts'
+import { electUncleanLeaders, planUncleanElections } from '../protocol/unclean-elections.ts'
 import { makeDurableDirectory } from '../storage/files/file-io.ts'
 import { joinPath } from '../storage/files/file-system.ts'
 import { addAccessHandlers } from './access-flows.ts'
@@ -204,6 +205,8 @@ export class ControllerNode {
     router.handle(deleteTopic, (call) => admin().deleteTopic(call))
     router.handle(alterConfigs, (call) => admin().alterConfigs(call))
     router.handle(electLeaders, (call) => admin().electLeaders(call))
+    router.handle(planUncleanElections, (call) => admin().planUncleanElections(call))
+    router.handle(electUncleanLeaders, (call) => admin().electUncleanLeaders(call))
     router.handle(changeReplicaRole, (call) => admin().changeReplicaRole(call))
     router.handle(alterPartitionReassignments, (call) => admin().alterPartitionReassignments(call))
     router.handle(listPartitionReassignments, (call) => admin().listPartitionReassignments(call))

@@ -8,7 +8,7 @@ import { decideFenceBroker } from '../metadata/decisions/decide-fence-broker.ts'
 import { decideFormCluster, type InitialClusterConfig } from '../metadata/decisions/decide-form-cluster.ts'
 import type { Decision, DecisionContext } from '../metadata/decisions/decision.ts'
 import { applyBatch } from '../metadata/image-apply.ts'
-import { metadataBatchSchema } from '../metadata/metadata-records.ts'
+import { type MetadataRecord, metadataBatchSchema } from '../metadata/metadata-records.ts'
 import {
   downgradeRecords,
   nodesBelowMetadataVersion,
@@ -34,6 +34,7 @@ import { proposalRejectedError } from './raft-errors.ts'
 import type { RaftPeers } from './raft-peers.ts'
 import type { LoadedSnapshot, SnapshotFiles } from './snapshot-files.ts'
 import { SnapshotGenerator } from './snapshot-generator.ts'
+import { UncleanElections } from './unclean-elections.ts'
 
 export interface ControllerOptions {
   readonly environment: ControllerEnvironment
@@ -53,6 +54,7 @@ interface ActiveControllerState {
   readonly pendingCommands: PendingCommands
   readonly sessions: BrokerSessions
   readonly balancer: LeaderBalancer
+  readonly uncleanElections: UncleanElections
 }
 
 export type DecideCommand<Response> = (context: DecisionContext) => Decision<Response>
@@ -65,6 +67,7 @@ export class Controller implements StateMachine {
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #image: ClusterImage = EMPTY_IMAGE
   #activeTermState: ActiveControllerState | null = null
+  #uncleanElectionCount = 0
 
   /** `driver` is a getter, because the Raft driver and the controller depend on each other. */
   constructor(options: ControllerOptions, driver: () => RaftDriver) {
@@ -115,6 +118,17 @@ export class Controller implements StateMachine {
     return this.#activeTermState?.sessions ?? null
   }
 
+  /** Throws NOT_CONTROLLER on a standby. */
+  get uncleanElections(): UncleanElections {
+    if (this.#activeTermState === null) throw this.notControllerError()
+    return this.#activeTermState.uncleanElections
+  }
+
+  /** The unclean elections that were committed while this node was the active controller. */
+  get uncleanElectionCount(): number {
+    return this.#uncleanElectionCount
+  }
+
   onImage(listener: (image: ClusterImage) => void): () => void {
     this.#imageListeners.add(listener)
     return () => this.#imageListeners.delete(listener)
@@ -135,6 +149,7 @@ export class Controller implements StateMachine {
     for (const entry of entries) {
       const records = entry.data === null ? [] : decodeWire(metadataBatchSchema, entry.data)
       this.#image = applyBatch(this.#image, records, entry.index)
+      if (this.#activeTermState !== null) this.#reportUncleanElections(records)
       this.committedLog.append(entry)
       if (entry.voters !== undefined) assertSameVoters(this.#image, entry.voters)
     }
@@ -236,6 +251,22 @@ export class Controller implements StateMachine {
     this.committedLog.wakeWaitingFetches()
     for (const listener of [...this.#imageListeners]) listener(this.#image)
     this.#activeTermState?.balancer.onImage(this.#image)
+    this.#activeTermState?.uncleanElections.onImage()
+  }
+
+  #reportUncleanElections(records: readonly MetadataRecord[]): void {
+    for (const record of records) {
+      if (record.type !== 'partition-changed' || record.cause.kind !== 'unclean-election') continue
+      const { topicId, partition, leader, cause } = record
+      const topic = this.#image.topics.get(topicId)?.name
+      this.#uncleanElectionCount++
+      this.#options.environment.log.warn('unclean-election', {
+        topic,
+        partition,
+        leader,
+        detail: cause.detail,
+      })
+    }
   }
 
   #checkClusterId(): void {
@@ -308,7 +339,9 @@ export class Controller implements StateMachine {
       pendingCommands: new PendingCommands(environment.clock, term),
       sessions,
       balancer: this.#newBalancer(sessions),
+      uncleanElections: new UncleanElections({ environment, settings, sessions, controller: this }),
     }
+    this.#activeTermState.uncleanElections.onImage()
     environment.log.info('controller-active', { term, metadataOffset: lastIndex })
     if (this.#image.clusterId === null) {
       this.#runInternalCommand('form-cluster', (context) => decideFormCluster(context, formation)).catch(
@@ -327,10 +360,11 @@ export class Controller implements StateMachine {
   }
 
   #stepDown(): void {
-    const { term, pendingCommands, sessions, balancer } = this.#activeTermState!
+    const { term, pendingCommands, sessions, balancer, uncleanElections } = this.#activeTermState!
     this.#activeTermState = null
     sessions.stop()
     balancer.stop()
+    uncleanElections.stop()
     this.#options.environment.log.info('controller-standby', { term, leader: this.#driver().leader })
     pendingCommands.failAll()
     this.committedLog.wakeWaitingFetches()

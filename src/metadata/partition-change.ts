@@ -4,16 +4,14 @@ import {
   type ClusterImage,
   isBrokerActive,
   isBrokerUnfenced,
+  isInIsrOrElr,
   nonObserverReplicas,
   type PartitionImage,
   type TopicImage,
 } from './cluster-image.ts'
 import { computeElr, minIsrOf } from './eligible-replicas.ts'
 import { type Cause, DETAIL_MAX_CHARACTERS, type MetadataRecordOf } from './metadata-records.ts'
-import { topicConfigOf } from './settings/topic-configs.ts'
 import {
-  type ElrElection,
-  electableReplicaWithLongestLog,
   electFromElr,
   sameTruncations,
   type TruncatedLogEnd,
@@ -41,8 +39,6 @@ export interface PartitionChange extends TopicAndPartitionImage {
   readonly distrusted?: readonly NodeId[]
   /** The replicas whose logs crash recovery truncated, including newly reported ones; replaces the partition's list. */
   readonly droppedTails?: readonly TruncatedLogEnd[]
-  /** Whether to honor the topic's `unclean.leader.election.enable`. Default true. */
-  readonly mayBeUnclean?: boolean
   /** Elect a new leader even though the current one stays in the ISR. Default false. */
   readonly handsOver?: boolean
   readonly cause: Cause
@@ -74,8 +70,9 @@ export function brokerEligibilityWithOverride(
  * A broker that no longer serves leaves the ISR, even as its last member; below min.insync.replicas it moves to the ELR. The
  * leader is kept while it is in the ISR, unless `handsOver` is set. Otherwise the election picks, in replica order:
  * - an electable ISR member;
- * - else an ELR member (see `electFromElr`), which becomes the only ISR member;
- * - else, if the topic allows unclean elections, any electable replica.
+ * - else an ELR member (see `electFromElr`), which becomes the only ISR member.
+ *
+ * Any other choice needs the logs of the replicas, and is left to decide-unclean-recovery.ts.
  *
  * A reassignment that was only waiting for a leader completes here.
  */
@@ -94,38 +91,30 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
   }
   const { elr, lastKnownElr } = computeElr(partition, { isr: [], minIsr, distrusted })
   const tails = change.droppedTails ?? partition.droppedTails
-  const election: ElrElection = { replicas, elr, tails, mayLead: brokers.mayLead }
-  const inElr = electFromElr(election)
+  const inElr = electFromElr({ replicas, elr, tails, mayLead: brokers.mayLead })
   if (inElr !== null) {
-    const cause =
-      inElr.longestTruncatedLog === null
-        ? change.cause
-        : longestLogElectionCause(change.cause, inElr.longestTruncatedLog, elr)
-    return electAsOnlyIsrMember({ ...change, cause }, inElr.leader)
+    const { leader, longestTruncatedLog } = inElr
+    if (longestTruncatedLog === null) return electAsOnlyIsrMember(change, leader)
+    // With no replica outside the ELR, the metadata has the ends of all logs.
+    if (elr.length === replicas.length) return electLongestLog(change, longestTruncatedLog)
   }
-  const uncleanLeader = allowsUncleanElection(change)
-    ? (electableReplicaWithLongestLog(election) ??
-      nonObserverReplicas(partition).find(
-        (brokerId) => brokers.mayLead(brokerId) && !distrusted.includes(brokerId),
-      ))
-    : undefined
-  return uncleanLeader === undefined
-    ? changeRecordIfDifferent(change, { leader: null, isr: [], elr, lastKnownElr })
-    : electUnclean(change, uncleanLeader)
+  return changeRecordIfDifferent(change, { leader: null, isr: [], elr, lastKnownElr })
 }
 
-function allowsUncleanElection({ topic, mayBeUnclean = true }: PartitionChange): boolean {
-  return mayBeUnclean && topicConfigOf(topic.configs).uncleanLeaderElection
-}
-
-/** Marks the election as possible data loss, since the truncated log tails may have held acknowledged records. */
-function longestLogElectionCause(cause: Cause, longest: TruncatedLogEnd, elr: readonly NodeId[]): Cause {
+/**
+ * Elects the longest log after crash recovery has truncated those of all ELR members. Marks the election as possible data loss,
+ * since the truncated tails may have held acknowledged records.
+ */
+export function electLongestLog(change: PartitionChange, longest: TruncatedLogEnd): PartitionChanged | null {
+  const { partition, cause } = change
   const { brokerId, leaderEpoch, endOffset } = longest
+  const elr = partition.replicas.filter((id) => isInIsrOrElr(partition, id))
   const detail =
     `possible data loss, if records in all of them were damaged: the logs of all eligible replicas [${elr.join(', ')}] were ` +
     `cut off at an unclean start, and broker ${brokerId} has the longest (leader epoch ${leaderEpoch}, end ${endOffset}); ` +
     cause.detail
-  return { ...cause, kind: 'longest-log', detail: detail.slice(0, DETAIL_MAX_CHARACTERS) }
+  const marked: Cause = { ...cause, kind: 'longest-log', detail: detail.slice(0, DETAIL_MAX_CHARACTERS) }
+  return electAsOnlyIsrMember({ ...change, cause: marked }, brokerId)
 }
 
 function changeAndFinishReassignment(
@@ -135,13 +124,17 @@ function changeAndFinishReassignment(
   return changeRecordIfDifferent(change, maybeCompleteReassignment(change, state))
 }
 
+/** An elected observer becomes a regular replica. */
 function electAsOnlyIsrMember(change: PartitionChange, leader: NodeId): PartitionChanged | null {
   const { topic, partition, distrusted = [] } = change
   const isr = [leader]
+  const observers = partition.observers.filter((observer) => observer !== leader)
+  const minIsr = minIsrOf(topic, { ...partition, observers })
   return changeAndFinishReassignment(change, {
     leader,
     isr,
-    ...computeElr(partition, { isr, minIsr: minIsrOf(topic, partition), distrusted }),
+    observers,
+    ...computeElr(partition, { isr, minIsr, distrusted }),
   })
 }
 

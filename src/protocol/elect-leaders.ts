@@ -9,6 +9,16 @@ import { boolean, integer, list, nullable, oneOf, struct, text } from '../schema
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
+export const partitionElectionSchema = struct({
+  partition: partitionIndexSchema,
+  /** Why the election failed; null if the requested replica is the leader. */
+  error: errorOrNoneSchema,
+  leader: nullable(nodeIdSchema),
+  leaderEpoch: leaderEpochSchema,
+  /** Whether the leader may lack acknowledged records. */
+  unclean: boolean(),
+})
+
 export const electLeaders = defineApi({
   key: 43,
   name: 'elect-leaders',
@@ -28,24 +38,13 @@ export const electLeaders = defineApi({
      * partition without a leader, a replica that may lack acknowledged records; the missing records are lost.
      */
     election: oneOf(['preferred', 'replica', 'unclean']),
-    /** The replica to elect. null for `preferred`; for `unclean`, null selects the first live replica. */
+    /** The replica to elect. null for `preferred`; for `unclean`, null selects the live replica with the most recent log. */
     replica: nullable(nodeIdSchema),
     timeoutMs: integer(0, 300_000),
   }),
   response: struct({
     metadataOffset: metadataOffsetSchema,
-    partitions: list(
-      struct({
-        partition: partitionIndexSchema,
-        /** Why the election failed; null if the requested replica is the leader. */
-        error: errorOrNoneSchema,
-        leader: nullable(nodeIdSchema),
-        leaderEpoch: leaderEpochSchema,
-        /** Whether the leader may lack acknowledged records. */
-        unclean: boolean(),
-      }),
-      PARTITIONS_PER_TOPIC_MAX,
-    ),
+    partitions: list(partitionElectionSchema, PARTITIONS_PER_TOPIC_MAX),
   }),
   errors: [
     'UNKNOWN_TOPIC_OR_PARTITION',

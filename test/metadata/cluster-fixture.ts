@@ -204,7 +204,9 @@ export function violations(image: ClusterImage): readonly string[] {
       const electable = [...isr, ...awaited].filter((brokerId) => isBrokerActive(image.brokers.get(brokerId)))
       if (!state.droppedTails.every(({ brokerId }) => elr.includes(brokerId)))
         broken('a tail of a broker that is not in the ELR')
-      if (leader === null && electable.length > 0)
+      // Truncated logs must first be compared with those of the other replicas.
+      const needsLogs = state.droppedTails.length === elr.length && elr.length < replicas.length
+      if (leader === null && electable.length > 0 && !needsLogs)
         broken('the partition has no leader although a live broker could')
     }
   }

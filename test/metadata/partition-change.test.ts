@@ -18,11 +18,10 @@ interface Change {
   /** Default 2. */
   readonly minIsr?: number
   readonly unclean?: boolean
-  readonly mayBeUnclean?: boolean
 }
 
 function outcome(before: Before, change: Change): string {
-  const { live, stopping = [], distrusted = [], minIsr = 2, unclean = false, mayBeUnclean = true } = change
+  const { live, stopping = [], distrusted = [], minIsr = 2, unclean = false } = change
   const configs = new Map([
     ['min.insync.replicas', String(minIsr)],
     ['unclean.leader.election.enable', String(unclean)],
@@ -52,13 +51,11 @@ function outcome(before: Before, change: Change): string {
     ...(change.cut === undefined
       ? {}
       : { droppedTails: withTruncatedLogEnd(partition.droppedTails, change.cut) }),
-    mayBeUnclean,
     cause: CAUSE,
   })
   if (record === null) return 'no change'
   expect(record).toMatchObject({ topicId: TOPIC, partition: 7, synced: true })
   const kinds: Readonly<Record<string, string>> = {
-    'unclean-election': 'unclean: ',
     'longest-log': 'longest: ',
   }
   const kind = kinds[record.cause.kind]
@@ -184,7 +181,7 @@ describe('REP-30: logs that were cut off at an unclean start', () => {
     leaderEpoch,
     endOffset,
   })
-  const none = { leader: null, isr: [], elr: [1, 2] }
+  const none = { leader: null, isr: [], elr: [1, 2], replicas: [1, 2] }
   const three = { leader: null, isr: [], elr: [1, 2, 3] }
   it.each<[string, Before, Change, string]>([
     [
@@ -242,14 +239,14 @@ describe('REP-30: logs that were cut off at an unclean start', () => {
       'leader none isr empty elr 1,2,3 cut 1@4:17,2@4:18 epochs 5/10',
     ],
     [
-      'the third has lost its log: the longest of the others leads',
+      'the third has lost its end, but may still have the most: the logs must be compared',
       { ...three, droppedTails: [cut(1, 4, 17), cut(2, 4, 18)] },
       { live: [1, 2], distrusted: [3] },
-      'longest: leader 2 isr 2 elr 1 lost 3 cut 1@4:17 epochs 6/10',
+      'leader none isr empty elr 1,2 lost 3 cut 1@4:17,2@4:18 epochs 5/10',
     ],
     [
-      'the only eligible one was cut off: it leads',
-      { leader: null, isr: [], elr: [1] },
+      'the only replica was cut off: it leads',
+      { leader: null, isr: [], elr: [1], replicas: [1] },
       { live: [1], minIsr: 1, cut: cut(1, -1, 0) },
       'longest: leader 1 isr 1 epochs 6/10',
     ],
@@ -277,12 +274,6 @@ describe('REP-30: logs that were cut off at an unclean start', () => {
       { live: [2] },
       'leader none isr empty elr 1,2 cut 2@4:17 epochs 6/10',
     ],
-    [
-      'an unclean election is allowed: the longest of those alive leads',
-      { ...three, droppedTails: [cut(1, 4, 17), cut(2, 4, 18)] },
-      { live: [1, 2], unclean: true },
-      'unclean: leader 2 isr 2 lost 1,3 epochs 6/10',
-    ],
   ])('%s', (_what, before, change, expected) => {
     expect(outcome(before, change)).toBe(expected)
   })
@@ -297,7 +288,7 @@ describe('REP-30: logs that were cut off at an unclean start', () => {
     }
     const partition: PartitionImage = {
       partition: 7,
-      replicas: [1, 2, 3],
+      replicas: [1, 2],
       leader: null,
       isr: [],
       leaderEpoch: 5,
@@ -324,12 +315,7 @@ describe('an unclean election', () => {
   const allowed = { live: [3], unclean: true }
   it.each<[string, Before, Change, string]>([
     ['the topic does not allow it', lost, { live: [3] }, 'no change'],
-    [
-      'the topic allows it: any replica leads, alone, and no other replica is eligible',
-      lost,
-      allowed,
-      'unclean: leader 3 isr 3 lost 1,2 epochs 6/10',
-    ],
+    ['the topic allows it: the logs must be compared first', lost, allowed, 'no change'],
     [
       'an eligible one is preferred',
       lost,
@@ -342,7 +328,6 @@ describe('an unclean election', () => {
       { ...allowed, distrusted: [1, 3] },
       'leader none isr empty lost 1,2 epochs 5/10',
     ],
-    ['the change is not to bring one about', lost, { ...allowed, mayBeUnclean: false }, 'no change'],
   ])('%s', (_what, before, change, expected) => {
     expect(outcome(before, change)).toBe(expected)
   })

@@ -152,6 +152,11 @@ export class Partition implements TopicPartition, Tickable {
     return Math.min(range.endOffset, role.highWatermark)
   }
 
+  /** Whether the partition has followed the metadata into a leader epoch without a leader, so that its log no longer grows. */
+  isWithoutRoleIn(leaderEpoch: LeaderEpoch): boolean {
+    return this.#role === null && this.#leaderEpoch === leaderEpoch
+  }
+
   /** Deletes the whole segments below the offset and `localDeletableBelow`. Their records stay in the log. */
   async deleteLocalBefore(offset: Offset): Promise<void> {
     const { log } = this

@@ -1,5 +1,4 @@
 import { createReadStream } from 'node:fs'
-import { createInterface } from 'node:readline'
 import { addAbortSignal } from 'node:stream'
 import type { Command } from 'commander'
 import type { Admin } from '../../client/admin/admin.ts'
@@ -8,6 +7,7 @@ import { APPLY_FILE_MAX_BYTES } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { splitCommas } from '../access/acl-options.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { askForYes } from '../terminal/confirm.ts'
 import { examples } from '../terminal/help-text.ts'
 import { formatByteSize, formatCount, jsonLine, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
@@ -239,10 +239,5 @@ async function confirmDeletions(changes: readonly Change[], { options, terminal 
   // With --json no diff was shown, and with -f - the input is used up.
   if (!terminal.isInputTty || !terminal.isErrorTty || options.json === true || options.file[0] === '-')
     throw new UsageError(`pruning ${loss}; add --yes if you mean it. Nothing was changed.`)
-  terminal.stderr.write(`Pruning ${loss}. Type yes to go on: `)
-  const lines = createInterface({ input: terminal.stdin, signal: terminal.interrupted })
-  const answer = await lines[Symbol.asyncIterator]().next()
-  lines.close()
-  if (answer.done === true || answer.value.trim().toLowerCase() !== 'yes')
-    throw new VltavaError('ABORTED', 'The answer was not yes. Nothing was changed.')
+  await askForYes(terminal, `Pruning ${loss}`)
 }

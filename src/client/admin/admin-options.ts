@@ -105,7 +105,7 @@ export function resolveListTopics(input: ListTopicsOptions) {
 
 /**
  * Which replica to elect. `preferred`: the first of each partition. `replica`: the given in-sync one. `unclean`: for a leaderless
- * partition, one that may lack acknowledged records (with `replica` null, the first live one).
+ * partition, one that may lack acknowledged records (with `replica` null, the live one with the most recent log).
  */
 export type LeaderElection =
   | { readonly kind: 'preferred' }
@@ -152,6 +152,35 @@ export function resolveElectLeaders(input: ElectLeadersOptions) {
   const { topic, ...rest } = requireObject(input, ELECT_LEADERS_SIGNATURE)
   requireTopicName(topic, 'electLeaders')
   return { topic, ...resolveOptions(ELECT_LEADERS_OPTIONS, rest, ELECT_LEADERS_SIGNATURE) }
+}
+
+const PLAN_UNCLEAN_ELECTIONS_OPTIONS = {
+  /** The topic whose offline partitions to plan for. Default (null): all topics, including internal ones. */
+  topic: customOption<string | null>({
+    fallback: null,
+    allowed: 'the name of a topic, or null for all',
+    check: (value) => value === null || typeof value === 'string',
+  }),
+  /** Only these partitions of `topic`. Default (null): all that have no leader. */
+  partitions: partitionsOption,
+  /** The replica to elect. Default (null): the live one with the most recent log. */
+  replica: customOption<NodeId | null>({
+    fallback: null,
+    allowed: 'a broker id, or null',
+    check: (value) => value === null || isNonNegativeInteger(value),
+  }),
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `admin.planUncleanElections`. */
+export type PlanUncleanElectionsOptions = OptionsInput<typeof PLAN_UNCLEAN_ELECTIONS_OPTIONS>
+
+export function resolvePlanUncleanElections(input: PlanUncleanElectionsOptions) {
+  const options = resolveOptions(PLAN_UNCLEAN_ELECTIONS_OPTIONS, input, 'planUncleanElections')
+  if (options.topic !== null) requireTopicName(options.topic, 'planUncleanElections')
+  else if (options.partitions !== null)
+    throw new VltavaError('INVALID_ARGUMENT', 'planUncleanElections: partitions needs a topic.')
+  return options
 }
 
 /** `'beginning'`: the log start offset. `'end'`: where consumers stop. `{ timestampMs }`: the first record at or after it. */

@@ -33,6 +33,7 @@ import {
   type ListOffsetsOptions,
   type ListTopicsOptions,
   offsetSpecAt,
+  type PlanUncleanElectionsOptions,
   type ReadMetadataLogOptions,
   type ReplicaRoleOptions,
   resolveCreateTopic,
@@ -40,6 +41,7 @@ import {
   resolveElectLeaders,
   resolveListOffsets,
   resolveListTopics,
+  resolvePlanUncleanElections,
   resolveReadMetadataLog,
   resolveReplicaRole,
   type TimeoutOptions,
@@ -84,6 +86,13 @@ import {
 import { TimerAdmin } from './timers/timer-admin.ts'
 import { TokenAdmin } from './token-admin.ts'
 import { TransactionAdmin } from './transaction-admin.ts'
+import {
+  carryOutElectionPlans,
+  checkElectionPlans,
+  fetchElectionPlans,
+  type UncleanElectionPlan,
+  type UncleanLeaderElected,
+} from './unclean-elections.ts'
 import { UserAdmin } from './user-admin.ts'
 
 const METADATA_LOG_PAGE_BYTES = 1024 * 1024
@@ -293,6 +302,7 @@ export class Admin {
 
   /**
    * Elects leaders for partitions of a topic, by default the preferred ones. Per-partition errors are returned in the results.
+   * An unclean election refuses a named replica that has less than another live one; `planUncleanElections` allows it.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT
    */
   async electLeaders(options: ElectLeadersOptions): Promise<readonly LeaderElected[]> {
@@ -306,6 +316,35 @@ export class Admin {
         error: error === null ? null : call.withUnknownOutcome(fromWireError(error)),
       }))
     })
+  }
+
+  /**
+   * Compares the replicas of partitions that have no leader, and returns which an unclean election would choose and what the
+   * others would lose. Changes nothing. The timeout applies to each 1,000 partitions.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_ARGUMENT, UNSUPPORTED_VERSION
+   */
+  async planUncleanElections(
+    options: PlanUncleanElectionsOptions = {},
+  ): Promise<readonly UncleanElectionPlan[]> {
+    const { timeoutMs, signal, ...selection } = resolvePlanUncleanElections(options)
+    const call = startCall(this.#context, { timeoutMs, signal }, 'planUncleanElections')
+    return await fetchElectionPlans(call, selection)
+  }
+
+  /**
+   * Carries out plans from `planUncleanElections`, and so accepts the loss that they list. A partition is left as it is if it
+   * would now lose more, or if a replica that was down has returned with more. Per-partition errors are returned in the results.
+   * The timeout applies to each 1,000 partitions.
+   * @throws VltavaError INVALID_ARGUMENT, UNSUPPORTED_VERSION
+   */
+  async electUncleanLeaders(
+    plans: readonly UncleanElectionPlan[],
+    options: TimeoutOptions = {},
+  ): Promise<readonly UncleanLeaderElected[]> {
+    checkElectionPlans(plans)
+    return await startCall(this.#context, options, 'electUncleanLeaders').run((call) =>
+      carryOutElectionPlans(call, plans),
+    )
   }
 
   /**

@@ -15,6 +15,7 @@ import type {
   TopicId,
 } from '../../model/ids.ts'
 import { MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
+import { electionCommand, offlineCause, offlineRemedy } from '../../model/offline-cause.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { clusterMetadata, metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
@@ -61,33 +62,6 @@ export interface PartitionView {
   readonly cutOff: readonly NodeId[]
   /** The replicas that are observers: they replicate asynchronously and never join the ISR. */
   readonly observers: readonly NodeId[]
-}
-
-export function offlineReason({
-  isr,
-  elr,
-  lastKnownElr,
-  cutOff,
-}: Pick<PartitionView, 'isr' | 'elr' | 'lastKnownElr' | 'cutOff'>): string {
-  const eligible = [...isr, ...elr]
-  const intact = eligible.filter((brokerId) => !cutOff.includes(brokerId))
-  if (intact.length > 0) {
-    const cut =
-      cutOff.length === 0
-        ? ''
-        : `; the logs of [${cutOff.join(', ')}] were cut off at an unclean start, and the longest leads once all of the ELR were`
-    return `offline partition: waiting for brokers [${intact.join(', ')}] (ELR)${cut}`
-  }
-  if (eligible.length > 0) {
-    return (
-      `offline partition: the logs of all brokers [${eligible.join(', ')}] (ELR) were cut off at an unclean start; waiting for the ` +
-      'one with the longest log'
-    )
-  }
-  return (
-    `offline partition: no replica is known to hold all acknowledged records. Brokers [${lastKnownElr.join(', ')}] were the last ` +
-    'that did; an operator can have one of the replicas elected (vltava partition elect --unclean), and what it lacks is lost'
-  )
 }
 
 export interface TopicView {
@@ -274,6 +248,16 @@ export class ClusterView {
 export function leaderOf(view: ClusterView, topic: TopicView, partition: PartitionIndex): BrokerView | null {
   const leader = topic.partitions[partition]?.leader ?? null
   return leader === null ? null : view.broker(leader)
+}
+
+/** The cache may know that the leader has gone before it knows why. The error then names no cause. */
+export function noLeaderError(view: ClusterView, name: string, partition: PartitionIndex): VltavaError {
+  const state = view.topic(name)?.partitions[partition]
+  const isAlive = (brokerId: NodeId): boolean => view.broker(brokerId)?.fenced === false
+  const cause = state?.leader === null && state.isr.length === 0 ? offlineCause(state, isAlive) : null
+  const remedy = cause === null ? '' : ` ${offlineRemedy(cause, electionCommand(name, partition))}`
+  const detail = `Partition ${partition} of topic "${name}" has no leader at the moment.${remedy}`
+  return new VltavaError('LEADER_NOT_AVAILABLE', detail)
 }
 
 function hasSameLeaders(a: TopicView | undefined, b: TopicView | undefined): boolean {

@@ -5,7 +5,7 @@ import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
 import type { Call } from './call.ts'
-import { type BrokerView, leaderOf, type TopicView } from './cluster-view.ts'
+import { type BrokerView, leaderOf, noLeaderError, type TopicView } from './cluster-view.ts'
 import { ATTEMPT_TIMEOUT_MS, fetchTopic, type TopicSnapshot, toBroker } from './routes.ts'
 import type { LogBounds, OffsetSpec } from './start-position.ts'
 
@@ -38,8 +38,7 @@ export async function queryOffsets(
     if (outdated !== null) {
       results.set(partition, outdated)
     } else if (leader === null) {
-      const detail = `Partition ${partition} of topic "${topic.name}" has no leader at the moment.`
-      results.set(partition, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+      results.set(partition, noLeaderError(view, topic.name, partition))
     } else {
       byLeader.set(leader, [...(byLeader.get(leader) ?? []), partition])
     }

@@ -10,6 +10,7 @@ import {
   ClusterView,
   leaderOf,
   type MetadataResponse,
+  noLeaderError,
   type TopicView,
   UNKNOWN_TOPIC_WAIT_MS,
   unknownTopicError,
@@ -72,8 +73,7 @@ export function toLeader(
       const { view, topic } = await fetchTopic(call, name)
       requirePartitionExists(name, partition, topic.partitions.length)
       const leader = leaderOf(view, topic, partition)
-      if (leader === null)
-        return new VltavaError('LEADER_NOT_AVAILABLE', `Partition ${partition} of "${name}" has no leader.`)
+      if (leader === null) return noLeaderError(view, name, partition)
       const target = { topicId: topic.topicId, currentLeaderEpoch: topic.partitions[partition]!.leaderEpoch }
       const timeoutMs = Math.min(attemptTimeoutMs, call.context.settings.requestTimeoutMs)
       return await dial(call, leader)

@@ -6,7 +6,7 @@ import { fromWireError } from '../../protocol/error-schema.ts'
 import type { fetch } from '../../protocol/fetch.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { TopicView } from '../cluster/cluster-view.ts'
+import { noLeaderError, type TopicView } from '../cluster/cluster-view.ts'
 import { queryOffsets } from '../cluster/partition-offsets.ts'
 import { resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
 import { type TopicIdentity, topicIdentity } from '../common/token.ts'
@@ -123,9 +123,8 @@ export class TopicFetch {
     let { earliestRetryAtMs } = plan
     for (const state of plan.leaderlessPartitions) {
       const { retry } = state.fetch
-      const detail = `Partition ${state.partition} of topic "${this.name}" has no leader at the moment.`
       retry.recordAttempt(topic.partitions[state.partition]?.leaderEpoch ?? retry.lastAttemptEpoch)
-      this.#errorHandler.handleLeaderError(state, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+      this.#errorHandler.handleLeaderError(state, noLeaderError(metadata.view, this.name, state.partition))
       earliestRetryAtMs = Math.min(earliestRetryAtMs, retry.notBeforeMs)
     }
     for (const state of plan.withStaleLeaderEpoch) {

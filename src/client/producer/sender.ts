@@ -3,7 +3,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { produce } from '../../protocol/produce.ts'
 import type { ConnectionPool } from '../cluster/client-context.ts'
-import { type BrokerView, leaderOf, type PartitionView } from '../cluster/cluster-view.ts'
+import { type BrokerView, leaderOf, noLeaderError, type PartitionView } from '../cluster/cluster-view.ts'
 import { isAuthenticationError } from '../cluster/retry.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
@@ -198,9 +198,8 @@ export class Sender {
     }
     const broker = leaderOf(metadata.view, view, partition)
     if (broker !== null) return broker
-    const detail = `Partition ${partition} of topic "${name}" has no leader at the moment.`
     queue.retryState.recordAttempt(queue.view.leaderEpoch)
-    this.#resultHandler.couldNotSend(queue, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+    this.#resultHandler.couldNotSend(queue, noLeaderError(metadata.view, name, partition))
     this.#dialOtherReplicas(queue.view)
     return null
   }

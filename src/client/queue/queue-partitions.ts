@@ -1,9 +1,10 @@
 // The partitions of a queue consumer's topics, grouped by leader. It follows leader changes, added partitions and re-created topics,
 // and leaves out a partition while it backs off after an error.
-import { VltavaError } from '../../model/errors.ts'
+import type { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, PartitionIndex, TopicId } from '../../model/ids.ts'
 import {
   type BrokerView,
+  noLeaderError,
   type TopicView,
   UNKNOWN_TOPIC_WAIT_MS,
   unknownTopicError,
@@ -219,7 +220,7 @@ export class QueuePartitions {
     for (const partition of this.#topics.flatMap(({ partitions }) => partitions)) {
       const broker = partition.leader === null ? null : metadata.view.broker(partition.leader)
       if (broker === null) {
-        markFailed(partition, noLeaderError(partition), nowMs)
+        markFailed(partition, noLeaderError(metadata.view, partition.topic, partition.partition), nowMs)
         metadata.requestRefresh()
       } else if (partition.notBeforeMs > nowMs) {
         this.#outdatedAtMs = Math.min(this.#outdatedAtMs, partition.notBeforeMs)
@@ -262,9 +263,4 @@ function toTarget(broker: BrokerView, all: readonly QueuePartition[]): FetchTarg
     key: JSON.stringify([topics, all.map(({ leaderEpoch }) => leaderEpoch)]),
     needsProbe: all.some(({ needsProbe }) => needsProbe),
   }
-}
-
-function noLeaderError({ topic, partition }: QueuePartition): VltavaError {
-  const detail = `Partition ${partition} of topic "${topic}" has no leader at the moment.`
-  return new VltavaError('LEADER_NOT_AVAILABLE', detail)
 }

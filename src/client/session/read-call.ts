@@ -4,7 +4,7 @@ import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { partitionForKey } from '../../record/key-partition.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
+import { type BrokerView, leaderOf, noLeaderError, type TopicView } from '../cluster/cluster-view.ts'
 import { brokerTimeoutMs, retryAction, retryDelayMs } from '../cluster/retry.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import type { CallAbort } from '../common/abort.ts'
@@ -123,7 +123,7 @@ export class ReadCall {
     const { from, maxBytes, isolation } = options
     const range = { from: toWireStart(from), limit, maxBytes, isolation }
     try {
-      if (broker === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
+      if (broker === null) throw noLeaderError(context.metadata.view, topic.name, partition)
       const request = { broker, topic, partition, tokenPositions, range, maxWaitMs, timeoutMs }
       return { ...(await readReplica(context, request, this.#call.abort)), brokerId: broker.brokerId }
     } catch (thrown) {

@@ -42,6 +42,7 @@ import {
   findTransactionCoordinator,
   initTransactions,
 } from '../../protocol/transactions/transactions.ts'
+import { electUncleanLeaders, planUncleanElections } from '../../protocol/unclean-elections.ts'
 import { ACTIONS, type QuotaClass } from './actions.ts'
 import { BACKUP_POLICIES } from './backup-policies.ts'
 import {
@@ -202,6 +203,8 @@ const CLUSTER_POLICIES: readonly Policy[] = [
   ...policiesWithoutTarget(ACTIONS.describeCluster, [describeUsers, describeAcls]),
   ...policiesWithoutTarget(ACTIONS.alterCluster, [
     electLeaders,
+    planUncleanElections,
+    electUncleanLeaders,
     changeReplicaRole,
     alterPartitionReassignments,
     alterReplicationFactor,

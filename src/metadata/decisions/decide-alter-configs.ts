@@ -10,18 +10,12 @@ import { checkExistingTopicName, isCoordinatorTopic, TIMERS_TOPIC } from '../../
 import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
 import { computeElr, type ElrState, minIsrOf } from '../eligible-replicas.ts'
 import type { Cause } from '../metadata-records.ts'
-import {
-  brokerEligibility,
-  changePartition,
-  type PartitionChanged,
-  unconditionalChangeRecord,
-} from '../partition-change.ts'
+import { type PartitionChanged, unconditionalChangeRecord } from '../partition-change.ts'
 import {
   type ConfigMap,
   checkTopicConfigValue,
   flushMessagesOf,
   toConfigList,
-  topicConfigOf,
 } from '../settings/topic-configs.ts'
 import { configResolver, topicDefaultsOf } from '../settings/topic-defaults.ts'
 import { enableKafkaTopicsRecords } from './decide-kafka-topics.ts'
@@ -63,7 +57,7 @@ export function decideAlterTopicConfigs(
     ...enabling,
     ...tiering,
     { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(overrides), cause },
-    ...reconfigurePartitions(context, { before: topic, after: { ...topic, overrides, configs }, cause }),
+    ...reconfigurePartitions({ before: topic, after: { ...topic, overrides, configs }, cause }),
   ])
 }
 
@@ -127,17 +121,11 @@ interface TopicConfigChange {
 }
 
 /** The partition changes that must be in the same batch as a change of the topic's configs. */
-export function reconfigurePartitions(
-  context: DecisionContext,
-  change: TopicConfigChange,
-): readonly PartitionChanged[] {
-  return change.before.partitions.flatMap(
-    (partition) => reconfigurePartition(context, change, partition) ?? [],
-  )
+export function reconfigurePartitions(change: TopicConfigChange): readonly PartitionChanged[] {
+  return change.before.partitions.flatMap((partition) => reconfigurePartition(change, partition) ?? [])
 }
 
 function reconfigurePartition(
-  { image }: DecisionContext,
   { before, after, cause }: TopicConfigChange,
   partition: PartitionImage,
 ): PartitionChanged | null {
@@ -146,10 +134,6 @@ function reconfigurePartition(
   const startsAckingBeforeFsync = flushMessagesOf(before.configs) === 1 && flushMessagesOf(after.configs) > 1
   const synced = partition.synced && !startsAckingBeforeFsync
   const target = { topic: after, partition: { ...partition, synced }, cause }
-  if (enablesUncleanElection(before, after) && partition.leader === null) {
-    const elected = changePartition({ ...target, brokers: brokerEligibility(image) })
-    if (elected !== null) return elected
-  }
   if (!minIsrChanged && !startsAckingBeforeFsync) return null
   return unconditionalChangeRecord(target, {
     ...target.partition,
@@ -165,9 +149,4 @@ function elrAfterConfigChange(partition: PartitionImage, minIsr: number, minIsrC
   const { isr, elr, lastKnownElr, leader } = partition
   if (!minIsrChanged || leader === null) return { elr, lastKnownElr }
   return computeElr(partition, { isr, minIsr, distrusted: elr })
-}
-
-function enablesUncleanElection(before: TopicImage, after: TopicImage): boolean {
-  const isOn = ({ configs }: TopicImage): boolean => topicConfigOf(configs).uncleanLeaderElection
-  return isOn(after) && !isOn(before)
 }

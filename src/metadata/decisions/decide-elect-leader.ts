@@ -1,7 +1,6 @@
 // Manual and preferred leader elections. An unclean one must be requested explicitly, and is recorded as possible data loss.
-import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
+import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import type { BrokerHealth } from '../broker-health.ts'
 import {
@@ -13,14 +12,19 @@ import {
   topicNamed,
 } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
+import { changeRecordIfDifferent, type TopicAndPartitionImage } from '../partition-change.ts'
+import type { LogSurvey } from '../replica-logs.ts'
+import { elrMembersAwaitedAsLeader } from '../truncated-log-ends.ts'
+import { electWithoutPlan } from './decide-unclean-election.ts'
+import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 import {
-  changeRecordIfDifferent,
-  electUnclean,
-  type PartitionChanged,
-  type TopicAndPartitionImage,
-} from '../partition-change.ts'
-import { electableReplicaWithLongestLog, elrMembersAwaitedAsLeader } from '../truncated-log-ends.ts'
-import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
+  describePartition,
+  type ElectionOutcome,
+  type ElectLeadersResult,
+  electionResult,
+  electionsDecision,
+  unknownPartitionResult,
+} from './election-results.ts'
 
 /** `preferred`: the first replica. `replica`: a specific replica. `unclean`: a replica that may lack committed records. */
 type ElectionKind = 'preferred' | 'replica' | 'unclean'
@@ -34,23 +38,13 @@ export interface ElectLeaders {
   readonly replica: NodeId | null
 }
 
-interface PartitionElectionResult {
-  readonly partition: PartitionIndex
-  /** Null if the requested replica is now the leader. */
-  readonly error: PartitionError | null
-  readonly leader: NodeId | null
-  readonly leaderEpoch: LeaderEpoch
-  readonly unclean: boolean
-}
+const NO_SURVEY: LogSurvey = { reports: new Map(), isRunning: () => false }
 
-export interface ElectLeadersResult {
-  readonly metadataOffset: MetadataOffset
-  readonly partitions: readonly PartitionElectionResult[]
-}
-
+/** @param survey the logs of the replicas, without which an unclean election finds no leader */
 export function decideElectLeaders(
   context: DecisionContext,
   request: ElectLeaders,
+  survey: LogSurvey = NO_SURVEY,
 ): Decision<ElectLeadersResult> {
   const { image } = context
   const topic = topicNamed(image, checkExistingTopicName(request.topic))
@@ -60,31 +54,20 @@ export function decideElectLeaders(
       'A replica must be named to elect it, and must not be named to elect the preferred one.',
     )
   }
-  const records: MetadataRecord[] = []
   // Deduplicate the partitions, or two records would claim the same partition epoch.
   const wanted = new Set(request.partitions ?? topic.partitions.map(({ partition }) => partition))
-  const partitions = [...wanted].map((index) => {
+  const results = [...wanted].map((index) => {
     const partition = topic.partitions[index]
-    if (partition === undefined) {
-      const error = {
-        code: 'UNKNOWN_TOPIC_OR_PARTITION',
-        detail: noSuchPartitionMessage(topic, index),
-      } as const
-      return { partition: index, error, leader: null, leaderEpoch: 0, unclean: false }
-    }
-    const outcome = elect(context, { target: { topic, partition }, request })
-    const record = 'error' in outcome ? null : outcome.record
-    if (record !== null) records.push(record)
-    return {
-      partition: index,
-      error: 'error' in outcome ? outcome.error : null,
-      leader: (record ?? partition).leader,
-      leaderEpoch: (record ?? partition).leaderEpoch,
-      unclean: record?.cause.kind === 'unclean-election',
-    }
+    if (partition === undefined) return unknownPartitionResult(index, noSuchPartitionMessage(topic, index))
+    const target = { topic, partition }
+    return electionResult(
+      partition,
+      request.election === 'unclean'
+        ? electWithoutPlan(context, { target, wanted: request.replica, survey })
+        : elect(context, { target, request }),
+    )
   })
-  const metadataOffset = records.length === 0 ? image.metadataOffset : context.nextOffset
-  return { records, response: { metadataOffset, partitions } }
+  return electionsDecision(context, results)
 }
 
 /** Elects each preferred replica that is active, in the ISR, and as healthy as the leader. */
@@ -126,13 +109,10 @@ export function hasLeaderImbalance(image: ClusterImage): boolean {
   return false
 }
 
-type ElectionOutcome = { readonly error: PartitionError } | { readonly record: PartitionChanged | null }
-
 function elect(
   context: DecisionContext,
   { target, request }: { readonly target: TopicAndPartitionImage; readonly request: ElectLeaders },
 ): ElectionOutcome {
-  if (request.election === 'unclean') return electUncleanly(context, { target, wanted: request.replica })
   const { partition } = target
   const isPreferred = request.election === 'preferred'
   const wanted = isPreferred ? nonObserverReplicas(partition)[0]! : request.replica!
@@ -148,49 +128,6 @@ function elect(
     `an operator had ${isPreferred ? 'the preferred replica' : `broker ${wanted}`} elected`,
   )
   return { record: changeRecordIfDifferent({ ...target, cause }, { ...partition, leader: wanted }) }
-}
-
-/**
- * Elects a leader that may lack committed records; a replica known to have them all would already be leader. Among replicas whose
- * logs were truncated by crash recovery, prefers the longest log.
- */
-function electUncleanly(
-  context: DecisionContext,
-  { target, wanted }: { readonly target: TopicAndPartitionImage; readonly wanted: NodeId | null },
-): ElectionOutcome {
-  const { partition } = target
-  const reject = (code: ErrorName, problem: string): ElectionOutcome => ({
-    error: { code, detail: `${describePartition(target)}: ${problem}` },
-  })
-  if (partition.leader !== null) {
-    const problem = `broker ${partition.leader} leads; an unclean election is only for a partition without a leader.`
-    return reject('ELECTION_NOT_NEEDED', problem)
-  }
-  if (wanted !== null && !partition.replicas.includes(wanted)) {
-    return reject('INVALID_REQUEST', `broker ${wanted} is none of its replicas.`)
-  }
-  const isActive = (brokerId: NodeId): boolean => isBrokerActive(context.image.brokers.get(brokerId))
-  const { elr, droppedTails: tails } = partition
-  const replicas = nonObserverReplicas(partition)
-  const leader =
-    wanted ??
-    electableReplicaWithLongestLog({ replicas, elr, tails, mayLead: isActive }) ??
-    replicas.find(isActive) ??
-    null
-  if (leader === null || !isActive(leader)) {
-    const observers = partition.observers.filter(isActive)
-    const orObserver =
-      observers.length === 0
-        ? ''
-        : `, or name one of the observers [${observers.join(', ')}], which lag behind`
-    const what =
-      wanted === null
-        ? `none of its replicas${observers.length === 0 ? '' : ' that vote'} is alive; start one first${orObserver}.`
-        : `broker ${wanted} is not alive; start it first.`
-    return reject('ELIGIBLE_LEADERS_NOT_AVAILABLE', what)
-  }
-  const cause = causeOf(context, 'operator', 'an operator ordered it')
-  return { record: electUnclean({ ...target, cause }, leader) }
 }
 
 function reasonReplicaIsUnelectable(
@@ -212,13 +149,10 @@ function reasonReplicaIsUnelectable(
     ...partition.isr,
     ...elrMembersAwaitedAsLeader({ elr: partition.elr, tails: partition.droppedTails }),
   ]
+  if (partition.leader === null && eligible.length === 0)
+    return 'may lack acknowledged records, as may every replica. See what an unclean election would lose (vltava partition elect --all --unclean).'
   return partition.leader === null
     ? `lacks acknowledged records, or may lack some. Start one of the brokers [${eligible.join(', ')}], which have them all; ` +
         'only when none of them can come back, order an unclean election.'
     : 'is not in the ISR; wait until it has caught up.'
-}
-
-function describePartition({ topic, partition }: TopicAndPartitionImage): string {
-  const { isr, elr } = partition
-  return `${topic.name}/${partition.partition} (ISR [${isr.join(', ')}], ELR [${elr.join(', ')}])`
 }

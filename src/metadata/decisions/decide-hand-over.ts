@@ -100,7 +100,6 @@ function leaderHandoverRecord(context: DecisionContext, handover: HandoverContex
       serves: (brokerId) => brokers.serves(brokerId) && stays(brokerId),
       mayLead: (brokerId) => brokerId === successor.brokerId,
     },
-    mayBeUnclean: false,
     handsOver: true,
     cause: causeOf(context, 'leader-handed-over', detail),
   })

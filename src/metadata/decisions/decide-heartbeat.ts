@@ -274,7 +274,7 @@ function decideShutdown(
   const records = [fencingRecord(broker, { shuttingDown: true, cause })]
   for (const target of partitionsOf(context.image)) {
     if (!target.partition.isr.includes(brokerId)) continue
-    const changed = changePartition({ ...target, brokers, mayBeUnclean: false, cause })
+    const changed = changePartition({ ...target, brokers, cause })
     if (changed !== null && changed.leader !== null) records.push(changed)
   }
   return { records, response: { fenced: false, mayShutDown: appliedByOthers >= context.nextOffset } }

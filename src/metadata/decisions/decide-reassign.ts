@@ -159,7 +159,9 @@ function cancelReassignment(
       `of them only [${isr.join(', ')}] are in sync, where min.insync.replicas asks for ${minIsr}.`,
     )
   }
-  if (isr.length + eligible.elr.length === 0) return reject('none of them surely has all records.')
+  // An added replica may hold the batch that crash recovery cut from the others.
+  const isIntact = (id: NodeId): boolean => !partition.droppedTails.some(({ brokerId }) => brokerId === id)
+  if (isr.length === 0 && !eligible.elr.some(isIntact)) return reject('none of them surely has all records.')
   // Cancelling must not remove replicas that are among the last few with all committed records.
   const eligibleCount = partition.isr.length + partition.elr.length
   if (isr.length + eligible.elr.length < Math.min(minIsr, eligibleCount)) {

@@ -52,7 +52,7 @@ export function recordsForNewDefaults(
     const configs = resolve(before)
     if (isSameConfigs(configs, before.configs)) continue
     checkNotCompacted(before, configs)
-    changes.push(...reconfigurePartitions(context, { before, after: { ...before, configs }, cause }))
+    changes.push(...reconfigurePartitions({ before, after: { ...before, configs }, cause }))
     if (changes.length > PARTITIONS_PER_DEFAULT_CHANGE_MAX)
       throw new VltavaError(
         'INVALID_CONFIG',

@@ -296,6 +296,11 @@ export const NODE_SETTINGS = {
     { unit: 's', fallback: 300, min: 0, max: DAY_MS / 1_000 },
     'How often the active controller moves leadership back to preferred replicas that are in sync. 0 turns this off.',
   ),
+  'unclean.leader.election.wait.ms': dynamicSetting(
+    'controller.uncleanElectionWaitMs',
+    { unit: 'ms', fallback: 10_000, min: 0, max: DAY_MS },
+    'How long the controller waits for replicas that are down before it elects one that may lack acknowledged records.',
+  ),
   'replica.lag.time.max.ms': dynamicSetting(
     'broker.replicaLagTimeMaxMs',
     { unit: 'ms', fallback: 30_000, min: 100, max: DAY_MS },

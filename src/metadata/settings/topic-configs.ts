@@ -106,7 +106,7 @@ export const TOPIC_SETTINGS = {
     values: ['true', 'false'],
     default: 'false',
     doc:
-      'Whether a replica that may lack acknowledged records is elected when no member of the ISR or the ELR is alive. With ' +
+      'Whether the live replica with the most recent log is elected when no member of the ISR or the ELR is alive. With ' +
       '`false` the partition waits, offline. With `true` records can be lost.',
   },
   'flush.ms': {

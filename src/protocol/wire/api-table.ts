@@ -68,6 +68,7 @@ import { createTransactionsTopic } from '../transactions/create-transactions-top
 import { verifyTransactions, writeMarkers } from '../transactions/peer-apis.ts'
 import { TRANSACTION_ADMIN_APIS } from '../transactions/transaction-admin.ts'
 import { endTransaction, findTransactionCoordinator, initTransactions } from '../transactions/transactions.ts'
+import { describeLogEnds, electUncleanLeaders, planUncleanElections } from '../unclean-elections.ts'
 
 export const APIS: readonly AnyApi[] = [
   produce,
@@ -173,6 +174,9 @@ export const APIS: readonly AnyApi[] = [
   resumeDeadLetters,
   enableShareGroups,
   listShareTopics,
+  describeLogEnds,
+  planUncleanElections,
+  electUncleanLeaders,
 ]
 
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))

@@ -68,6 +68,14 @@ export const CONTROLLER_METRICS: readonly MetricDefinition[] = [
         yield { labels: { state }, value: countWhere(nonVoters, (nonVoter) => nonVoter.state === state) }
     },
   },
+  {
+    ...controllerMetric(
+      'kafka_controller_controllerstats_uncleanleaderelections_total',
+      'Unclean elections by this node as the active controller. Each may have lost acknowledged records.',
+      ({ voter }) => voter?.controller.uncleanElectionCount ?? 0,
+    ),
+    type: 'counter',
+  },
   imageMetric('activebrokercount', 'Brokers that are not fenced.', ({ brokers }) =>
     countWhere(brokers.values(), ({ fenced }) => !fenced),
   ),

@@ -65,7 +65,7 @@ function recordRequests(): void {
 }
 
 const isChange = (api: string): boolean =>
-  !/^(count|describe|list|find|read|measure|survey|verify)-|^(cluster-metadata|create-token)$/.test(api)
+  !/^(count|describe|list|find|plan|read|measure|survey|verify)-|^(cluster-metadata|create-token)$/.test(api)
 
 describe('admin calls with a signal', () => {
   it('the tables of this file -> name every method', () => {

@@ -9,6 +9,11 @@ const user = { name: 'ada', password: 'a long password' }
 const acl = { principal: 'User:ada', operation: 'read', resource: 'topic', name: 't' } as const
 const scopes = [{ resource: 'topic', name: 't', access: 'read' }] as const
 
+export const OUTDATED_PLAN = {
+  ...{ topic: 'gone', topicId: 'A'.repeat(22), partition: 0, leaderEpoch: 1 },
+  ...{ leader: 1, replicas: [], error: null },
+}
+
 export const READS: Readonly<Record<string, Call>> = {
   describeCluster: (admin, options) => admin.describeCluster(options),
   describeConfigs: (admin, options) => admin.describeConfigs('t', options),
@@ -18,6 +23,7 @@ export const READS: Readonly<Record<string, Call>> = {
   listReassignments: (admin, options) => admin.listReassignments(options),
   listTopics: (admin, options) => admin.listTopics(options),
   permissions: (admin, options) => admin.permissions(options),
+  planUncleanElections: (admin, options) => admin.planUncleanElections(options),
   readMetadataLog: (admin, options) => admin.readMetadataLog(options),
   'acls.list': ({ acls }, options) => acls.list({}, options),
   'brokers.describeConfigs': ({ brokers }, options) => brokers.describeConfigs(2, options),
@@ -67,6 +73,7 @@ export const CHANGES: Readonly<Record<string, Call>> = {
   deleteTopic: (admin, options) => admin.deleteTopic('old', options),
   demoteReplica: (admin, options) => admin.demoteReplica({ ...replica, ...options }),
   electLeaders: (admin, options) => admin.electLeaders({ topic: 't', ...options }),
+  electUncleanLeaders: (admin, options) => admin.electUncleanLeaders([OUTDATED_PLAN], options),
   promoteReplica: (admin, options) => admin.promoteReplica({ ...replica, ...options }),
   reassignPartitions: (admin, options) =>
     admin.reassignPartitions([{ topic: 't', partition: 0, replicas: null }], options),

@@ -45,6 +45,21 @@ const reported = (code: string, severity: ProblemSeverity): Change =>
 const SILENT = { kind: 'silent', reason: 'refused' } as const
 
 describe('assessHealth', () => {
+  it('offline partitions with two causes -> a remedy for each, and no election of those that wait for a broker', () => {
+    const offline = [
+      { topic: 't', partition: 0, cause: { kind: 'complete-down', down: [2] } },
+      { topic: 't', partition: 1, cause: { kind: 'none-complete', down: [] } },
+    ] as const
+    const { problems } = assessHealth(
+      { ...HEALTHY, topics: { ...topic({ offline: 2 }).topics!, offline } },
+      false,
+    )
+    expect(problems).toMatchObject([
+      { advice: expect.stringContaining('Start broker 2'), command: 'vltava explain t/0' },
+      { command: 'vltava partition elect t --partition 1 --unclean' },
+    ])
+  })
+
   it.each<[string, Change, string]>([
     ['nothing', {}, 'healthy'],
     [

@@ -4,6 +4,7 @@
 import { text } from '../../../src/client/typed/text-codecs.ts'
 import type { Client, Topic } from '../../../src/index.ts'
 import type { VirtualCluster } from '../../scenarios/virtual-cluster.ts'
+import { OUTDATED_PLAN } from '../admin/admin-methods.ts'
 import { holdTransaction, withLostMarkers } from '../admin/held-transaction.ts'
 import { BILLING, DLQ, letter, RETRY, sendAll } from '../dead-letters/letters.ts'
 
@@ -76,6 +77,11 @@ export const CHANGING_METHODS: readonly Row[] = [
       const election = { kind: 'replica', replica: (await lastReplica(admin)).broker } as const
       throwFirstError(await admin.electLeaders({ topic: 't', partitions: [0], election, ...timeout }))
     },
+  ],
+  [
+    'admin.electUncleanLeaders',
+    'elect-unclean-leaders',
+    ({ admin }) => admin.electUncleanLeaders([OUTDATED_PLAN], timeout),
   ],
   ['admin.cluster.balance', 'elect-leaders', ({ admin }) => admin.cluster.balance(timeout)],
   ['admin.users.create', 'alter-user', ({ admin }) => admin.users.create(user)],

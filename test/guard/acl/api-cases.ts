@@ -191,6 +191,8 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['describe-transaction', ['describe transactional-id'], { transactionalId }],
   ['abort-transaction', ['write transactional-id'], { target: { type: 'id', transactionalId } }],
   ['elect-leaders', ['alter cluster'], { topic, partitions: null, election: 'preferred', replica: null }],
+  ['plan-unclean-elections', ['alter cluster'], { topic, partitions: null, replica: null, after: null }],
+  ['elect-unclean-leaders', ['alter cluster'], { plans: [] }],
   ['change-replica-role', ['alter cluster'], { topic, partition: 0, brokerId: 9, role: 'voter' }],
   ['alter-partition-reassignments', ['alter cluster'], { partitions: [] }],
   [

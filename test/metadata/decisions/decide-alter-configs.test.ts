@@ -6,6 +6,7 @@ import {
 } from '../../../src/metadata/decisions/decide-alter-configs.ts'
 import { decideAlterPartition } from '../../../src/metadata/decisions/decide-alter-partition.ts'
 import { decideFenceBroker } from '../../../src/metadata/decisions/decide-fence-broker.ts'
+import { recoverablePartitions } from '../../../src/metadata/decisions/decide-unclean-recovery.ts'
 import { imageDeltaForBroker } from '../../../src/metadata/image-delta.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import {
@@ -234,11 +235,12 @@ describe('flush.messages changes', () => {
 describe('unclean.leader.election.enable is turned on', () => {
   const setting = { 'unclean.leader.election.enable': 'true' }
 
-  it('a partition that waits for others, with a replica alive -> elected at once, recorded as possible data loss', () => {
+  it('a partition that waits for others, with a replica alive -> the controller may elect once it has the logs', () => {
     const image = fenced(withTopic(clusterOf([1, 2, 3]), [{ replicas: [1, 2, 3], isr: [1, 2] }]), 1, 2)
-    expect(show(partition(image))).toBe('leader none isr empty elr 1,2 epochs 2/2')
-    const next = altered(image, setting)
-    expect(partition(next)).toMatchObject({ leader: 3, isr: [3], elr: [], lastKnownElr: [1, 2] })
+    expect([...recoverablePartitions(image)]).toEqual([])
+    expect([...recoverablePartitions(altered(image, setting))]).toMatchObject([
+      { partition: partition(image) },
+    ])
   })
 
   it('no replica alive, or a leader there -> only the setting changes', () => {

@@ -23,13 +23,17 @@ import {
   withFencing,
   withTopic,
 } from '../cluster-fixture.ts'
+import { logOf, surveyOf } from '../survey-fixture.ts'
 import { allSaid, FULL, misses, type Said, saying, WELL } from './conditions-fixture.ts'
 
 const NAME = `name-of-${TOPIC}`
 
 function electing(image: ClusterImage, fields: Partial<ElectLeaders>) {
   const request = { topic: NAME, partitions: [0], election: 'replica' as const, replica: null, ...fields }
-  return decideElectLeaders(contextOf(image), request)
+  const logs = Object.fromEntries(
+    [1, 2, 3].flatMap((id) => (image.brokers.get(id)?.fenced === false ? [[id, logOf(`0:${6 + id}`)]] : [])),
+  )
+  return decideElectLeaders(contextOf(image), request, surveyOf(image, logs))
 }
 
 function outcome(image: ClusterImage, fields: Partial<ElectLeaders>): string {
@@ -175,7 +179,7 @@ describe('elect leaders: a partition without a leader', () => {
       cause: {
         kind: 'unclean-election',
         detail:
-          'possible data loss: replica 3 was elected uncleanly, with ISR [] and ELR [1, 2] not alive or cut off; an operator ordered it',
+          'possible data loss: replica 3 was elected uncleanly, with ISR [] and ELR [1, 2] not alive or cut off; an operator ordered it; log ends 1: down, 2: down, 3: 9',
       },
     })
   })

@@ -3,6 +3,7 @@ import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../src/metadata/decisions/decide-alter-partition.ts'
 import { decideFenceBroker } from '../../../src/metadata/decisions/decide-fence-broker.ts'
 import { decideHeartbeat, type Heartbeat } from '../../../src/metadata/decisions/decide-heartbeat.ts'
+import { recoverablePartitions } from '../../../src/metadata/decisions/decide-unclean-recovery.ts'
 import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,
@@ -281,17 +282,18 @@ describe('REP-30: a heartbeat that reports logs that were cut off', () => {
     expect(show(partition(silent))).toBe('leader none isr empty elr 1,2 cut 1@0:7 epochs 1/4')
   })
 
-  it('all have reported: the longest leads; one that was unfenced once and fenced since counts, too', () => {
+  it('all have reported: the longest may lead once the other replica is heard; one that was unfenced once and fenced since counts, too', () => {
     const both = registered(waiting, 2, { run: 2 })
     const next = decided(both, beat(both, { brokerId: 2, droppedTails: [{ ...tail, endOffset: 8 }] }))
-    expect(show(partition(next))).toBe('leader 2 isr 2 elr 1 cut 1@0:7 epochs 2/5')
+    expect(show(partition(next))).toBe('leader none isr empty elr 1,2 cut 1@0:7,2@0:8 epochs 1/5')
+    expect([...recoverablePartitions(next)]).toHaveLength(1)
     const shorter = { ...tail, endOffset: 6 }
     const without1 = registered(fenced(waiting, 1), 2, { run: 2 })
     const waits = decided(without1, beat(without1, { brokerId: 2, droppedTails: [shorter] }))
     expect(show(partition(waits))).toBe('leader none isr empty elr 1,2 cut 1@0:7,2@0:6 epochs 1/5')
     const again = registered(waits, 1, { run: 3 })
     const led = decided(again, beat(again, { brokerId: 1, droppedTails: [tail] }))
-    expect(show(partition(led))).toBe('leader 1 isr 1 elr 2 cut 2@0:6 epochs 2/6')
+    expect([waits, led].map((image) => [...recoverablePartitions(image)].length)).toEqual([0, 1])
     expect(violations(led)).toEqual([])
   })
 })

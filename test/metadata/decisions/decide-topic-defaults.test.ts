@@ -7,6 +7,7 @@ import { decideOffsetsTopic } from '../../../src/metadata/decisions/decide-coord
 import { decideCreateTopic } from '../../../src/metadata/decisions/decide-create-topic.ts'
 import { decideFenceBroker } from '../../../src/metadata/decisions/decide-fence-broker.ts'
 import { decideStaticTopicDefaults } from '../../../src/metadata/decisions/decide-topic-defaults.ts'
+import { recoverablePartitions } from '../../../src/metadata/decisions/decide-unclean-recovery.ts'
 import { imageDeltaForBroker } from '../../../src/metadata/image-delta.ts'
 import { imageOfRecords, recordsOfImage } from '../../../src/metadata/image-snapshot.ts'
 import { metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
@@ -140,10 +141,11 @@ describe('dynamic topic defaults', () => {
     expect(partition(after, 0, OTHER)).toBe(partition(before, 0, OTHER))
   })
 
-  it('unclean.leader.election.enable -> an offline partition gets a leader', () => {
+  it('unclean.leader.election.enable -> an offline partition may get a leader', () => {
     const before = withFencing(fenced(cluster, 2, 3, 1), 2, { fenced: false })
     const after = altered(before, { 'unclean.leader.election.enable': 'true' })
-    expect([partition(before).leader, partition(after).leader]).toEqual([null, 2])
+    expect([...recoverablePartitions(before)]).toEqual([])
+    expect([...recoverablePartitions(after)]).toHaveLength(2)
   })
 
   it('the defaults of replication and flushing -> apply to topics, but not to the offsets topic', () => {

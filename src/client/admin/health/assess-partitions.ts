@@ -1,15 +1,26 @@
 // The problems of partitions. No I/O.
 
+import { groupBy } from '../../../base/group-by.ts'
 import { plural } from '../../../base/number-text.ts'
+import { operand } from '../../../base/printable.ts'
+import { electionCommand, type OfflineCause, offlineRemedy } from '../../../model/offline-cause.ts'
 import type { Finding } from '../../../model/problems.ts'
 import { partitionFindings } from './conditions.ts'
-import type { ObservedCluster } from './observation.ts'
+import type { ObservedCluster, ObservedOfflinePartition } from './observation.ts'
 
 const PARTITION_CODES = {
   offline: 'partitions-offline',
   belowMinimum: 'partitions-below-minimum',
   underReplicated: 'partitions-under-replicated',
 } as const
+
+const OFFLINE_CAUSES: Readonly<Record<OfflineCause['kind'], string>> = {
+  'complete-down': '',
+  'truncated-down': ' after a crash of all eligible replicas',
+  electing: ' during an election',
+  'some-down': ', with no complete replica and a broker down',
+  'none-complete': ', with no replica that is known to be complete',
+}
 
 export function* partitionProblems({ topics, quorum }: ObservedCluster): Iterable<Finding> {
   if (topics === null) {
@@ -29,6 +40,24 @@ export function* partitionProblems({ topics, quorum }: ObservedCluster): Iterabl
     }
   }
   for (const { field, words, count, ...remedy } of partitionFindings(topics.topics)) {
-    yield { code: PARTITION_CODES[field], message: `${plural(count, 'partition')} ${words}`, ...remedy }
+    if (field === 'offline' && topics.offline !== undefined) yield* offlineProblems(topics.offline)
+    else yield { code: PARTITION_CODES[field], message: `${plural(count, 'partition')} ${words}`, ...remedy }
+  }
+}
+
+/** One finding for each cause. An election of all partitions is advised only if none of them waits for a broker. */
+function* offlineProblems(offline: readonly ObservedOfflinePartition[]): Iterable<Finding> {
+  const byCause = groupBy(offline, ({ cause }) => cause.kind)
+  for (const [kind, partitions] of byCause) {
+    const { topic, partition } = partitions[0]!
+    const down = [...new Set(partitions.flatMap(({ cause }) => cause.down))].sort((a, b) => a - b)
+    const election =
+      byCause.size === 1 ? 'partition elect --all --unclean' : electionCommand(topic, partition)
+    yield {
+      code: 'partitions-offline',
+      message: `${plural(partitions.length, 'partition')} offline${OFFLINE_CAUSES[kind]}`,
+      advice: `Clients cannot read or write there. ${offlineRemedy({ kind, down }, election)}`,
+      command: kind === 'none-complete' ? election : `explain ${operand(topic)}/${partition}`,
+    }
   }
 }

@@ -42,7 +42,7 @@ export function sumField(
 export function partitionFindings(topics: readonly TopicCounts[]): readonly PartitionFinding[] {
   const isAtMinIsr = topics.some(({ condition }) => condition === 'at minimum')
   const kinds = [
-    ['offline', 'offline', 'Clients cannot read or write there. Start the brokers that hold the replicas.'],
+    ['offline', 'offline', 'Clients cannot read or write there. The command shows the cause and the remedy.'],
     ['belowMinimum', 'below minimum', 'Writes with acks=all are refused until enough replicas are in sync.'],
     [
       'underReplicated',

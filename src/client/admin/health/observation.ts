@@ -2,6 +2,7 @@
 
 import type { VltavaError } from '../../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../../model/ids.ts'
+import type { OfflineCause } from '../../../model/offline-cause.ts'
 import type { ReportedProblem } from '../../../protocol/surveys/problems.ts'
 import type { BrokerView } from '../../cluster/cluster-view.ts'
 import type { BlockingTransaction } from '../../common/blocking-transaction.ts'
@@ -39,6 +40,14 @@ export interface ObservedQuorum extends QuorumHealth {
 export interface ObservedTopics {
   readonly topics: readonly TopicCounts[]
   readonly hidesTopics: boolean
+  /** The partitions without a leader; absent if there are none, or their metadata did not arrive. */
+  readonly offline?: readonly ObservedOfflinePartition[] | undefined
+}
+
+export interface ObservedOfflinePartition {
+  readonly topic: string
+  readonly partition: number
+  readonly cause: OfflineCause
 }
 
 export interface BlockedGroup extends BlockingTransaction, TopicPartition {

@@ -1,5 +1,7 @@
 // The partitions' part of a health check.
 import { VltavaError } from '../../../model/errors.ts'
+import { TOPICS_PER_REQUEST_MAX } from '../../../model/limits.ts'
+import { isAliveAmong, offlineCause } from '../../../model/offline-cause.ts'
 import { clusterMetadata } from '../../../protocol/cluster-metadata.ts'
 import { surveyTopics } from '../../../protocol/surveys/surveys.ts'
 import type { Call } from '../../cluster/call.ts'
@@ -17,10 +19,31 @@ export async function observeTopics(
   const survey = await queryBroker(call, broker, surveyTopics, { knownOffset: null })
   if (survey instanceof VltavaError && survey.code !== 'UNSUPPORTED_VERSION') return null
   const surveyed = survey instanceof VltavaError ? null : survey.topics
-  if (surveyed !== null && !isRestricted) return { topics: surveyed, hidesTopics: false }
+  if (surveyed !== null && !isRestricted) {
+    const names = surveyed.filter(({ offline }) => offline > 0).map(({ name }) => name)
+    if (names.length === 0) return { topics: surveyed, hidesTopics: false }
+    const topics = names.length > TOPICS_PER_REQUEST_MAX ? null : names
+    const details = await queryBroker(call, broker, clusterMetadata, { topics })
+    const offline = details instanceof VltavaError ? undefined : offlinePartitions(details)
+    return { topics: surveyed, hidesTopics: false, offline }
+  }
   const metadata = await queryBroker(call, broker, clusterMetadata, { topics: null })
   if (metadata instanceof VltavaError) return null
-  return { topics: surveyed ?? metadata.topics.map(countPartitions), hidesTopics: metadata.hidesTopics }
+  return {
+    topics: surveyed ?? metadata.topics.map(countPartitions),
+    hidesTopics: metadata.hidesTopics,
+    offline: offlinePartitions(metadata),
+  }
+}
+
+function offlinePartitions({ topics, brokers }: MetadataResponse): ObservedTopics['offline'] {
+  const isAlive = isAliveAmong(brokers)
+  const found = topics.flatMap(({ name, partitions }) =>
+    partitions
+      .filter(({ leader }) => leader === null)
+      .map((state) => ({ topic: name, partition: state.partition, cause: offlineCause(state, isAlive) })),
+  )
+  return found.length === 0 ? undefined : found
 }
 
 /**

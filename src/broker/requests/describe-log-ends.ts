@@ -1,0 +1,49 @@
+// Reports this broker's logs to the controller, which compares the replicas of a partition that has no complete one.
+import { leaderPreparation } from '../../log/remote-part.ts'
+import { partitionKey } from '../../model/ids.ts'
+import { type LogReport, REPORTED_EPOCHS_MAX } from '../../model/unclean-election.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
+import type { describeLogEnds } from '../../protocol/unclean-elections.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+
+const PENDING = { isPending: true, log: null } as const
+
+export function handleDescribeLogEnds(
+  registry: PartitionRegistry,
+  { metadataOffset, partitions }: RequestOf<typeof describeLogEnds>,
+): ResponseOf<typeof describeLogEnds> {
+  const { offlineLogs } = registry
+  if (offlineLogs === null || registry.appliedOffset < metadataOffset)
+    return { partitions: partitions.map(() => PENDING) }
+  const offline = new Set(offlineLogs.map(({ topicId, partition }) => partitionKey(topicId, partition)))
+  return {
+    partitions: partitions.map(({ topicId, partition, leaderEpoch }) => {
+      const key = partitionKey(topicId, partition)
+      const hosted = registry.find(key)
+      if (hosted !== null)
+        return hosted.isWithoutRoleIn(leaderEpoch) ? { isPending: false, log: reportOf(hosted) } : PENDING
+      registry.prioritizeLogCreation(key, 'write')
+      return { isPending: !offline.has(key), log: null }
+    }),
+  }
+}
+
+function reportOf({ log, highWatermark, remoteLog }: Partition): LogReport {
+  const { logStartOffset, localLogStartOffset, logEndOffset, remoteRange } = log
+  const gap = log.hasGap ? localLogStartOffset - (remoteRange?.endOffset ?? 0) : 0
+  return {
+    logStartOffset,
+    logEndOffset,
+    highWatermark,
+    // A leader that wrote nothing has begun an epoch too, which says nothing about its records.
+    epochs: log.epochs.entries
+      .filter(({ startOffset }) => startOffset < logEndOffset)
+      .slice(-REPORTED_EPOCHS_MAX),
+    damagedRecords: log.health.corruptRanges.reduce(
+      (sum, { offset, endOffset }) => sum + Math.max(0, endOffset - offset),
+      gap,
+    ),
+    isBehindObjects: remoteLog !== null && leaderPreparation(remoteLog, log) !== null,
+  }
+}

@@ -1,0 +1,160 @@
+// vltava partition elect --unclean: shows what each replica has and would lose, and elects only after a confirmation.
+import type { Admin } from '../../client/admin/admin.ts'
+import type {
+  ReplicaInElection,
+  UncleanElectionPlan,
+  UncleanLeaderElected,
+} from '../../client/admin/unclean-elections.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId, PartitionIndex } from '../../model/ids.ts'
+import { askForYes } from '../terminal/confirm.ts'
+import { plural, table } from '../terminal/output.ts'
+import { EXIT, printJson, printToStderr, type Terminal, UsageError, write } from '../terminal/terminal.ts'
+
+interface UncleanElectionOptions {
+  /** null: all topics. */
+  readonly topic: string | null
+  readonly partitions: readonly PartitionIndex[] | null
+  readonly replica: NodeId | null
+  readonly yes: boolean
+  readonly json: boolean
+}
+
+const UNKNOWN_STATES = {
+  down: 'down',
+  starting: 'starting',
+  silent: 'no response',
+  unreadable: 'its log does not open',
+  'too-old': 'older release',
+} as const
+
+export async function electUncleanly(
+  admin: Admin,
+  options: UncleanElectionOptions,
+  terminal: Terminal,
+): Promise<number> {
+  const { topic, partitions, replica, yes, json } = options
+  const plans = await admin.planUncleanElections({ topic, partitions, replica }).catch((error: unknown) => {
+    if (error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION') return null
+    throw error
+  })
+  if (plans === null) return await electOnOlderCluster(admin, options, terminal)
+  await write(json ? terminal.stderr : terminal.stdout, formatElectionPlans(plans))
+  const electable = plans.filter(({ leader }) => leader !== null).length
+  if (electable > 0 && !yes) {
+    const effect = `This elects the ${electable === 1 ? 'leader' : 'leaders'} of ${plural(electable, 'partition')}, and what they lack is lost for good`
+    if (json) printJson(terminal, { topic, plans: plans.map(withErrorText), partitions: [] })
+    if (json || !terminal.isInputTty || !terminal.isErrorTty)
+      throw new UsageError(`${effect}; add --yes if you mean it. Nothing was changed.`)
+    await askForYes(terminal, effect)
+  }
+  return printResults({ plans, results: await admin.electUncleanLeaders(plans) }, options, terminal)
+}
+
+export function formatElectionPlans(plans: readonly UncleanElectionPlan[]): string {
+  if (plans.length === 0) return 'No partition is offline.\n'
+  const rows = plans.flatMap((plan) =>
+    plan.replicas.map((replica) => [
+      `${plan.topic}/${plan.partition}`,
+      replica.brokerId,
+      replica.lastLeaderEpoch === -1 ? 'empty' : (replica.lastLeaderEpoch ?? 'unknown'),
+      replica.logEndOffset ?? 'unknown',
+      describeOutcome(plan, replica),
+    ]),
+  )
+  const summary = summarize(plans.filter(({ leader }) => leader !== null)).map((line) => `${line}\n`)
+  return `${table('PARTITION BROKER LAST-EPOCH LOG-END OUTCOME', rows)}${summary.length > 0 ? '\n' : ''}${summary.join('')}`
+}
+
+function describeOutcome({ leader }: UncleanElectionPlan, replica: ReplicaInElection): string {
+  const { brokerId, state, isObserver, isEligible, logEndOffset, damagedRecords, lostRecords } = replica
+  const notes = [
+    state !== 'reported' && UNKNOWN_STATES[state],
+    isEligible && 'has every acknowledged record',
+    isObserver && (brokerId === leader ? 'an observer, which becomes a voter' : 'an observer'),
+    damagedRecords !== null && damagedRecords > 0 && `${plural(damagedRecords, 'record')} corrupt`,
+  ].filter((note) => note !== false)
+  const suffix = notes.length === 0 ? '' : ` (${notes.join('; ')})`
+  if (leader === null) return `no election${suffix}`
+  if (brokerId === leader) return `becomes the leader${suffix}`
+  if (lostRecords === null || logEndOffset === null) return `loss unknown${suffix}`
+  if (lostRecords === 0) return `loses nothing${suffix}`
+  return `loses ${plural(lostRecords, 'record')}, offsets ${logEndOffset - lostRecords} to ${logEndOffset - 1}${suffix}`
+}
+
+function summarize(plans: readonly UncleanElectionPlan[]): readonly string[] {
+  if (plans.length === 0) return []
+  const othersOf = ({ leader, replicas }: UncleanElectionPlan): readonly ReplicaInElection[] =>
+    replicas.filter(({ brokerId }) => brokerId !== leader)
+  const countWith = (test: (replica: ReplicaInElection) => boolean): number =>
+    plans.filter((plan) => othersOf(plan).some(test)).length
+  const losing = countWith(({ lostRecords }) => lostRecords !== null && lostRecords > 0)
+  const unknown = countWith(({ lostRecords }) => lostRecords === null)
+  const empty = plans.filter(({ leader, replicas }) =>
+    replicas.some((one) => one.brokerId === leader && one.lastLeaderEpoch === -1),
+  ).length
+  const complete = plans.flatMap(othersOf).filter(({ isEligible }) => isEligible)
+  const toStart = [...new Set(complete.map(({ brokerId }) => brokerId))].sort((a, b) => a - b)
+  return [
+    empty > 0 && `In ${plural(empty, 'partition')}, the log of the new leader is empty.`,
+    losing > 0 &&
+      `In ${plural(losing, 'partition')}, a running replica drops records that the new leader lacks.`,
+    unknown > 0 &&
+      `In ${plural(unknown, 'partition')}, the loss is unknown. A replica that returns drops what the new leader lacks.`,
+    toStart.length > 0 &&
+      `To lose nothing in ${plural(
+        countWith(({ isEligible }) => isEligible),
+        'partition',
+      )}, start ${toStart.length === 1 ? 'broker' : 'brokers'} ${toStart.join(', ')} instead.`,
+    losing + unknown === 0 && 'No replica has a record that the new leader lacks.',
+    'Acknowledged records that are no longer on any replica cannot be counted.',
+  ].filter((line) => line !== false)
+}
+
+/** An older controller takes the first live replica, even an empty one. So the operator must name it. */
+async function electOnOlderCluster(
+  admin: Admin,
+  options: UncleanElectionOptions,
+  terminal: Terminal,
+): Promise<number> {
+  const { topic, partitions, replica, yes } = options
+  const cause = 'A node runs a release that cannot compare the replicas, so the loss is unknown'
+  if (topic === null || replica === null || !yes)
+    throw new UsageError(
+      `${cause}. Upgrade it, or name the topic and add --to <broker> --yes. Nothing was changed.`,
+    )
+  printToStderr(terminal, `${cause}.`)
+  const results = await admin.electLeaders({ topic, partitions, election: { kind: 'unclean', replica } })
+  return printResults(
+    { plans: [], results: results.map((result) => ({ topic, ...result })) },
+    options,
+    terminal,
+  )
+}
+
+function printResults(
+  outcome: {
+    readonly plans: readonly UncleanElectionPlan[]
+    readonly results: readonly UncleanLeaderElected[]
+  },
+  { topic, json }: UncleanElectionOptions,
+  terminal: Terminal,
+): number {
+  const { plans, results } = outcome
+  if (json)
+    printJson(terminal, { topic, plans: plans.map(withErrorText), partitions: results.map(withErrorText) })
+  else {
+    for (const { topic, partition, leader, error } of results)
+      printToStderr(
+        terminal,
+        error?.message ?? `${topic}/${partition}: broker ${leader} leads, elected uncleanly.`,
+      )
+  }
+  return results.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done
+}
+
+function withErrorText<T extends { readonly error: VltavaError | null }>(
+  row: T,
+): Omit<T, 'error'> & { readonly error: string | null } {
+  return { ...row, error: row.error?.message ?? null }
+}

@@ -1,0 +1,91 @@
+// Requests the logs of leaderless partitions from their live replicas, like GetReplicaLogInfo in KIP-966.
+import type { TaskScope } from '../base/async/task-scope.ts'
+import type { Clock } from '../base/clock.ts'
+import { type BrokerImage, type ClusterImage, isBrokerActive } from '../metadata/cluster-image.ts'
+import type { TopicAndPartitionImage } from '../metadata/partition-change.ts'
+import type { BrokerLogReports, LogSurvey } from '../metadata/replica-logs.ts'
+import { VltavaError } from '../model/errors.ts'
+import { type LeaderEpoch, type NodeId, type PartitionKey, partitionKey } from '../model/ids.ts'
+import { electionPages, type LogReport } from '../model/unclean-election.ts'
+import type { RequestOf } from '../protocol/api.ts'
+import { describeLogEnds } from '../protocol/unclean-elections.ts'
+import type { BrokerSessions } from './broker-sessions.ts'
+
+/** The pause before a broker is asked again for logs that it is still opening. */
+const POLL_MS = 50
+
+export interface LogSurveyOptions {
+  readonly clock: Clock
+  readonly tasks: TaskScope
+  readonly sessions: Pick<BrokerSessions, 'connectionOf' | 'isAlive'>
+  /** The committed metadata. */
+  readonly image: () => ClusterImage
+}
+
+type Query = RequestOf<typeof describeLogEnds>['partitions'][number]
+
+/** Resolves when all active replicas have reported, or else with what has arrived after the timeout. */
+export async function surveyLogs(
+  options: LogSurveyOptions,
+  targets: readonly TopicAndPartitionImage[],
+  timeoutMs: number,
+): Promise<LogSurvey> {
+  const deadlineMs = options.clock.monotonicMs() + timeoutMs
+  const { brokers } = options.image()
+  const queries = new Map<NodeId, Query[]>()
+  for (const { topic, partition } of targets) {
+    if (partition.leader !== null) continue
+    const query = {
+      topicId: topic.topicId,
+      partition: partition.partition,
+      leaderEpoch: partition.leaderEpoch,
+    }
+    for (const brokerId of partition.replicas) {
+      if (!isBrokerActive(brokers.get(brokerId))) continue
+      if (!queries.has(brokerId)) queries.set(brokerId, [])
+      queries.get(brokerId)!.push(query)
+    }
+  }
+  const reports = await Promise.all(
+    [...queries].map(
+      async ([brokerId, wanted]) =>
+        [brokerId, await queryBroker(options, brokers.get(brokerId)!, { wanted, deadlineMs })] as const,
+    ),
+  )
+  return { reports: new Map(reports), isRunning: (incarnationId) => options.sessions.isAlive(incarnationId) }
+}
+
+/** Uses the connection of the broker's heartbeats, which belongs to this very process and also works through a relay. */
+async function queryBroker(
+  { clock, tasks, sessions, image }: LogSurveyOptions,
+  { brokerEpoch, incarnationId }: BrokerImage,
+  { wanted, deadlineMs }: { readonly wanted: readonly Query[]; readonly deadlineMs: number },
+): Promise<BrokerLogReports> {
+  const { metadataOffset } = image()
+  const logs = new Map<PartitionKey, { leaderEpoch: LeaderEpoch; log: LogReport | null }>()
+  const keyOf = ({ topicId, partition }: Query): PartitionKey => partitionKey(topicId, partition)
+  const leftMs = (): number => Math.ceil(deadlineMs - clock.monotonicMs())
+  for (let pending = wanted; !tasks.isStopped; ) {
+    try {
+      for (const partitions of electionPages(pending, () => 1)) {
+        const connection = sessions.connectionOf(incarnationId)
+        const timeoutMs = leftMs()
+        if (connection === null || timeoutMs <= 0) break
+        const request = { metadataOffset, partitions }
+        const { body } = await connection.request(describeLogEnds, request, { timeoutMs, limitMs: timeoutMs })
+        for (const [i, query] of partitions.entries()) {
+          const result = body.partitions[i]
+          if (result?.isPending === false)
+            logs.set(keyOf(query), { leaderEpoch: query.leaderEpoch, log: result.log })
+        }
+      }
+    } catch (thrown) {
+      if (!(thrown instanceof VltavaError)) throw thrown
+      if (thrown.code === 'UNSUPPORTED_VERSION') return { brokerEpoch, isTooOld: true, logs }
+    }
+    pending = pending.filter((query) => !logs.has(keyOf(query)))
+    if (pending.length === 0 || leftMs() <= POLL_MS) break
+    await tasks.sleep(POLL_MS)
+  }
+  return { brokerEpoch, isTooOld: false, logs }
+}

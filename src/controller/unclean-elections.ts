@@ -1,0 +1,186 @@
+// The active controller's unclean elections. Each surveys the replicas' logs first, and then decides in one synchronous step, which
+// discards the reports that the metadata has outdated meanwhile.
+import { NEVER, type TaskLoop, TaskScope } from '../base/async/task-scope.ts'
+import { type ClusterImage, partitionOf } from '../metadata/cluster-image.ts'
+import { decideElectLeaders } from '../metadata/decisions/decide-elect-leader.ts'
+import {
+  decidePlannedElections,
+  planUncleanElection,
+  selectPartitions,
+} from '../metadata/decisions/decide-unclean-election.ts'
+import {
+  type RecoveryWait,
+  recoverablePartitions,
+  recoverPartition,
+  waitsFor,
+} from '../metadata/decisions/decide-unclean-recovery.ts'
+import type { ElectLeadersResult } from '../metadata/decisions/election-results.ts'
+import type { TopicAndPartitionImage } from '../metadata/partition-change.ts'
+import { type LogSurvey, replicaLogs } from '../metadata/replica-logs.ts'
+import { VltavaError } from '../model/errors.ts'
+import type { TopicPartition } from '../model/ids.ts'
+import { electionPages } from '../model/unclean-election.ts'
+import type { RequestOf, ResponseOf } from '../protocol/api.ts'
+import type { electLeaders } from '../protocol/elect-leaders.ts'
+import { wireErrorOrNone } from '../protocol/error-schema.ts'
+import type { electUncleanLeaders, planUncleanElections } from '../protocol/unclean-elections.ts'
+import type { Controller } from './controller.ts'
+import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
+import { type LogSurveyOptions, surveyLogs } from './log-survey.ts'
+
+/** A survey takes at most this long, and at most half of its request's timeout. */
+const SURVEY_MAX_MS = 2_000
+/** Partitions that wait are looked at again after a tenth of their wait so far, within these bounds. */
+const RECHECK_MS = 500
+const RECHECK_MAX_MS = 10_000
+
+export interface UncleanElectionsOptions extends Pick<LogSurveyOptions, 'sessions'> {
+  readonly environment: Pick<ControllerEnvironment, 'clock' | 'log' | 'process'>
+  readonly settings: Pick<ControllerSettings, 'uncleanElectionWaitMs'>
+  readonly controller: Pick<Controller, 'image' | 'run' | 'runNonIdempotent'>
+}
+
+export class UncleanElections {
+  readonly #options: UncleanElectionsOptions
+  readonly #tasks: TaskScope
+  readonly #recovery: TaskLoop
+  /** Since when each partition has had a replica to elect, by `waitKey`. A new controller starts to wait anew. */
+  #recoverableSinceMs = new Map<string, number>()
+
+  constructor(options: UncleanElectionsOptions) {
+    const { log } = options.environment
+    const onFailure = ({ code, message }: VltavaError): void =>
+      log.warn('controller-command-failed', { what: 'unclean-recovery', code, reason: message })
+    this.#options = options
+    this.#tasks = new TaskScope(options.environment)
+    this.#recovery = this.#tasks.whenWoken(
+      { name: 'unclean-recovery', onError: { retry: VltavaError, backoff: RECHECK_MS, onFailure } },
+      () => this.#recover(),
+    )
+  }
+
+  /** Call on activation, and with each committed image. */
+  onImage(): void {
+    this.#recovery.wake()
+  }
+
+  stop(): void {
+    this.#tasks.cancel()
+  }
+
+  async plan(
+    request: RequestOf<typeof planUncleanElections>,
+  ): Promise<ResponseOf<typeof planUncleanElections>> {
+    const { controller } = this.#options
+    const [page = [], nextPage] = electionPages(selectPartitions(controller.image, request), replicaCount)
+    const { survey, timeoutMs } = await this.#survey(page, request.timeoutMs)
+    return await controller.run(({ image }) => {
+      const plans = targetsIn(image, page.map(idsOf)).map((target) => {
+        const plan = planUncleanElection(image, { target, wanted: request.replica, survey })
+        return { ...plan, error: wireErrorOrNone(plan.error) }
+      })
+      return { records: [], response: { plans, hasMore: nextPage !== undefined } }
+    }, timeoutMs)
+  }
+
+  async electAsPlanned({
+    plans,
+    timeoutMs,
+  }: RequestOf<typeof electUncleanLeaders>): Promise<ElectLeadersResult> {
+    const { controller } = this.#options
+    const { survey, timeoutMs: leftMs } = await this.#survey(targetsIn(controller.image, plans), timeoutMs)
+    return await controller.runNonIdempotent(
+      (context) => decidePlannedElections(context, plans, survey),
+      leftMs,
+    )
+  }
+
+  /** Any election that elect-leaders requests; only an unclean one needs the logs. */
+  async elect(request: RequestOf<typeof electLeaders>): Promise<ElectLeadersResult> {
+    const { controller } = this.#options
+    const topic = controller.image.topics.get(controller.image.topicIds.get(request.topic) ?? '')
+    if (request.election !== 'unclean' || topic === undefined)
+      return await controller.runNonIdempotent(
+        (context) => decideElectLeaders(context, request),
+        request.timeoutMs,
+      )
+    const named = request.partitions && new Set(request.partitions)
+    const targets = topic.partitions
+      .filter(({ partition }) => named?.has(partition) ?? true)
+      .map((partition) => ({ topic, partition }))
+    const { survey, timeoutMs } = await this.#survey(targets, request.timeoutMs)
+    return await controller.runNonIdempotent(
+      (context) => decideElectLeaders(context, request, survey),
+      timeoutMs,
+    )
+  }
+
+  /** Also returns what is left of the timeout. */
+  async #survey(
+    targets: readonly TopicAndPartitionImage[],
+    timeoutMs: number,
+  ): Promise<{ readonly survey: LogSurvey; readonly timeoutMs: number }> {
+    const { environment, sessions, controller } = this.#options
+    const { clock } = environment
+    const startedAtMs = clock.monotonicMs()
+    const options = { clock, tasks: this.#tasks, sessions, image: () => controller.image }
+    const survey = await surveyLogs(options, targets, Math.min(SURVEY_MAX_MS, timeoutMs / 2))
+    return { survey, timeoutMs: Math.max(1, Math.floor(timeoutMs - (clock.monotonicMs() - startedAtMs))) }
+  }
+
+  async #recover(): Promise<number> {
+    const { environment, controller, sessions } = this.#options
+    const { image } = controller
+    const nowMs = environment.clock.monotonicMs()
+    const targets = [...recoverablePartitions(image)]
+    const before = this.#recoverableSinceMs
+    this.#recoverableSinceMs = new Map(targets.map(waitKey).map((key) => [key, before.get(key) ?? nowMs]))
+    // No replica is asked while the metadata alone shows that its partition must wait.
+    const unasked: LogSurvey = { reports: new Map(), isRunning: (id) => sessions.isAlive(id) }
+    const due = targets.filter((target) =>
+      replicaLogs(image, target, unasked).every(
+        (replica) => replica.state === 'silent' || !waitsFor(replica, this.#waitOf(target)),
+      ),
+    )
+    for (const page of electionPages(due, replicaCount)) {
+      const { survey } = await this.#survey(page, Number.POSITIVE_INFINITY)
+      if (this.#tasks.isStopped) return NEVER
+      const surveyed = new Set(page.map(waitKey))
+      await controller.run((context) => ({
+        records: [...recoverablePartitions(context.image)]
+          .filter((target) => surveyed.has(waitKey(target)))
+          .flatMap((target) => recoverPartition(context, target, { survey, ...this.#waitOf(target) }) ?? []),
+        response: null,
+      }))
+    }
+    if (targets.length === 0) return NEVER
+    const newestMs = [...this.#recoverableSinceMs.values()].reduce((a, b) => Math.max(a, b))
+    return Math.min(RECHECK_MAX_MS, Math.max(RECHECK_MS, Math.ceil((nowMs - newestMs) / 10)))
+  }
+
+  #waitOf(target: TopicAndPartitionImage): RecoveryWait {
+    const { environment, settings } = this.#options
+    const waitedMs = environment.clock.monotonicMs() - this.#recoverableSinceMs.get(waitKey(target))!
+    return { waitedMs, downWaitMs: settings.uncleanElectionWaitMs }
+  }
+}
+
+/** Skips the partitions that no longer exist. */
+function targetsIn(image: ClusterImage, wanted: readonly TopicPartition[]): TopicAndPartitionImage[] {
+  return wanted.flatMap((ids) => {
+    const partition = partitionOf(image, ids)
+    return partition === null ? [] : [{ topic: image.topics.get(ids.topicId)!, partition }]
+  })
+}
+
+function idsOf({ topic, partition }: TopicAndPartitionImage): TopicPartition {
+  return { topicId: topic.topicId, partition: partition.partition }
+}
+
+function waitKey({ topic, partition }: TopicAndPartitionImage): string {
+  return `${topic.topicId}/${partition.partition}@${partition.leaderEpoch}`
+}
+
+function replicaCount({ partition }: TopicAndPartitionImage): number {
+  return partition.replicas.length
+}

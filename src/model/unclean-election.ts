@@ -1,0 +1,98 @@
+// What replicas report for an unclean election, and what the controller makes of it (KIP-966, unclean recovery).
+import { boolean, type Infer, list, nullable, oneOf, struct, text } from '../schema/schema.ts'
+import {
+  leaderEpochOrNoneSchema,
+  leaderEpochSchema,
+  nodeIdSchema,
+  offsetSchema,
+  partitionIndexSchema,
+  topicIdSchema,
+} from './id-schemas.ts'
+import { REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
+
+/** A request covers at most this many partitions and replicas, which keeps it and its metadata batch far below their limits. */
+export const ELECTION_PAGE_PARTITIONS_MAX = 1_000
+const ELECTION_PAGE_REPLICAS_MAX = 10_000
+
+/** Logs that parted before their last epochs are compared as if they had nothing in common. */
+export const REPORTED_EPOCHS_MAX = 50
+
+export const logReportSchema = struct({
+  /** The first offset of the log, including the part in the object store. */
+  logStartOffset: offsetSchema,
+  logEndOffset: offsetSchema,
+  /** The offset below which the replica knows its records to be committed. */
+  highWatermark: offsetSchema,
+  /** The last leader epochs that have records, oldest first. */
+  epochs: list(
+    struct({
+      /** The leader epoch. */
+      epoch: leaderEpochSchema,
+      /** The offset of the epoch's first record. */
+      startOffset: offsetSchema,
+    }),
+    REPORTED_EPOCHS_MAX,
+  ),
+  /** The number of offsets within the log that cannot be read. */
+  damagedRecords: offsetSchema,
+  /** Whether the log ends before the partition's objects or contradicts them, so that a leader would load it from the store. */
+  isBehindObjects: boolean(),
+})
+
+export type LogReport = Infer<typeof logReportSchema>
+
+const replicaOutcomeSchema = struct({
+  brokerId: nodeIdSchema,
+  /**
+   * `reported`: the log is known. Otherwise the broker is `down`, is `starting`, runs but is `silent`, has a log that is
+   * `unreadable`, or runs a release that is `too-old` to report.
+   */
+  state: oneOf(['reported', 'down', 'starting', 'silent', 'unreadable', 'too-old']),
+  /** Whether the replica is an observer, which becomes a voter if it is elected. */
+  isObserver: boolean(),
+  /** Whether the replica is known to have every acknowledged record, so that starting it loses nothing. */
+  isEligible: boolean(),
+  /** The leader epoch of the last record; -1 if the log is empty, null if it is unknown. */
+  lastLeaderEpoch: nullable(leaderEpochOrNoneSchema),
+  /** null if the log is unknown. */
+  logEndOffset: nullable(offsetSchema),
+  /** The number of offsets within the log that cannot be read; null if the log is unknown. */
+  damagedRecords: nullable(offsetSchema),
+  /** At most this many offsets at the end of the log are dropped, because the leader lacks them; null if that is unknown. */
+  lostRecords: nullable(offsetSchema),
+})
+
+export type ReplicaOutcome = Infer<typeof replicaOutcomeSchema>
+
+export const ELECTION_PLAN_FIELDS = {
+  /** The name of the topic. */
+  topic: text(TOPIC_NAME_MAX_CHARACTERS),
+  topicId: topicIdSchema,
+  partition: partitionIndexSchema,
+  /** The leader epoch in which the partition has no leader. */
+  leaderEpoch: leaderEpochSchema,
+  /** The replica to elect; null if there is none now. */
+  leader: nullable(nodeIdSchema),
+  /** What each replica has, and what it would lose. */
+  replicas: list(replicaOutcomeSchema, REPLICAS_MAX),
+} as const
+
+export const electionPlanSchema = struct(ELECTION_PLAN_FIELDS)
+
+export type ElectionPlan = Infer<typeof electionPlanSchema>
+
+/** Splits partitions into the groups that fit into one request. */
+export function* electionPages<T>(all: Iterable<T>, replicasOf: (one: T) => number): Generator<T[]> {
+  let page: T[] = []
+  let replicas = 0
+  for (const one of all) {
+    if (page.length === ELECTION_PAGE_PARTITIONS_MAX || replicas >= ELECTION_PAGE_REPLICAS_MAX) {
+      yield page
+      page = []
+      replicas = 0
+    }
+    page.push(one)
+    replicas += replicasOf(one)
+  }
+  if (page.length > 0) yield page
+}
