@@ -104,6 +104,7 @@ const GROUPS: readonly Group[] = [
       'scenarios/faults/{last-node-stops,restart-order,starting-cluster,storage-faults,unclean-elections}',
       'scenarios/{history/many-readers,random-faults}',
       'scenarios/links/*',
+      'scenarios/recovery/!(survivor)',
       'scenarios/operations/!(reassignment|topic-settings)',
       'scenarios/{compacted-transactions,reads/causal,reads/point-reads,retention,virtual-time}',
       'simulation/**/*',

@@ -7,6 +7,7 @@ import { metadataBatchSchema } from '../metadata/metadata-records.ts'
 import type { RecoveredState } from '../metadata/recovery/recovered-image.ts'
 import type { DirectoryId } from '../model/ids.ts'
 import { decodeWire } from '../protocol/wire/codec.ts'
+import { maxTimestampOf } from '../record/batch-format.ts'
 import { joinPath } from '../storage/files/file-system.ts'
 import type { ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
 import { FormationFile } from './formation-file.ts'
@@ -22,7 +23,7 @@ export interface StoredMetadata {
   readonly lastTerm: number
   /** The highest term that the node has seen. */
   readonly term: number
-  /** The latest time that an entry after the snapshot states; null if none does. */
+  /** The time of the snapshot, or the latest one that an entry after it states; null if there is neither. */
   readonly changedAtMs: number | null
   readonly voterDirectoryId: DirectoryId
   /** Makes the state the node's snapshot, and drops the log. After a crash the files hold the old or the new image. */
@@ -35,8 +36,7 @@ export async function openStoredMetadata(
   directory: Pick<ControllerDirectory, 'path' | 'directoryId' | 'openMetadataLog'>,
 ): Promise<StoredMetadata | null> {
   const path = joinPath(directory.path, 'metadata')
-  const formationFile = new FormationFile(environment, path)
-  const membership = await formationFile.read()
+  const membership = await new FormationFile(environment, path).read()
   if (membership === null || !membership.takesPart) return null
   const store = new RaftLogStore({
     environment,
@@ -46,7 +46,7 @@ export async function openStoredMetadata(
   })
   const { hardState, loadedSnapshot, entries } = await store.open()
   let image = loadedSnapshot?.image ?? EMPTY_IMAGE
-  let changedAtMs: number | null = null
+  let changedAtMs = loadedSnapshot === null ? null : maxTimestampOf(loadedSnapshot.snapshot.data, 0)
   for (const { index, data } of entries) {
     const records = data === null ? [] : decodeWire(metadataBatchSchema, data)
     image = applyBatch(image, records, index)
@@ -60,9 +60,6 @@ export async function openStoredMetadata(
     const data = concatBytes([...encodeSnapshot(state, { cpu, wallMs: clock.wallMs() })])
     const snapshot = { index: recovered.metadataOffset, term, data }
     await store.persist({ hardState: { term, votedFor: null }, snapshot, entries: [] })
-    // Nodes that join copy the formation, and must not take the lost nodes for voters that an operator removed.
-    const formation = { ...membership.formation, voters: recovered.voters }
-    await formationFile.write({ ...membership, formation, isVoter: true })
   }
   const lastTerm = entries.at(-1)?.term ?? loadedSnapshot?.snapshot.term ?? 0
   const voterDirectoryId = membership.voterDirectoryId ?? directory.directoryId

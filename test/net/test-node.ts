@@ -3,6 +3,7 @@ import { seededRandom } from '../../src/base/random.ts'
 import type { ClusterId } from '../../src/model/ids.ts'
 import type { Connection } from '../../src/net/connection.ts'
 import { registerHandshake } from '../../src/net/handshake.ts'
+import type { HistoryGate } from '../../src/net/history-gate.ts'
 import type { OpenOptions, PeerCredentials } from '../../src/net/open-connection.ts'
 import { Router } from '../../src/net/router.ts'
 import type { Channel, Transport } from '../../src/net/transport.ts'
@@ -24,6 +25,7 @@ export function testNode(options: {
   readonly nodeId: number
   readonly secret?: Uint8Array | null
   readonly clusterId?: ClusterId | null
+  readonly history?: HistoryGate
 }) {
   const { clock, nodeId, secret = SECRET, clusterId = CLUSTER } = options
   const log = new RecordingLog()
@@ -40,6 +42,7 @@ export function testNode(options: {
     isController: false,
     software: 'vltava test',
     clusterId: () => clusterId,
+    ...(options.history && { history: options.history }),
     secret,
   })
   const connections: Connection[] = []

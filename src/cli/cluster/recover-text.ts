@@ -26,7 +26,7 @@ const OUTCOMES: Readonly<Record<PartitionOutcome, { readonly label: string; read
   },
   'no-replica': {
     label: 'no replica here',
-    effect: 'offline. The records are LOST unless one of the brokers shown joins with its disk.',
+    effect: 'offline. Records that are only on disks are LOST, unless one of the brokers shown joins with its disk.',
   },
 }
 
@@ -131,11 +131,12 @@ function partitionsText(partitions: readonly PartitionAssessment[]): string {
 
 function partitionDetail(assessed: PartitionAssessment): string {
   const { outcome, replicas, startOffset, endOffset, remoteEndOffset, damagedRecords } = assessed
-  if (outcome === 'no-replica') return `on ${replicas.join(',')}`
+  const stored = remoteEndOffset === null ? [] : [`in the object store up to ${remoteEndOffset}`]
+  if (outcome === 'no-replica') return [`on brokers ${replicas.join(',')}`, ...stored].join('; ')
   const hasGap = remoteEndOffset !== null && remoteEndOffset < startOffset!
   return [
     endOffset === 0 ? 'empty' : `ends at ${endOffset}`,
-    ...(remoteEndOffset === null ? [] : [`in the object store up to ${remoteEndOffset}`]),
+    ...stored,
     ...(hasGap ? [`offsets ${remoteEndOffset} to ${startOffset! - 1} are LOST`] : []),
     ...(damagedRecords > 0 ? [`${formatCount(damagedRecords)} corrupt offsets are LOST`] : []),
   ].join('; ')

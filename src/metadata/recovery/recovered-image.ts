@@ -5,7 +5,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { INT32_MAX } from '../../model/id-schemas.ts'
 import type { BrokerEpoch, DirectoryId, NodeId } from '../../model/ids.ts'
 import { PRODUCER_IDS_PER_BLOCK } from '../../model/limits.ts'
-import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { AUTO_JOIN_METADATA_VERSION, METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import type { Recovery } from '../../model/recovery.ts'
 import { PRODUCER_ID_BASE_MAX } from '../../model/tiering/restore-state.ts'
 import {
@@ -18,6 +18,7 @@ import {
 } from '../cluster-image.ts'
 import { partitionsOf } from '../partition-change.ts'
 import { metadataVersionNeeded } from '../readable-records.ts'
+import { withVoteChange } from '../vote-changes.ts'
 import type { Assessment, PartitionOutcome, Survivor, TopicAssessment } from './assess-survivor.ts'
 
 /** Two years of one change a second. Broker epochs and blocks of producer ids are metadata offsets, so they skip it too. */
@@ -73,10 +74,16 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
   const url = image.voters.find((voter) => voter.nodeId === nodeId)?.url ?? null
   const isUnregistered = (id: NodeId | null): boolean =>
     id !== null && assessment.unregisteredBrokers.includes(id)
+  // Without an entry, a former voter would count as removed by an operator, and its replacement would get no vote.
+  const voteChanges = [nodeId, ...image.voters.map((voter) => voter.nodeId)].reduce(
+    (changes, id) => withVoteChange(changes, { nodeId: id, change: 'added', formerDirectoryId: null }),
+    image.voteChanges,
+  )
   const recovered: ClusterImage = {
     ...image,
     metadataOffset,
     recovery,
+    voteChanges,
     voters: [{ nodeId, directoryId: input.voterDirectoryId, url }],
     brokers: new Map(
       [...image.brokers]
@@ -89,6 +96,7 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     backups: new Map([...image.backups].filter(([, { status }]) => status !== 'running')),
     metadataVersion: Math.max(
       image.metadataVersion,
+      AUTO_JOIN_METADATA_VERSION,
       metadataVersionNeeded({ type: 'cluster-recovered', recovery }),
     ),
   }

@@ -81,7 +81,7 @@ export class Stage {
     await this.startNodes(...ids)
   }
 
-  environment(id: number): OfflineEnvironment {
+  environment(id: number): OfflineEnvironment & { readonly clock: SimulatedClock } {
     const { disk, machine } = this.node(id)
     const clock = new SimulatedClock({ kernel: this.virtual.kernel })
     disk.attach(clock)
@@ -99,6 +99,12 @@ export class Stage {
   join(id: number, recoveryId: string | null, apply = true): Promise<JoinReport> {
     const options = { path: DATA_DIR, recoveryId: recoveryId!, apply }
     return this.virtual.done(joinRecoveredCluster(this.environment(id), options))
+  }
+
+  async electAll(): Promise<void> {
+    const { admin } = this.client()
+    const plans = await this.virtual.done(admin.planUncleanElections({}))
+    await this.virtual.done(admin.electUncleanLeaders(plans))
   }
 
   /** The checksum of each file of a stopped node, by path. */

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { lines } from '../virtual-topic.ts'
+import { json } from '../../../src/client/typed/text-codecs.ts'
+import { lines, VirtualTopic } from '../virtual-topic.ts'
 import { outcomesOf, Stage } from './stage.ts'
 
 describe('the survivor of a lost majority', () => {
@@ -7,6 +8,7 @@ describe('the survivor of a lost majority', () => {
     const stage = await Stage.start()
     const orders = await stage.topic('orders')
     await orders.send(lines('a', 5))
+    await expect(stage.recover(1, { apply: false })).rejects.toThrow(/in use .* Stop that node first/)
     stage.kill(1, 2, 3)
     const before = await stage.files(1)
     const report = await stage.recover(1, { apply: false })
@@ -15,18 +17,97 @@ describe('the survivor of a lost majority', () => {
     expect(await stage.files(1)).toEqual(before)
   })
 
-  it('recovered -> it serves alone, also a client from before, and empty replacements join it', async () => {
+  it('recovered -> it serves a producer from before, and empty replacements with the old ids join it', async () => {
+    const stage = await Stage.start()
+    const { virtual } = stage
+    const orders = await stage.topic('orders', { 'flush.messages': '1000' })
+    const producer = stage.client().producer()
+    await virtual.done(producer.send({ topic: 'orders', value: 'a' }))
+    stage.kill(1, 2, 3)
+    const sent = producer.send({ topic: 'orders', value: 'b' })
+    await stage.recover(3)
+    // The replacements start first, and must wait for the survivor instead of forming a cluster.
+    for (const id of [1, 2]) {
+      stage.node(id).wipeDisk()
+      stage.node(id).start()
+    }
+    await virtual.pass(2_000)
+    await stage.startNodes(1, 2, 3)
+    await virtual.done(sent)
+    expect(await orders.readAll()).toEqual(['a', 'b'])
+    await virtual.until(() => stage.imageOn(3).voters.length === 3)
+    expect(stage.node(1).server!.directory.recovery).toEqual(stage.node(3).server!.directory.recovery)
+    expect(virtual.failures).toEqual([])
+  })
+
+  it('groups, queues, timers and transactions -> all go on where they were, on one node', async () => {
+    const stage = await Stage.start({ settings: { 'timer.topic.num.partitions': 1 } })
+    const { virtual } = stage
+    await stage.topic('jobs')
+    const client = stage.client()
+    const jobs = client.topic('jobs', { value: json<string>() })
+    const seen = { group: [] as string[], queue: [] as string[] }
+    jobs.consume('group', ({ value }) => void seen.group.push(value), { from: 'beginning' })
+    jobs.work('queue', ({ value }) => void seen.queue.push(value))
+    const commit = (value: string): Promise<unknown> =>
+      virtual.done(
+        client.transaction((tx) => jobs.send(value, { tx }), { transactionalId: 'writer' }),
+        60_000,
+      )
+    const producerId = async (): Promise<number> =>
+      (await virtual.done(client.admin.transactions.describe('writer'))).producerId
+    await commit('before')
+    const oldProducerId = await producerId()
+    await virtual.done(jobs.send('timer', { delay: '30s' }))
+    await virtual.pass(10_000)
+    stage.kill(1, 2, 3)
+    await stage.recover(2)
+    await stage.startNodes(2)
+    await commit('after 1')
+    await commit('after 2')
+    await virtual.until(() => seen.group.length >= 4 && seen.queue.length >= 4, 120_000)
+    const expected = ['after 1', 'after 2', 'before', 'timer']
+    expect([seen.group.toSorted(), seen.queue.toSorted()]).toEqual([expected, expected])
+    expect(await producerId()).toBeGreaterThanOrEqual(stage.imageOn(2).recovery!.firstProducerId)
+    expect(oldProducerId).toBeLessThan(stage.imageOn(2).recovery!.firstProducerId)
+    expect(virtual.failures).toEqual([])
+  })
+
+  it('a partition whose only replica is lost -> offline, also with an empty replacement and unclean elections on', async () => {
+    const stage = await Stage.start()
+    const { virtual } = stage
+    const { admin } = stage.client()
+    const configs = { 'unclean.leader.election.enable': 'true' }
+    await virtual.done(admin.createTopic({ name: 'single', partitions: 3, replicationFactor: 1, configs }))
+    const single = await VirtualTopic.find(virtual, 'single')
+    const partitions = () => stage.imageOn(1).topics.get(single.id)!.partitions
+    await virtual.pass(1_000)
+    stage.kill(1, 2, 3)
+    const report = await stage.recover(1)
+    expect(outcomesOf(report, 'single').toSorted()).toEqual([
+      'in-sync 0',
+      'no-replica null',
+      'no-replica null',
+    ])
+    await stage.startNodes(1)
+    // The awaited brokers must not get replicas of new topics, which could then take no writes.
+    await virtual.done(admin.createTopic({ name: 'new' }))
+    expect((await (await VirtualTopic.find(virtual, 'new')).send(['x'])).errors).toEqual([])
+    await stage.replace(2, 3)
+    await virtual.pass(20_000)
+    expect(partitions().filter(({ leader }) => leader === null)).toHaveLength(2)
+    expect([...stage.imageOn(1).brokers.values()].filter(({ cordoned }) => cordoned)).toEqual([])
+  })
+
+  it('its journal is damaged -> the log is reported as possibly behind, and leads', async () => {
     const stage = await Stage.start()
     const orders = await stage.topic('orders')
-    const client = stage.client()
-    await orders.send(lines('a', 5), { client })
+    await orders.send(['a'])
+    await stage.virtual.done(stage.node(1).server!.directory.checkpointJournal())
     stage.kill(1, 2, 3)
-    await stage.recover(3)
-    await stage.startNodes(3)
-    expect((await orders.send(['b'], { client })).errors).toEqual([])
-    expect(await orders.readAll()).toEqual([...lines('a', 5), 'b'])
-    await stage.replace(1, 2)
-    expect(stage.node(1).server!.directory.recovery).toEqual(stage.node(3).server!.directory.recovery)
-    expect(stage.virtual.failures).toEqual([])
+    await stage.virtual.done(stage.environment(1).fileSystem.remove('/data/journal'))
+    expect(outcomesOf(await stage.recover(1), 'orders')).toEqual(['possibly-behind 1'])
+    await stage.startNodes(1)
+    expect(await orders.readAll()).toEqual(['a'])
   })
 })

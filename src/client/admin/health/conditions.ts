@@ -1,9 +1,9 @@
 // The conditions and the remedies that several parts of the health check share.
 import { operand, printableLine, shellQuote } from '../../../base/printable.ts'
+import { RECOVERY_LAST_RESORT } from '../../../model/recovery.ts'
 import type { TopicHealth } from '../cluster-summary-admin.ts'
 
-export const NO_CONTROLLER_ADVICE =
-  'No leader can be elected and no topic changed. Start a majority of the controllers.'
+export const NO_CONTROLLER_ADVICE = `No leader can be elected and no topic changed. Start a majority of the controllers. ${RECOVERY_LAST_RESORT}`
 export const SILENT_VOTER_ADVICE =
   'Elections need a majority of the controllers. Start it again, on an empty disk if its own is lost.'
 export const DISK_SPACE_ADVICE =

@@ -1,0 +1,142 @@
+import { describe, expect, it } from 'vitest'
+import { readSmallFile, removeTree, writeFully } from '../../../src/storage/files/file-io.ts'
+import type { FileSystem } from '../../../src/storage/files/file-system.ts'
+import { lines, VirtualTopic } from '../virtual-topic.ts'
+import { outcomesOf, Stage } from './stage.ts'
+
+/** Returns a function that puts the files back, with the recovery points that belong to them. */
+async function saveMetadata(fileSystem: FileSystem): Promise<(later: FileSystem) => Promise<void>> {
+  const names = (await fileSystem.list('/data/metadata')).map(({ name }) => `metadata/${name}`)
+  const files = new Map<string, Uint8Array>()
+  for (const name of [...names, 'recovery-points'])
+    files.set(name, (await readSmallFile(fileSystem, `/data/${name}`))!)
+  return async (later) => {
+    await removeTree(later, '/data/metadata')
+    await later.remove('/data/recovery-points')
+    await later.makeDirectory('/data/metadata')
+    for (const [name, bytes] of files)
+      await writeFully(await later.open(`/data/${name}`, 'create'), [bytes], 0)
+  }
+}
+
+describe('a survivor with stale metadata', () => {
+  it('its logs are ahead of it -> no epoch or producer id is reused, and no log is deleted, now or later', async () => {
+    const stage = await Stage.start()
+    const { virtual } = stage
+    const { admin } = stage.client()
+    const orders = await stage.topic('orders')
+    stage.kill(1)
+    const restoreMetadata = await virtual.done(saveMetadata(stage.environment(1).fileSystem))
+    await virtual.pass(1_000)
+    await stage.startNodes(1)
+    await orders.untilFull()
+    const leader = orders.leaders[0]!.id
+    stage.kill(leader)
+    await virtual.pass(3_000)
+    await stage.startNodes(leader)
+    await orders.untilFull()
+    await orders.send(lines('a', 3))
+    await virtual.done(admin.createPartitions('orders', 2))
+    orders.partition = 1
+    await orders.send(['in an unknown partition'])
+    const later = await stage.topic('later')
+    await later.send(['in an unknown topic'])
+    const lost = stage.imageOn(2)
+    const lostEpoch = lost.topics.get(orders.id)!.partitions[0]!.leaderEpoch
+    stage.kill(1, 2, 3)
+    await virtual.done(restoreMetadata(stage.environment(1).fileSystem))
+
+    const report = await stage.recover(1)
+    expect(report.isProvenStale).toBe(true)
+    expect(outcomesOf(report, 'orders')).toEqual(['possibly-behind 3'])
+    expect(report.unservedLogs.map(({ topic, endOffset }) => `${topic} ${endOffset}`).toSorted()).toEqual([
+      'null 1',
+      'orders 1',
+    ])
+    await stage.startNodes(1)
+    expect(stage.node(1).server!.broker!.brokerEpoch).toBeGreaterThan(lost.metadataOffset)
+    await virtual.done(admin.createPartitions('orders', 2))
+    await orders.send(['new'])
+    expect(await orders.readAll()).toEqual(['new'])
+    expect(orders.image.leaderEpoch).toBeGreaterThan(lostEpoch)
+    orders.partition = 0
+    await orders.send(['b'])
+    expect(await orders.readAll()).toEqual([...lines('a', 3), 'b'])
+    expect(orders.image.leaderEpoch).toBeGreaterThan(lostEpoch)
+
+    stage.kill(1)
+    await stage.startNodes(1)
+    await virtual.pass(70_000)
+    stage.kill(1)
+    const segments = Object.entries(await stage.files(1)).filter(
+      ([path, crc]) => path.endsWith('.log') && crc !== 0,
+    )
+    expect(segments.map(([path]) => path.replace(/\/\d+\.log$/, ''))).toEqual(
+      expect.arrayContaining([
+        `/data/topics/${later.id}/0`,
+        `/data/topics/${orders.id}/1.before-${report.recoveryId}`,
+      ]),
+    )
+    expect(virtual.failures).toEqual([])
+  })
+
+  it('it missed a longer retention -> nothing expires until the hold has ended', async () => {
+    const settings = { 'log.retention.check.interval.ms': 1_000, 'recovery.cleanup.hold.ms': 20_000 }
+    const stage = await Stage.start({ settings })
+    const { virtual } = stage
+    const orders = await stage.topic('orders', { 'retention.ms': '5000' })
+    await orders.send(['a'])
+    stage.kill(1, 2, 3)
+    await virtual.pass(10_000)
+    await stage.recover(1)
+    await stage.startNodes(1)
+    await virtual.pass(10_000)
+    expect(await orders.readAll()).toEqual(['a'])
+    await virtual.until(() => orders.replicaOn(stage.node(1))!.log.logStartOffset === 1)
+  })
+
+  it('a second broker is kept, and has more -> the partition waits for it, and its log wins', async () => {
+    const stage = await Stage.start({ nodes: 4, voters: 3 })
+    const { virtual } = stage
+    const { admin } = stage.client()
+    await virtual.done(admin.createTopic({ name: 'orders', replicationFactor: 4 }))
+    const orders = await VirtualTopic.find(virtual, 'orders')
+    await orders.send(['a'])
+    stage.kill(1)
+    await orders.send(['b'])
+    stage.kill(2, 3)
+    const report = await stage.recover(1, { keptBrokers: [4] })
+    expect(outcomesOf(report, 'orders')).toEqual(['awaits-election 1'])
+    await stage.startNodes(1)
+    await virtual.until(() => stage.node(4).server === null)
+    await stage.join(4, report.recoveryId)
+    await stage.startNodes(4)
+    expect(orders.image.leader).toBeNull()
+    await stage.electAll()
+    await orders.send(['c'])
+    expect(await orders.readAll()).toEqual(['a', 'b', 'c'])
+  })
+
+  it('a dedicated controller that missed a failover -> the brokers join with their logs, and nothing is lost', async () => {
+    const stage = await Stage.start({ nodes: 6, voters: 3, hasDedicatedControllers: true })
+    const { virtual } = stage
+    const orders = await stage.topic('orders')
+    await orders.send(['a'])
+    stage.kill(1)
+    await virtual.pass(3_000)
+    stage.kill(orders.image.leader!)
+    await orders.send(['b'])
+    stage.kill(2, 3, 4, 5, 6)
+    await expect(stage.recover(4)).rejects.toThrow(/has no metadata.*--join/)
+    const report = await stage.recover(1)
+    expect(outcomesOf(report, 'orders')).toEqual(['no-replica null'])
+    await stage.startNodes(1)
+    for (const id of [4, 5, 6]) await stage.join(id, report.recoveryId)
+    await stage.startNodes(4, 5, 6)
+    expect(orders.image.leader).toBeNull()
+    await stage.electAll()
+    await orders.untilFull()
+    expect(await orders.readAll()).toEqual(['a', 'b'])
+    expect(virtual.failures).toEqual([])
+  })
+})
