@@ -54,7 +54,7 @@ groups:
         labels: { severity: critical, code: no-controller }
         annotations:
           summary: "The cluster has {{ $value }} active controllers, not one."
-          description: "A majority of the voters must run and reach each other. Read /readyz and the log of each voter."
+          description: "A majority of the voters must run and reach each other. Read /readyz and the log of each voter. If the majority is lost for good, the last resort is vltava cluster recover."
       - alert: VltavaAllControllersDown
         expr: count by (job) (up{job=~"vltava.*"}) unless count by (job) (kafka_controller_kafkacontroller_activecontrollercount{job=~"vltava.*"})
         for: 1m

@@ -26,7 +26,8 @@ const OUTCOMES: Readonly<Record<PartitionOutcome, { readonly label: string; read
   },
   'no-replica': {
     label: 'no replica here',
-    effect: 'offline. Records that are only on disks are LOST, unless one of the brokers shown joins with its disk.',
+    effect:
+      'offline. Records that are only on disks are LOST, unless one of the brokers shown joins with its disk.',
   },
 }
 

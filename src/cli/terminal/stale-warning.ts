@@ -8,6 +8,8 @@ export function warnOfStaleMetadata(terminal: Terminal, missingBrokers: readonly
   const missing = ids === '' ? '' : `Brokers that are fenced or do not answer: ${ids}. `
   printToStderr(terminal, `Warning: the metadata is stale. ${STALE_METADATA_CAUSE}`)
   printToStderr(terminal, STALE_METADATA_EFFECT)
-  printToStderr(terminal, `${missing}A majority of the controllers must run and reach each other.`)
-  printToStderr(terminal, RECOVERY_LAST_RESORT)
+  printToStderr(
+    terminal,
+    `${missing}A majority of the controllers must run and reach each other. ${RECOVERY_LAST_RESORT}`,
+  )
 }

@@ -5,7 +5,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { INT32_MAX } from '../../model/id-schemas.ts'
 import type { BrokerEpoch, DirectoryId, NodeId } from '../../model/ids.ts'
 import { PRODUCER_IDS_PER_BLOCK } from '../../model/limits.ts'
-import { AUTO_JOIN_METADATA_VERSION, METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import type { Recovery } from '../../model/recovery.ts'
 import { PRODUCER_ID_BASE_MAX } from '../../model/tiering/restore-state.ts'
 import {
@@ -17,7 +17,7 @@ import {
   type TopicImage,
 } from '../cluster-image.ts'
 import { partitionsOf } from '../partition-change.ts'
-import { metadataVersionNeeded } from '../readable-records.ts'
+import { recoveredOwnership } from '../tiering/decide-store-ownership.ts'
 import { withVoteChange } from '../vote-changes.ts'
 import type { Assessment, PartitionOutcome, Survivor, TopicAssessment } from './assess-survivor.ts'
 
@@ -79,6 +79,7 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     (changes, id) => withVoteChange(changes, { nodeId: id, change: 'added', formerDirectoryId: null }),
     image.voteChanges,
   )
+  const storeOwnership = recoveredOwnership(image, recoveryId)
   const recovered: ClusterImage = {
     ...image,
     metadataOffset,
@@ -94,11 +95,8 @@ export function recoverImage(input: RecoveryInput, assessment: Assessment, rando
     topics: new Map(topics.map((topic) => [topic.topicId, topic])),
     // The lost nodes may have completed it. Forgotten, it stays in the store, and its id is not used for other contents.
     backups: new Map([...image.backups].filter(([, { status }]) => status !== 'running')),
-    metadataVersion: Math.max(
-      image.metadataVersion,
-      AUTO_JOIN_METADATA_VERSION,
-      metadataVersionNeeded({ type: 'cluster-recovered', recovery }),
-    ),
+    ...(storeOwnership && { storeOwnership }),
+    metadataVersion: METADATA_VERSION,
   }
   return { image: recovered, term }
 }

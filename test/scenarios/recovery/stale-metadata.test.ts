@@ -95,6 +95,43 @@ describe('a survivor with stale metadata', () => {
     await virtual.until(() => orders.replicaOn(stage.node(1))!.log.logStartOffset === 1)
   })
 
+  it('it missed uploads -> the collector spares those objects, also after its own uploads have passed them', async () => {
+    const settings = {
+      'remote.storage.url': 'memory://store',
+      'remote.log.upload.interval.ms': 0,
+      'remote.log.manager.task.interval.ms': 200,
+      'remote.storage.cleanup.interval.ms': 1_000,
+      'remote.storage.delete.delay.ms': 30_000,
+      'remote.storage.claim.wait.ms': 2_000,
+    }
+    const stage = await Stage.start({ settings })
+    const { virtual } = stage
+    const orders = await stage.topic('orders', { 'remote.storage.enable': 'true' })
+    const upload = async (value: string, endOffset: number): Promise<void> => {
+      await orders.send([value])
+      await virtual.until(() => orders.hasController && orders.image.remoteLog?.range.endOffset === endOffset)
+    }
+    const objects = (suffix: string): string[] =>
+      virtual.cluster.buckets
+        .get('store')
+        .keys()
+        .filter((key) => key.endsWith(suffix))
+    await upload('a', 1)
+    await virtual.pass(500)
+    stage.kill(1)
+    await upload('lost', 2)
+    stage.kill(2, 3)
+    const before = objects('.log')
+    await stage.recover(1)
+    await stage.startNodes(1)
+    await upload('b', 2)
+    await virtual.pass(10_000)
+    await upload('c', 3)
+    await virtual.until(() => virtual.events.includes('remote-objects-deleted'), 120_000)
+    expect(objects('.log')).toEqual(expect.arrayContaining(before))
+    expect(await orders.readAll()).toEqual(['a', 'b', 'c'])
+  })
+
   it('a second broker is kept, and has more -> the partition waits for it, and its log wins', async () => {
     const stage = await Stage.start({ nodes: 4, voters: 3 })
     const { virtual } = stage
