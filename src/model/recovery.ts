@@ -62,8 +62,3 @@ export function compareHistories(own: NodeHistory, other: NodeHistory): HistoryR
   if (own.clusterId === null) return 'adopt'
   return other.clusterId === null ? 'conflict' : 'superseded'
 }
-
-/** The metadata may have missed a longer retention, so nothing expires until an operator has had time to check the configs. */
-export function isCleanupHeld(recovery: Recovery | undefined, wallMs: number, holdMs: number): boolean {
-  return recovery !== undefined && holdMs > 0 && wallMs < recovery.atMs + holdMs
-}

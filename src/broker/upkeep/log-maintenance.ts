@@ -2,7 +2,6 @@
 
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'
-import { isCleanupHeld } from '../../model/recovery.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import { LogScrub } from '../../storage/upkeep/log-scrub.ts'
 import { type ControllerAddress, knownControllers } from '../cluster/controller-channel.ts'
@@ -34,10 +33,13 @@ export class LogMaintenance {
   readonly #scrub: LogScrub
   readonly #retention: RetentionCheck
   readonly #cleaner: LogCleaner
+  /** When this run began, if it is the first one after a forced recovery; otherwise 0. */
+  readonly #firstRunAtMs: number
 
   constructor(options: LogMaintenanceOptions) {
     const { environment, settings, registry, voters } = options
     this.#options = options
+    this.#firstRunAtMs = options.directory.recovery?.stage === 'unsorted' ? environment.clock.wallMs() : 0
     this.#repairer = new ReplicaRepairer(options)
     this.#scrub = new LogScrub({
       ...environment,
@@ -111,9 +113,12 @@ export class LogMaintenance {
     await checkpointLogs(this.#options)
   }
 
+  /** Recovered metadata may have missed a longer retention, so an operator gets time to check the configs. */
   get #isCleanupHeld(): boolean {
     const { environment, settings, registry } = this.#options
     const { recovery } = registry.appliedImage
-    return isCleanupHeld(recovery, environment.clock.wallMs(), settings.recoveryCleanupHoldMs)
+    if (recovery === undefined || settings.recoveryCleanupHoldMs === 0) return false
+    const sinceMs = Math.max(recovery.atMs, this.#firstRunAtMs)
+    return environment.clock.wallMs() < sinceMs + settings.recoveryCleanupHoldMs
   }
 }
