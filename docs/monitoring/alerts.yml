@@ -163,7 +163,7 @@ groups:
       - alert: VltavaTimersOverdue
         expr: max by (job) (vltava_timer_overdue_seconds{job=~"vltava.*"}) > 60
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: warning, code: timers-overdue }
         annotations:
           summary: "A delayed record is {{ $value | humanizeDuration }} late."
           description: "The log events `timers-blocked` and `timers-stalled` have the reason."
@@ -191,7 +191,7 @@ groups:
       - alert: VltavaUploadsOverdue
         expr: vltava_remote_upload_overdue_seconds{job=~"vltava.*"} > 900
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: warning, code: uploads-overdue }
         annotations:
           summary: "Uploads of {{ $labels.instance }} are {{ $value | humanizeDuration }} late."
           description: "Look for `remote-upload-failed` in its log, for an open transaction, and for a low upload limit."
@@ -219,7 +219,7 @@ groups:
       - alert: VltavaMemoryBudgetNearlyUsed
         expr: vltava_memory_used_bytes{job=~"vltava.*",budget=~"connections|replicas|groups|group_members|timers|transactions|waiting_fetches"} / vltava_memory_limit_bytes > 0.9
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: warning, code: memory-low }
         annotations:
           summary: "{{ $labels.instance }} has nearly used up its memory for {{ $labels.budget }}."
           description: "Raise its memory limit, add brokers, or delete unused topics and groups."

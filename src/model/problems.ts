@@ -42,6 +42,7 @@ export const PROBLEMS = {
   'broker-not-ready': kind('degraded', 'A broker is starting or stopping'),
   'broker-unreachable': kind('degraded', 'A broker does not respond'),
   'broker-cut-off': kind('degraded', 'A broker has no contact with the active controller'),
+  'memory-low': kind('warning', 'A node has nearly used up a memory budget'),
   'task-failing': kind('warning', 'A background task keeps failing'),
   'certificate-expiring': kind('warning', 'A TLS certificate is about to expire, or has expired'),
   'tls-files-unusable': kind('warning', 'A node cannot use its changed TLS files'),
@@ -74,6 +75,7 @@ export const PROBLEMS = {
   'unknown-objects-kept': kind('notice', 'The object store has objects of a former cluster'),
 
   // Tiering and backups
+  'uploads-overdue': kind('warning', 'Uploads of tiered topics are late'),
   'uploads-failing': kind('warning', 'Uploads of a tiered topic fail'),
 
   // Restores
@@ -93,6 +95,7 @@ export const PROBLEMS = {
   'queues-unchecked': kind('warning', 'Some queues could not be checked'),
   'dead-letters-pending': kind('notice', 'Dead letters are yet to be replayed or skipped'),
   'dead-letters-stuck': kind('warning', 'A queue cannot write its dead letters'),
+  'timers-overdue': kind('warning', 'Delayed records are late'),
   'timers-blocked': kind('warning', 'A topic does not take its delayed records'),
 } as const
 

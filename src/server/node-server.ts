@@ -355,8 +355,8 @@ async function assembleNodeComponents(
     const traffic = roles.broker && addStatsHandlers(router, { ...options, directory, broker: roles.broker })
     Object.assign(roles, { traffic })
     addProblemSurvey(router, {
+      ...roles,
       nodeId: identity.nodeId,
-      broker: roles.broker,
       directory,
       voters,
       tlsProblems: () => options.network?.problems() ?? [],

@@ -26,7 +26,7 @@ export function timersFeature(
           code: 'timers-blocked',
           message: `Topic ${topic} does not take its delayed records: ${blockedReason}`,
           advice: 'Fix the cause. The delayed records are kept, and are delivered then.',
-          topics: topic === null ? [] : [topic],
+          topics: [topic],
         }
       }
     },

@@ -36,7 +36,7 @@ export class HealthMonitor {
     const broker = this.#broker
     const { clock, log } = broker.services.environment
     // Without a controller, the reporter may be dead and stay unfenced, so every broker reports.
-    if (broker.isStopped || !(broker.isMetadataStale || isClusterReporter(broker))) {
+    if (broker.isStopped || !(broker.isMetadataStale || (broker.isReady && isClusterReporter(broker)))) {
       this.#latest = null
       return null
     }

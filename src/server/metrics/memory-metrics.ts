@@ -41,6 +41,11 @@ export const MEMORY_READERS: Readonly<Partial<Record<MemoryBudgetName, MemoryRea
   traffic_history: ({ traffic }) => traffic?.memory,
 }
 
+export function memoryUses(node: MetricsSource): readonly (readonly [string, MemoryUse | undefined])[] {
+  const uses = Object.entries(MEMORY_READERS).map(([budget, read]) => [budget, read(node)] as const)
+  return [...uses, ...Object.entries(node.broker?.featureMemory ?? {})]
+}
+
 function memoryBudgetMetric(name: string, help: string, field: keyof MemoryUse): MetricDefinition {
   return {
     name,
@@ -48,8 +53,7 @@ function memoryBudgetMetric(name: string, help: string, field: keyof MemoryUse):
     type: 'gauge',
     labels: ['budget'],
     *samples(node) {
-      const uses = Object.entries(MEMORY_READERS).map(([budget, read]) => [budget, read(node)] as const)
-      for (const [budget, use] of [...uses, ...Object.entries(node.broker?.featureMemory ?? {})]) {
+      for (const [budget, use] of memoryUses(node)) {
         const value = use?.[field]
         // Skip infinite values: a node in a test process has no memory limit.
         if (value !== undefined && Number.isFinite(value)) yield { labels: { budget }, value }

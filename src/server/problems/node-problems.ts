@@ -2,6 +2,7 @@
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import { overdueProblems } from './load-problems.ts'
 import { replicaProblems } from './replica-problems.ts'
 import { taskProblems } from './task-problems.ts'
 
@@ -13,6 +14,7 @@ export interface ProblemSource {
 export function nodeProblems({ broker }: ProblemSource): readonly NodeFinding[] {
   return [
     ...broker.featureProblems,
+    ...overdueProblems(broker),
     ...taskProblems(broker.tasks.monitor, {
       nodeId: broker.services.nodeId,
       nowMs: broker.services.environment.clock.monotonicMs(),

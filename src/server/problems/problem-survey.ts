@@ -10,15 +10,17 @@ import type { NodeId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { fromReportedProblem, surveyProblems } from '../../protocol/surveys/problems.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
+import { memoryUses } from '../metrics/memory-metrics.ts'
+import type { MetricsSource } from '../metrics/metric-row.ts'
+import { memoryProblems } from './load-problems.ts'
 import { measureDeadLetters, measureQueueProblems, UNMEASURED_QUEUES } from './measured-problems.ts'
 import { nodeProblems } from './node-problems.ts'
 import { reportProblems } from './problem-report.ts'
 
 const CONTROLLER_TIMEOUT_MS = 1_000
 
-export interface ProblemSurveyOptions {
+export interface ProblemSurveyOptions extends MetricsSource {
   readonly nodeId: NodeId
-  readonly broker: BrokerNode | null
   readonly directory: Pick<LogDirectory, 'isDiskSpaceLow'>
   readonly tlsProblems: () => readonly NodeFinding[]
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
@@ -41,12 +43,9 @@ export function addProblemSurvey(router: AuthorizingRouter, node: ProblemSurveyO
 }
 
 /** These name no topic or group, so a broker may pass them on to any caller. */
-function* machineProblems({
-  nodeId,
-  broker,
-  directory,
-  tlsProblems,
-}: ProblemSurveyOptions): Iterable<NodeFinding> {
+function* machineProblems(node: ProblemSurveyOptions): Iterable<NodeFinding> {
+  const { nodeId, broker, directory, tlsProblems } = node
+  yield* memoryProblems(nodeId, memoryUses(node))
   for (const finding of tlsProblems()) yield { ...finding, message: `Node ${nodeId}: ${finding.message}` }
   if (broker === null && directory.isDiskSpaceLow) {
     yield {

@@ -57,7 +57,7 @@ async function scraped(): Promise<{ readonly samples: string[]; readonly reporte
   const found = bodies.join('').matchAll(/^vltava_problems\{code="(.*)",severity="(.*)"\} (\d+)$/gm)
   return {
     samples: [...found]
-      .flatMap(([, code, severity, count]) => Array(Number(count)).fill(`${severity} ${code}`))
+      .flatMap(([, code, severity, count]) => Array<string>(Number(count)).fill(`${severity} ${code}`))
       .sort(),
     reporters: bodies.filter((body) => body.includes('\nvltava_problems{')).length,
   }

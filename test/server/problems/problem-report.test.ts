@@ -32,8 +32,8 @@ describe('reportProblems', () => {
       }),
     )
     const problems = reportProblems([...warnings, FINDING, FINDING], ANYTHING)
-    const { encode, decode } = surveyProblems.response
-    expect(decode(encode({ problems }), 'response')).toEqual({ problems })
+    const { response } = surveyProblems
+    expect(response.decode(response.encode({ problems }), 'response')).toEqual({ problems })
     expect(problems.map(({ severity, command }) => `${severity} ${command}`)).toEqual([
       'degraded secret',
       ...Array(6).fill('warning null'),

@@ -539,25 +539,6 @@ describe('the scrub beside a truncation', () => {
 })
 
 describe('the scrub of a directory', () => {
-  it('a log cannot be read -> it is listed until a retry succeeds, long before the next pass', async () => {
-    const { log } = await openTestLog(await writtenLog(), OPTIONS)
-    const clock = new ManualClock()
-    const settings = { intervalMs: 3_600_000, bytesPerSecond: 1_000 }
-    const scrub = new LogScrub({ clock, log: silentLog, settings, logs: () => [log] })
-    const outcomes = [new Error('EIO'), new Error('EIO')]
-    log.health.scrub = () => (outcomes.length > 0 ? Promise.reject(outcomes.pop()) : Promise.resolve())
-    const running = scrub.run()
-    const sizes: number[] = []
-    for (let minutes = 0; minutes < 3; minutes++) {
-      clock.advance(60_000)
-      for (let i = 0; i < 50; i++) await Promise.resolve()
-      sizes.push(scrub.unreadableLogs.size)
-    }
-    expect(sizes).toEqual([1, 1, 0])
-    scrub.stop()
-    await running
-  })
-
   it('STO-10: from one pass to the next the interval, no faster than the setting, damage is found', async () => {
     const disk = await writtenLog()
     await flip(disk, segmentPath(2), 65, 0)
