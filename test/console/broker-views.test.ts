@@ -12,11 +12,9 @@ describeInChromium('console: brokers', (open) => {
     await admin.quorum.removeVoter({ nodeId: 3 })
     const page = await open(consoleUrl(cluster, '/brokers'))
     await follow(page, 'Controllers')
-    await eventually(async () => (await column(page, 'Controllers', 1)).toSorted()).toEqual([
-      'Active controller',
-      expect.stringContaining('None: an operator removed it'),
-      'Voter',
-    ])
+    await eventually(async () =>
+      (await column(page, 'Controllers', 1)).toSorted((a, b) => a.localeCompare(b)),
+    ).toEqual(['Active controller', expect.stringContaining('None: an operator removed it'), 'Voter'])
   })
 
   it('a dead broker -> a drain is offered only while it can finish', async () => {

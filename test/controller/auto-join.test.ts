@@ -73,7 +73,9 @@ describe('a controller on a new disk', () => {
     driver.propose = (data, voterChange) => {
       const result = propose(data, voterChange)
       if (voterChange !== undefined && result.kind === 'accepted' && ++steps === step)
-        queueMicrotask(() => losers.forEach((nodeId) => void cluster.cutPower(nodeId)))
+        queueMicrotask(() => {
+          for (const nodeId of losers) cluster.cutPower(nodeId)
+        })
       return result
     }
     await replaceDisk(cluster, victim)
