@@ -266,7 +266,7 @@ describe('uploads', () => {
     expect(errors[0]?.message).toContain('DISK_FULL')
     expect(localStarts()).toEqual([1, 1])
     expect(uploadProblems()).toMatchObject([
-      [{ topic: 't', message: expect.stringContaining('memory://store') }],
+      [{ topics: ['t'], message: expect.stringContaining('memory://store') }],
       [],
     ])
     expect(stats().lagBytes).toBeGreaterThan(200_000)
