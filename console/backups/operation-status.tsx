@@ -8,19 +8,18 @@ import { Badge, type Tone } from '../ui/page.tsx'
 type Operation = BackupDescription | RestoreDescription
 
 /** An operation in any other status is in progress. */
-const FINAL_TONES: Partial<Record<Operation['status'], Tone>> = {
+const FINAL_TONES: Partial<Record<Operation['status'] | 'damaged', Tone>> = {
   complete: 'good',
   failed: 'bad',
+  partial: 'bad',
+  damaged: 'bad',
   incomplete: 'bad',
   deleting: 'plain',
 }
 
-export function OperationStatus({
-  status,
-  problem,
-  partitionCount,
-  finishedPartitionCount,
-}: Operation): VNode {
+export function OperationStatus(operation: Operation): VNode {
+  const { problem, partitionCount, finishedPartitionCount } = operation
+  const status = 'isDamaged' in operation && operation.isDamaged ? 'damaged' : operation.status
   const finalTone = FINAL_TONES[status]
   return (
     <>

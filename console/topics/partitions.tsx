@@ -2,6 +2,7 @@ import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
 import type { Admin, PartitionDescription } from '../../src/client/browser.ts'
 import { isAliveAmong, offlineReason } from '../../src/model/offline-cause.ts'
+import { describeDamagedTier } from '../../src/model/tiering/offset-ranges.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { usePermissions } from '../app/permissions.ts'
@@ -53,6 +54,11 @@ const TIER_COLUMNS: readonly Column<Row>[] = [
   { title: 'Not uploaded', isNumber: true, cell: ({ tiers }) => byteSize(tiers?.notUploadedBytes ?? null) },
 ]
 
+const DAMAGE_COLUMN: Column<Row> = {
+  title: 'Damage',
+  cell: ({ tiers }) => <div class="prose">{describeDamagedTier(tiers).join('; ')}</div>,
+}
+
 export function Partitions({ topic }: { readonly topic: string }): VNode {
   const { admin } = useClient()
   // Each partition appears in four responses per poll.
@@ -79,6 +85,7 @@ export function Partitions({ topic }: { readonly topic: string }): VNode {
   const columns = [
     ...COLUMNS,
     ...(isTiered ? TIER_COLUMNS : []),
+    ...(polled.value?.some(({ tiers }) => tiers?.lost !== undefined) ? [DAMAGE_COLUMN] : []),
     ...(allowed.includes('alter') ? [move] : []),
   ]
   return (

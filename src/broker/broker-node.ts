@@ -183,7 +183,10 @@ export class BrokerNode {
     const remoteReaders = createRemoteReaders(
       { environment, tasks, settings, newestImage },
       directory.readBuffers,
-      (key): void => registry.find(key)?.highWatermarkWaiters.wakeAll(),
+      {
+        onLoaded: (key): void => registry.find(key)?.highWatermarkWaiters.wakeAll(),
+        storage: (): RemoteStorage => this.remote,
+      },
     )
     const { remoteReads, history } = remoteReaders
     const registry = new PartitionRegistry({

@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { toVltavaError } from '../model/errors.ts'
 import { isAliveAmong, offlineReason } from '../model/offline-cause.ts'
+import { describeDamagedTier } from '../model/tiering/offset-ranges.ts'
 import {
   type CommonOptions,
   requireYes,
@@ -272,6 +273,8 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
   for (const details of [tiersTable(topic), lagTable(topic)])
     if (details !== '') terminal.stdout.write(`\n${details}`)
   for (const partition of topic.partitions) {
+    for (const damage of describeDamagedTier(partition.tiers))
+      terminal.stdout.write(`partition ${partition.partition}: ${damage}; see "vltava cluster health"\n`)
     if (partition.leader === null)
       terminal.stdout.write(
         `partition ${partition.partition} is offline. ${offlineReason(topic.name, partition, isAliveAmong(brokers))}\n`,

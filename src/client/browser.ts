@@ -58,6 +58,7 @@ export type {
   DeleteBackupOptions,
   ListBackupsOptions,
   StartBackupOptions,
+  StoreCheck,
   VerifyBackupOptions,
   WaitForBackupOptions,
 } from './admin/backups/backup-types.ts'

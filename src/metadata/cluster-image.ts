@@ -23,6 +23,7 @@ import type { BackupState } from '../model/tiering/backup-state.ts'
 import type { RemoteLog } from '../model/tiering/remote-log.ts'
 import type { RestoreState } from '../model/tiering/restore-state.ts'
 import type { StoreOwnership } from '../model/tiering/store-ownership.ts'
+import type { StoreCheckState } from '../model/tiering/store-check.ts'
 import type { User } from '../model/users.ts'
 import type { TruncatedLogEnd } from './truncated-log-ends.ts'
 
@@ -134,6 +135,7 @@ export interface RemoteStorageImage {
   readonly backups: ReadonlyMap<string, BackupState>
   /** The ids of the last BACKUPS_MAX removed backups. Their remains in the store may be deleted. */
   readonly removedBackups: readonly string[]
+  readonly storeCheck: StoreCheckState
   readonly restores: ReadonlyMap<string, RestoreState>
   /** Added to the number of each block of producer ids, so that a restored cluster repeats no id of the original. */
   readonly producerIdBase: number
@@ -187,6 +189,7 @@ export const EMPTY_IMAGE: ClusterImage = {
   quotas: new Map(),
   backups: new Map(),
   removedBackups: [],
+  storeCheck: { requestedAt: 0, lastPass: null },
   restores: new Map(),
   producerIdBase: 0,
   objectStoreId: null,

@@ -1,5 +1,6 @@
 // Applies metadata records to an image. Must be deterministic, since every node has to reach the same image (RAFT-33). The
 // controller applies each batch before proposing it, so the assertions keep an invalid batch out of the log.
+
 import { assert } from '../base/assert.ts'
 import type { MetadataOffset, NodeId } from '../model/ids.ts'
 import {
@@ -9,6 +10,8 @@ import {
   type PartitionImage,
   type TopicImage,
 } from './cluster-image.ts'
+import { damageWithin, type LogDamage } from '../model/tiering/log-damage.ts'
+import type { RemoteLog } from '../model/tiering/remote-log.ts'
 import { minIsrOf } from './eligible-replicas.ts'
 import { ImageDraft } from './image-draft.ts'
 import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
@@ -94,6 +97,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'partition-changed':
     case 'partition-restored':
     case 'remote-log-changed':
+    case 'remote-damage-changed':
       applyPartitionRecord(draft, record)
       return
     case 'user-changed':
@@ -140,7 +144,21 @@ function applyPartitionRecord(
 ): void {
   if (record.type === 'partition-created') applyPartitionCreated(draft, record)
   else if (record.type === 'partition-changed') applyPartitionChanged(draft, record)
+  else if (record.type === 'remote-damage-changed') applyRemoteDamage(draft, record)
   else applyRemoteLog(draft, record)
+}
+
+function applyRemoteDamage(draft: ImageDraft, record: MetadataRecordOf<'remote-damage-changed'>): void {
+  const previous = draft.partition(record)
+  assert(previous?.remoteLog !== undefined, `partition ${record.topicId}/${record.partition} has no objects`)
+  const remoteLog = withDamage(previous.remoteLog, record.damage ?? undefined)
+  draft.setPartition(record.topicId, { ...previous, remoteLog })
+}
+
+/** Damage ends with its offsets, whatever has deleted them. */
+function withDamage({ damage: _, ...remoteLog }: RemoteLog, known: LogDamage | undefined): RemoteLog {
+  const damage = damageWithin(known, remoteLog.range)
+  return damage === undefined ? remoteLog : { ...remoteLog, damage }
 }
 
 function applyRemoteLog(
@@ -157,7 +175,7 @@ function applyRemoteLog(
     `${label}: version ${remoteLog.version} of the remote log does not follow ${previousVersion}`,
   )
   if (record.type === 'remote-log-changed') {
-    draft.setPartition(topicId, { ...previous, remoteLog })
+    draft.setPartition(topicId, { ...previous, remoteLog: withDamage(remoteLog, previous.remoteLog?.damage) })
     return
   }
   assert(previousVersion === 0 && previous.partitionEpoch === 0, `${label} is restored, but is not new`)

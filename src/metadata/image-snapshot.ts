@@ -135,6 +135,7 @@ class ImageBuilder {
       case 'backup-removed':
       case 'restore-changed':
       case 'producer-id-base-raised':
+      case 'store-check-changed':
       case 'object-store-changed':
       case 'store-ownership-changed':
         this.#remoteStorage = applyRemoteStorageRecord(this.#remoteStorage, record)

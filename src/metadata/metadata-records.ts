@@ -27,10 +27,12 @@ import { quotaEntitySchema, quotaValuesSchema } from '../model/quotas.ts'
 import { rackSchema } from '../model/rack.ts'
 import { recoverySchema } from '../model/recovery.ts'
 import { backupIdSchema, backupStateSchema } from '../model/tiering/backup-state.ts'
+import { logDamageSchema } from '../model/tiering/log-damage.ts'
 import { remoteLogSchema } from '../model/tiering/remote-log.ts'
 import { restoreIdSchema, restoreStateSchema } from '../model/tiering/restore-state.ts'
 import { storeOwnershipSchema } from '../model/tiering/store-ownership.ts'
 import { replicationFactorSchema, topicReplicationSchema } from '../model/topic-replication.ts'
+import { storeCheckSchema } from '../model/tiering/store-check.ts'
 import { credentialsSchema, userNameSchema } from '../model/users.ts'
 import {
   boolean,
@@ -159,6 +161,11 @@ export const restoreRecordSchema = struct({
 export const producerIdBaseRecordSchema = struct({
   /** Added to the number of each block of producer ids. */
   base: integer(0, 2 ** 32),
+})
+
+export const storeCheckRecordSchema = struct({
+  /** Replaces the previous state. */
+  check: storeCheckSchema,
 })
 
 export const objectStoreRecordSchema = struct({
@@ -385,6 +392,15 @@ export const metadataRecordSchema = union({
     replication: topicReplicationSchema,
     cause: causeSchema,
   }),
+  /** Replaces what is known about the missing and corrupt objects of a partition. */
+  'remote-damage-changed': struct({
+    topicId: topicIdSchema,
+    partition: partitionIndexSchema,
+    /** null if there are none. */
+    damage: nullable(logDamageSchema),
+  }),
+  /** Calls for a check of all objects, or notes the end of one. */
+  'store-check-changed': storeCheckRecordSchema,
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -11,11 +11,12 @@ type StateRecord = MetadataRecordOf<
   | 'producer-id-base-raised'
   | 'object-store-changed'
   | 'store-ownership-changed'
+  | 'store-check-changed'
 >
 
 export function remoteStorageOf(image: RemoteStorageImage): RemoteStorageImage {
-  const { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership } = image
-  return { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership }
+  const { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership, storeCheck } = image
+  return { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership, storeCheck }
 }
 
 export function applyRemoteStorageRecord(
@@ -31,6 +32,8 @@ export function applyRemoteStorageRecord(
         backups: without(image.backups, record.backupId),
         removedBackups: [...image.removedBackups, record.backupId].slice(-BACKUPS_MAX),
       }
+    case 'store-check-changed':
+      return { ...image, storeCheck: record.check }
     case 'restore-changed':
       return { ...image, restores: new Map(image.restores).set(record.restore.restoreId, record.restore) }
     case 'restore-removed':
@@ -50,6 +53,8 @@ export function applyRemoteStorageRecord(
 export function* remoteStorageRecordsOf(image: RemoteStorageImage): Generator<StateRecord> {
   for (const backupId of image.removedBackups) yield { type: 'backup-removed', backupId }
   for (const backup of image.backups.values()) yield { type: 'backup-changed', backup }
+  const check = image.storeCheck
+  if (check.requestedAt > 0 || check.lastPass !== null) yield { type: 'store-check-changed', check }
   for (const restore of image.restores.values()) yield { type: 'restore-changed', restore }
   if (image.producerIdBase > 0) yield { type: 'producer-id-base-raised', base: image.producerIdBase }
   if (image.objectStoreId !== null) yield { type: 'object-store-changed', storeId: image.objectStoreId }

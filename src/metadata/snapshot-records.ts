@@ -51,6 +51,7 @@ import {
   removedBackupRecordSchema,
   restoreRecordSchema,
   storeOwnershipRecordSchema,
+  storeCheckRecordSchema,
   truncatedLogEndsSchema,
   userRecordSchema,
   voteChangeSchema,
@@ -146,6 +147,7 @@ export const snapshotRecordSchema = union({
   'cluster-recovered': recoveryRecordSchema,
   'vote-changed': voteChangeSchema,
   'store-ownership-changed': storeOwnershipRecordSchema,
+  'store-check-changed': storeCheckRecordSchema,
 })
 
 export type SnapshotRecord = Infer<typeof snapshotRecordSchema>

@@ -45,6 +45,8 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'vote-changed' },
   { record: 'store-ownership-changed' },
   { record: 'replication-factor-changed' },
+  { record: 'remote-damage-changed' },
+  { record: 'store-check-changed' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
@@ -70,6 +72,9 @@ export const AUTO_JOIN_METADATA_VERSION = versionOfRecord('vote-changed')
 
 /** From this version on, the controller changes the replication factor of topics. */
 export const REPLICATION_FACTOR_METADATA_VERSION = versionOfRecord('replication-factor-changed')
+
+/** From this version on, damaged objects are recorded and repaired. */
+export const STORE_CHECK_METADATA_VERSION = versionOfRecord('store-check-changed')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

@@ -77,6 +77,12 @@ export const PROBLEMS = {
   // Tiering and backups
   'uploads-overdue': kind('warning', 'Uploads of tiered topics are late'),
   'uploads-failing': kind('warning', 'Uploads of a tiered topic fail'),
+  'history-damaged': kind('warning', 'Objects of a tiered topic are damaged, and are being repaired'),
+  'history-lost': kind('warning', 'Records of a tiered topic are lost'),
+  'backup-failed': kind('warning', 'The latest backup has failed'),
+  'backup-overdue': kind('warning', 'A scheduled backup is overdue'),
+  'backup-partial': kind('warning', 'The latest backup lacks records'),
+  'backup-damaged': kind('warning', 'Objects of a backup are missing or corrupt'),
 
   // Restores
   'restore-stalled': kind('warning', 'A restore cannot go on'),

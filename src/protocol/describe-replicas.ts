@@ -7,6 +7,7 @@ import {
   topicIdSchema,
 } from '../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX, REPLICAS_MAX } from '../model/limits.ts'
+import { offsetRangesSchema } from '../model/tiering/log-damage.ts'
 import { boolean, integer, list, nullable, optional, struct } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
@@ -22,6 +23,10 @@ const tiersSchema = struct({
   remoteBytes: integer(0, Number.MAX_SAFE_INTEGER),
   /** The size of the records that are on disk only. */
   notUploadedBytes: integer(0, Number.MAX_SAFE_INTEGER),
+  /** The offsets whose objects are missing or corrupt, and are being uploaded again. */
+  damaged: optional(offsetRangesSchema),
+  /** The offsets whose objects are missing or corrupt, and cannot be uploaded again. */
+  lost: optional(offsetRangesSchema),
 })
 
 export const describeReplicas = defineApi({

@@ -1,7 +1,9 @@
 // Decides what a leader uploads next for a backup, and whether its log still has what it had at the cut.
+
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import type { Offset } from '../model/ids.ts'
 import type { PartitionCut, StablePrefix } from '../model/tiering/backup-partition.ts'
+import type { OffsetRange } from '../model/tiering/offset-ranges.ts'
 import { emptyRange, type RemoteRange } from '../model/tiering/remote-log.ts'
 
 /** The log of a leader that knows its high watermark. It need not be the leader that noted the cut. */
@@ -17,6 +19,25 @@ export type BackupStepPlan =
   /** `extend`: upload towards the cut's last stable offset. `finish`: upload the rest, if there is any. */
   | { readonly action: 'extend' | 'finish'; readonly prefix: StablePrefix }
   | { readonly action: 'cut-again'; readonly prefix: StablePrefix | null; readonly reason: string }
+
+/**
+ * Keeps damaged objects out of a cut. A log has no holes, so the backup starts after the last offset that the leader can read
+ * neither from the store nor from its disk. It shares the tiered objects only if all from there on are intact.
+ * @param damaged sorted
+ */
+export function avoidDamage(
+  { logStartOffset, tiered }: Pick<PartitionCut, 'logStartOffset' | 'tiered'>,
+  damaged: readonly OffsetRange[],
+  localStartOffset: Offset,
+): Pick<PartitionCut, 'logStartOffset' | 'tiered' | 'omitted'> {
+  const unreadable = damaged.findLast(({ startOffset }) => startOffset < localStartOffset)
+  const endOffset = Math.max(logStartOffset, Math.min(unreadable?.endOffset ?? 0, localStartOffset))
+  return {
+    logStartOffset: endOffset,
+    tiered: (damaged.at(-1)?.endOffset ?? 0) > endOffset ? null : tiered,
+    ...(endOffset > logStartOffset && { omitted: { startOffset: logStartOffset, endOffset } }),
+  }
+}
 
 /** @param uploaded from an earlier step or an earlier backup */
 export function planBackupStep(
@@ -62,6 +83,7 @@ function choosePrefix(cut: PartitionCut, uploaded: StablePrefix | null, log: Bac
     tieredBelow: tiered?.endOffset ?? 0,
     compactedBelow,
     removedBelow,
+    ...(tiered?.manifest && { tieredManifest: tiered.manifest }),
   }
 }
 
@@ -69,8 +91,9 @@ function isReusable(prefix: StablePrefix, cut: PartitionCut, log: BackupLogView)
   const isOfThisCut = prefix.highWatermark === cut.highWatermark && prefix.lastEpoch === cut.lastEpoch
   return (
     (isOfThisCut || (prefix.highWatermark < cut.highWatermark && hasRecordsOf(prefix, log))) &&
-    // Newer tiered objects take the place of the backup's own, or the history would be stored twice.
-    prefix.tieredBelow >= (cut.tiered?.endOffset ?? 0) &&
+    // Newer tiered objects take the place of the backup's own, or the history would be stored twice. They also take the
+    // place of older ones, which may have been replaced or left out of the cut because they are damaged.
+    (cut.tiered === null ? prefix.tieredBelow === 0 : prefix.tieredManifest === cut.tiered.manifest) &&
     // After a compaction the log is uploaded anew, or the backups would keep every value that a key ever had.
     log.compactedBelow <= prefix.compactedBelow &&
     // The prefix must have no value whose tombstone is missing from the rest.

@@ -1,6 +1,6 @@
 // When the next scheduled backup starts, and which backups expire. Retention counts backups instead of measuring their age, so
 // neither a clock that jumps nor a long run of failures deletes the last good one.
-import type { BackupState } from '../model/tiering/backup-state.ts'
+import { type BackupState, isIntact, isWhole } from '../model/tiering/backup-state.ts'
 
 const RETRY_AFTER_FAILURE_MS = 5 * 60_000
 
@@ -27,11 +27,32 @@ export function msUntilScheduledBackup(
   return Math.abs(wallMs - last.startedAtMs) >= pauseMs ? 0 : last.startedAtMs + pauseMs - wallMs
 }
 
-/** The scheduled backups beyond the retention, and the failed ones after which another has ended. */
+/** Whether the latest backup began so long ago that two scheduled ones are missing. */
+export function isBackupOverdue(
+  backups: readonly BackupState[],
+  { intervalMs }: BackupSchedule,
+  wallMs: number,
+): boolean {
+  const last = backups.at(-1)
+  return (
+    intervalMs > 0 &&
+    last !== undefined &&
+    wallMs > last.startedAtMs + 2 * intervalMs + RETRY_AFTER_FAILURE_MS
+  )
+}
+
+/**
+ * The scheduled backups beyond the retention, and the failed ones after which another has ended. Partial and damaged backups never
+ * push out an intact one, and partial ones not the last that was whole.
+ */
 export function expiredBackups(backups: readonly BackupState[], schedule: BackupSchedule): BackupState[] {
   const ended = backups.filter(({ status }) => status === 'complete' || status === 'failed')
   const failed = ended.slice(0, -1).filter(({ status }) => status === 'failed')
   if (schedule.intervalMs === 0) return failed
   const scheduled = ended.filter(({ status, isScheduled }) => status === 'complete' && isScheduled)
-  return [...failed, ...scheduled.slice(0, -schedule.retentionCount)]
+  const kept = new Set([
+    ...scheduled.filter(isIntact).slice(-schedule.retentionCount),
+    scheduled.findLast(isWhole),
+  ])
+  return [...failed, ...scheduled.slice(0, -schedule.retentionCount).filter((backup) => !kept.has(backup))]
 }

@@ -2,13 +2,17 @@
 // can restore from one; they then set no timers and send nothing.
 
 import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
-import type { PartitionKey } from '../../model/ids.ts'
+import type { Offset, PartitionKey, TopicPartition } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import { RemoteLogReader } from '../../remote/log/remote-log-reader.ts'
 import { isTemporaryStore } from '../../remote/store/store-url.ts'
 import type { ReadBuffers } from '../../storage/segment/read-buffers.ts'
 import type { BrokerContext, BrokerFeature, FeatureMemory } from '../feature/broker-feature.ts'
 import { Backups, type BackupsOptions } from './backup/backups.ts'
+import { backupProblems, historyProblems } from './check/damage-problems.ts'
+import { StoreChecker } from './check/store-checker.ts'
+import { DamageReporter } from './damage/damage-reporter.ts'
+import { LocalCopyGuard } from './damage/local-copy-guard.ts'
 import { ObjectStores } from './reads/object-stores.ts'
 import { partitionObjectsOf } from './reads/partition-objects-of.ts'
 import { RemoteHistory } from './reads/remote-history.ts'
@@ -29,6 +33,12 @@ export interface RemoteReaders {
   readonly history: RemoteHistory
 }
 
+export interface ReaderHooks {
+  readonly onLoaded: (key: PartitionKey) => void
+  /** Exists only after the partitions, but before the first read. */
+  readonly storage: () => Pick<RemoteStorage, 'damage' | 'guard'>
+}
+
 export function createRemoteReaders(
   {
     environment,
@@ -37,8 +47,10 @@ export function createRemoteReaders(
     newestImage,
   }: Pick<BrokerContext, 'environment' | 'tasks' | 'settings' | 'newestImage'>,
   buffers: ReadBuffers,
-  onLoaded: (key: PartitionKey) => void,
+  { onLoaded, storage }: ReaderHooks,
 ): RemoteReaders {
+  const onDamage = (target: TopicPartition, offset: Offset | null): void =>
+    storage().damage.suspect(target, offset)
   const stores = new ObjectStores({ environment, settings })
   const reader = new RemoteLogReader({ environment, cacheBytes: settings.remote.cacheBytes, buffers })
   const remoteReads = new RemoteReads({
@@ -47,8 +59,16 @@ export function createRemoteReaders(
     tasks,
     objectsOf: ({ topicId, partition }) => partitionObjectsOf(stores, newestImage(), topicId, partition),
     onLoaded,
+    onDamage,
   })
-  return { stores, reader, remoteReads, history: new RemoteHistory({ environment, stores, reader }) }
+  const history = new RemoteHistory({
+    environment,
+    stores,
+    reader,
+    onDamage,
+    beforeDiscard: (log, role) => storage().guard.beforeDiscard(log, role),
+  })
+  return { stores, reader, remoteReads, history }
 }
 
 export interface RemoteStorageOptions
@@ -63,6 +83,9 @@ export class RemoteStorage implements BrokerFeature {
   readonly collector: ObjectCollector
   readonly tiering: TieringManager
   readonly restores: RestoreManager
+  readonly damage: DamageReporter
+  readonly guard: LocalCopyGuard
+  readonly checker: StoreChecker
   readonly #backups: Backups
   readonly #cacheLimitBytes: number
   readonly #context: TakeoverContext
@@ -73,13 +96,16 @@ export class RemoteStorage implements BrokerFeature {
     this.#cacheLimitBytes = options.settings.remote.cacheBytes
     this.probe = new StoreProbe(options)
     const uploader = new LogUploader(options, options.reader.buffers)
-    const context = { ...options, probe: this.probe, uploader }
+    this.damage = new DamageReporter({ ...options, tasks: options.tasks.child() })
+    this.guard = new LocalCopyGuard(options.environment, this.damage)
+    const context = { ...options, probe: this.probe, uploader, damage: this.damage, guard: this.guard }
     this.#context = context
     const url = options.stores.own?.url
     // The disks of a test cluster are in memory, and outlast no store.
     const hasRealDisk = options.environment.fileSystem?.identify !== undefined
     const isTemporary = url !== undefined && hasRealDisk && isTemporaryStore(url, options.location.dataPath)
     this.#temporaryUrl = isTemporary ? url : null
+    this.checker = new StoreChecker({ ...context, tasks: options.tasks.child() })
     this.tiering = new TieringManager(context)
     this.#backups = new Backups(context)
     this.restores = new RestoreManager(context)
@@ -96,6 +122,9 @@ export class RemoteStorage implements BrokerFeature {
   *problems(): Iterable<NodeFinding> {
     yield* storeProblems({ probe: this.probe, collector: this.collector, temporaryUrl: this.#temporaryUrl })
     yield* this.tiering.problems()
+    yield* historyProblems(this.#context.image())
+    yield* backupProblems(this.#context.image())
+    yield* this.#backups.problems()
     for (const { problem } of this.restores.localProgress)
       if (problem !== null)
         yield {
@@ -118,6 +147,7 @@ export class RemoteStorage implements BrokerFeature {
     this.probe.onImage()
     this.tiering.onImage()
     this.#backups.onImage()
+    this.checker.onImage()
     this.restores.onImage()
   }
 
@@ -125,6 +155,7 @@ export class RemoteStorage implements BrokerFeature {
     this.probe.addHandlers(router)
     addTakeoverHandlers(router, this.#context)
     this.#backups.addHandlers(router)
+    this.checker.addHandlers(router)
     this.restores.addHandlers(router)
   }
 

@@ -47,6 +47,7 @@ export class LocalStartLoader {
     const { environment, log, history } = this.#options
     this.#isLoading = true
     try {
+      await history().beforeDiscard(log, 'follower')
       this.#loaded = await history().localStartFrom(range, offset)
     } catch (error) {
       run.recordFailure(error)

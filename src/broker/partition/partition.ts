@@ -1,4 +1,5 @@
 // A hosted partition. It owns its log and its current role (LeaderRole or FollowerRole), and changes roles with the metadata.
+
 import { assert } from '../../base/assert.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
@@ -16,6 +17,7 @@ import {
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
+import { untrustedRanges } from '../../model/tiering/log-damage.ts'
 import type { RemoteLog } from '../../model/tiering/remote-log.ts'
 import { UNKNOWN } from '../../replication/follower-progress.ts'
 import type { BrokerStates } from '../../replication/join-eligibility.ts'
@@ -142,14 +144,18 @@ export class Partition implements TopicPartition, Tickable {
     return this.#remoteReplica?.preparationProblem ?? null
   }
 
-  /** The local records below this offset are also in committed objects. 0 while this log might diverge from them. */
+  /** The local records below this offset are also in committed objects without known damage. 0 while this log might diverge from them. */
   get localDeletableBelow(): Offset {
     const role = this.#role
     const range = this.log.remoteRange
     if (role === null || range === null) return 0
     if (role.kind === 'follower' && (!role.stateMachine.matchesLeader || role.stateMachine.isTruncating))
       return 0
-    return Math.min(range.endOffset, role.highWatermark)
+    const damaged = untrustedRanges(this.remoteLog?.damage).find(
+      ({ endOffset }) => endOffset > this.log.firstReadableOffset,
+    )
+    const storedBelow = damaged?.startOffset ?? range.endOffset
+    return Math.min(storedBelow, role.highWatermark)
   }
 
   /** Whether the partition has followed the metadata into a leader epoch without a leader, so that its log no longer grows. */

@@ -1,5 +1,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
+import type { LogDamage } from '../../model/tiering/log-damage.ts'
+import { subtract, unionOf } from '../../model/tiering/offset-ranges.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { describeReplicas } from '../../protocol/describe-replicas.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
@@ -24,10 +26,13 @@ export class DescribeReplicasHandler {
 
   async #describe(request: Request['partitions'][number]): Promise<Response['partitions'][number]> {
     try {
-      const role = this.#registry.require(partitionKey(request.topicId, request.partition)).requireLeader()
+      const partition = this.#registry.require(partitionKey(request.topicId, request.partition))
+      const role = partition.requireLeader()
       role.checkEpoch(request.currentLeaderEpoch)
       const replicas = await replicaLags(role)
-      const tiers = this.#hasTiers(role.log) ? { tiers: await measureTiers(role.log) } : {}
+      const tiers = this.#hasTiers(role.log)
+        ? { tiers: await measureTiers(role.log, partition.remoteLog?.damage) }
+        : {}
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
       return { error: null, leaderEpoch: role.leaderEpoch, replicas: [...replicas], ...tiers }
     } catch (thrown) {
@@ -42,7 +47,10 @@ export class DescribeReplicasHandler {
 }
 
 /** Undefined if retention deleted a segment meanwhile, which must not hide the replicas' progress. */
-async function measureTiers(log: PartitionLog): Promise<Response['partitions'][number]['tiers']> {
+async function measureTiers(
+  log: PartitionLog,
+  damage: LogDamage | undefined,
+): Promise<Response['partitions'][number]['tiers']> {
   const { localLogStartOffset, remoteRange, retentionStats } = log
   try {
     return {
@@ -51,6 +59,7 @@ async function measureTiers(log: PartitionLog): Promise<Response['partitions'][n
       remoteEndOffset: remoteRange?.endOffset ?? null,
       remoteBytes: remoteRange?.sizeBytes ?? 0,
       notUploadedBytes: await retentionStats.bytesFrom(remoteRange?.endOffset ?? localLogStartOffset),
+      ...(damage && { damaged: unionOf(subtract(damage.damaged, damage.lost)), lost: damage.lost }),
     }
   } catch (error) {
     if (error instanceof SegmentRemovedError) return undefined

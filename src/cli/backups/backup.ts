@@ -26,7 +26,10 @@ interface BackupOptions extends CommonOptions {
 export function addBackupCommands(backup: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(backup.command('create'))
     .description('back up the cluster to the store of remote.storage.url, and print the id of the backup')
-    .option('--full', 'reuse nothing of earlier backups')
+    .option(
+      '--full',
+      'reuse nothing of earlier backups, and first read and repair the objects of tiered topics',
+    )
     .option('--detach', 'do not wait until the backup is complete')
     .option('--json', 'print one JSON object')
     .addHelpText(
@@ -45,11 +48,20 @@ export function addBackupCommands(backup: Command, terminal: Terminal, run: RunA
     .description('read every object of a backup, and check it')
     .option('--from <url>', FROM_HELP)
     .option('--json', 'print one JSON object')
-    .addHelpText('after', '\nExits with 1 if an object is missing or damaged.')
+    .addHelpText('after', '\nExits with 1 if an object is missing or damaged, or the backup is partial.')
     .addHelpText('after', examples('vltava backup verify', `vltava backup verify ${EXAMPLE_ID}`))
     .action((backupId: string | undefined, options: BackupOptions) =>
       run(() => verify(backupId, options, terminal)),
     )
+  withConnectionOptions(backup.command('check-store'))
+    .description('check the objects of all tiered topics and backups now, and wait for the result')
+    .option('--json', 'print one JSON object')
+    .addHelpText(
+      'after',
+      '\nThe check keeps to its rate limits, and goes on if you interrupt the command. Exits with 1 if it finds damage.',
+    )
+    .addHelpText('after', examples('vltava backup check-store'))
+    .action((options: BackupOptions) => run(() => checkStore(options, terminal)))
   withConnectionOptions(backup.command('delete').alias('rm').argument('<id>', 'the backup'))
     .description('delete a backup, or cancel a running one; the other backups stay complete')
     .option(
@@ -97,7 +109,7 @@ async function list(options: BackupOptions, terminal: Terminal): Promise<number>
   }
   const rows = backups.map((backup) => [
     backup.backupId,
-    backup.status,
+    backup.isDamaged ? 'damaged' : backup.status,
     backup.cutAtMs === null ? null : new Date(backup.cutAtMs).toISOString().replace(/\.\d+Z$/, 'Z'),
     backup.topicCount,
     sizeText(backup.sizeBytes),
@@ -145,9 +157,24 @@ async function verify(
     terminal,
     problems.length === 0
       ? `Backup ${backup.backupId} is intact: ${plural(objectCount, 'object')}, ${sizeText(verifiedBytes)}.`
-      : `Backup ${backup.backupId} is damaged. Later backups may share these objects, so run "vltava backup create --full".`,
+      : backup.status === 'partial'
+        ? `Backup ${backup.backupId} is partial. "vltava cluster health" names the remedy.`
+        : `Backup ${backup.backupId} is damaged. Later backups may share these objects, so run "vltava backup create --full".`,
   )
   return problems.length === 0 ? EXIT.done : EXIT.failed
+}
+
+async function checkStore(options: BackupOptions, terminal: Terminal): Promise<number> {
+  const result = await withClient(options, terminal, ({ admin }) => admin.backups.checkStore())
+  const { objectCount, damagedCount } = result
+  if (options.json === true) terminal.stdout.write(jsonLine(result))
+  printToStderr(
+    terminal,
+    damagedCount === 0
+      ? `Checked ${plural(objectCount, 'object')}, and found no damage.`
+      : `Found ${plural(damagedCount, 'missing or corrupt object')}. The brokers repair what they can, and "vltava cluster health" shows what is left.`,
+  )
+  return damagedCount === 0 ? EXIT.done : EXIT.failed
 }
 
 async function remove(backupId: string, options: BackupOptions, terminal: Terminal): Promise<number> {

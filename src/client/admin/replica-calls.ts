@@ -36,6 +36,10 @@ export interface PartitionTiers {
   readonly remoteBytes: number
   /** The size of the records that are on disk only. */
   readonly notUploadedBytes: number
+  /** The offsets whose objects are missing or corrupt, and are being uploaded again. Absent unless damage is known. */
+  readonly damaged?: readonly { readonly startOffset: Offset; readonly endOffset: Offset }[] | undefined
+  /** The offsets whose objects are missing or corrupt, and which no available replica has in full. Absent unless damage is known. */
+  readonly lost?: readonly { readonly startOffset: Offset; readonly endOffset: Offset }[] | undefined
 }
 
 interface LeaderReport {

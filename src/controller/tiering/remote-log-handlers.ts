@@ -1,8 +1,10 @@
+import { decideDamageReport } from '../../metadata/tiering/decide-damage.ts'
 import { decideRemoteLogCommits } from '../../metadata/tiering/decide-remote-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Router } from '../../net/router.ts'
 import { wireErrorOrNone } from '../../protocol/error-schema.ts'
 import { commitRemoteLog } from '../../protocol/tiering/commit-remote-log.ts'
+import { reportDamage } from '../../protocol/tiering/damage-apis.ts'
 import type { TieringHandlerOptions } from './command-runner.ts'
 
 export function addRemoteLogHandlers(
@@ -17,4 +19,7 @@ export function addRemoteLogHandlers(
     const results = partitions.map(({ error, version }) => ({ error: wireErrorOrNone(error), version }))
     return { body: { metadataOffset, partitions: results } }
   })
+  router.handle(reportDamage, async ({ body }) => ({
+    body: await controller().run((context) => decideDamageReport(context, body.report)),
+  }))
 }

@@ -1,5 +1,6 @@
 // A backup has every topic and every credential, and a URL makes a broker use its own access to a store. So all but the list of
 // the cluster's backups needs `alter` on the cluster, with which a user could grant itself any other permission.
+import type { BackupState } from '../../model/tiering/backup-state.ts'
 import {
   createBackup,
   deleteBackup,
@@ -8,6 +9,7 @@ import {
   verifyBackup,
 } from '../../protocol/tiering/backup-apis.ts'
 import { planStoreTakeover, takeOverStore } from '../../protocol/tiering/store-ownership.ts'
+import { checkStore } from '../../protocol/tiering/damage-apis.ts'
 import { ACTIONS } from './actions.ts'
 import { type Policy, policiesWithoutTarget, policy, throwIfDenied } from './native-policy.ts'
 
@@ -21,16 +23,23 @@ export const BACKUP_POLICIES: readonly Policy[] = [
     deleteBackup,
     planStoreTakeover,
     takeOverStore,
+    checkStore,
   ]),
   policy(listBackups, ACTIONS.describeCluster, async ({ check, permissions, serve }) => {
     throwIfDenied(check())
     const { body } = await serve()
-    // A problem may name a topic.
-    const backups = body.backups.map((backup) =>
-      backup.progress.problem === null || permissions.may('alter', 'cluster')
-        ? backup
-        : { ...backup, progress: { ...backup.progress, problem: HIDDEN_PROBLEM } },
-    )
+    const backups = permissions.may('alter', 'cluster') ? body.backups : body.backups.map(withoutNames)
     return { body: { ...body, backups } }
   }),
 ]
+
+/** Problems, omissions and damage may name a topic. */
+function withoutNames({ progress, manifest, damage, ...backup }: BackupState): BackupState {
+  const hidden = { partitions: [], hasMore: true }
+  return {
+    ...backup,
+    progress: { ...progress, problem: progress.problem && HIDDEN_PROBLEM },
+    manifest: manifest?.omissions ? { ...manifest, omissions: hidden } : manifest,
+    ...(damage && { damage: { ...damage, ...hidden, problem: HIDDEN_PROBLEM } }),
+  }
+}

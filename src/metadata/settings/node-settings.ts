@@ -16,6 +16,7 @@ import { LOGIN_SETTINGS } from './login-settings.ts'
 import { RECOVERY_SETTINGS } from './recovery-settings.ts'
 import { REMOTE_STORAGE_SETTINGS } from './remote-storage-settings.ts'
 import { SHARE_GROUP_SETTINGS } from './share-group-settings.ts'
+import { STORE_CHECK_SETTINGS } from './store-check-settings.ts'
 import { TIERING_SETTINGS } from './tiering-settings.ts'
 import { TIMER_SETTINGS } from './timer-settings.ts'
 import { TLS_SETTINGS } from './tls-settings.ts'
@@ -417,6 +418,7 @@ export const NODE_SETTINGS = {
   ...BACKUP_SETTINGS,
   ...REMOTE_STORAGE_SETTINGS,
   ...COLLECTOR_SETTINGS,
+  ...STORE_CHECK_SETTINGS,
   ...TIERING_SETTINGS,
   'log.tail.cache.bytes': readOnlySetting(
     'storage.tailCacheBytes',

@@ -1,5 +1,6 @@
 // The life of a backup in the metadata. Two brokers may run the same backup, and either may repeat a request. So a change that
 // does not apply does nothing, and the first manifest wins.
+
 import { unreachable } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
@@ -17,6 +18,7 @@ import {
   type MetadataChangeResponse,
 } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
+import { checkRequest } from './decide-damage.ts'
 
 type Begin = Extract<BackupChange, { readonly type: 'begin' }>
 
@@ -41,7 +43,15 @@ export function decideBackupChange(
   if (change.type === 'remove')
     return decide(backupId, current?.status === 'deleting' ? [{ type: 'backup-removed', backupId }] : [])
   const backup = current === undefined ? null : changedBackup(current, change)
-  return decide(backupId, backup === null ? [] : [{ type: 'backup-changed', backup }])
+  if (backup === null) return decide(backupId, [])
+  const record: MetadataRecord = { type: 'backup-changed', backup }
+  return decide(backupId, needsCheck(image, backup, change) ? [record, checkRequest(context)] : [record])
+}
+
+/** A pass that damage started after the cut has not seen this backup. And an older node would take a partial one for whole. */
+function needsCheck({ storeCheck }: ClusterImage, { manifest }: BackupState, change: BackupChange): boolean {
+  if (change.type === 'seal') return change.manifest.omissions !== undefined
+  return change.type === 'complete' && storeCheck.requestedAt > manifest!.metadataOffset
 }
 
 /** A backup names only objects under its own cluster's prefix. */

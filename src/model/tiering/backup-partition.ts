@@ -1,6 +1,8 @@
 // One partition on its way into a backup (docs/adr/0063-a-backup-is-one-cut.md).
-import { type Infer, nullable, struct } from '../../schema/schema.ts'
+
+import { type Infer, nullable, optional, struct, text } from '../../schema/schema.ts'
 import { leaderEpochOrNoneSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
+import { offsetRangeSchema } from './offset-ranges.ts'
 import { remoteRangeSchema } from './remote-log.ts'
 
 /** What the leader noted at the cut. */
@@ -17,6 +19,8 @@ export const partitionCutSchema = struct({
   compactedBelow: offsetSchema,
   /** The objects of a tiered partition, or null. */
   tiered: nullable(remoteRangeSchema),
+  /** The offsets before `logStartOffset` that the log has, but that damage keeps out of the backup. */
+  omitted: optional(offsetRangeSchema),
 })
 
 export type PartitionCut = Infer<typeof partitionCutSchema>
@@ -35,6 +39,8 @@ export const stablePrefixSchema = struct({
   compactedBelow: offsetSchema,
   /** Below which offset that log could lack tombstones and markers. */
   removedBelow: offsetSchema,
+  /** The root of the tiered objects that it was built on. */
+  tieredManifest: optional(text(200)),
 })
 
 export type StablePrefix = Infer<typeof stablePrefixSchema>
@@ -48,6 +54,8 @@ export const backupPartitionSchema = struct({
   highWatermark: offsetSchema,
   /** The start of `range`, under a manifest of its own; null if there is nothing to reuse. */
   prefix: nullable(stablePrefixSchema),
+  /** The offsets before `range` that the log had, but that damage kept out of the backup. */
+  omitted: optional(offsetRangeSchema),
 })
 
 export type BackupPartition = Infer<typeof backupPartitionSchema>

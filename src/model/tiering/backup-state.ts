@@ -1,8 +1,20 @@
 // What the cluster metadata holds about one backup. Its topics and their objects are listed in the store.
+
 import type { Random } from '../../base/random.ts'
 import { utcText } from '../../base/utc-text.ts'
-import { boolean, type Infer, integer, nullable, oneOf, struct, text, union } from '../../schema/schema.ts'
+import {
+  boolean,
+  type Infer,
+  integer,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+  union,
+} from '../../schema/schema.ts'
 import { clusterIdSchema, metadataOffsetSchema } from '../id-schemas.ts'
+import { affectedPartitionsSchema, backupDamageSchema } from './backup-damage.ts'
 
 /** Backups per cluster. Each takes about 300 bytes of metadata, and the collector reads the contents of all. */
 export const BACKUPS_MAX = 1_000
@@ -34,6 +46,8 @@ export const backupManifestSchema = struct({
   sizeBytes: count,
   /** The file in the backup's directory that has the metadata and the partitions. */
   contents: fileNameSchema,
+  /** Makes it a partial backup: the offsets that it lacks because they could not be read. */
+  omissions: optional(affectedPartitionsSchema),
 })
 
 export type BackupManifest = Infer<typeof backupManifestSchema>
@@ -58,7 +72,7 @@ export type BackupProgress = Infer<typeof backupProgressSchema>
 export const backupStateSchema = struct({
   /** Unique in its cluster. */
   backupId: backupIdSchema,
-  /** No object is collected while a backup is running. A backup keeps its objects until it is removed from the metadata. */
+  /** No object is collected while a backup is running. A backup keeps its objects until it is removed from the metadata. A partial one is `complete` here. */
   status: oneOf(['running', 'complete', 'failed', 'deleting']),
   /** Only scheduled backups are deleted automatically. */
   isScheduled: boolean(),
@@ -70,6 +84,8 @@ export const backupStateSchema = struct({
   progress: backupProgressSchema,
   /** Set once, when everything else is in the store. Without it, the backup names no objects. */
   manifest: nullable(backupManifestSchema),
+  /** Its objects that were found missing or corrupt after it had ended. */
+  damage: optional(backupDamageSchema),
 })
 
 export type BackupState = Infer<typeof backupStateSchema>
@@ -112,6 +128,15 @@ export type BackupChange = Infer<typeof backupChangeSchema>
 
 export function isUploading(backup: BackupState | undefined): boolean {
   return backup?.status === 'running' && backup.manifest === null
+}
+
+/** Whether it can be restored, and lacked nothing when it was made. */
+export function isWhole({ status, manifest }: BackupState): boolean {
+  return status === 'complete' && manifest?.omissions === undefined
+}
+
+export function isIntact(backup: BackupState): boolean {
+  return isWhole(backup) && backup.damage === undefined
 }
 
 export function newBackupToken(random: Random): string {

@@ -1,8 +1,10 @@
 // What the cluster metadata holds about the part of a partition that is in an object store. It is a pointer to a manifest, so its
 // size does not depend on the number of objects.
-import { boolean, type Infer, integer, nullable, struct, text } from '../../schema/schema.ts'
+
+import { boolean, type Infer, integer, nullable, optional, struct, text } from '../../schema/schema.ts'
 import { leaderEpochOrNoneSchema, leaderEpochSchema, offsetSchema } from '../id-schemas.ts'
 import type { Offset } from '../ids.ts'
+import { logDamageSchema } from './log-damage.ts'
 
 const count = integer(0, Number.MAX_SAFE_INTEGER)
 
@@ -58,6 +60,8 @@ export const remoteLogSchema = struct({
   range: remoteRangeSchema,
   /** null unless the partition is being restored. */
   source: nullable(remoteSourceSchema),
+  /** Known damage within `range`. Only `remote-damage-changed` sets it, without a new version. */
+  damage: optional(logDamageSchema),
 })
 
 export type RemoteLog = Infer<typeof remoteLogSchema>

@@ -1,5 +1,10 @@
 // The requests with which clients create, list, verify and delete backups.
-import { clusterIdSchema, offsetSchema, partitionIndexSchema } from '../../model/id-schemas.ts'
+import {
+  clusterIdSchema,
+  metadataOffsetSchema,
+  offsetSchema,
+  partitionIndexSchema,
+} from '../../model/id-schemas.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import {
   BACKUP_NAME_FORMAT,
@@ -10,7 +15,17 @@ import {
   backupStateSchema,
 } from '../../model/tiering/backup-state.ts'
 import { storeUrlSchema } from '../../model/tiering/remote-log.ts'
-import { boolean, type Infer, integer, list, nullable, struct, text } from '../../schema/schema.ts'
+import {
+  boolean,
+  type Infer,
+  integer,
+  list,
+  nullable,
+  optional,
+  struct,
+  text,
+  withFallback,
+} from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 
 /** A store can hold the backups of several clusters. This many fit in one response. */
@@ -61,7 +76,7 @@ export const listBackups = defineApi({
   }),
   response: struct({
     clusterId: clusterIdSchema,
-    /** Oldest first. */
+    /** Oldest first. A partial backup is listed as `failed`, with a manifest. */
     backups: list(backupStateSchema, BACKUPS_MAX),
   }),
   errors: ['REQUEST_TIMED_OUT'],
@@ -81,6 +96,8 @@ export const listStoredBackups = defineApi({
     token: backupTokenSchema,
     /** The store. */
     url: storeUrlSchema,
+    /** If not, partial backups are listed as unreadable. */
+    knowsPartial: withFallback(boolean(), false),
   }),
   response: struct({
     /** null while the broker is still reading: repeat the request. */
@@ -109,6 +126,8 @@ const verifyCursorSchema = struct({
   partitionCount: count,
   /** The offset in the next partition. */
   offset: offsetSchema,
+  /** The metadata offset at the first step; absent once a step has found damage. */
+  intactSince: optional(metadataOffsetSchema),
 })
 
 const verifyStepSchema = struct({
@@ -144,7 +163,7 @@ export const verifyBackup = defineApi({
   caller: 'client',
   servedBy: 'broker',
   oneWay: false,
-  doc: 'Reads the next objects of a backup and checks them. Any broker can take the next step.',
+  doc: 'Reads the next objects of a backup and checks them. Any broker can take the next step. For a backup of this cluster, the outcome is recorded.',
   request: struct({
     /** Random, and the same for all steps. */
     token: backupTokenSchema,

@@ -59,6 +59,7 @@ import { surveyTraffic } from '../surveys/traffic.ts'
 import { BACKUP_APIS } from '../tiering/backup-apis.ts'
 import { BACKUP_PEER_APIS } from '../tiering/backup-peer-apis.ts'
 import { commitRemoteLog } from '../tiering/commit-remote-log.ts'
+import { DAMAGE_APIS } from '../tiering/damage-apis.ts'
 import { OBJECT_STORE_APIS } from '../tiering/object-store.ts'
 import { RESTORE_APIS } from '../tiering/restore-apis.ts'
 import { STORE_OWNERSHIP_APIS } from '../tiering/store-ownership.ts'
@@ -154,6 +155,7 @@ export const APIS: readonly AnyApi[] = [
   ...TRANSACTION_ADMIN_APIS,
   ...TIMER_APIS,
   commitRemoteLog,
+  ...DAMAGE_APIS,
   ...OBJECT_STORE_APIS,
   ...STORE_OWNERSHIP_APIS,
   ...BACKUP_APIS,

@@ -1,5 +1,6 @@
 // Derives a new range from an old one. No manifest is changed: the new root shares all unchanged subtrees with the old one, which
 // stays valid for readers and backups.
+
 import { assert } from '../../base/assert.ts'
 import { EpochHistory } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -16,6 +17,7 @@ import {
   summarize,
 } from '../../tiering/manifest.ts'
 import { newObjectName, parseObjectName } from '../../tiering/object-names.ts'
+import { loadManifest } from './object-loads.ts'
 import type { WriteContext, WrittenObject } from './object-writer.ts'
 import type { RemoteLogReader } from './remote-log-reader.ts'
 
@@ -69,6 +71,56 @@ export async function updateRange(
     objectCount,
     lastEpoch: epochs.latestEpoch,
   }
+}
+
+/**
+ * Puts new objects in the place of damaged ones, and drops what lies before the start of the range. It reads only the manifests
+ * above them, and not from the cache, which may have one that the store has lost.
+ * @param replacements by the name of a data object or of a manifest; each has the retained offsets of that object
+ */
+export async function replaceObjects(
+  context: ManifestContext,
+  range: RemoteRange,
+  replacements: ReadonlyMap<string, readonly WrittenObject[]>,
+): Promise<RemoteRange> {
+  const source = { objects: context.objects, cpu: context.environment.cpu }
+  const offsets = [...replacements.values()].map((written) => written.at(-1)!.entry.endOffset - 1)
+  const rebuild = async (entries: readonly ManifestEntry[]): Promise<ManifestEntry[]> => {
+    const rebuilt: ManifestEntry[] = []
+    for (const entry of entries.filter(({ endOffset }) => endOffset > range.startOffset)) {
+      const written = replacements.get(entry.name)
+      if (written !== undefined) rebuilt.push(await packObjects(context, written))
+      else if (entry.level > 0 && offsets.some((at) => entry.baseOffset <= at && at < entry.endOffset)) {
+        const children = await rebuild((await loadManifest(source, entry)).entries)
+        rebuilt.push(await putManifest(context, { entries: children, epochs: [] }))
+      } else rebuilt.push(entry)
+    }
+    return rebuilt
+  }
+  const whole = replacements.get(range.manifest!)
+  const old = whole === undefined ? await loadManifest(source, rootOf(range)!) : { entries: [], epochs: [] }
+  const entries = whole === undefined ? await rebuild(old.entries) : [await packObjects(context, whole)]
+  const epochs = extendEpochs(old, whole ?? [])
+  epochs.truncateFromStart(entries[0]!.baseOffset)
+  const root = await putManifest(context, { entries, epochs: epochs.entries })
+  assert(root.endOffset === range.endOffset, 'a repair keeps the end of the range')
+  return { ...range, manifest: root.name, sizeBytes: root.sizeBytes, objectCount: root.objectCount }
+}
+
+/** Resolves to one entry for all the objects. */
+async function packObjects(
+  context: ManifestContext,
+  written: readonly WrittenObject[],
+): Promise<ManifestEntry> {
+  const { fanOut = MANIFEST_FAN_OUT } = context
+  let entries = written.map(({ entry }) => entry)
+  while (entries.length > 1) {
+    const packed: ManifestEntry[] = []
+    for (let i = 0; i < entries.length; i += fanOut)
+      packed.push(await putManifest(context, { entries: entries.slice(i, i + fanOut), epochs: [] }))
+    entries = packed
+  }
+  return entries[0]!
 }
 
 function requireContinuation(

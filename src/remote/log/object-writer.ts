@@ -1,5 +1,6 @@
 // Writes one data object and its index. A first pass over the source verifies the batches and finds the size, which a PUT must
 // know. The PUT then reads the source again, so that a large object is never in memory.
+
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
@@ -18,6 +19,7 @@ import { abortedOverlapping, type Block, encodeIndex } from '../../tiering/objec
 import { indexNameOf, newObjectName, type WriterTag } from '../../tiering/object-names.ts'
 import type { StreamedBody } from '../store/object-store.ts'
 import type { PartitionObjects } from './partition-objects.ts'
+import { loadIndexObject } from './range-files.ts'
 
 export interface WriteContext {
   readonly objects: PartitionObjects
@@ -45,6 +47,8 @@ export interface ObjectSource extends ObjectBounds {
   /** Default: now. */
   readonly writtenAtMs?: number
 }
+
+type BatchSource = Omit<ObjectSource, 'abortedIn'>
 
 export interface WrittenObject {
   readonly entry: ManifestEntry
@@ -94,6 +98,29 @@ export async function writeObject(context: WriteContext, source: ObjectSource): 
   return { entry, epochs }
 }
 
+/**
+ * Writes a lost data object again under its own key. Its index has the checksum of the original, so the key never gets other bytes.
+ * @returns false if the index is damaged too, the source has other bytes, or the store does not take them
+ */
+export async function putBackObject(
+  context: Omit<WriteContext, 'tag'>,
+  entry: ManifestEntry,
+  source: Pick<ObjectSource, 'read' | 'throttle'>,
+): Promise<boolean> {
+  const { objects, environment } = context
+  const { baseOffset, endOffset } = entry
+  try {
+    const { object } = await loadIndexObject({ objects, cpu: environment.cpu }, entry)
+    const whole = { ...source, baseOffset, endOffset, maxBytes: Number.POSITIVE_INFINITY }
+    const { store, key } = objects.locateOwn(entry.name)
+    await store.put(key, streamedBody(context, whole, object.index.blocks.at(-1)!))
+    return true
+  } catch (error) {
+    if (error instanceof VltavaError) return false
+    throw error
+  }
+}
+
 async function scanSource(
   context: WriteContext,
   source: ObjectSource,
@@ -110,7 +137,11 @@ async function scanSource(
   return { builder, buffered: kept === null ? null : concatBytes(kept) }
 }
 
-function streamedBody(context: WriteContext, source: ObjectSource, last: Block): StreamedBody {
+function streamedBody(
+  context: Pick<WriteContext, 'environment'>,
+  source: BatchSource,
+  last: Block,
+): StreamedBody {
   return {
     sizeBytes: last.endPosition,
     async *pieces(purpose) {
@@ -134,8 +165,8 @@ function streamedBody(context: WriteContext, source: ObjectSource, last: Block):
 }
 
 async function* readRuns(
-  { environment }: WriteContext,
-  source: ObjectSource,
+  { environment }: Pick<WriteContext, 'environment'>,
+  source: BatchSource,
   pass: UploadPass,
 ): AsyncGenerator<Uint8Array> {
   const selector = new BatchSelector(source, environment.cpu)

@@ -3,7 +3,7 @@ import { forEachConcurrently } from '../../base/async/for-each-concurrently.ts'
 import { REMOTE_CHUNK_BYTES } from '../../model/tiering/object-limits.ts'
 import type { RemoteRange } from '../../model/tiering/remote-log.ts'
 import { decodeManifest, type ManifestEntry, type ManifestReference, rootOf } from '../../tiering/manifest.ts'
-import { unseal } from '../../tiering/object-encoding.ts'
+import { damagedObjectError, unseal } from '../../tiering/object-encoding.ts'
 import { decodeIndex, endBlockFor } from '../../tiering/object-index.ts'
 import { indexNameOf } from '../../tiering/object-names.ts'
 import type { StreamedBody } from '../store/object-store.ts'
@@ -20,11 +20,23 @@ export interface CopyOptions {
 }
 
 /**
- * Reads a data object and both sections of its index.
+ * Checks the size of a data object and both sections of its index, and then its records unless told otherwise.
  * @throws VltavaError REMOTE_OBJECT_DAMAGED, and the errors of the store.
  */
-export async function verifyObject(context: ReadContext, entry: ManifestEntry): Promise<void> {
+export async function verifyObject(
+  context: ReadContext,
+  entry: ManifestEntry,
+  { readsRecords = true } = {},
+): Promise<void> {
+  const { store, key } = context.objects.locate(entry.name)
+  const sizeBytes = (await store.head(key))?.sizeBytes
+  if (sizeBytes !== entry.sizeBytes) {
+    const reason =
+      sizeBytes === undefined ? 'is missing' : `has ${sizeBytes} bytes instead of ${entry.sizeBytes}`
+    throw damagedObjectError(context.objects.identify(entry.name), reason)
+  }
   const { object } = await loadIndexObject(context, entry)
+  if (!readsRecords) return
   for await (const _chunk of verifiedChunks(context, object));
 }
 
@@ -96,7 +108,7 @@ function putOwn({ objects }: ReadContext, name: string, body: Uint8Array | Strea
 }
 
 /** Fetches and verifies both sections of an `.index` object. */
-async function loadIndexObject(
+export async function loadIndexObject(
   { objects, cpu }: ReadContext,
   entry: ManifestEntry,
 ): Promise<{ object: IndexedObject; bytes: Uint8Array }> {

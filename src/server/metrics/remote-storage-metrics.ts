@@ -1,7 +1,7 @@
 // The metrics of the object store, tiered topics, backups and restores. Leaders report their partitions, so sum those over the
 // brokers. Every broker reports the same backups.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import type { BackupManifest } from '../../model/tiering/backup-state.ts'
+import { type BackupManifest, isIntact } from '../../model/tiering/backup-state.ts'
 import { STORE_OPERATIONS } from '../../remote/store/store-checks.ts'
 import { brokerCounter, brokerGauge } from './broker-metrics.ts'
 import { countWhere, hostedPartitions } from './hosted-partitions.ts'
@@ -62,7 +62,7 @@ function latestBackupGauge(
   read: (manifest: BackupManifest, wallMs: number) => number,
 ): MetricDefinition {
   const gauge = optionalGauge(name, help, ({ image, services }) => {
-    const manifest = [...image.backups.values()].findLast(({ status }) => status === 'complete')?.manifest
+    const manifest = [...image.backups.values()].findLast(isIntact)?.manifest
     return manifest ? read(manifest, services.environment.clock.wallMs()) : undefined
   })
   return { ...gauge, needsCurrentMetadata: true }
@@ -109,6 +109,39 @@ export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
     'Searches for unreferenced objects that failed. Such objects stay until one succeeds.',
     ({ remote }) => remote.collector.failedPasses,
   ),
+  brokerCounter(
+    'vltava_object_store_checked_objects_total',
+    'Data objects and manifests that the background check has examined on this broker.',
+    ({ remote }) => remote.checker.counters.checkedObjects,
+  ),
+  brokerCounter(
+    'vltava_object_store_checked_bytes_total',
+    'Bytes of data objects and indexes that the background check has requested on this broker.',
+    ({ remote }) => remote.checker.counters.readBytes,
+  ),
+  optionalGauge(
+    'vltava_object_store_check_age_seconds',
+    'The time since the background check last ended. Absent before the first, and if it could not check every object.',
+    ({ image, services }) => {
+      const pass = image.storeCheck.lastPass
+      if (pass === null || pass.problem !== null) return undefined
+      return Math.max(0, services.environment.clock.wallMs() - pass.finishedAtMs) / 1_000
+    },
+  ),
+  brokerCounter(
+    'vltava_remote_repaired_objects_total',
+    'Missing or corrupt objects of tiered partitions that this broker has uploaded again.',
+    ({ remote }) => remote.tiering.stats.repairedObjects,
+  ),
+  brokerGauge(
+    'vltava_remote_damaged_partitions',
+    'The partitions that this broker leads, and that have missing or corrupt objects.',
+    (broker) =>
+      countWhere(
+        hostedPartitions(broker),
+        ({ localReplica }) => localReplica.leader !== null && localReplica.remoteLog?.damage !== undefined,
+      ),
+  ),
   remoteLogGauge(
     'vltava_remote_log_size_bytes',
     'The records in the object store, of the partitions that this broker leads.',
@@ -141,7 +174,7 @@ export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
   ),
   latestBackupGauge(
     'vltava_backup_age_seconds',
-    'The time since the cut of the latest complete backup, which a restore would lose. Absent without one.',
+    'The time since the cut of the latest complete backup without known damage, which a restore would lose. Absent without one.',
     ({ cutAtMs }, wallMs) => Math.max(0, wallMs - cutAtMs) / 1_000,
   ),
   latestBackupGauge(

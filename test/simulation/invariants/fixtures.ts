@@ -291,6 +291,7 @@ export function clusterImage(change: ImageChange = {}): ClusterImage {
     quotas: new Map(),
     backups: new Map(),
     removedBackups: [],
+    storeCheck: { requestedAt: 0, lastPass: null },
     restores: new Map(),
     producerIdBase: 0,
     objectStoreId: null,

@@ -1,5 +1,6 @@
 // On the active broker with the lowest id: starts scheduled backups, runs them, writes their manifests, and deletes backups. Each
 // chore follows from the metadata and can be repeated, so another broker takes over at any point.
+
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
@@ -7,6 +8,8 @@ import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
 import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import type { NodeFinding } from '../../../model/problems.ts'
+import { describeAffected } from '../../../model/tiering/backup-damage.ts'
 import {
   type BackupManifest,
   type BackupState,
@@ -16,12 +19,14 @@ import {
 import { DELETION_MARK_NAME, isPublished, MANIFEST_NAME } from '../../../remote/backups/backup-catalog.ts'
 import { MANIFEST_FILE } from '../../../remote/backups/backup-format.ts'
 import { isRefusal } from '../../../remote/store/store-checks.ts'
-import { expiredBackups, msUntilScheduledBackup } from '../../../tiering/backup-schedule.ts'
+import { expiredBackups, isBackupOverdue, msUntilScheduledBackup } from '../../../tiering/backup-schedule.ts'
 import { isChoreBroker } from '../tiering/chore-broker.ts'
 import { type BackupContext, beginBackup, commitBackupChange, readyCatalog } from './backup-context.ts'
 import { BackupRun } from './backup-run.ts'
 
 const RETRY_MS = 2_000
+/** How long a scheduled backup may fail to start before that is a problem. */
+const START_GRACE_MS = 60_000
 /** A write that failed can land later, and a pin goes without a notification. So the store is checked again, ever less often. */
 const RECHECK: Backoff = { baseMs: 5_000, maxMs: 10 * 60_000 }
 
@@ -31,6 +36,8 @@ export class BackupChores {
   readonly #warnings: RateLimitedLog
   #run: BackupRun | null = null
   #roundsSinceChange = 0
+  /** Why the scheduled backup that is due does not start. */
+  #startFailure: { readonly sinceMs: number; readonly reason: string } | null = null
   /** The part of the metadata and the settings that the chores depend on. Progress reports do not change it. */
   #inputs = ''
 
@@ -55,13 +62,38 @@ export class BackupChores {
           settings.backup,
           image().topics.size > 0,
           this.#deletionsWait,
-          this.#backups.map((each) => [each.backupId, each.status, isUploading(each)]),
+          this.#backups.map((each) => [
+            each.backupId,
+            each.status,
+            isUploading(each),
+            each.damage === undefined,
+          ]),
         ])
       : ''
     if (inputs === this.#inputs) return
     this.#inputs = inputs
     this.#roundsSinceChange = 0
     this.#loop.runNow()
+  }
+
+  *problems(): Iterable<NodeFinding> {
+    if (!this.#isOnDuty) return
+    const { environment, settings } = this.#context
+    const failure = this.#msUntilScheduled() === 0 ? this.#startFailure : null
+    const running = this.#backups.find(({ status }) => status === 'running')
+    const finding = { code: 'backup-overdue', command: 'backup list', mayNameAnything: true } as const
+    if (failure !== null && environment.clock.monotonicMs() >= failure.sinceMs + START_GRACE_MS)
+      yield {
+        ...finding,
+        message: `The scheduled backup cannot start: ${failure.reason.replace(/\.$/, '')}`,
+        advice: 'Fix the cause. The backup then starts by itself.',
+      }
+    else if (running && isBackupOverdue(this.#backups, settings.backup, environment.clock.wallMs()))
+      yield {
+        ...finding,
+        message: `Backup ${running.backupId} has been running for more than twice backup.interval.ms`,
+        advice: 'See what it waits for. If it is only slow, raise the interval or the limit on uploads.',
+      }
   }
 
   /** A backup that is running when the store's URL is removed must still fail, or it would pause compaction for ever. */
@@ -98,20 +130,26 @@ export class BackupChores {
       chores.push(() => this.#expire(backupId))
     for (const { backupId, status } of backups)
       if (status === 'deleting' && !this.#deletionsWait) chores.push(() => this.#remove(backupId))
-    if (this.#msUntilScheduled() === 0)
-      chores.push(() =>
-        beginBackup(context, {
-          token: newBackupToken(context.environment.random),
-          isScheduled: true,
-          isFull: false,
-        }),
-      )
+    if (this.#msUntilScheduled() === 0) chores.push(() => this.#beginScheduled())
+    else this.#startFailure = null
     chores.push(() => this.#deleteUnusedFiles())
     for (const chore of chores) {
       if (!this.#isOnDuty) break
       await chore().catch((error: unknown) => this.#onFailure(error, task))
     }
     return Math.ceil(Math.min(recheckMs, this.#msUntilScheduled()))
+  }
+
+  async #beginScheduled(): Promise<void> {
+    const { clock, random } = this.#context.environment
+    try {
+      await beginBackup(this.#context, { token: newBackupToken(random), isScheduled: true, isFull: false })
+      this.#startFailure = null
+    } catch (error) {
+      const sinceMs = this.#startFailure?.sinceMs ?? clock.monotonicMs()
+      if (error instanceof VltavaError) this.#startFailure = { sinceMs, reason: error.message }
+      throw error
+    }
   }
 
   #msUntilScheduled(): number {
@@ -140,7 +178,9 @@ export class BackupChores {
     const { backupId, sizeBytes } = manifest
     await (await readyCatalog(this.#context)).write(manifest, MANIFEST_NAME, MANIFEST_FILE, manifest)
     await commitBackupChange(this.#context, backupId, { type: 'complete' })
-    this.#context.environment.log.info('backup-complete', { backupId, sizeBytes })
+    const { log } = this.#context.environment
+    if (manifest.omissions === undefined) log.info('backup-complete', { backupId, sizeBytes })
+    else log.warn('backup-partial', { backupId, sizeBytes, lacks: describeAffected(manifest.omissions) })
   }
 
   /** A pinned backup stays complete, so that its restore can be started again. */

@@ -1,17 +1,27 @@
 // What a backup starts from, and what it stores about the cluster in the end.
+
 import { EMPTY_IMAGE } from '../../../metadata/cluster-image.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { type LeaderEpoch, type PartitionKey, partitionKey } from '../../../model/ids.ts'
+import { type LeaderEpoch, type MetadataOffset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
+import { summarizeAffected } from '../../../model/tiering/backup-damage.ts'
 import type { BackupPartition, StablePrefix } from '../../../model/tiering/backup-partition.ts'
 import type { BackupManifest, BackupState } from '../../../model/tiering/backup-state.ts'
 import { isInternalTopicName, TRANSACTIONS_TOPIC } from '../../../model/topic-name.ts'
 import { type BackupContents, CHECKPOINT_FILE } from '../../../remote/backups/backup-format.ts'
+import { isDamage } from '../../../remote/log/range-check.ts'
 import { type BackupContext, readyCatalog } from './backup-context.ts'
 import type { ClusterCut } from './cluster-cut.ts'
+import { requestStoreCheck } from './damage-handling.ts'
 
 export interface UploadedPartition extends BackupPartition {
   /** That of the last upload. */
   readonly leaderEpoch: LeaderEpoch
+}
+
+export interface EarlierUploads {
+  readonly prefixes: Map<PartitionKey, StablePrefix>
+  /** They have no object whose damage was known at this offset. */
+  readonly metadataOffset: MetadataOffset
 }
 
 /**
@@ -21,10 +31,11 @@ export interface UploadedPartition extends BackupPartition {
 export async function loadPrefixes(
   context: BackupContext,
   { backupId, isFull, progress }: BackupState,
-): Promise<Map<PartitionKey, StablePrefix>> {
+): Promise<EarlierUploads> {
   const catalog = await readyCatalog(context)
   const { clusterId, backups } = context.image()
   const previous = [...backups.values()].findLast(({ status }) => status === 'complete')?.manifest
+  const metadataOffset = previous?.metadataOffset ?? 0
   try {
     if (progress.checkpoint !== null) {
       const resumed = await catalog.read(
@@ -32,18 +43,20 @@ export async function loadPrefixes(
         progress.checkpoint,
         CHECKPOINT_FILE,
       )
-      if (resumed !== null) return new Map(resumed)
+      if (resumed !== null) return { prefixes: new Map(resumed), metadataOffset }
     }
     const partitions = isFull || !previous ? [] : (await catalog.readContents(previous)).partitions
-    return new Map(
+    const prefixes = new Map(
       partitions.flatMap(({ topicId, partition, prefix }) =>
         prefix === null ? [] : [[partitionKey(topicId, partition), prefix]],
       ),
     )
+    return { prefixes, metadataOffset }
   } catch (error) {
     if (!(error instanceof VltavaError) || error.retriable) throw error
     context.environment.log.warn('backup-not-incremental', { backupId, reason: error.message })
-    return new Map()
+    if (isDamage(error)) await requestStoreCheck(context)
+    return { prefixes: new Map(), metadataOffset }
   }
 }
 
@@ -56,16 +69,18 @@ export function contentsOf({ image }: ClusterCut, uploaded: readonly UploadedPar
       ...topic,
       partitions: topic.partitions.map((each) => ({
         ...each,
+        ...(each.remoteLog?.damage && { remoteLog: { ...each.remoteLog, damage: undefined } }),
         leaderEpoch: byKey.get(partitionKey(topic.topicId, each.partition))!.leaderEpoch,
       })),
     }))
-  const { backups, removedBackups, restores, deletedTopics } = EMPTY_IMAGE
+  const { backups, removedBackups, storeCheck, restores, deletedTopics } = EMPTY_IMAGE
   return {
     image: {
       ...image,
       storeOwnership: undefined,
       backups,
       removedBackups,
+      storeCheck,
       restores,
       deletedTopics,
       topics: new Map(topics.map((topic) => [topic.topicId, topic])),
@@ -81,11 +96,15 @@ export function manifestOf(
   fields: Pick<BackupManifest, 'clusterId' | 'backupId' | 'cutAtMs' | 'contents'>,
   { image, partitions }: BackupContents,
 ): BackupManifest {
+  const omitted = partitions.flatMap(({ topicId, partition, omitted: offsets }) =>
+    offsets === undefined ? [] : [{ topicId, topic: image.topics.get(topicId)!.name, partition, ...offsets }],
+  )
   return {
     ...fields,
     metadataOffset: image.metadataOffset,
     topicCount: [...image.topicIds.keys()].filter((name) => !isInternalTopicName(name)).length,
     partitionCount: partitions.length,
     sizeBytes: partitions.reduce((sum, { range }) => sum + range.sizeBytes, 0),
+    ...(omitted.length > 0 && { omissions: summarizeAffected(omitted) }),
   }
 }

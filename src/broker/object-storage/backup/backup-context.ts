@@ -9,6 +9,7 @@ import { changeBackup, MARKER_LEASE_MAX_MS } from '../../../protocol/tiering/bac
 import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
 import type { ObjectStore } from '../../../remote/store/object-store.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { DamageReporter } from '../damage/damage-reporter.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import type { StoreProbe } from '../tiering/store-probe.ts'
 
@@ -18,6 +19,7 @@ export const PEER_TIMEOUT: RequestOptions = { timeoutMs: MARKER_LEASE_MAX_MS + 1
 export interface BackupContext extends BrokerContext {
   readonly stores: ObjectStores
   readonly probe: Pick<StoreProbe, 'requireReady' | 'hasFailed'>
+  readonly damage: DamageReporter
 }
 
 /** @throws VltavaError as `StoreProbe.requireReady` */

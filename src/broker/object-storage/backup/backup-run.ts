@@ -1,5 +1,6 @@
 // Runs one backup: takes a cut, has the leaders upload their partitions up to it, and writes the contents. If a log has lost what
 // the cut needs, it takes another cut and keeps the uploads. A successor resumes in the same way, from the last checkpoint.
+
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../../base/async/task-scope.ts'
@@ -8,9 +9,10 @@ import { groupBy } from '../../../base/group-by.ts'
 import { partitionOf } from '../../../metadata/cluster-image.ts'
 import { topicConfigOf } from '../../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { type PartitionKey, partitionKey } from '../../../model/ids.ts'
+import { type MetadataOffset, type PartitionKey, partitionKey } from '../../../model/ids.ts'
 import type { StablePrefix } from '../../../model/tiering/backup-partition.ts'
 import { type BackupProgress, type BackupState, newBackupToken } from '../../../model/tiering/backup-state.ts'
+import { emptyRange } from '../../../model/tiering/remote-log.ts'
 import { backUpPartition, type UploadStep } from '../../../protocol/tiering/backup-peer-apis.ts'
 import type { BackupRef } from '../../../remote/backups/backup-catalog.ts'
 import { CHECKPOINT_FILE, CONTENTS_FILE } from '../../../remote/backups/backup-format.ts'
@@ -23,6 +25,7 @@ import {
   readyCatalog,
 } from './backup-context.ts'
 import { type ClusterCut, ClusterCutter, type CutPartition, partitionName } from './cluster-cut.ts'
+import { DamageHandling, damagedInBackupsSince } from './damage-handling.ts'
 
 export const UPLOADS_PER_LEADER = 4
 /** Each cut leaves less to upload than the one before. A log that outruns this many will do so for ever. */
@@ -41,9 +44,10 @@ export class BackupRun {
   readonly #progress: { -readonly [Field in keyof BackupProgress]: BackupProgress[Field] }
   /** The partitions that outdated an earlier cut. */
   readonly #shortLived = new Set<PartitionKey>()
-  /** The partitions whose earlier objects were found damaged. Each starts over only once. */
-  readonly #restarted = new Set<PartitionKey>()
+  readonly #damage: DamageHandling
   #prefixes = new Map<PartitionKey, StablePrefix>()
+  /** The prefixes have no object whose damage was known at this offset. */
+  #prefixesAsOf: MetadataOffset = 0
   #progressedAtMs: number
 
   constructor(context: BackupContext, backup: BackupState) {
@@ -53,6 +57,11 @@ export class BackupRun {
     this.#tasks = context.tasks.child()
     this.#progress = { ...backup.progress }
     this.#progressedAtMs = this.#nowMs()
+    this.#damage = new DamageHandling(context, {
+      isFull: backup.isFull,
+      retry: (step) => this.#retry(step),
+      sleep: (delayMs) => this.#tasks.sleep(delayMs).then(() => this.#throwIfStopped()),
+    })
   }
 
   get backupId(): string {
@@ -83,13 +92,20 @@ export class BackupRun {
 
   async #cutAndUpload(): Promise<void> {
     const cutter = new ClusterCutter(this.#context, (delayMs) => this.#tasks.sleep(delayMs))
-    this.#prefixes = await this.#retry(() => loadPrefixes(this.#context, this.#backup))
+    const earlier = await this.#retry(() => loadPrefixes(this.#context, this.#backup))
+    this.#prefixes = earlier.prefixes
+    this.#prefixesAsOf = earlier.metadataOffset
     for (let cutCount = 1; ; cutCount++) {
+      await this.#damage.beforeCut()
       this.#progress.pausesCompaction = true
       await this.#retry(() => this.#report())
       const cut = await this.#retry(() => cutter.cut())
+      const isDamaged = damagedInBackupsSince(cut.image, this.#prefixesAsOf)
+      for (const key of this.#prefixes.keys()) if (isDamaged(key)) this.#prefixes.delete(key)
+      this.#prefixesAsOf = cut.image.metadataOffset
+      const reused = new Set(this.#prefixes.keys())
       const results = await this.#uploadAll(cut)
-      const reason = results.find((result) => typeof result === 'string')
+      const reason = results.find((result) => typeof result === 'string') ?? this.#damageSince(cut, reused)
       if (reason === undefined)
         return await this.#seal(
           cut,
@@ -102,6 +118,17 @@ export class BackupRun {
         )
       this.#context.environment.log.info('backup-cut-repeated', { backupId: this.backupId, reason })
     }
+  }
+
+  /** A reason for another cut, if the backup was built on objects that have been found damaged meanwhile. */
+  #damageSince({ partitions }: ClusterCut, reused: ReadonlySet<PartitionKey>): string | undefined {
+    if (!this.#damage.mayCutAgain) return undefined
+    const isDamaged = damagedInBackupsSince(this.#context.image(), this.#prefixesAsOf)
+    const damaged = partitions.find((each) => {
+      const key = partitionKey(each.topicId, each.partition)
+      return (reused.has(key) && isDamaged(key)) || this.#damage.isDamagedSinceCut(each)
+    })
+    return damaged && `${partitionName(damaged)} has damaged objects.`
   }
 
   async #uploadAll({ partitions }: ClusterCut): Promise<(UploadedPartition | string)[]> {
@@ -135,6 +162,8 @@ export class BackupRun {
     for (;;) {
       const step = await this.#retry(() => this.#requestStep(target, key), `${partitionName(target)}: `)
       if (step === null) return `Topic ${target.topic.name} was deleted.`
+      if (step === 'cut-again') return `${partitionName(target)} has damaged objects.`
+      if (step === 'omit') return omittedPartition(target)
       const { prefix, outcome, leaderEpoch } = step
       if (prefix === null) this.#prefixes.delete(key)
       else this.#prefixes.set(key, prefix)
@@ -147,6 +176,7 @@ export class BackupRun {
           highWatermark: cut.highWatermark,
           prefix,
           leaderEpoch,
+          omitted: cut.omitted,
         }
       if (outcome.type === 'outdated') {
         this.#shortLived.add(key)
@@ -159,7 +189,7 @@ export class BackupRun {
   async #requestStep(
     target: CutPartition,
     key: PartitionKey,
-  ): Promise<(UploadStep & Pick<CutPartition, 'leaderEpoch'>) | null> {
+  ): Promise<(UploadStep & Pick<CutPartition, 'leaderEpoch'>) | 'cut-again' | 'omit' | null> {
     const { topicId, partition, cut } = target
     const request = {
       backupId: this.backupId,
@@ -182,14 +212,9 @@ export class BackupRun {
         )
         if (body.result !== null) return { ...body.result, leaderEpoch }
       } catch (error) {
-        if (
-          error instanceof VltavaError &&
-          error.code === 'REMOTE_OBJECT_DAMAGED' &&
-          !this.#restarted.has(key)
-        ) {
-          this.#restarted.add(key)
-          this.#prefixes.delete(key)
-        }
+        const reaction = await this.#damage.onStepFailed(target, error)
+        if (reaction !== 'retry') this.#prefixes.delete(key)
+        if (reaction === 'cut-again' || reaction === 'omit') return reaction
         throw error
       }
     }
@@ -275,6 +300,21 @@ export class BackupRun {
 
   #nowMs(): number {
     return this.#context.environment.clock.monotonicMs()
+  }
+}
+
+/** A restore then creates the partition empty, at the offset of the cut. */
+function omittedPartition({ topicId, partition, leaderEpoch, cut }: CutPartition): UploadedPartition {
+  const { highWatermark } = cut
+  const omitted = { startOffset: cut.omitted?.startOffset ?? cut.logStartOffset, endOffset: highWatermark }
+  return {
+    topicId,
+    partition,
+    range: emptyRange(highWatermark),
+    highWatermark,
+    prefix: null,
+    leaderEpoch,
+    omitted,
   }
 }
 

@@ -1,8 +1,9 @@
 // Verifies a backup in steps. The client keeps the cursor, so a verification survives the broker that began it.
 import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import type { Offset } from '../../../model/ids.ts'
+import { type AffectedPartition, summarizeAffected } from '../../../model/tiering/backup-damage.ts'
 import type { BackupManifest } from '../../../model/tiering/backup-state.ts'
+import { describeRanges, type OffsetRange } from '../../../model/tiering/offset-ranges.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import {
   VERIFY_STEP_OBJECTS_MAX,
@@ -12,11 +13,16 @@ import {
 } from '../../../protocol/tiering/backup-apis.ts'
 import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
 import type { BackupContents } from '../../../remote/backups/backup-format.ts'
-import { loadManifest, type ReadContext } from '../../../remote/log/object-loads.ts'
+import type { ReadContext } from '../../../remote/log/object-loads.ts'
 import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
-import { verifyObject } from '../../../remote/log/range-files.ts'
+import {
+  damageText,
+  findObjectDamage,
+  isDamage,
+  type Leaf,
+  leavesOf,
+} from '../../../remote/log/range-check.ts'
 import type { ObjectStore } from '../../../remote/store/object-store.ts'
-import { type ManifestEntry, type ManifestReference, rootOf } from '../../../tiering/manifest.ts'
 import { partitionDirectory } from '../../../tiering/object-names.ts'
 import { type BackupContext, problemText, readyStore } from './backup-context.ts'
 
@@ -34,15 +40,15 @@ interface OpenBackup {
   readonly contents: BackupContents
 }
 
-/** A data object, or the damage of a manifest that hides some. */
-interface Leaf {
-  readonly found: ManifestEntry | VltavaError
-  readonly endOffset: Offset
-}
-
-interface PlacedLeaf extends Leaf {
+interface PlacedLeaf extends OffsetRange {
+  /** A data object, the damage of a manifest that hides some, or offsets that the backup never had. */
+  readonly found: Leaf['found'] | 'omitted'
   readonly source: ReadContext
   readonly partitionCount: number
+}
+
+interface Damage extends AffectedPartition {
+  readonly error: VltavaError
 }
 
 export class BackupVerifier {
@@ -55,35 +61,94 @@ export class BackupVerifier {
   }
 
   async step(request: Request): Promise<VerifyStep> {
+    const { cursor } = request
     const backup = await this.#open(request)
     const { manifest, store, contents } = backup
+    const isFirst = cursor.partitionCount === 0 && cursor.offset === 0
+    const since = isFirst ? this.#context.image().metadataOffset : cursor.intactSince
+    const { leaves, end, ...totals } = await this.#nextLeaves(backup, cursor)
+    const problems: VerifyStep['problems'][number][] = []
+    const damaged: Damage[] = []
+    await forEachConcurrently(
+      leaves,
+      CONCURRENT_OBJECTS,
+      async ({ found, source, partitionCount, ...leaf }) => {
+        const { topicId, partition } = contents.partitions[partitionCount]!
+        const topic = contents.image.topics.get(topicId)!.name
+        if (found === 'omitted') {
+          const problem = `The backup lacks the offsets ${describeRanges([leaf])}, which could not be read when it was made.`
+          problems.push({ topic, partition, problem })
+          return
+        }
+        const error = found instanceof VltavaError ? found : await findObjectDamage(source, found)
+        if (error === null) return
+        problems.push({ topic, partition, problem: problemText(error.message) })
+        damaged.push({
+          topicId,
+          topic,
+          partition,
+          startOffset: leaf.startOffset,
+          endOffset: leaf.endOffset,
+          error,
+        })
+      },
+    )
+    // The objects of a backup that was deleted meanwhile are not lost.
+    if (damaged.length > 0) await this.#catalog(store).find(manifest)
+    const intactSince = damaged.length === 0 ? since : undefined
+    if (this.#isOwn(backup))
+      await this.#record(manifest.backupId, damaged, end === null ? intactSince : undefined)
+    this.#lastOpened = end === null ? null : backup
+    return { manifest, next: end && { ...end, intactSince }, ...totals, problems }
+  }
+
+  async #nextLeaves(
+    backup: OpenBackup,
+    cursor: VerifyCursor,
+  ): Promise<{ leaves: PlacedLeaf[]; end: VerifyCursor | null; objectCount: number; sizeBytes: number }> {
     const leaves: PlacedLeaf[] = []
     const totals = { objectCount: 0, sizeBytes: 0 }
-    let next: VerifyCursor | null = null
-    for await (const leaf of this.#leavesFrom(backup, request.cursor)) {
-      if (!(leaf.found instanceof VltavaError)) {
+    for await (const leaf of this.#leavesFrom(backup, cursor)) {
+      if (leaf.found !== 'omitted' && !(leaf.found instanceof VltavaError)) {
         totals.objectCount++
         totals.sizeBytes += leaf.found.sizeBytes
       }
       if (leaves.push(leaf) < VERIFY_STEP_OBJECTS_MAX && totals.sizeBytes < STEP_BYTES) continue
-      next = { partitionCount: leaf.partitionCount, offset: leaf.endOffset }
-      break
+      return { leaves, end: { partitionCount: leaf.partitionCount, offset: leaf.endOffset }, ...totals }
     }
-    const problems: VerifyStep['problems'][number][] = []
-    await forEachConcurrently(leaves, CONCURRENT_OBJECTS, async ({ found, source, partitionCount }) => {
-      const damage = found instanceof VltavaError ? found : await verifyObject(source, found).catch(asDamage)
-      if (!damage) return
-      const { topicId, partition } = contents.partitions[partitionCount]!
-      problems.push({
-        topic: contents.image.topics.get(topicId)!.name,
-        partition,
-        problem: problemText(damage.message),
-      })
+    return { leaves, end: null, ...totals }
+  }
+
+  #isOwn({ store, manifest }: OpenBackup): boolean {
+    const { stores, image } = this.#context
+    return store === stores.own && manifest.clusterId === image().clusterId
+  }
+
+  /** @param wholeSince set if the verification has ended without finding damage */
+  async #record(backupId: string, damaged: readonly Damage[], wholeSince: number | undefined): Promise<void> {
+    const { damage: reporter, image } = this.#context
+    if (damaged.length === 0) {
+      if (wholeSince !== undefined && image().backups.get(backupId)?.damage !== undefined)
+        await this.#tryToRecord(() =>
+          reporter.report({ type: 'backup-checked', backupId, findings: null, wholeSince }),
+        )
+      return
+    }
+    await reporter.requireOwnStore()
+    const findings = { ...summarizeAffected(damaged), problem: damageText(damaged[0]!.error) }
+    await this.#tryToRecord(async () => {
+      await reporter.report({ type: 'backup-checked', backupId, findings, wholeSince: null })
+      // A tiered partition may have the same objects.
+      for (const each of findings.partitions) await reporter.confirm(each, [each])
     })
-    // The objects of a backup that was deleted meanwhile are not lost.
-    if (problems.length > 0) await this.#catalog(store).find(manifest)
-    this.#lastOpened = next === null ? null : backup
-    return { manifest, next, ...totals, problems }
+  }
+
+  /** A verification is of use without a controller too, and during an upgrade. */
+  async #tryToRecord(record: () => Promise<void>): Promise<void> {
+    await record().catch((error: unknown) => {
+      if (!(error instanceof VltavaError)) throw error
+      this.#context.environment.log.warn('remote-damage-not-recorded', { reason: error.message })
+    })
   }
 
   async #open({ token, url, backupId }: Request): Promise<OpenBackup> {
@@ -91,12 +156,16 @@ export class BackupVerifier {
     if (last?.token === token && last.manifest.backupId === backupId) return last
     const store = url === null ? await readyStore(this.#context) : this.#context.stores.open(url)
     const catalog = this.#catalog(store)
-    const manifest = await (url === null ? this.#findOwn(catalog, backupId) : catalog.find({ backupId }))
+    if (url === null) return { token, store, ...(await this.#openOwn(catalog, backupId)) }
+    const manifest = await catalog.find({ backupId })
     return { token, store, manifest, contents: await catalog.readContents(manifest) }
   }
 
   /** The metadata says which backups must exist. A listing would pass over one whose manifest is lost. */
-  async #findOwn(catalog: BackupCatalog, backupId: string | null): Promise<BackupManifest> {
+  async #openOwn(
+    catalog: BackupCatalog,
+    backupId: string | null,
+  ): Promise<Pick<OpenBackup, 'manifest' | 'contents'>> {
     const backups = [...(await this.#context.freshImage()).backups.values()]
     const backup = backups.findLast(
       (each) => each.status === 'complete' && (backupId ?? each.backupId) === each.backupId,
@@ -106,10 +175,20 @@ export class BackupVerifier {
         'BACKUP_NOT_FOUND',
         `This cluster has no complete backup${backupId === null ? '' : ` ${backupId}`}. \`vltava backup list\` shows its backups.`,
       )
-    return await catalog.readManifest(backup.manifest).catch((error: unknown) => {
-      if (!(error instanceof VltavaError) || error.code !== 'BACKUP_NOT_FOUND') throw error
+    try {
+      const manifest = await catalog.readManifest(backup.manifest)
+      return { manifest, contents: await catalog.readContents(manifest) }
+    } catch (error) {
+      if (!(error instanceof VltavaError) || (error.code !== 'BACKUP_NOT_FOUND' && !isDamage(error)))
+        throw error
+      const { damage: reporter } = this.#context
+      const findings = { partitions: [], hasMore: true, problem: damageText(error) }
+      await reporter.requireOwnStore()
+      await this.#tryToRecord(() =>
+        reporter.report({ type: 'backup-checked', backupId: backup.backupId, findings, wholeSince: null }),
+      )
       throw new VltavaError('REMOTE_OBJECT_DAMAGED', error.message)
-    })
+    }
   }
 
   async *#leavesFrom(
@@ -121,41 +200,20 @@ export class BackupVerifier {
       partitionCount < contents.partitions.length;
       partitionCount++, offset = 0
     ) {
-      const { topicId, partition, range } = contents.partitions[partitionCount]!
-      const root = rootOf(range)
-      if (root === null || offset >= range.endOffset) continue
+      const { topicId, partition, range, omitted } = contents.partitions[partitionCount]!
       const directory = partitionDirectory(manifest.clusterId, topicId, partition)
       const source = {
         objects: new PartitionObjects({ store, directory }),
         cpu: this.#context.environment.cpu,
       }
-      for await (const leaf of leavesOf(source, root, offset)) yield { ...leaf, source, partitionCount }
+      if (omitted !== undefined && offset < omitted.endOffset)
+        yield { ...omitted, found: 'omitted', source, partitionCount }
+      for await (const leaf of leavesOf(source, range, { startOffset: offset, endOffset: range.endOffset }))
+        yield { ...leaf, source, partitionCount }
     }
   }
 
   #catalog(store: ObjectStore): BackupCatalog {
     return new BackupCatalog(store, this.#context.environment.cpu)
   }
-}
-
-async function* leavesOf(
-  source: ReadContext,
-  reference: ManifestReference,
-  fromOffset: Offset,
-): AsyncGenerator<Leaf> {
-  const loaded = await loadManifest(source, reference).catch(asDamage)
-  if (loaded instanceof VltavaError) {
-    yield { found: loaded, endOffset: reference.endOffset }
-    return
-  }
-  for (const entry of loaded.entries.filter(({ endOffset }) => endOffset > fromOffset)) {
-    if (entry.level > 0) yield* leavesOf(source, entry, fromOffset)
-    else yield { found: entry, endOffset: entry.endOffset }
-  }
-}
-
-/** Rethrows other errors: a store that is down says nothing about the backup. */
-function asDamage(error: unknown): VltavaError {
-  if (error instanceof VltavaError && error.code === 'REMOTE_OBJECT_DAMAGED') return error
-  throw error
 }

@@ -2,7 +2,9 @@
 
 import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
 import { VltavaError } from '../../../model/errors.ts'
-import { BACKUPS_MAX, tokenOfBackupId } from '../../../model/tiering/backup-state.ts'
+import type { NodeFinding } from '../../../model/problems.ts'
+import { describeOmissions } from '../../../model/tiering/backup-damage.ts'
+import { BACKUPS_MAX, type BackupState, tokenOfBackupId } from '../../../model/tiering/backup-state.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import {
   createBackup,
@@ -60,6 +62,10 @@ export class Backups {
     this.#chores.onImage()
   }
 
+  problems(): Iterable<NodeFinding> {
+    return this.#chores.problems()
+  }
+
   addHandlers(router: AuthorizingRouter): void {
     this.#addClientHandlers(router)
     this.#addPeerHandlers(router)
@@ -77,10 +83,10 @@ export class Backups {
     router.handle(listBackups, async ({ body }) => {
       const { clusterId, backups } = await context.freshImage()
       const listed = [...backups.values()].filter(({ backupId }) => (body.backupId ?? backupId) === backupId)
-      return { body: { clusterId: clusterId!, backups: listed } }
+      return { body: { clusterId: clusterId!, backups: listed.map(asListed) } }
     })
     router.handle(listStoredBackups, async ({ body }) => ({
-      body: { result: await listings.poll(body, () => this.#listStored(body.url)) },
+      body: { result: await listings.poll(body, () => this.#listStored(body)) },
     }))
     router.handle(verifyBackup, async ({ body }) => ({
       body: { result: await verifications.poll(body, () => verifier.step(body)) },
@@ -110,7 +116,7 @@ export class Backups {
     }))
   }
 
-  async #listStored(url: string): Promise<StoredBackups> {
+  async #listStored({ url, knowsPartial }: RequestOf<typeof listStoredBackups>): Promise<StoredBackups> {
     const { stores, environment } = this.#options
     const store = stores.open(url)
     const { backups, unreadable } = await new BackupCatalog(store, environment.cpu).list()
@@ -119,11 +125,17 @@ export class Backups {
         'INVALID_REQUEST',
         `${store.url} has ${backups.length} backups, and ${STORED_BACKUPS_MAX} can be listed. Give each cluster a URL of its own.`,
       )
+    const hidden = new Set(backups.filter(({ omissions }) => !knowsPartial && omissions !== undefined))
     return {
-      backups,
-      unreadable: unreadable
-        .slice(0, BACKUPS_MAX)
-        .map(({ error, ...ref }) => ({ ...ref, problem: problemText(error.message) })),
+      backups: backups.filter((manifest) => !hidden.has(manifest)),
+      unreadable: [
+        ...unreadable.map(({ error, ...ref }) => ({ ...ref, problem: problemText(error.message) })),
+        ...[...hidden].map(({ clusterId, backupId, omissions }) => ({
+          clusterId,
+          backupId,
+          problem: problemText(describeOmissions(omissions!)),
+        })),
+      ].slice(0, BACKUPS_MAX),
     }
   }
 
@@ -151,4 +163,12 @@ export class Backups {
     await commitBackupChange(context, backupId, { type: 'delete' })
     if (skipsStore) await commitBackupChange(context, backupId, { type: 'remove' })
   }
+}
+
+/** A client of 0.3.0 knows no partial backups, and must not take one for complete. Newer ones see its omissions. */
+function asListed(backup: BackupState): BackupState {
+  const omissions = backup.status === 'complete' ? backup.manifest?.omissions : undefined
+  if (omissions === undefined) return backup
+  const progress = { ...backup.progress, problem: problemText(describeOmissions(omissions)) }
+  return { ...backup, status: 'failed', progress }
 }

@@ -1,10 +1,12 @@
 // A leader's part in a backup: it notes the cut, and uploads its log up to it. It keeps nothing between steps, so the next leader
 // can go on.
+
 import { partitionOf } from '../../../metadata/cluster-image.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { LeaderEpoch, Offset, TopicPartition } from '../../../model/ids.ts'
 import type { PartitionCut } from '../../../model/tiering/backup-partition.ts'
 import { isUploading } from '../../../model/tiering/backup-state.ts'
+import { untrustedRanges } from '../../../model/tiering/log-damage.ts'
 import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import type { backUpPartition, UploadStep } from '../../../protocol/tiering/backup-peer-apis.ts'
@@ -12,7 +14,12 @@ import { type ManifestContext, updateRange } from '../../../remote/log/manifest-
 import type { WrittenObject } from '../../../remote/log/object-writer.ts'
 import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
 import { offsetAfter } from '../../../storage/partition-log/read-ahead.ts'
-import { type BackupLogView, planBackupStep, rewriteSinceCut } from '../../../tiering/backup-plan.ts'
+import {
+  avoidDamage,
+  type BackupLogView,
+  planBackupStep,
+  rewriteSinceCut,
+} from '../../../tiering/backup-plan.ts'
 import { BackupTail } from '../../../tiering/backup-tail.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
@@ -41,7 +48,7 @@ export function cutPartition(context: BackupContext, target: Leadership): Partit
     const { log, bounds } = requireCurrentLeader(context, target)
     const { highWatermark } = bounds
     // From the image, in which the backup is running: the objects of an older range may already count as garbage.
-    const range = partitionOf(context.image(), target)?.remoteLog?.range
+    const { range, damage } = partitionOf(context.image(), target)?.remoteLog ?? {}
     const tiered = range?.manifest ? range : null
     const logStartOffset = Math.max(bounds.logStartOffset, range?.startOffset ?? 0)
     const lastStableOffset = Math.max(bounds.lastStableOffset, logStartOffset, tiered?.endOffset ?? 0)
@@ -49,7 +56,8 @@ export function cutPartition(context: BackupContext, target: Leadership): Partit
       throw new VltavaError('OFFSET_NOT_AVAILABLE', 'The leader has yet to catch up with the object store.')
     const lastEpoch = logStartOffset < highWatermark ? log.epochs.epochAt(highWatermark - 1) : -1
     const { compactedBelow } = log.compaction
-    return { logStartOffset, lastStableOffset, highWatermark, lastEpoch, compactedBelow, tiered }
+    const start = avoidDamage({ logStartOffset, tiered }, untrustedRanges(damage), log.firstReadableOffset)
+    return { ...start, lastStableOffset, highWatermark, lastEpoch, compactedBelow }
   } catch (error) {
     if (!(error instanceof VltavaError)) throw error
     const topic = context.image().topics.get(target.topicId)?.name ?? target.topicId

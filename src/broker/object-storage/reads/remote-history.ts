@@ -1,7 +1,8 @@
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
-import type { TopicPartition } from '../../../model/ids.ts'
+import type { Offset, TopicPartition } from '../../../model/ids.ts'
 import { isInternalTopicName } from '../../../model/topic-name.ts'
 import { decodeProducerState } from '../../../remote/log/producer-tracker.ts'
+import { isDamage } from '../../../remote/log/range-check.ts'
 import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
 import { partitionDirectory } from '../../../tiering/object-names.ts'
 import type { BrokerEnvironment } from '../../common/broker-environment.ts'
@@ -17,6 +18,8 @@ export interface RemoteHistoryOptions {
   readonly environment: Pick<BrokerEnvironment, 'cpu'>
   readonly stores: Pick<ObjectStores, 'own' | 'open'>
   readonly reader: RemoteLogReader
+  readonly beforeDiscard: PartitionHistory['beforeDiscard']
+  readonly onDamage: (target: TopicPartition, offset: Offset) => void
 }
 
 /** Gives the replicas of one broker what they need from the store. */
@@ -31,18 +34,27 @@ export class RemoteHistory {
   }
 
   of(image: ClusterImage, { topicId, partition }: TopicPartition): PartitionHistory {
-    const { environment, stores, reader } = this.#options
+    const { environment, stores, reader, beforeDiscard, onDamage } = this.#options
     const { cpu } = environment
     const objects = partitionObjectsOf(stores, image, topicId, partition)
     const directory = partitionDirectory(image.clusterId!, topicId, partition)
     const isInternal = isInternalTopicName(image.topics.get(topicId)?.name ?? '')
     const slots = isInternal ? this.#internalDownloads : this.#downloads
+    const reporting = <Result>(offset: Offset, load: Promise<Result>): Promise<Result> =>
+      load.catch((error: unknown) => {
+        if (isDamage(error)) onDamage({ topicId, partition }, offset)
+        throw error
+      })
     return {
-      epochs: (range) => reader.epochs(objects, range),
+      beforeDiscard,
+      epochs: (range) => reporting(range.startOffset, reader.epochs(objects, range)),
       async localStartFrom(range, offset) {
-        const epochs = await reader.epochs(objects, range)
-        const object = await reader.objectAt(objects, range, offset - 1)
-        const state = decodeProducerState(await reader.producerState(objects, object), { cpu, directory })
+        const epochs = await reporting(offset - 1, reader.epochs(objects, range))
+        const object = await reporting(offset - 1, reader.objectAt(objects, range, offset - 1))
+        const state = decodeProducerState(
+          await reporting(offset - 1, reader.producerState(objects, object)),
+          { cpu, directory },
+        )
         return { offset: object.endOffset, epochs, producerSnapshot: state?.snapshot ?? null }
       },
       download: (range, fromOffset) =>

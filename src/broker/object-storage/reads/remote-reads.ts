@@ -2,6 +2,7 @@
 //
 // A fetch spans many partitions and holds response memory, so it never waits for the store. `readCached` starts a load and throws,
 // the fetch parks as if the partition had no records, and the end of the load wakes it (OBJ-14).
+
 import { settledWithin } from '../../../base/async/settled-within.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../../base/async/task-scope.ts'
@@ -20,6 +21,7 @@ import {
 import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
 import { batchSizeOf, nextOffsetOf } from '../../../record/batch-format.ts'
 import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import { isDamage } from '../../../remote/log/range-check.ts'
 import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
 import type { TimestampAndOffset } from '../../../storage/append/timestamp-lookup.ts'
 import type { BrokerEnvironment } from '../../common/broker-environment.ts'
@@ -39,6 +41,8 @@ export interface RemoteReadsOptions {
   readonly objectsOf: (target: TopicPartition) => PartitionObjects
   /** Wakes the partition's parked fetches. */
   readonly onLoaded: (key: PartitionKey) => void
+  /** A read has met a damaged object. A search by timestamp does not know the offset. */
+  readonly onDamage?: (target: TopicPartition, offset: Offset | null) => void
 }
 
 /** Call the methods of `RemoteReads` only while `remoteRange` holds the offsets. */
@@ -147,7 +151,11 @@ export class RemoteReads {
     { timeoutMs, ...search }: RemoteSearch & { readonly timestampMs: number },
   ): Promise<TimestampAndOffset | null> {
     const { reader, objectsOf } = this.#options
-    return this.#wait(log, () => reader.findTimestamp(objectsOf(log), log.remoteRange!, search), timeoutMs)
+    return this.#wait(
+      log,
+      () => this.#reporting(log, null, reader.findTimestamp(objectsOf(log), log.remoteRange!, search)),
+      timeoutMs,
+    )
   }
 
   /** Resolves to -1 if no record has a timestamp. */
@@ -155,7 +163,7 @@ export class RemoteReads {
     const { reader, objectsOf } = this.#options
     return this.#wait(
       log,
-      () => reader.maxTimestamp(objectsOf(log), log.remoteRange!, { endOffset }),
+      () => this.#reporting(log, null, reader.maxTimestamp(objectsOf(log), log.remoteRange!, { endOffset })),
       timeoutMs,
     )
   }
@@ -167,14 +175,22 @@ export class RemoteReads {
   ): RemoteBatches | Promise<RemoteBatches> {
     const { reader, objectsOf } = this.#options
     try {
-      return reader.read(objectsOf(log), log.remoteRange!, {
+      const read = reader.read(objectsOf(log), log.remoteRange!, {
         offset,
         maxBytes,
         atLeastOneBatch: atLeastOneBatch || 'after-load',
       })
+      return read instanceof Promise ? this.#reporting(log, offset, read) : read
     } catch (error) {
-      return Promise.reject(error)
+      return this.#reporting(log, offset, Promise.reject(error))
     }
+  }
+
+  #reporting<Result>(log: TieredLog, offset: Offset | null, read: Promise<Result>): Promise<Result> {
+    read.catch((error: unknown) => {
+      if (isDamage(error)) this.#options.onDamage?.(log, offset)
+    })
+    return read
   }
 
   async #finishLoad(log: TieredLog, key: string, read: Promise<RemoteBatches>, run: TaskRun): Promise<void> {

@@ -21,6 +21,8 @@ export interface Upload
     Partial<Omit<ObjectSource, 'throttle' | 'release'>> {
   readonly baseOffset: Offset
   readonly endOffset: Offset
+  /** Whether the results of `read` may be views of buffers that are in use elsewhere, and so must not be recycled. */
+  readonly isBorrowed?: boolean
   /** Called before each piece. Throws to cancel the upload. */
   checkCancelled?(): void
 }
@@ -51,7 +53,7 @@ export class LogUploader {
         maxBytes: settings.remote.objectBytes,
         ...logSource(replica, { collectsAborted: upload.abortedIn === undefined }),
         ...upload,
-        release: (batches) => this.#buffers.recycle(batches),
+        release: upload.isBorrowed ? () => {} : (batches) => this.#buffers.recycle(batches),
         throttle: async (bytes, pass) => {
           await pace(bytes, pass)
           if (replica.hasEnded || this.#options.tasks.isStopped)

@@ -1,20 +1,24 @@
 // Changes the remote log of one partition during one leadership. Every change writes its objects, then its manifest, and then asks
 // the controller to replace the version that it started from. So a crash at any step leaves only garbage (OBJ-03), and of two
 // concurrent changes one fails.
+import type { AbortedTransaction } from '../../../log/aborted-index.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
+import type { OffsetRange } from '../../../model/tiering/offset-ranges.ts'
 import { emptyRange, type RemoteLog, type RemoteRange } from '../../../model/tiering/remote-log.ts'
 import { fromWireError } from '../../../protocol/error-schema.ts'
-import { type ManifestContext, updateRange } from '../../../remote/log/manifest-writer.ts'
+import { type ManifestContext, replaceObjects, updateRange } from '../../../remote/log/manifest-writer.ts'
 import type { WrittenObject } from '../../../remote/log/object-writer.ts'
 import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
 import { ProducerTracker } from '../../../remote/log/producer-tracker.ts'
+import { isDamage } from '../../../remote/log/range-check.ts'
 import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
 import { partitionDirectory } from '../../../tiering/object-names.ts'
 import { uploadTimeOf } from '../../../tiering/remote-retention.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import type { Partition } from '../../partition/partition.ts'
+import type { DamageReporter } from '../damage/damage-reporter.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import type { LogUploader } from './log-uploader.ts'
@@ -27,6 +31,16 @@ export interface RemoteLogServices extends BrokerContext {
   readonly uploader: LogUploader
   readonly probe: Pick<StoreProbe, 'problem' | 'ownership'>
   readonly commit: RemoteLogCommitter
+  readonly damage: DamageReporter
+}
+
+/** The records with which a damaged data object or manifest is replaced. */
+export interface Replacement extends OffsetRange {
+  readonly name: string
+  readonly read: (offset: Offset) => Promise<readonly Uint8Array[]>
+  readonly aborted: readonly AbortedTransaction[]
+  /** That of the damaged data object, so that retention does not start anew; null for a manifest. */
+  readonly writtenAtMs: number | null
 }
 
 /** The finished steps of an append, which a retry skips. They are valid only while the version stays. */
@@ -101,8 +115,28 @@ export class RemoteLogWriter {
     const trimmed =
       startOffset >= range.endOffset
         ? emptyRange(startOffset)
-        : await updateRange(this.#beginWrite(version), range, { startOffset })
+        : await updateRange(this.#beginWrite(version), range, { startOffset }).catch((error: unknown) => {
+            if (!isDamage(error)) throw error
+            // A deletion is the way out of lost history, so it must work without the manifests. The repair drops the objects.
+            this.#services.damage.suspect(this.#role, startOffset)
+            return { ...range, startOffset }
+          })
     await this.#commit(version, trimmed, null)
+  }
+
+  /** Uploads and commits new objects in the place of damaged ones of this version. */
+  async replace(version: number, replacements: readonly Replacement[]): Promise<void> {
+    const { range } = this.current
+    const context = this.#beginWrite(version)
+    const written = new Map<string, readonly WrittenObject[]>()
+    const states = new Map<Offset, Uint8Array>()
+    for (const replacement of replacements) {
+      const previous = states.get(replacement.startOffset) ?? (await this.#producerStateBefore(replacement))
+      const { objects, state } = await this.#uploadAgain(context, replacement, previous)
+      written.set(replacement.name, objects)
+      states.set(replacement.endOffset, state)
+    }
+    await this.#commit(version, await replaceObjects(context, range, written), null)
   }
 
   /** Commits the same range again, which turns the uncommitted objects into garbage (OBJ-10). */
@@ -119,17 +153,76 @@ export class RemoteLogWriter {
     return { environment, reader, objects: this.objects, tag }
   }
 
-  async #uploadObject({ objects, tag }: ManifestContext, maxBytes: number): Promise<WrittenObject> {
-    const { environment, settings, uploader, clockCheck, newestImage } = this.#services
-    const { topicId, partition, bounds } = this.#role
-    const { current, nextOffset } = this
-    const producers = new ProducerTracker({
+  async #uploadAgain(
+    { objects, tag }: ManifestContext,
+    { startOffset, endOffset, read, aborted, writtenAtMs }: Replacement,
+    previous: Uint8Array | null,
+  ): Promise<{ objects: WrittenObject[]; state: Uint8Array }> {
+    const { uploader, clockCheck } = this.#services
+    const { version } = this.current
+    const written: WrittenObject[] = []
+    let state = previous
+    for (let baseOffset = startOffset; baseOffset < endOffset; baseOffset = written.at(-1)!.entry.endOffset) {
+      const producers = this.#trackProducers(state)
+      const object = await uploader.upload(this.#role, {
+        objects,
+        tag,
+        baseOffset,
+        endOffset,
+        read,
+        isBorrowed: true,
+        abortedIn: () => aborted,
+        writtenAtMs: writtenAtMs ?? uploadTimeOf(await clockCheck.now()),
+        checkCancelled: () => this.#requireVersion(version),
+        onBatch: (bytes, position) => producers.apply(bytes, position),
+        producerState: (offset) => {
+          state = producers.encode(offset)
+          return state
+        },
+      })
+      if (object.entry.baseOffset < baseOffset && baseOffset > this.current.range.startOffset)
+        throw new VltavaError(
+          'CORRUPT_MESSAGE',
+          `No batch starts at offset ${baseOffset}, where an object ends.`,
+        )
+      written.push(object)
+    }
+    return { objects: written, state: state! }
+  }
+
+  #trackProducers(previous: Uint8Array | null): ProducerTracker {
+    const { environment, settings, newestImage } = this.#services
+    const { topicId, partition } = this.#role
+    return new ProducerTracker({
       cpu: environment.cpu,
       directory: partitionDirectory(newestImage().clusterId!, topicId, partition),
-      previous: await this.#producerStateAtEnd(objects, current.range),
+      previous,
       wallMs: environment.clock.wallMs(),
       expirationMs: settings.producerIdExpirationMs,
     })
+  }
+
+  /** null if the object before it is gone too. Each producer then returns to the state with its next batch. */
+  async #producerStateBefore({ startOffset }: OffsetRange): Promise<Uint8Array | null> {
+    const { reader } = this.#services
+    const { range } = this.current
+    if (startOffset <= range.startOffset || startOffset < this.#role.log.compaction.removedBelow) return null
+    try {
+      return await reader.producerState(
+        this.objects,
+        await reader.objectAt(this.objects, range, startOffset - 1),
+      )
+    } catch (error) {
+      if (isDamage(error)) return null
+      throw error
+    }
+  }
+
+  async #uploadObject({ objects, tag }: ManifestContext, maxBytes: number): Promise<WrittenObject> {
+    const { uploader, clockCheck } = this.#services
+    const { bounds } = this.#role
+    const { current, nextOffset } = this
+    const producers = this.#trackProducers(await this.#producerStateAtEnd(objects, current.range))
     return await uploader.upload(this.#role, {
       objects,
       tag,
@@ -152,7 +245,8 @@ export class RemoteLogWriter {
     try {
       return await reader.producerState(objects, last)
     } catch (error) {
-      if (!(error instanceof VltavaError && error.code === 'REMOTE_OBJECT_DAMAGED')) throw error
+      if (!isDamage(error)) throw error
+      this.#services.damage.suspect(this.#role, range.endOffset - 1)
       // Each producer returns to the state with its next batch. Giving up would fill the disk for good.
       environment.log.error('remote-producer-state-lost', { topicId, partition, reason: error.message })
       return null

@@ -1,5 +1,6 @@
-// Decides what the leader of a partition does next with its remote log: retention, an upload or a requested deletion. It keeps no
+// Decides what the leader of a partition does next with its remote log: a repair, retention, an upload or a requested deletion. It keeps no
 // durable state, so a successor goes on from the metadata alone.
+
 import { AssertionError } from '../../../base/assert.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
@@ -8,17 +9,20 @@ import { type ConfigMap, isTiered, isUploadEnabled } from '../../../metadata/set
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { RETENTION_OBJECTS_MAX } from '../../../model/tiering/upload-limits.ts'
+import { isDamage } from '../../../remote/log/range-check.ts'
 import { SegmentRemovedError } from '../../../storage/segment/pooled-file.ts'
 import { type KnownObjects, updateKnownObjects } from '../../../tiering/remote-retention.ts'
 import { UploadBacklog, type UploadPolicy } from '../../../tiering/upload-backlog.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import type { Partition } from '../../partition/partition.ts'
+import { RemoteLogRepair } from './remote-log-repair.ts'
 import { type RemoteLogServices, RemoteLogWriter } from './remote-log-writer.ts'
 import { planTieredRetention } from './tiered-retention.ts'
 
 export interface UploadCounters {
   uploadedBytes: number
   uploadedObjects: number
+  repairedObjects: number
   /** Failed attempts to upload or to apply retention. */
   failures: number
 }
@@ -46,6 +50,7 @@ export class TieredLeader {
   readonly role: LeaderRole
   readonly #services: TieredLeaderServices
   readonly #writer: RemoteLogWriter
+  readonly #repair: RemoteLogRepair
   readonly #backlog: UploadBacklog
   #knownObjects: KnownObjects | null = null
   #isRetentionDue = false
@@ -61,6 +66,7 @@ export class TieredLeader {
     this.role = role
     this.#services = services
     this.#writer = new RemoteLogWriter(partition, role, services)
+    this.#repair = new RemoteLogRepair(role, this.#writer, services)
     this.#backlog = new UploadBacklog(role.log.epochs.entries.at(-1)?.startOffset ?? 0)
   }
 
@@ -75,6 +81,7 @@ export class TieredLeader {
     const writer = this.#writer
     if (this.role.hasEnded || this.#step !== null || this.#deletion !== null) return false
     if (writer.isStale || this.#isDownloading) return false
+    if (this.#repair.isDue) return true
     if (this.#failure !== null)
       return this.#nowMs >= this.#failure.atMs + backoffDelayMs(BACKOFF, this.#failure.count)
     return this.#isRetentionDue || this.#isUploadDue || this.role.log.hasGap || writer.hasUncommittedObjects
@@ -128,6 +135,8 @@ export class TieredLeader {
 
   async #runStep(run: TaskRun): Promise<void> {
     const writer = this.#writer
+    if (this.#repair.isDue)
+      await this.#repair.step().catch((error: unknown) => this.#report('remote-repair-failed', error, run))
     const { version } = writer.current
     try {
       // A failure of retention must not stop the uploads. Its next check retries.
@@ -210,11 +219,18 @@ export class TieredLeader {
     this.#isRetentionDue ||= plan.objects === RETENTION_OBJECTS_MAX
   }
 
-  #report(event: 'retention-failed' | 'remote-upload-failed', error: unknown, run: TaskRun): void {
+  #report(
+    event: 'retention-failed' | 'remote-upload-failed' | 'remote-repair-failed',
+    error: unknown,
+    run: TaskRun,
+  ): void {
     if (error instanceof AssertionError) throw error
     if (this.role.hasEnded || isConflict(error) || error instanceof SegmentRemovedError) return
     const { topicId, partition } = this.role
     const { code, message } = toVltavaError(error)
+    const { startOffset, endOffset } = this.#writer.current.range
+    if (isDamage(error))
+      this.#services.damage.suspect(this.role, event === 'remote-upload-failed' ? endOffset - 1 : startOffset)
     this.#services.counters.failures++
     run.recordFailure(error)
     const fields = { topicId, partition, code, reason: message, waitingBytes: this.#backlog.sizeBytes }

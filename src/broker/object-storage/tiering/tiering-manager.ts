@@ -1,8 +1,10 @@
 // Runs the uploads and the retention of a broker's tiered partitions (Kafka: RemoteLogManager). The periodic check never waits for
 // the store: it only queues the partitions that have work, and a limited number of them run at once.
+
 import { AssertionError } from '../../../base/assert.ts'
+import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
-import { NEVER, type PeriodicTask } from '../../../base/async/task-scope.ts'
+import { NEVER, type PeriodicTask, type TaskLoop } from '../../../base/async/task-scope.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import type { RetentionClockReading } from '../../../log/retention-plan.ts'
 import { type ConfigMap, isTiered, localRetentionOf } from '../../../metadata/settings/topic-configs.ts'
@@ -10,12 +12,16 @@ import type { Offset } from '../../../model/ids.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import { SegmentRemovedError } from '../../../storage/segment/pooled-file.ts'
 import type { Partition } from '../../partition/partition.ts'
+import type { LocalCopyGuard } from '../damage/local-copy-guard.ts'
 import { createRemoteLogCommitter } from './remote-log-committer.ts'
 import type { RemoteLogServices } from './remote-log-writer.ts'
 import { TieredLeader, type TieredLeaderServices, type UploadCounters } from './tiered-leader.ts'
 import { planLocalRetention } from './tiered-retention.ts'
 
-export type TieringManagerOptions = Omit<RemoteLogServices, 'commit'>
+export interface TieringManagerOptions extends Omit<RemoteLogServices, 'commit'> {
+  readonly guard: Pick<LocalCopyGuard, 'deletableBelow'>
+}
+
 /** The sum of the bytes, and the highest of the times, of the partitions that this broker leads. */
 export interface TieringStats extends Readonly<UploadCounters> {
   readonly lagBytes: number
@@ -24,6 +30,7 @@ export interface TieringStats extends Readonly<UploadCounters> {
 }
 
 const PARTITIONS_PER_TURN = 100
+const CONCURRENT_LOCAL_DELETIONS = 8
 
 export class TieringManager {
   readonly #options: TieringManagerOptions
@@ -31,6 +38,9 @@ export class TieringManager {
   readonly #checks: PeriodicTask
   readonly #leaders = new Map<Partition, TieredLeader>()
   readonly #queue = new Set<TieredLeader>()
+  /** The replicas with expired segments, whose objects have yet to be confirmed. */
+  readonly #expired = new Set<Partition>()
+  readonly #localDeletions: TaskLoop
   #runningSteps = 0
 
   constructor(options: TieringManagerOptions) {
@@ -40,10 +50,14 @@ export class TieringManager {
       () => this.#checkIntervalMs,
       (run) => this.#checkPartitions(run),
     )
+    this.#localDeletions = options.tasks.whenWoken(
+      { name: 'tiering-local-retention', onError: 'fatal' },
+      (run) => this.#deleteExpired(run),
+    )
     this.#services = {
       ...options,
       commit: createRemoteLogCommitter(options),
-      counters: { uploadedBytes: 0, uploadedObjects: 0, failures: 0 },
+      counters: { uploadedBytes: 0, uploadedObjects: 0, repairedObjects: 0, failures: 0 },
       warnings: new RateLimitedLog(options.environment),
     }
   }
@@ -133,7 +147,7 @@ export class TieringManager {
         await leader?.check()
         if (hasCopies) {
           time ??= await clockCheck.now()
-          await this.#applyLocalRetention(partition, time)
+          if ((await this.#expiredBelow(partition, time)) !== null) this.#expired.add(partition)
         }
       } catch (error) {
         this.#report(partition, error, run)
@@ -142,13 +156,35 @@ export class TieringManager {
       // Most checks need no I/O, so thousands of them would block the event loop.
       if (++checkedCount % PARTITIONS_PER_TURN === 0) await this.#options.tasks.sleep(0)
     }
+    if (this.#expired.size > 0) this.#localDeletions.wake()
   }
 
-  async #applyLocalRetention(partition: Partition, time: RetentionClockReading): Promise<void> {
+  async #deleteExpired(run: TaskRun): Promise<number> {
+    const { tasks, probe } = this.#options
+    await forEachConcurrently([...this.#expired], CONCURRENT_LOCAL_DELETIONS, async (partition) => {
+      if (!tasks.isStopped && probe.problem === null)
+        await this.#applyLocalRetention(partition).catch((error: unknown) =>
+          this.#report(partition, error, run),
+        )
+      this.#expired.delete(partition)
+    })
+    return NEVER
+  }
+
+  async #expiredBelow(partition: Partition, time: RetentionClockReading): Promise<Offset | null> {
     const configs = this.#tieredConfigsOf(partition)
-    if (configs === null) return
-    const offset = await planLocalRetention(partition, { ...localRetentionOf(configs), time })
-    if (offset === null || !(await this.#options.probe.ownership?.mayDelete())) return
+    return configs === null
+      ? null
+      : await planLocalRetention(partition, { ...localRetentionOf(configs), time })
+  }
+
+  async #applyLocalRetention(partition: Partition): Promise<void> {
+    const { clockCheck, guard, probe } = this.#options
+    const expiredBelow = await this.#expiredBelow(partition, await clockCheck.now())
+    if (expiredBelow === null || !(await probe.ownership?.mayDelete())) return
+    const storedBelow = await guard.deletableBelow(partition.log, expiredBelow)
+    // The store may have been slow enough for an operator to raise the limits.
+    const offset = Math.min(storedBelow, (await this.#expiredBelow(partition, await clockCheck.now())) ?? 0)
     const previousStartOffset = partition.log.localLogStartOffset
     await partition.deleteLocalBefore(offset)
     const { topicId, partition: index, localLogStartOffset } = partition.log

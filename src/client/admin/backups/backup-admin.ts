@@ -1,7 +1,8 @@
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { ClusterId } from '../../../model/ids.ts'
+import { describeBackupDamage, describeOmissions } from '../../../model/tiering/backup-damage.ts'
 import { type BackupManifest, type BackupState, newBackupToken } from '../../../model/tiering/backup-state.ts'
-import type { Api, ResponseOf } from '../../../protocol/api.ts'
+import type { Api, RequestOf, ResponseOf } from '../../../protocol/api.ts'
 import {
   createBackup,
   deleteBackup,
@@ -9,11 +10,13 @@ import {
   listStoredBackups,
   verifyBackup,
 } from '../../../protocol/tiering/backup-apis.ts'
+import { checkStore } from '../../../protocol/tiering/damage-apis.ts'
 import type { Attempt, Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { ANY_BROKER } from '../../cluster/routes.ts'
 import { resolveOptions, showValue } from '../../common/options.ts'
 import { startCall } from '../admin-call.ts'
+import { TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-options.ts'
 import {
   type BackupDescription,
   type BackupProblem,
@@ -27,6 +30,7 @@ import {
   type ListBackupsOptions,
   START_BACKUP_OPTIONS,
   type StartBackupOptions,
+  type StoreCheck,
   VERIFY_BACKUP_OPTIONS,
   type VerifyBackupOptions,
   WAIT_FOR_BACKUP_OPTIONS,
@@ -66,7 +70,7 @@ export class BackupAdmin {
   /**
    * Creates a backup of everything that was committed before the call, and waits until it is complete. If another backup is
    * running, it waits for that one first. Aborting the call does not cancel the backup; `delete` does.
-   * @throws VltavaError BACKUP_FAILED; INVALID_CONFIG without a store; REMOTE_STORAGE_UNAVAILABLE
+   * @throws VltavaError BACKUP_FAILED, also if damage has made the backup partial; INVALID_CONFIG without a store; REMOTE_STORAGE_UNAVAILABLE
    */
   async create(options: CreateBackupOptions = {}): Promise<BackupDescription> {
     const { full, onProgress, ...rest } = resolveOptions(CREATE_BACKUP_OPTIONS, options, 'backups.create')
@@ -100,7 +104,7 @@ export class BackupAdmin {
 
   /**
    * Waits until a backup is complete.
-   * @throws VltavaError BACKUP_FAILED if it fails, is deleted or does not exist
+   * @throws VltavaError BACKUP_FAILED if it fails, is partial, is deleted or does not exist
    */
   async wait(backupId: string, options: WaitForBackupOptions = {}): Promise<BackupDescription> {
     requireBackupId(backupId, 'backups.wait')
@@ -115,7 +119,11 @@ export class BackupAdmin {
     const call = startCall(this.#context, rest, 'backups.list')
     if (url === null) return await fetchBackups(call, null)
     const token = newBackupToken(this.#context.environment.random)
-    const { backups, unreadable } = await pollResult(call, listStoredBackups, { token, url })
+    const { backups, unreadable } = await pollResult(call, listStoredBackups, {
+      token,
+      url,
+      knowsPartial: true,
+    })
     return [
       ...backups.map(describeManifest),
       ...unreadable.map((each) => ({ ...NO_DETAILS, ...each, status: 'unreadable' as const })),
@@ -135,7 +143,12 @@ export class BackupAdmin {
     } = resolveOptions(VERIFY_BACKUP_OPTIONS, options, 'backups.verify')
     const call = startCall(this.#context, rest, 'backups.verify')
     const token = newBackupToken(this.#context.environment.random)
-    let request = { token, url, backupId, cursor: { partitionCount: 0, offset: 0 } }
+    let request: RequestOf<typeof verifyBackup> = {
+      token,
+      url,
+      backupId,
+      cursor: { partitionCount: 0, offset: 0 },
+    }
     let totals = { objectCount: 0, verifiedBytes: 0, problems: [] as readonly BackupProblem[] }
     for (;;) {
       const step = await pollResult(call, verifyBackup, request)
@@ -149,6 +162,26 @@ export class BackupAdmin {
       if (step.next === null || totals.problems.length >= PROBLEMS_MAX) return verification
       request = { ...request, backupId: step.manifest.backupId, cursor: step.next }
     }
+  }
+
+  /**
+   * Starts the background check of the objects of all tiered topics and backups now, and waits for its end. It keeps to its rate
+   * limits, so it can take hours. The damage that it has found is then among the problems of `cluster.health`.
+   * @throws VltavaError INVALID_CONFIG without a store; REMOTE_STORAGE_UNAVAILABLE if some objects could not be checked
+   */
+  async checkStore(options: TimeoutOptions = {}): Promise<StoreCheck> {
+    const rest = resolveOptions(TIMEOUT_OPTIONS, options, 'backups.checkStore')
+    return await startCall(this.#context, rest, 'backups.checkStore').run(async (call) => {
+      const { requestedAt } = (await call.send(checkStore, { start: true }, ANY_BROKER)).check
+      for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)) {
+        await call.pause(pauseMs)
+        const { lastPass } = (await call.renewed().send(checkStore, { start: false }, ANY_BROKER)).check
+        if (lastPass === null || lastPass.metadataOffset < requestedAt) continue
+        const { objectCount, damagedCount, problem } = lastPass
+        if (problem === null) return { objectCount, damagedCount }
+        throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', `Some objects could not be checked. ${problem}`)
+      }
+    })
   }
 
   /**
@@ -226,6 +259,11 @@ export async function pollResult<Request, Result>(
 
 function requireComplete(backupId: string, backup: BackupDescription | undefined): BackupDescription {
   if (backup?.status === 'complete') return backup
+  if (backup?.status === 'partial')
+    throw new VltavaError(
+      'BACKUP_FAILED',
+      `Backup ${backupId} is partial. ${backup.problem} Everything else can be restored from it. \`vltava cluster health\` names the remedy.`,
+    )
   const outcome = backup?.status === 'failed' ? `failed. ${backup.problem}` : 'was deleted, or never existed.'
   throw new VltavaError('BACKUP_FAILED', `Backup ${backupId} ${outcome}`)
 }
@@ -250,16 +288,26 @@ const NO_DETAILS = {
 } as const
 
 function describeManifest(manifest: BackupManifest): BackupDescription {
-  const { backupId, clusterId, cutAtMs, topicCount, partitionCount, sizeBytes } = manifest
+  const { backupId, clusterId, cutAtMs, topicCount, partitionCount, sizeBytes, omissions } = manifest
   const details = { cutAtMs, topicCount, partitionCount, finishedPartitionCount: partitionCount, sizeBytes }
-  return { backupId, clusterId, status: 'complete', ...NO_DETAILS, ...details }
+  const whole = { backupId, clusterId, status: 'complete', ...NO_DETAILS, ...details } as const
+  return omissions === undefined
+    ? whole
+    : { ...whole, status: 'partial', problem: describeOmissions(omissions) }
 }
 
 function describeState(
   clusterId: ClusterId,
-  { backupId, status, isScheduled, progress, manifest }: BackupState,
+  { backupId, status, isScheduled, progress, manifest, damage }: BackupState,
 ): BackupDescription {
   const { partitionCount, finishedPartitionCount, uploadedBytes, problem } = progress
   const stored = manifest === null ? { backupId, clusterId, ...NO_DETAILS } : describeManifest(manifest)
-  return { ...stored, status, isScheduled, partitionCount, finishedPartitionCount, uploadedBytes, problem }
+  const state = { ...stored, isScheduled, partitionCount, finishedPartitionCount, uploadedBytes, problem }
+  // For older clients, a partial backup is listed as failed.
+  const listed = {
+    ...state,
+    status: status === 'failed' && manifest?.omissions ? ('partial' as const) : status,
+  }
+  if (damage === undefined || status === 'deleting') return listed
+  return { ...listed, isDamaged: true, problem: `${problem ?? ''} ${describeBackupDamage(damage)}`.trim() }
 }

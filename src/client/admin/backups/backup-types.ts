@@ -9,8 +9,8 @@ export interface BackupDescription {
   readonly backupId: string
   /** The cluster that was backed up. */
   readonly clusterId: ClusterId
-  /** Only a `complete` backup can be restored. `unreadable` occurs only in a listing with `from`. */
-  readonly status: 'running' | 'complete' | 'failed' | 'deleting' | 'unreadable'
+  /** A `partial` backup lacks what `problem` says, and the rest can be restored. `unreadable` occurs only in a listing with `from`. */
+  readonly status: 'running' | 'complete' | 'partial' | 'failed' | 'deleting' | 'unreadable'
   /** Whether the schedule created it, and will delete it; null in a listing with `from`. */
   readonly isScheduled: boolean | null
   /** The moment that a restore returns to, in milliseconds since 1970; null until everything is uploaded. */
@@ -25,11 +25,13 @@ export interface BackupDescription {
   readonly sizeBytes: number | null
   /** The size of the records that were uploaded for this backup; null in a listing with `from`. */
   readonly uploadedBytes: number | null
-  /** What the backup is waiting for, why it failed, or why it is unreadable. */
+  /** Set if objects were found missing or corrupt after the backup had ended. A listing with `from` cannot know that. */
+  readonly isDamaged?: true
+  /** What the backup is waiting for, why it failed, what it lacks, or why it is damaged or unreadable. */
   readonly problem: string | null
 }
 
-/** An object of a backup that is missing or damaged. */
+/** An object of a backup that is missing or damaged, or offsets that a partial backup lacks. */
 export interface BackupProblem {
   /** The topic that cannot be restored in full. */
   readonly topic: string
@@ -51,6 +53,14 @@ export interface BackupVerification {
   readonly problems: readonly BackupProblem[]
 }
 
+/** The result of `backups.checkStore`. */
+export interface StoreCheck {
+  /** The data objects and manifests that were checked. */
+  readonly objectCount: number
+  /** Those of them that were missing or corrupt. The brokers may have repaired them since. */
+  readonly damagedCount: number
+}
+
 export const isBackupId = (value: unknown): boolean =>
   typeof value === 'string' && value.length <= 100 && BACKUP_NAME_FORMAT.regex.test(value)
 
@@ -62,7 +72,7 @@ export const listenerOption = <T>(): Option<((progress: T) => void) | null> =>
   })
 
 export const START_BACKUP_OPTIONS = {
-  /** Whether to reuse nothing of earlier backups. The objects of tiered topics are shared even so. Default false. */
+  /** Whether to reuse nothing of earlier backups. The objects of tiered topics are shared even so, after they were read and repaired. Default false. */
   full: booleanOption(false),
   ...TIMEOUT_OPTIONS,
 } as const

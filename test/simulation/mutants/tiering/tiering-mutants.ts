@@ -8,7 +8,7 @@ export const TIERING_MUTANTS: readonly Mutant[] = [
     item: 'OBJ-21',
     edit: {
       file: 'src/broker/partition/partition.ts',
-      text: 'return Math.min(range.endOffset, role.highWatermark)',
+      text: 'return Math.min(storedBelow, role.highWatermark)',
       replacement: 'return role.highWatermark',
     },
     killer: { kind: 'simulation', expected: /NO-GAP/ },

@@ -1,0 +1,149 @@
+// How one backup deals with damage. It waits for repairs, builds on nothing that is known to be damaged, and leaves out what cannot
+// be read, so that one partition never stops the others.
+
+import { type ClusterImage, partitionOf } from '../../../metadata/cluster-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import {
+  type MetadataOffset,
+  type PartitionKey,
+  partitionKey,
+  type TopicPartition,
+} from '../../../model/ids.ts'
+import { untrustedRanges } from '../../../model/tiering/log-damage.ts'
+import { overlaps } from '../../../model/tiering/offset-ranges.ts'
+import type { RemoteLog } from '../../../model/tiering/remote-log.ts'
+import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import { isDamage, RangeCheck } from '../../../remote/log/range-check.ts'
+import { withReadsThrough } from '../../../remote/store/reads-through.ts'
+import { partitionDirectory } from '../../../tiering/object-names.ts'
+import { type BackupContext, readyStore } from './backup-context.ts'
+import type { CutPartition } from './cluster-cut.ts'
+
+const POLL_MS = 100
+/** For a repair that reports no progress, of objects or of a corrupt local log. A full backup waits longer. */
+const PATIENCE_MS = 60_000
+/** Damage is no reason for more cuts than this, so that it cannot fail the whole backup. */
+const CUTS_MAX = 4
+
+export interface DamageHandlingOptions {
+  readonly isFull: boolean
+  /** Repeats a step, and counts its success as progress. */
+  readonly retry: <T>(step: () => Promise<T>) => Promise<T>
+  /** Throws once the backup has stopped. */
+  readonly sleep: (delayMs: number) => Promise<void>
+}
+
+/** What to do about an upload step that failed. */
+export type Reaction = 'retry' | 'start-over' | 'cut-again' | 'omit'
+
+export class DamageHandling {
+  readonly #context: BackupContext
+  readonly #options: DamageHandlingOptions
+  /** The partitions whose earlier objects were found damaged. Each starts over only once. */
+  readonly #restarted = new Set<PartitionKey>()
+  readonly #corruptSinceMs = new Map<PartitionKey, number>()
+  #cutCount = 0
+
+  constructor(context: BackupContext, options: DamageHandlingOptions) {
+    this.#context = context
+    this.#options = options
+  }
+
+  get mayCutAgain(): boolean {
+    return this.#cutCount < CUTS_MAX
+  }
+
+  /** Resolves when the leaders have repaired what they can. A full backup first reads the tiered objects, which it will share. */
+  async beforeCut(): Promise<void> {
+    const { environment, image, freshImage } = this.#context
+    const { isFull, retry, sleep } = this.#options
+    if (++this.#cutCount === 1 && isFull)
+      for (const target of tieredPartitions(await retry(freshImage))) await this.#check(target, true)
+    let seen = { text: '', atMs: 0 }
+    for (;;) {
+      const pending = tieredPartitions(image()).flatMap((target) => target.damage?.damaged ?? [])
+      const nowMs = environment.clock.monotonicMs()
+      const text = JSON.stringify(pending)
+      if (text !== seen.text) seen = { text, atMs: nowMs }
+      if (pending.length === 0 || nowMs >= seen.atMs + this.#patienceMs) return
+      await sleep(POLL_MS)
+    }
+  }
+
+  async onStepFailed(target: CutPartition, error: unknown): Promise<Reaction> {
+    const key = partitionKey(target.topicId, target.partition)
+    if (error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE') {
+      const nowMs = this.#context.environment.clock.monotonicMs()
+      const sinceMs = this.#corruptSinceMs.get(key) ?? nowMs
+      this.#corruptSinceMs.set(key, sinceMs)
+      return nowMs < sinceMs + this.#patienceMs ? 'retry' : 'omit'
+    }
+    if (!isDamage(error)) return 'retry'
+    if (!this.#restarted.has(key)) {
+      this.#restarted.add(key)
+      await requestStoreCheck(this.#context)
+      return 'start-over'
+    }
+    if (!this.mayCutAgain) return 'omit'
+    await this.#check(target, false)
+    return 'cut-again'
+  }
+
+  /** Whether objects that the cut shares with a tiered partition have been found damaged since. */
+  isDamagedSinceCut({ cut, ...target }: CutPartition): boolean {
+    const shared = { startOffset: cut.logStartOffset, endOffset: cut.tiered?.endOffset ?? 0 }
+    const damage = partitionOf(this.#context.image(), target)?.remoteLog?.damage
+    return untrustedRanges(damage).some((range) => overlaps(range, shared))
+  }
+
+  get #patienceMs(): number {
+    const limitMs = this.#context.settings.backup.stallTimeoutMs / 2
+    return this.#options.isFull ? limitMs : Math.min(limitMs, PATIENCE_MS)
+  }
+
+  async #check({ topicId, partition }: TopicPartition, readsRecords: boolean): Promise<void> {
+    const { environment, image, damage: reporter } = this.#context
+    const { retry } = this.#options
+    const remoteLog = partitionOf(image(), { topicId, partition })?.remoteLog
+    if (remoteLog === undefined || remoteLog.source !== null) return
+    const store = withReadsThrough(await retry(() => readyStore(this.#context)), retry)
+    const directory = partitionDirectory(image().clusterId!, topicId, partition)
+    const source = { objects: new PartitionObjects({ store, directory }), cpu: environment.cpu }
+    const found = await new RangeCheck(source, { readsRecords: () => readsRecords }).check(remoteLog.range)
+    if (found !== null)
+      await retry(() => reporter.confirm({ topicId, partition }, found.ranges, readsRecords))
+    if (remoteLog.damage?.lost.length)
+      await retry(() => reporter.report({ type: 'log-retry', topicId, partition }))
+  }
+}
+
+/** Whether objects of the partition that existed at this metadata offset may be among those of a backup that was found damaged later. */
+export function damagedInBackupsSince(
+  { backups }: ClusterImage,
+  metadataOffset: MetadataOffset,
+): (key: PartitionKey) => boolean {
+  const reports = [...backups.values()].flatMap(({ damage }) =>
+    damage !== undefined && damage.reportedAt > metadataOffset ? [damage] : [],
+  )
+  if (reports.some(({ hasMore }) => hasMore)) return () => true
+  const keys = new Set(
+    reports.flatMap(({ partitions }) => partitions.map((each) => partitionKey(each.topicId, each.partition))),
+  )
+  return (key) => keys.has(key)
+}
+
+/** The check finds out which backups have an object that could not be read. The backup goes on even if it cannot be requested. */
+export async function requestStoreCheck({ damage, environment }: BackupContext): Promise<void> {
+  await damage.report({ type: 'check-requested' }).catch((error: unknown) => {
+    if (!(error instanceof VltavaError)) throw error
+    environment.log.warn('remote-damage-not-recorded', { reason: error.message })
+  })
+}
+
+function tieredPartitions({ topics }: ClusterImage): (TopicPartition & Pick<RemoteLog, 'damage'>)[] {
+  return [...topics.values()].flatMap(({ topicId, partitions }) =>
+    partitions.flatMap(({ partition, remoteLog }) =>
+      remoteLog?.range.manifest ? [{ topicId, partition, damage: remoteLog.damage }] : [],
+    ),
+  )
+}

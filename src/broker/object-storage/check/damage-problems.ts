@@ -1,0 +1,94 @@
+// The health problems of tiered history and of backups. They follow from the metadata, so every broker reports the same.
+import { shellQuote } from '../../../base/printable.ts'
+import { type ClusterImage, isBrokerActive, type PartitionImage } from '../../../metadata/cluster-image.ts'
+import type { NodeFinding } from '../../../model/problems.ts'
+import { describeAffected } from '../../../model/tiering/backup-damage.ts'
+import type { BackupState } from '../../../model/tiering/backup-state.ts'
+import { describeRanges, subtract } from '../../../model/tiering/offset-ranges.ts'
+import type { RemoteLog } from '../../../model/tiering/remote-log.ts'
+
+export function* historyProblems(image: ClusterImage): Iterable<NodeFinding> {
+  for (const { name, partitions } of image.topics.values())
+    for (const partition of partitions)
+      if (partition.remoteLog?.damage !== undefined)
+        for (const finding of partitionProblems(image, name, partition, partition.remoteLog))
+          yield { ...finding, topics: [name] }
+}
+
+function* partitionProblems(
+  { brokers }: ClusterImage,
+  topic: string,
+  { partition, replicas }: PartitionImage,
+  { range, damage }: RemoteLog,
+): Iterable<NodeFinding> {
+  const { damaged, lost, resumeOffset, problem } = damage!
+  const subject = `of partition ${partition} of ${topic}`
+  const pending = subtract(damaged, lost)
+  if (pending.length > 0)
+    yield {
+      code: 'history-damaged',
+      message: `The objects of offsets ${describeRanges(pending)} ${subject} are missing or corrupt. ${sentence(problem)}`,
+      advice:
+        'Wait while the leader uploads them again, and replace no disk meanwhile. Find out what deletes or changes objects, such as a lifecycle rule.',
+      command: `topic describe ${shellQuote(topic)}`,
+    }
+  if (lost.length === 0) return
+  const message = `Offsets ${describeRanges(lost)} ${subject} cannot be read from the object store, and no available replica has them all. ${sentence(problem)}`
+  const down = replicas.filter((brokerId) => !isBrokerActive(brokers.get(brokerId)))
+  const deleted = describeRanges([{ startOffset: range.startOffset, endOffset: resumeOffset }])
+  yield {
+    code: 'history-lost',
+    message,
+    advice:
+      down.length > 0
+        ? `Start broker ${down.join(' and ')} with its disk, which may still have the records. Or put the objects back from an earlier version or a copy of the bucket.`
+        : 'Put the objects back from an earlier version or a copy of the bucket, and run `vltava backup check-store`. ' +
+          `If there is none, you can give up offsets ${deleted}, including the intact records among them, so that consumers and backups go on: ` +
+          `\`vltava topic delete-records ${shellQuote(topic)} --partition ${partition} --before ${resumeOffset}\`.`,
+  }
+}
+
+/** Only the latest backup makes the cluster unhealthy, because a new one cannot heal the others. */
+export function* backupProblems({ backups }: ClusterImage): Iterable<NodeFinding> {
+  const all = [...backups.values()]
+  const ended = all.findLast(({ status }) => status === 'complete' || status === 'failed')
+  if (ended?.status === 'failed')
+    yield {
+      code: 'backup-failed',
+      message: `The latest backup, ${ended.backupId}, has failed: ${sentence(ended.progress.problem ?? 'no reason is known')}`,
+      advice: 'Fix the cause, and make a new backup.',
+      command: 'backup create',
+      mayNameAnything: true,
+    }
+  const latest = all.findLast(({ status }) => status === 'complete')
+  const omissions = latest?.manifest?.omissions
+  if (omissions !== undefined)
+    yield {
+      code: 'backup-partial',
+      message: `The latest backup, ${latest!.backupId}, lacks ${describeAffected(omissions)}, which could not be read`,
+      advice:
+        'Resolve the damage of those partitions first, and then make a new backup. Keep the earlier ones until then.',
+      command: 'backup create',
+      topics: omissions.partitions.map(({ topic }) => topic),
+    }
+  for (const backup of all.toReversed())
+    if (backup.status === 'complete' && backup.damage !== undefined)
+      yield damagedBackup(backup, backup === latest)
+}
+
+function damagedBackup({ backupId, damage }: BackupState, isLatest: boolean): NodeFinding {
+  const putBack = `put the objects back from an earlier version or a copy of the bucket, and run \`vltava backup verify ${backupId}\``
+  return {
+    code: 'backup-damaged',
+    message: `${isLatest ? 'The latest' : 'An earlier'} backup, ${backupId}, is damaged in ${describeAffected(damage!)}. ${sentence(damage!.problem)}`,
+    topics: damage!.partitions.map(({ topic }) => topic),
+    ...(isLatest
+      ? { advice: `Make a full backup. To save this one, ${putBack}.`, command: 'backup create --full' }
+      : { severity: 'notice', advice: `If you still need it, ${putBack}.` }),
+  }
+}
+
+/** A message has no final period. */
+function sentence(text: string): string {
+  return text.replace(/\.$/, '')
+}

@@ -1,0 +1,126 @@
+// Records damage in the metadata. It checks a suspicion first: a response may have been garbled in transit, and an object of an
+// outdated range may be gone for a good reason.
+
+import type { TaskRun } from '../../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
+import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { partitionOf } from '../../../metadata/cluster-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { type Offset, type PartitionKey, partitionKey, type TopicPartition } from '../../../model/ids.ts'
+import { STORE_CHECK_METADATA_VERSION } from '../../../model/metadata-format-changes.ts'
+import { untrustedRanges } from '../../../model/tiering/log-damage.ts'
+import { describeRanges, type OffsetRange, subtract } from '../../../model/tiering/offset-ranges.ts'
+import type { DamageReport } from '../../../model/tiering/store-check.ts'
+import { reportDamage } from '../../../protocol/tiering/damage-apis.ts'
+import type { ReadContext } from '../../../remote/log/object-loads.ts'
+import { RangeCheck } from '../../../remote/log/range-check.ts'
+import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { ObjectStores } from '../reads/object-stores.ts'
+import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
+
+/** A reader that is stuck raises its suspicion again and again. */
+const SUSPICIONS_PAUSE_MS = 1_000
+
+export interface DamageReporterOptions extends BrokerContext {
+  readonly stores: ObjectStores
+}
+
+interface Suspicion extends TopicPartition {
+  readonly offset: Offset | null
+}
+
+export class DamageReporter {
+  readonly #options: DamageReporterOptions
+  readonly #loop: TaskLoop
+  readonly #warnings: RateLimitedLog
+  /** At most one for each partition. */
+  readonly #suspicions = new Map<PartitionKey, Suspicion>()
+
+  constructor(options: DamageReporterOptions) {
+    this.#options = options
+    this.#warnings = new RateLimitedLog(options.environment)
+    this.#loop = options.tasks.whenWoken({ name: 'object-damage-report', onError: 'fatal' }, (run) =>
+      this.#checkSuspicions(run),
+    )
+  }
+
+  /** False until a rolling upgrade has reached every broker. */
+  get canRecord(): boolean {
+    const { brokers, metadataVersion } = this.#options.image()
+    return (
+      metadataVersion >= STORE_CHECK_METADATA_VERSION ||
+      [...brokers.values()].every((broker) => broker.metadataVersion >= STORE_CHECK_METADATA_VERSION)
+    )
+  }
+
+  /** Checks the object of this offset in the background. Without an offset, it checks the manifests and indexes of all. */
+  suspect({ topicId, partition }: TopicPartition, offset: Offset | null): void {
+    const damage = partitionOf(this.#options.image(), { topicId, partition })?.remoteLog?.damage
+    const isKnown = untrustedRanges(damage).some(
+      ({ startOffset, endOffset }) => offset === null || (startOffset <= offset && offset < endOffset),
+    )
+    if (isKnown || !this.canRecord) return
+    this.#suspicions.set(partitionKey(topicId, partition), { topicId, partition, offset })
+    this.#loop.wake()
+  }
+
+  /** Checks the offsets again, against the newest metadata, and resolves once their damage is recorded. */
+  async confirm(target: TopicPartition, ranges: readonly OffsetRange[], readsRecords = true): Promise<void> {
+    const { topicId, partition } = target
+    const known = untrustedRanges(partitionOf(this.#options.image(), target)?.remoteLog?.damage)
+    for (const within of subtract(ranges, known)) {
+      const remoteLog = partitionOf(await this.#options.freshImage(), target)?.remoteLog
+      if (remoteLog === undefined || remoteLog.source !== null) return
+      const check = new RangeCheck(this.readContextOf(target), { readsRecords: () => readsRecords })
+      const damage = await check.check(remoteLog.range, within)
+      if (damage === null) continue
+      await this.requireOwnStore()
+      const fields = { topicId, partition, offsets: describeRanges(damage.ranges), reason: damage.problem }
+      this.#warnings.warn('remote-object-damaged', fields)
+      await this.report({ type: 'log-damaged', topicId, partition, ...damage })
+    }
+  }
+
+  /** Resolves once this broker's image has the outcome. */
+  async report(report: DamageReport): Promise<void> {
+    const { controllerChannel, settings, whenApplied } = this.#options
+    const timeoutMs = settings.controllerRequestTimeoutMs
+    const { metadataOffset } = await controllerChannel.request(reportDamage, { report }, { timeoutMs })
+    await whenApplied(metadataOffset, timeoutMs)
+  }
+
+  /** Call it after an object was found missing: a directory that is not mounted lacks them all. */
+  async requireOwnStore(): Promise<void> {
+    const { stores, image } = this.#options
+    const { clusterId, objectStoreId } = image()
+    if (await stores.own?.head(`${clusterId}/probes/store-${objectStoreId}`)) return
+    throw new VltavaError(
+      'REMOTE_STORAGE_UNAVAILABLE',
+      'The object store lacks the marker of this cluster. Correct remote.storage.url, or mount the directory.',
+    )
+  }
+
+  readContextOf({ topicId, partition }: TopicPartition): ReadContext {
+    const { stores, newestImage, environment } = this.#options
+    return { objects: partitionObjectsOf(stores, newestImage(), topicId, partition), cpu: environment.cpu }
+  }
+
+  async #checkSuspicions(run: TaskRun): Promise<number> {
+    for (const [key, { offset, ...target }] of [...this.#suspicions]) {
+      if (this.#options.tasks.isStopped) break
+      const within = {
+        startOffset: offset ?? 0,
+        endOffset: offset === null ? Number.MAX_SAFE_INTEGER : offset + 1,
+      }
+      await this.confirm(target, [within], offset !== null).catch((error: unknown) => {
+        if (!(error instanceof VltavaError)) throw error
+        // Whoever raised the suspicion will raise it again.
+        this.#warnings.warn('remote-damage-not-recorded', { ...target, reason: error.message })
+        run.skip()
+      })
+      this.#suspicions.delete(key)
+    }
+    await this.#options.tasks.sleep(SUSPICIONS_PAUSE_MS)
+    return NEVER
+  }
+}

@@ -1,0 +1,154 @@
+// A leader's repair of the damage that the metadata records for its partition. It takes the lowest offsets first, a few objects in
+// each step, and keeps no durable state of its own.
+//
+// A data object with an intact index gets the same bytes under the same key, which also heals the backups that share it. Anything
+// else is replaced by new objects under a new root.
+import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { Offset } from '../../../model/ids.ts'
+import { type OffsetRange, unionOf } from '../../../model/tiering/offset-ranges.ts'
+import { putBackObject } from '../../../remote/log/object-writer.ts'
+import { damageText, findObjectDamage, type Leaf, leavesOf } from '../../../remote/log/range-check.ts'
+import type { LeaderRole } from '../../partition/leader-role.ts'
+import { activeReplicas, RecordCopies } from '../damage/record-copies.ts'
+import type { RemoteLogServices, RemoteLogWriter, Replacement } from './remote-log-writer.ts'
+
+/** The partition's uploads wait for a step. */
+const STEP_OBJECTS_MAX = 64
+const STEP_BYTES = 256 * 1024 * 1024
+const BACKOFF: Backoff = { baseMs: 500, maxMs: 30_000 }
+/** An operator can put an object back without telling anyone. */
+const RECHECK: Backoff = { baseMs: 5_000, maxMs: 3_600_000 }
+
+export interface RepairServices extends RemoteLogServices {
+  readonly counters: { repairedObjects: number }
+}
+
+interface Loss extends OffsetRange {
+  readonly resumeOffset: Offset
+  readonly problem: string
+}
+
+export class RemoteLogRepair {
+  readonly #role: LeaderRole
+  readonly #writer: RemoteLogWriter
+  readonly #services: RepairServices
+  #failureCount = 0
+  #retryAtMs = Number.NEGATIVE_INFINITY
+  /** The last search for copies, and the replicas that it could ask. */
+  #search: { readonly count: number; readonly atMs: number; readonly replicas: readonly number[] } | null =
+    null
+
+  constructor(role: LeaderRole, writer: RemoteLogWriter, services: RepairServices) {
+    this.#role = role
+    this.#writer = writer
+    this.#services = services
+  }
+
+  get isDue(): boolean {
+    const { damage } = this.#writer.current
+    if (damage === undefined || this.#services.probe.problem !== null || this.#nowMs < this.#retryAtMs)
+      return false
+    const search = this.#search
+    if (damage.damaged.length > 0 || search === null) return true
+    return (
+      this.#nowMs >= search.atMs + backoffDelayMs(RECHECK, Math.max(1, search.count)) ||
+      activeReplicas(this.#services.image(), this.#role).some((id) => !search.replicas.includes(id))
+    )
+  }
+
+  /** After an error, `isDue` waits out a backoff. */
+  async step(): Promise<void> {
+    const { topicId, partition } = this.#role
+    const { damage: reporter, image } = this.#services
+    const before = this.#writer.current.damage
+    const [first] = before?.damaged ?? []
+    const replicas = activeReplicas(image(), this.#role)
+    try {
+      if (first === undefined) await reporter.report({ type: 'log-retry', topicId, partition })
+      else await this.#repair(first)
+    } catch (error) {
+      this.#retryAtMs = this.#nowMs + backoffDelayMs(BACKOFF, ++this.#failureCount)
+      throw error
+    }
+    const after = this.#writer.current.damage
+    const count = (this.#search?.count ?? 0) + (first === undefined ? 1 : 0)
+    this.#search = after === undefined ? null : { count, atMs: this.#nowMs, replicas }
+    this.#failureCount = 0
+    // The partition has yet to apply the report.
+    if (after === before) this.#retryAtMs = this.#nowMs + BACKOFF.baseMs
+  }
+
+  async #repair(within: OffsetRange): Promise<void> {
+    const { damage: reporter, environment, counters } = this.#services
+    const { topicId, partition } = this.#role
+    const { version, range } = this.#writer.current
+    const context = reporter.readContextOf(this.#role)
+    const replacements: Replacement[] = []
+    const losses: Loss[] = []
+    let examined = within
+    let objectCount = 0
+    let sizeBytes = 0
+    for await (const leaf of leavesOf(context, range, within)) {
+      const { found } = leaf
+      const error = found instanceof VltavaError ? found : await findObjectDamage(context, found)
+      const outcome = error === null ? null : await this.#repairLeaf(leaf, error)
+      if (outcome !== null && 'resumeOffset' in outcome) losses.push(outcome)
+      else if (outcome !== null) replacements.push(outcome)
+      examined = { startOffset: Math.min(examined.startOffset, leaf.startOffset), endOffset: leaf.endOffset }
+      sizeBytes += found instanceof VltavaError ? STEP_BYTES : found.sizeBytes
+      if (++objectCount === STEP_OBJECTS_MAX || sizeBytes >= STEP_BYTES) break
+    }
+    if (replacements.length > 0) {
+      await this.#writer.replace(version, replacements)
+      counters.repairedObjects += replacements.length
+      for (const { name } of replacements)
+        environment.log.warn('remote-object-repaired', { topicId, partition, name, isReplaced: true })
+    }
+    if (losses.length > 0) await reporter.requireOwnStore()
+    await reporter.report({
+      type: 'log-examined',
+      topicId,
+      partition,
+      examined,
+      lost: unionOf(losses),
+      resumeOffset: losses.at(-1)?.resumeOffset ?? 0,
+      problem: losses[0]?.problem ?? null,
+    })
+  }
+
+  /** Resolves to null if the object is back. */
+  async #repairLeaf(leaf: Leaf, error: VltavaError): Promise<Replacement | Loss | null> {
+    const { environment, uploader, counters, settings } = this.#services
+    const { name, found, startOffset, endOffset } = leaf
+    const { topicId, partition } = this.#role
+    const { objects } = this.#writer
+    const entry = found instanceof VltavaError ? null : found
+    const throttle = (bytes: number): Promise<void> =>
+      uploader.throttle(bytes / 3, settings.remote.access.timeoutMs / 4)
+    const copies = new RecordCopies({
+      ...this.#services,
+      role: this.#role,
+      objects,
+      throttle: async (bytes) => {
+        await throttle(bytes)
+        // A source in memory would otherwise keep producers waiting.
+        await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
+      },
+    })
+    const { readableFrom, aborted } = await copies.survey(leaf)
+    if (readableFrom > startOffset)
+      return { startOffset, endOffset, resumeOffset: readableFrom, problem: damageText(error) }
+    await this.#services.damage.requireOwnStore()
+    const read = (offset: Offset): Promise<readonly Uint8Array[]> => copies.read(offset)
+    if (entry === null || !(await putBackObject({ objects, environment }, entry, { read, throttle })))
+      return { name, startOffset, endOffset, read, aborted, writtenAtMs: entry?.writtenAtMs ?? null }
+    counters.repairedObjects++
+    environment.log.warn('remote-object-repaired', { topicId, partition, name, isReplaced: false })
+    return null
+  }
+
+  get #nowMs(): number {
+    return this.#services.environment.clock.monotonicMs()
+  }
+}
