@@ -77,6 +77,7 @@ const CALLS: readonly [string, (client: Client, wrong: never) => unknown, readon
   ],
   ['backups.create', ({ admin }, wrong) => admin.backups.create(wrong), NO_OBJECTS],
   ['backups.start', ({ admin }, wrong) => admin.backups.start(wrong), NO_OBJECTS],
+  ['backups.checkStore', ({ admin }, wrong) => admin.backups.checkStore(wrong), NO_OBJECTS],
   ['backups.list', ({ admin }, wrong) => admin.backups.list(wrong), NO_OBJECTS],
   ['backups.verify', ({ admin }, wrong) => admin.backups.verify(wrong), NO_OBJECTS],
   ['restores.start', ({ admin }, wrong) => admin.restores.start(wrong), NO_OBJECTS],

@@ -100,6 +100,7 @@ export const CHANGES: Readonly<Record<string, Call>> = {
   'backups.create': ({ backups }, options) => backups.create(options),
   'backups.start': ({ backups }, options) => backups.start(options),
   'store.takeOver': ({ store }, options) => store.takeOver(options),
+  'backups.checkStore': ({ backups }, options) => backups.checkStore(options),
   'backups.delete': ({ backups }, options) => backups.delete('b', options),
   'restores.start': ({ restores }, options) => restores.start(options),
   'restores.cancel': ({ restores }, options) => restores.cancel('r', options),

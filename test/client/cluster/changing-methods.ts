@@ -168,6 +168,7 @@ export const CHANGING_METHODS: readonly Row[] = [
   ['topic.send', 'produce', ({ client }) => topicOf(client, 't').send('v')],
   ['topic.sendAll', 'produce', ({ client }) => topicOf(client, 't').sendAll([{ value: 'v' }])],
   ['admin.backups.create', 'create-backup', ({ admin }) => admin.backups.create(timeout)],
+  ['admin.backups.checkStore', 'check-store', ({ admin }) => admin.backups.checkStore(timeout)],
   ['admin.backups.start', 'create-backup', ({ admin }) => admin.backups.start(timeout)],
   [
     'admin.restores.start',

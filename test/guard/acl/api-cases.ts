@@ -148,7 +148,8 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['list-timers', ['read topic'], { partition: 0, topic, id: null, after: null, limit: 1 }],
   ['create-backup', ['alter cluster'], { token: 'a', isFull: false }],
   ['list-backups', ['describe cluster'], { backupId: null }],
-  ['list-stored-backups', ['alter cluster'], { token: 'a', url: 'memory://none' }],
+  ['list-stored-backups', ['alter cluster'], { token: 'a', url: 'memory://none', knowsPartial: true }],
+  ['check-store', ['alter cluster'], { start: false }],
   [
     'verify-backup',
     ['alter cluster'],
