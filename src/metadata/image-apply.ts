@@ -3,6 +3,8 @@
 
 import { assert } from '../base/assert.ts'
 import type { MetadataOffset, NodeId } from '../model/ids.ts'
+import { damageWithin, type LogDamage } from '../model/tiering/log-damage.ts'
+import type { RemoteLog } from '../model/tiering/remote-log.ts'
 import {
   type ClusterImage,
   isBrokerActive,
@@ -10,8 +12,6 @@ import {
   type PartitionImage,
   type TopicImage,
 } from './cluster-image.ts'
-import { damageWithin, type LogDamage } from '../model/tiering/log-damage.ts'
-import type { RemoteLog } from '../model/tiering/remote-log.ts'
 import { minIsrOf } from './eligible-replicas.ts'
 import { ImageDraft } from './image-draft.ts'
 import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'

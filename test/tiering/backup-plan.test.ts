@@ -61,7 +61,21 @@ describe('planBackupStep', () => {
       { prefix: { compactedBelow: 80 }, log: { compactedBelow: 80, removedBelow: 70 } },
     ],
     ['tiering has moved on', 'extend 0-30', { cut: { tiered: range(0, 30) } }],
-    ['tiering has not', 'extend 0-40', { cut: { tiered: range(0, 30) }, prefix: { tieredBelow: 30 } }],
+    [
+      'tiering has not',
+      'extend 0-40',
+      { cut: { tiered: range(0, 30) }, prefix: { tieredBelow: 30, tieredManifest: 'm' } },
+    ],
+    [
+      'a repair has replaced tiered objects',
+      'extend 0-30',
+      { cut: { tiered: range(0, 30) }, prefix: { tieredBelow: 30, tieredManifest: 'old' } },
+    ],
+    [
+      'the cut leaves out the tiered objects',
+      'extend 0-0',
+      { prefix: { tieredBelow: 30, tieredManifest: 'm' } },
+    ],
     ['retention took only uploaded records', 'extend 0-40', { log: { logStartOffset: 40 } }],
     ['retention took one more', 'extend 41-41', { log: { logStartOffset: 41 } }],
     [

@@ -26,7 +26,8 @@ const startAt = (offset: number, epoch = 2): LocalStart => ({
 /** A follower with 5 records of epoch 2. */
 async function follower(history: Partial<PartitionHistory> = {}) {
   const prepared = deferred<void>()
-  const remote = { history: () => history as PartitionHistory, onPrepared: () => prepared.resolve() }
+  const store = { beforeDiscard: () => Promise.resolve(), ...history }
+  const remote = { history: () => store as PartitionHistory, onPrepared: () => prepared.resolve() }
   const hosted = await hostedPartition(2, { remote })
   return {
     ...hosted,
