@@ -30,9 +30,9 @@ import { backupIdSchema, backupStateSchema } from '../model/tiering/backup-state
 import { logDamageSchema } from '../model/tiering/log-damage.ts'
 import { remoteLogSchema } from '../model/tiering/remote-log.ts'
 import { restoreIdSchema, restoreStateSchema } from '../model/tiering/restore-state.ts'
+import { storeCheckSchema } from '../model/tiering/store-check.ts'
 import { storeOwnershipSchema } from '../model/tiering/store-ownership.ts'
 import { replicationFactorSchema, topicReplicationSchema } from '../model/topic-replication.ts'
-import { storeCheckSchema } from '../model/tiering/store-check.ts'
 import { credentialsSchema, userNameSchema } from '../model/users.ts'
 import {
   boolean,

@@ -15,7 +15,8 @@ type StateRecord = MetadataRecordOf<
 >
 
 export function remoteStorageOf(image: RemoteStorageImage): RemoteStorageImage {
-  const { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership, storeCheck } = image
+  const { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership, storeCheck } =
+    image
   return { backups, removedBackups, restores, producerIdBase, objectStoreId, storeOwnership, storeCheck }
 }
 

@@ -20,6 +20,11 @@ export function logsDirectory(clusterId: ClusterId): string {
   return `${clusterId}/logs/`
 }
 
+/** The empty object by which brokers recognise their cluster's store. */
+export function storeMarkerKey(clusterId: ClusterId, storeId: string): string {
+  return `${clusterId}/probes/store-${storeId}`
+}
+
 export function partitionDirectory(
   clusterId: ClusterId,
   topicId: TopicId,

@@ -8,8 +8,8 @@ import {
   listStoredBackups,
   verifyBackup,
 } from '../../protocol/tiering/backup-apis.ts'
-import { planStoreTakeover, takeOverStore } from '../../protocol/tiering/store-ownership.ts'
 import { checkStore } from '../../protocol/tiering/damage-apis.ts'
+import { planStoreTakeover, takeOverStore } from '../../protocol/tiering/store-ownership.ts'
 import { ACTIONS } from './actions.ts'
 import { type Policy, policiesWithoutTarget, policy, throwIfDenied } from './native-policy.ts'
 

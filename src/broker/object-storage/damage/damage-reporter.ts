@@ -14,6 +14,7 @@ import type { DamageReport } from '../../../model/tiering/store-check.ts'
 import { reportDamage } from '../../../protocol/tiering/damage-apis.ts'
 import type { ReadContext } from '../../../remote/log/object-loads.ts'
 import { RangeCheck } from '../../../remote/log/range-check.ts'
+import { storeMarkerKey } from '../../../tiering/object-names.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
@@ -93,7 +94,7 @@ export class DamageReporter {
   async requireOwnStore(): Promise<void> {
     const { stores, image } = this.#options
     const { clusterId, objectStoreId } = image()
-    if (await stores.own?.head(`${clusterId}/probes/store-${objectStoreId}`)) return
+    if (objectStoreId !== null && (await stores.own?.head(storeMarkerKey(clusterId!, objectStoreId)))) return
     throw new VltavaError(
       'REMOTE_STORAGE_UNAVAILABLE',
       'The object store lacks the marker of this cluster. Correct remote.storage.url, or mount the directory.',

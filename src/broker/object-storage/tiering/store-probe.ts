@@ -26,6 +26,7 @@ import {
 import { describeBrokerSite } from '../../../protocol/tiering/store-ownership.ts'
 import type { ObjectStore } from '../../../remote/store/object-store.ts'
 import { ignoreRefusal, unavailableError } from '../../../remote/store/store-checks.ts'
+import { storeMarkerKey } from '../../../tiering/object-names.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import { type BrokerLocation, readBrokerSite, readPeerSites } from '../ownership/broker-site.ts'
 import { type Inspection, NOT_OWNER_ADVICE, PrefixOwnership } from '../ownership/prefix-ownership.ts'
@@ -325,7 +326,7 @@ export class StoreProbe {
   }
 
   #markerKey(storeId: string): string {
-    return `${this.#options.image().clusterId}/probes/store-${storeId}`
+    return storeMarkerKey(this.#options.image().clusterId!, storeId)
   }
 
   #randomBytes(): Uint8Array {

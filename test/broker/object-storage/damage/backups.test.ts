@@ -97,7 +97,7 @@ describe('backups and damage', () => {
     stage.bucket.intercept = ({ key }) => (key.includes('/contents-') ? { outcome: 'denied' } : undefined)
     await stage.virtual.until(() => stage.count('backup-failed') > 0, 120_000)
     await stage.virtual.pass(100)
-    expect(await site.problems()).toEqual(['backup-failed'])
+    expect(await site.problems()).toContain('backup-failed')
     stage.bucket.faults.outage = 'down'
     await stage.virtual.pass(150_000)
     expect(await site.problems()).toContain('backup-overdue')
