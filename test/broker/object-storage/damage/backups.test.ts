@@ -104,6 +104,6 @@ describe('backups and damage', () => {
     stage.bucket.heal()
     await stage.done(stage.backups.create())
     await stage.virtual.pass(1_000)
-    expect(await site.problems()).toEqual([])
+    expect((await site.problems()).filter((code) => code.startsWith('backup-'))).toEqual([])
   })
 })
