@@ -18,7 +18,7 @@ async function vltava(command: string, input = ''): Promise<string> {
   const args = command.split(' ').map((arg) => (arg === '/var/lib/vltava' ? cluster.node(1).dataDir : arg))
   const connection = args.includes('--data-dir') ? [] : ['-b', cluster.bootstrap]
   const { code, stdout, stderr } = await runCommand([...args, ...connection], { input })
-  expect(code, `${command}: ${stdout}${stderr}`).toBe(0)
+  expect(code, `${command}: ${stdout.toString()}${stderr}`).toBe(0)
   return stdout.toString()
 }
 

@@ -182,7 +182,7 @@ describe('log directory: whose it is', () => {
     const before = await readFile(disk, path)
     await expect(open(disk)).rejects.toMatchObject({
       code: 'UNSUPPORTED_VERSION',
-      message: expect.stringMatching(/version 9; .* up to 3/) as string,
+      message: expect.stringMatching(/version 9; .* up to 4/) as string,
     })
     expect(await readFile(disk, path)).toEqual(before)
   })

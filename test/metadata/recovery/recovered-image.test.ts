@@ -86,7 +86,9 @@ describe('a forced recovery on node 1', () => {
   ])('%s', (_, changes, given, expected) => {
     const { assessment, image } = recover({ image: imageWith(changes), ...given })
     const { replicas, elr } = partition(image)
-    expect(`${assessment.topics[0]!.partitions[0]!.outcome} on ${replicas}, eligible ${elr}`).toBe(expected)
+    expect(
+      `${assessment.topics[0]!.partitions[0]!.outcome} on ${replicas.join()}, eligible ${elr.join()}`,
+    ).toBe(expected)
     expect(violations(image)).toEqual([])
     expect(replicas.filter((id) => !image.brokers.has(id))).toEqual([])
     expect(imageOfRecords(recordsOfImage(image))).toEqual(image)

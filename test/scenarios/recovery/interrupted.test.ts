@@ -17,9 +17,12 @@ it('the power fails at each step of a recovery -> the node never runs half recov
     let changes = 0
     onDiskChange = () => void changes++
     const environment = stage.environment(1)
-    void recoverDirectory(environment, { path: '/data', apply: true }).then(() => {
-      isDone = true
-    })
+    recoverDirectory(environment, { path: '/data', apply: true }).then(
+      () => {
+        isDone = true
+      },
+      (error: unknown) => virtual.failures.push(String(error)),
+    )
     await virtual.until(() => isDone || changes >= step)
     environment.clock.halt()
     stage.node(1).losePower()

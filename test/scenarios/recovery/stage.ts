@@ -101,6 +101,12 @@ export class Stage {
     return this.virtual.done(joinRecoveredCluster(this.environment(id), options))
   }
 
+  async electAll(): Promise<void> {
+    const { admin } = this.client()
+    const plans = await this.virtual.done(admin.planUncleanElections({}))
+    await this.virtual.done(admin.electUncleanLeaders(plans))
+  }
+
   /** The checksum of each file of a stopped node, by path. */
   files(id: number, directory = DATA_DIR): Promise<Record<string, number>> {
     return this.virtual.done(checksums(this.environment(id).fileSystem, directory))

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { readSmallFile, removeTree, writeFully } from '../../../src/storage/files/file-io.ts'
 import type { FileSystem } from '../../../src/storage/files/file-system.ts'
-import { lines } from '../virtual-topic.ts'
+import { lines, VirtualTopic } from '../virtual-topic.ts'
 import { outcomesOf, Stage } from './stage.ts'
 
 /** Returns a function that puts the files back, with the recovery points that belong to them. */
@@ -130,5 +130,50 @@ describe('a survivor with stale metadata', () => {
     await virtual.until(() => virtual.events.includes('remote-objects-deleted'), 120_000)
     expect(objects('.log')).toEqual(expect.arrayContaining(before))
     expect(await orders.readAll()).toEqual(['a', 'b', 'c'])
+  })
+
+  it('a second broker is kept, and has more -> the partition waits for it, and its log wins', async () => {
+    const stage = await Stage.start({ nodes: 4, voters: 3 })
+    const { virtual } = stage
+    const { admin } = stage.client()
+    await virtual.done(admin.createTopic({ name: 'orders', replicationFactor: 4 }))
+    const orders = await VirtualTopic.find(virtual, 'orders')
+    await orders.send(['a'])
+    stage.kill(1)
+    await orders.send(['b'])
+    stage.kill(2, 3)
+    const report = await stage.recover(1, { keptBrokers: [4] })
+    expect(outcomesOf(report, 'orders')).toEqual(['awaits-election 1'])
+    await stage.startNodes(1)
+    await virtual.until(() => stage.node(4).server === null)
+    await stage.join(4, report.recoveryId)
+    await stage.startNodes(4)
+    expect(orders.image.leader).toBeNull()
+    await stage.electAll()
+    await orders.send(['c'])
+    expect(await orders.readAll()).toEqual(['a', 'b', 'c'])
+  })
+
+  it('a dedicated controller that missed a failover -> the brokers join with their logs, and nothing is lost', async () => {
+    const stage = await Stage.start({ nodes: 6, voters: 3, hasDedicatedControllers: true })
+    const { virtual } = stage
+    const orders = await stage.topic('orders')
+    await orders.send(['a'])
+    stage.kill(1)
+    await virtual.pass(3_000)
+    stage.kill(orders.image.leader!)
+    await orders.send(['b'])
+    stage.kill(2, 3, 4, 5, 6)
+    await expect(stage.recover(4)).rejects.toThrow(/has no metadata.*--join/)
+    const report = await stage.recover(1)
+    expect(outcomesOf(report, 'orders')).toEqual(['no-replica null'])
+    await stage.startNodes(1)
+    for (const id of [4, 5, 6]) await stage.join(id, report.recoveryId)
+    await stage.startNodes(4, 5, 6)
+    expect(orders.image.leader).toBeNull()
+    await stage.electAll()
+    await orders.untilFull()
+    expect(await orders.readAll()).toEqual(['a', 'b'])
+    expect(virtual.failures).toEqual([])
   })
 })

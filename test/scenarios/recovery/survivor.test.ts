@@ -73,7 +73,7 @@ describe('the survivor of a lost majority', () => {
     expect(virtual.failures).toEqual([])
   })
 
-  it('a partition whose only replica is lost -> offline, also with an empty replacement and unclean elections on', async () => {
+  it('a partition whose only replica is lost -> offline until an operator elects, even if the topic allowed unclean elections', async () => {
     const stage = await Stage.start()
     const { virtual } = stage
     const { admin } = stage.client()
@@ -97,6 +97,8 @@ describe('the survivor of a lost majority', () => {
     await virtual.pass(20_000)
     expect(partitions().filter(({ leader }) => leader === null)).toHaveLength(2)
     expect([...stage.imageOn(1).brokers.values()].filter(({ cordoned }) => cordoned)).toEqual([])
+    await stage.electAll()
+    expect(partitions().filter(({ leader }) => leader === null)).toEqual([])
   })
 
   it('its journal is damaged -> the log is reported as possibly behind, and leads', async () => {

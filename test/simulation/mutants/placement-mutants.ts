@@ -30,8 +30,8 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     item: 'REMOVAL',
     edit: {
       file: 'src/metadata/image-apply.ts',
-      text: 'cordoned: previous?.cordoned ?? false,',
-      replacement: 'cordoned: false,',
+      text: 'previous?.cordoned === true && !isCordonedByRecovery(draft, previous)',
+      replacement: 'previous?.cordoned === true && isCordonedByRecovery(draft, previous)',
     },
     killer: { kind: 'simulation', expected: /REMOVAL\b/ },
   },
