@@ -10,7 +10,7 @@ import { deferred } from '../../../src/base/async/deferred.ts'
 import { resolveEndpoint } from '../../../src/cli/kafka-client/endpoint.ts'
 import { propertyLine } from '../../../src/cli/kafka-client/java-properties.ts'
 import { KafkaCluster } from '../../../src/cli/kafka-client/kafka-cluster.ts'
-import type { ConfigValues } from '../../../src/cli/kafka-client/topic-admin.ts'
+import { type ConfigValues, defaultReplicationFactor } from '../../../src/cli/kafka-client/topic-admin.ts'
 import { freePorts } from '../../../src/cli/local/free-ports.ts'
 import { runCommand } from '../../../src/cli/main.ts'
 import { Findings } from '../../../src/cli/migrate/findings.ts'
@@ -200,6 +200,10 @@ describe('vltava migrate', () => {
     expect(plan.blockers.list).toMatchObject([
       { subjects: [expect.stringMatching(/refused-1.*retention\.ms/)] },
     ])
+    expect([
+      await defaultReplicationFactor(cluster, 'fresh'),
+      await defaultReplicationFactor(cluster, 'no good'),
+    ]).toEqual([1, null])
   })
 
   it('a copy with duplicates, there and back -> safe only when complete, and the group ends at the exact offsets', async () => {
