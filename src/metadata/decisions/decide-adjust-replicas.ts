@@ -182,6 +182,9 @@ class Step {
     if (partition.remoteLog?.source?.download === true) return 'is being restored; wait for the restore'
     const voters = nonObserverReplicas(partition)
     if (replicationFactor < voters.length) {
+      // Replicas keep different amounts of history, so any of them may have the last copy of a lost object.
+      if (partition.remoteLog?.damage !== undefined)
+        return 'has damaged history in the object store; "vltava cluster health" says how to repair it'
       const log = { topicId: topic.topicId, partition: partition.partition }
       // With only these left, the reassignment ends in the record that starts it, so nothing can fail in between.
       const intact = partition.isr.filter(

@@ -13,6 +13,7 @@ import { decideReplicationFactor } from '../../../src/metadata/decisions/decide-
 import { imageOfRecords, recordsOfImage } from '../../../src/metadata/image-snapshot.ts'
 import type { MetadataRecord } from '../../../src/metadata/metadata-records.ts'
 import { highestInternalFactors } from '../../../src/metadata/replication-factor.ts'
+import { emptyRange } from '../../../src/model/tiering/remote-log.ts'
 import { replicaProblems } from '../../../src/server/problems/replica-problems.ts'
 import {
   apply,
@@ -178,6 +179,21 @@ describe('a change of the replication factor', () => {
         { ...FACTS, ...facts },
       ),
     ).toMatch(/^t\/0 has too few replicas that are in sync/)
+  })
+
+  it('damaged history in the object store -> no replica is dropped', () => {
+    const whole = alter(withTopic(THREE, { replicas: [1, 2, 3] }), 1)
+    const damage = {
+      damaged: [{ startOffset: 0, endOffset: 5 }],
+      lost: [],
+      resumeOffset: 0,
+      problem: 'missing',
+    }
+    const partitions = [
+      { ...partition(whole), remoteLog: { version: 1, range: emptyRange(0), source: null, damage } },
+    ]
+    const image = { ...whole, topics: new Map([[TOPIC, { ...topicNamed(whole, 't'), partitions }]]) }
+    expect(step(image)).toBe(image)
   })
 
   it('more partitions than fit into a step -> several steps, then the change ends and the choice stays', () => {
