@@ -42,7 +42,7 @@ export async function electUncleanly(
   await write(json ? terminal.stderr : terminal.stdout, formatElectionPlans(plans))
   const electable = plans.filter(({ leader }) => leader !== null).length
   if (electable > 0 && !yes) {
-    const effect = `This elects the ${electable === 1 ? 'leader' : 'leaders'} of ${plural(electable, 'partition')}, and what they lack is lost for good`
+    const effect = `This elects ${plural(electable, 'leader')}, and records that a new leader lacks are lost for good`
     if (json) printJson(terminal, { topic, plans: plans.map(withErrorText), partitions: [] })
     if (json || !terminal.isInputTty || !terminal.isErrorTty)
       throw new UsageError(`${effect}; add --yes if you mean it. Nothing was changed.`)
@@ -107,7 +107,7 @@ function summarize(plans: readonly UncleanElectionPlan[]): readonly string[] {
         'partition',
       )}, start ${toStart.length === 1 ? 'broker' : 'brokers'} ${toStart.join(', ')} instead.`,
     losing + unknown === 0 && 'No replica has a record that the new leader lacks.',
-    'Acknowledged records that are no longer on any replica cannot be counted.',
+    'No live replica is known to be complete, so an unknown number of acknowledged records may be missing from all of them.',
   ].filter((line) => line !== false)
 }
 

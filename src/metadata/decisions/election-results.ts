@@ -22,23 +22,26 @@ export interface ElectLeadersResult {
   readonly partitions: readonly PartitionElectionResult[]
 }
 
-type ResultWithRecord = PartitionElectionResult & { readonly record: PartitionChanged | null }
+interface ResultWithRecord {
+  readonly result: PartitionElectionResult
+  readonly record: PartitionChanged | null
+}
 
 export function electionResult(partition: PartitionImage, outcome: ElectionOutcome): ResultWithRecord {
   const record = 'error' in outcome ? null : outcome.record
-  return {
+  const result = {
     partition: partition.partition,
     error: 'error' in outcome ? outcome.error : null,
     leader: (record ?? partition).leader,
     leaderEpoch: (record ?? partition).leaderEpoch,
     unclean: record?.cause.kind === 'unclean-election',
-    record,
   }
+  return { result, record }
 }
 
 export function unknownPartitionResult(partition: PartitionIndex, detail: string): ResultWithRecord {
   const error = { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail } as const
-  return { partition, error, leader: null, leaderEpoch: 0, unclean: false, record: null }
+  return { result: { partition, error, leader: null, leaderEpoch: 0, unclean: false }, record: null }
 }
 
 export function electionsDecision(
@@ -49,7 +52,7 @@ export function electionsDecision(
     context,
     results.flatMap(({ record }) => record ?? []),
   )
-  return { records, response: { ...response, partitions: results.map(({ record: _, ...result }) => result) } }
+  return { records, response: { ...response, partitions: results.map(({ result }) => result) } }
 }
 
 export function describePartition({ topic, partition }: TopicAndPartitionImage): string {
