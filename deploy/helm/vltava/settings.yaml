@@ -88,6 +88,7 @@ controller.quorum.heartbeat.interval.ms: {"min":5,"max":10000,"pattern":"^([0-9]
 metadata.log.max.record.bytes.between.snapshots: {"min":1024,"max":1073741824,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB to 1 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 metadata.log.max.snapshot.interval.ms: {"min":0,"max":31536000000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 365 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 leader.imbalance.check.interval.seconds: {"min":0,"max":86400,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+unclean.leader.election.wait.ms: {"min":0,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 replica.lag.time.max.ms: {"min":100,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 replica.fetch.wait.max.ms: {"min":1,"max":30000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 ms to 30 s, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 replica.fetch.max.bytes: {"min":1024,"max":16777216,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB to 16 MiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
@@ -146,6 +147,7 @@ transactional.id.expiration.ms: {"min":10,"max":2147483647,"pattern":"^([0-9]+([
 transaction.remove.expired.transaction.cleanup.interval.ms: {"min":10,"max":2147483647,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 2^31-1, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 timer.topic.num.partitions: {"min":1,"max":100,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 100"}
 timer.topic.replication.factor: {"min":0,"max":64,"pattern":"^[0-9]+$","allowed":"an integer, 0 to 64"}
+recovery.cleanup.hold.ms: {"min":0,"max":2592000000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 30 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 backup.interval.ms: {"instead":"use the value backup"}
 backup.retention.count: {"instead":"use the value backup"}
 backup.stall.timeout.ms: {"min":1000,"max":86400000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"1 s to 1 day, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
@@ -156,9 +158,12 @@ remote.storage.s3.path.style: {"pattern":"(?i)^(true|false)$|^on$|^off$","allowe
 remote.storage.s3.credentials.file: {"instead":"use the value objectStore"}
 remote.storage.s3.credentials.provider: {"instead":"use the value objectStore"}
 remote.storage.s3.ca.location: {"instead":"use the value objectStore"}
+remote.storage.s3.sse: {"pattern":"^(AES256|aws:kms|aws:kms:dsse)$","allowed":"AES256, aws:kms or aws:kms:dsse"}
+remote.storage.s3.sse.kms.key.id: {"pattern":"^[!-~]{1,2048}$","allowed":"the id, ARN or alias of a KMS key"}
 remote.storage.timeout.ms: {"min":100,"max":600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 10 minutes, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 remote.storage.cleanup.interval.ms: {"min":100,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 remote.storage.delete.delay.ms: {"min":0,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+remote.storage.claim.wait.ms: {"min":0,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 remote.log.object.bytes: {"min":1024,"max":1073741824,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB to 1 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 remote.log.upload.interval.ms: {"min":0,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 remote.log.manager.task.interval.ms: {"min":10,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}

@@ -16,7 +16,6 @@ import {
   decisionOf,
   type MetadataChangeResponse,
 } from '../decisions/decision.ts'
-import type { MetadataRecord } from '../metadata-records.ts'
 
 export interface ClaimProposal {
   readonly type: 'propose'
@@ -90,9 +89,4 @@ export function recoveredOwnership(image: ClusterImage, keepId: string): StoreOw
   if (image.objectStoreId === null) return image.storeOwnership
   const before = ownershipOf(image)
   return { ...before, waitingSince: before.generation, keepId }
-}
-
-export function recoveredOwnershipRecords(image: ClusterImage, keepId: string): MetadataRecord[] {
-  const ownership = recoveredOwnership(image, keepId)
-  return ownership === undefined ? [] : [{ type: 'store-ownership-changed', ownership }]
 }

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 
-/** Whether the absolute path is on a mount of systemd's `PrivateTmp=yes`. False without /proc. */
+/** Whether the absolute path is in the `PrivateTmp` of Vltava's unit. Other services, such as CI runners, may use theirs for tests. */
 export async function isInPrivateTmp(path: string, mountTable = '/proc/self/mountinfo'): Promise<boolean> {
   let innermost = { source: '', target: '' }
   for (const line of (await readFile(mountTable, 'utf8').catch(() => '')).split('\n')) {
@@ -10,5 +10,5 @@ export async function isInPrivateTmp(path: string, mountTable = '/proc/self/moun
     if (target !== '' && `${path}/`.startsWith(directory) && target.length >= innermost.target.length)
       innermost = { source, target }
   }
-  return innermost.source.includes('/systemd-private-')
+  return /\/systemd-private-\w+-vltava/.test(innermost.source)
 }

@@ -180,7 +180,7 @@ test.each([
   [{ 'retry-after': '-5' }, 0],
 ])('put: 503 with %j -> the retry comes after %i ms', async (headers, delayMs) => {
   const { store, time, clock } = await serve([refuse(503, 'SlowDown', headers), reply(200)])
-  const { setTimer } = clock
+  const setTimer = clock.setTimer.bind(clock)
   clock.setTimer = (ms, callback) => {
     if (ms === delayMs) setImmediate(() => time.advance(ms))
     return setTimer(ms, callback)

@@ -8,12 +8,14 @@ import { isTemporaryStore } from '../../../src/remote/store/store-url.ts'
 const MOUNTS = `30 1 8:1 / / ro - ext4 /dev/sda1 rw
 31 30 8:1 /var/tmp/systemd-private-0a-vltava.service-x/tmp /var/tmp rw - ext4 /dev/sda1 rw
 32 31 8:2 / /var/tmp/own\\040disk rw - ext4 /dev/sdb rw
+33 30 8:1 /var/tmp/systemd-private-0a-ci.service-x/tmp /ci rw - ext4 /dev/sda1 rw
 `
 
 test.each([
   ['/var/tmp/store', true],
   ['/var/tmp', true],
   ['/var/tmpfiles', false],
+  ['/ci/store', false],
   ['/var/tmp/own disk/store', false],
   ['/var/lib/vltava-store', false],
 ])('PrivateTmp: %s -> %s', async (path, expected) => {
@@ -26,7 +28,7 @@ test.each([
 test.each([
   ['file:///var/tmp/store', '/var/lib/vltava', true],
   ['file:///dev/shm', '/data', true],
-  ['file:///tmp/test/store', '/tmp/test/data', false],
+  ['file:///var/tmp/test/store', '/var/tmp/test/data', false],
   ['file:///run/media/usb', '/data', false],
   ['file:///tmpfiles', '/data', false],
   ['s3://tmp/store', '/data', false],

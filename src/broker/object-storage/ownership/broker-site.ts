@@ -6,7 +6,7 @@ import { describeBrokerSite } from '../../../protocol/tiering/store-ownership.ts
 import type { BrokerEnvironment } from '../../common/broker-environment.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 
-const PEER_TIMEOUT = { timeoutMs: 5_000 }
+const PEER_TIMEOUT = { timeoutMs: 5_000 } as const
 
 export interface BrokerLocation {
   /** Absolute. */

@@ -72,7 +72,7 @@ describe('a copy of a cluster', () => {
     await original.start()
     await copy!.start()
     await original.pass(CHECK_MS)
-    expect([original.isOwner, copy!.isOwner].sort()).toEqual([false, true])
+    expect(original.isOwner).toBe(!copy!.isOwner)
   })
 
   it('the disks are rolled back to before some uploads -> those objects stay, also after a takeover, until they are given up', async () => {

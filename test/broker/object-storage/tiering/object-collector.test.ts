@@ -9,6 +9,7 @@ import {
 import { VltavaError } from '../../../../src/model/errors.ts'
 import type { BackupState } from '../../../../src/model/tiering/backup-state.ts'
 import type { RemoteRange } from '../../../../src/model/tiering/remote-log.ts'
+import { NO_OWNERSHIP } from '../../../../src/model/tiering/store-ownership.ts'
 import { BackupCatalog } from '../../../../src/remote/backups/backup-catalog.ts'
 import { CONTENTS_FILE } from '../../../../src/remote/backups/backup-format.ts'
 import { loadManifest, walkManifests } from '../../../../src/remote/log/object-loads.ts'
@@ -297,4 +298,34 @@ test('collector: stopped during the delay, or without a store -> no deletion and
   await world.log.pass(100)
   expect(world.bucket.requests).toMatchObject({ list: 2, delete: 0 })
   expect(world.log.clock.pendingTimers).toBe(0)
+})
+
+test('the store refuses every deletion -> counted, no failure, ever fewer passes, and all goes once it is allowed', async () => {
+  const world = await new World().tier(60)
+  const objects = world.bucket.keys().length
+  world.bucket.intercept = ({ operation }) => (operation === 'delete' ? { outcome: 'denied' } : undefined)
+  world.deleteTopic()
+  const collector = world.start()
+  await world.keysLater()
+  expect([collector.refused?.objects, collector.failedPasses]).toEqual([objects, 0])
+  expect(world.bucket.requests.delete / objects).toBe(7)
+  world.bucket.heal()
+  expect([await world.keysLater(), collector.refused]).toEqual([[], null])
+})
+
+test('a takeover -> nothing goes during the wait, and unknown objects stay, even if their list is damaged', async () => {
+  const world = await new World().tier(1)
+  await world.log.produce(1).write()
+  const before = world.bucket.keys()
+  world.change({ leaderEpoch: 1 })
+  world.image = { ...world.image, storeOwnership: { ...NO_OWNERSHIP, keepId: 'k', waitingSince: 1 } }
+  const collector = world.start()
+  expect(await world.keysLater()).toEqual(before)
+  world.image = { ...world.image, storeOwnership: { ...NO_OWNERSHIP, keepId: 'k' } }
+  const list = `${CLUSTER}/kept/k`
+  expect(await world.keysLater()).toEqual(before)
+  world.bucket.flipBit(list)
+  expect([await world.keysLater(), collector.keptObjects]).toEqual([before, 1])
+  world.deleteTopic()
+  expect(await world.keysLater()).toHaveLength(2)
 })
