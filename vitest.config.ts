@@ -94,7 +94,7 @@ const GROUPS: readonly Group[] = [
     files: ['{broker,controller,scenarios,simulation,testing}/**/*', 'raft/simulation'],
     slow: [
       'broker/{groups/group-coordinator,groups/offset-transactions,groups/share-groups,fetch/unread-responses,transactions/transaction-coordinator}',
-      'broker/object-storage/{backup/*,ownership/copies,restore/restore}',
+      'broker/object-storage/{backup/*,ownership/copies,restore/{restore,downloads}}',
       'broker/fetch/recycled-buffers',
       'broker/share/share-manager',
       'broker/timers/faults',

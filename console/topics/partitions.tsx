@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
+import { operand } from '../../src/base/printable.ts'
 import type { Admin, PartitionDescription } from '../../src/client/browser.ts'
 import { isAliveAmong, offlineReason } from '../../src/model/offline-cause.ts'
 import { describeDamagedTier } from '../../src/model/tiering/offset-ranges.ts'
@@ -82,6 +83,7 @@ export function Partitions({ topic }: { readonly topic: string }): VNode {
     ),
   }
   const isTiered = polled.value?.some(({ tiers }) => tiers !== undefined)
+  const inPlace = polled.value?.find(({ tiers }) => tiers?.inPlace !== undefined)?.tiers?.inPlace
   const columns = [
     ...COLUMNS,
     ...(isTiered ? TIER_COLUMNS : []),
@@ -91,6 +93,17 @@ export function Partitions({ topic }: { readonly topic: string }): VNode {
   return (
     <>
       {allowed.includes('describe') && <Reassignments topic={topic} />}
+      {inPlace !== undefined && (
+        <div class="notice">
+          <strong>Restored records of this topic are only in the object store.</strong>
+          <span>
+            {inPlace === 'downloading'
+              ? 'Follow their download with '
+              : 'Download them to the replicas with '}
+            <code>{`vltava topic download ${operand(topic)}`}</code>
+          </span>
+        </div>
+      )}
       <Loaded polled={polled}>
         {(rows) => <Table label="Partitions" columns={columns} rows={rows} keyOf={(row) => row.partition} />}
       </Loaded>

@@ -301,7 +301,16 @@ export class BrokerNode {
     const { shares } = this.#add(queuesFeature(context(), { groups, budget, listOffsets }))
     const { timers } = this.#add(timersFeature(context(), { transactions, verifier, voterClockReader }))
     const location = { dataPath: directory.path, advertisedUrl: identity.url }
-    this.remote = this.#add(new RemoteStorage({ ...context(), ...remoteReaders, transactions, location }))
+    this.remote = this.#add(
+      new RemoteStorage({
+        ...context(),
+        ...remoteReaders,
+        groups,
+        spareBytes: () => directory.spareBytes,
+        transactions,
+        location,
+      }),
+    )
 
     this.groups = groups
     this.lagTrends = lagTrends

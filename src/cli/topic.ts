@@ -24,6 +24,7 @@ import {
 import { type AlterOptions, alter, REPLICATION_FACTOR_OPTIONS } from './topic-alter.ts'
 import { noteIneffectiveConfigs } from './topics/config-notes.ts'
 import { changeEachTopic, oneTopicName, type TopicOption, topicNames } from './topics/topic-batch.ts'
+import { addDownloadCommand, inPlaceText } from './topics/topic-download.ts'
 import { type ListOptions, listTopics } from './topics/topic-list.ts'
 
 const INT32_RANGE = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
@@ -118,6 +119,7 @@ function addTopicCommands(topic: Command, terminal: Terminal, run: RunAction): v
     .action((name: string, options: DeleteRecordsOptions) =>
       run(() => deleteRecords(name, options, terminal)),
     )
+  addDownloadCommand(topic.command('download'), terminal, run)
 }
 
 function addCreateCommand(command: Command, terminal: Terminal, run: RunAction): void {
@@ -270,7 +272,7 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
   const partitionsTable = table(hasObservers ? `${header} OBSERVERS` : header, rows)
   const stale = topic.isStale ? ' (stale metadata: leaders and ISR as last known)' : ''
   terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${stale}\n${partitionsTable}`)
-  for (const details of [tiersTable(topic), lagTable(topic)])
+  for (const details of [tiersTable(topic), inPlaceNote(topic), lagTable(topic)])
     if (details !== '') terminal.stdout.write(`\n${details}`)
   for (const partition of topic.partitions) {
     for (const damage of describeDamagedTier(partition.tiers))
@@ -294,6 +296,14 @@ function tiersTable({ partitions }: TopicDescription): string {
     return [[partition, tiers.localLogStartOffset, tiers.remoteEndOffset, ...sizes]]
   })
   return table('PARTITION LOCAL-START REMOTE-END LOCAL-SIZE REMOTE-SIZE NOT-UPLOADED', rows)
+}
+
+function inPlaceNote({ name, partitions }: TopicDescription): string {
+  const inPlace = partitions.flatMap(({ tiers }) => (tiers?.inPlace === undefined ? [] : [tiers]))
+  const state = inPlace[0]?.inPlace
+  if (state === undefined) return ''
+  const sizeBytes = inPlace.reduce((sum, { remoteBytes }) => sum + remoteBytes, 0)
+  return `${inPlaceText({ topic: name, state, sizeBytes })}\n`
 }
 
 /** One row per follower that lags or is not in the ISR. */

@@ -64,8 +64,10 @@ export type {
 } from './admin/backups/backup-types.ts'
 export type { RestoreAdmin } from './admin/backups/restore-admin.ts'
 export type {
+  InPlaceHistory,
   RestoreDescription,
   StartRestoreOptions,
+  WaitForDownloadOptions,
   WaitForRestoreOptions,
 } from './admin/backups/restore-types.ts'
 export type {

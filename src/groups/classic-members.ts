@@ -84,6 +84,14 @@ export function parseAssignment(
   return toAssignedTopics(new Set(keys), catalog).slice(0, TOPICS_PER_GROUP_MAX)
 }
 
+/** Unlike `parseAssignment`, it also finds a topic that no longer exists. */
+export function assignsTopic(protocolType: string, bytes: Uint8Array, name: string): boolean {
+  return (
+    tryDecode(protocolType, () => decodeAssignment(bytes))?.partitions.some(({ topic }) => topic === name) ??
+    false
+  )
+}
+
 function tryDecode<T>(protocolType: string, decode: () => T): T | null {
   try {
     return protocolType === CONSUMER_PROTOCOL_TYPE ? decode() : null

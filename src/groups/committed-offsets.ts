@@ -131,9 +131,14 @@ export class CommittedOffsets {
   /** Call it when topics change. Deleted topics' offsets become placeholders, so a recreated topic is read from the start. */
   markDeletedTopics(ctx: CoordinatorContext): void {
     const deleted: { readonly topic: TopicName; readonly committedAtMs: number }[] = []
+    const restoring = new Set(ctx.catalog.restoring.values())
     this.#recreatedTopicIds.clear()
     this.#dropPendingOfDeletedTopics(ctx)
     for (const [topic, offsets] of [...this.#topics]) {
+      if (restoring.has(topic)) {
+        this.#recreatedTopicIds.set(topic, null)
+        continue
+      }
       const recreated = ctx.catalog.byName(topic)
       let newest: CommittedOffset | null = null
       for (const committed of offsets.values())
@@ -152,6 +157,19 @@ export class CommittedOffsets {
     for (const { topic } of oldest) this.put({ topic, partition: 0 }, null, ctx)
   }
 
+  /** Replaces the placeholders of a topic that a restore is about to create. The offsets stay hidden until it exists. */
+  restore(
+    { name: topic, topicId }: Pick<TopicInfo, 'name' | 'topicId'>,
+    restored: ReadonlyMap<PartitionIndex, CommittedOffset>,
+    ctx: CoordinatorContext,
+  ): void {
+    for (const [partition, value] of restored)
+      this.put({ topic, partition }, { ...value, committedAtMs: ctx.wallMs }, ctx)
+    for (const [partition, stored] of this.#topics.get(topic) ?? [])
+      if (stored.topicId !== topicId) this.put({ topic, partition }, null, ctx)
+    this.#recreatedTopicIds.set(topic, null)
+  }
+
   /** Deletes offsets by whole topic: a partition that alone lacked an offset would look new, and be consumed again. */
   dropTopics(test: (topic: TopicName, committedAtMs: number) => boolean, ctx: CoordinatorContext): void {
     for (const [topic, offsets] of this.#topics) {
@@ -162,7 +180,7 @@ export class CommittedOffsets {
   }
 
   all(): readonly OffsetView[] {
-    return [...this.#topics].flatMap(([topic, offsets]) =>
+    return [...this.byTopic].flatMap(([topic, offsets]) =>
       Array.from(offsets, ([partition, committed]) => {
         const topicId = this.#recreatedTopicIds.get(topic) ?? committed.topicId
         return { topic, partition, ...committed, topicId }

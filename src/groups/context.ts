@@ -19,6 +19,8 @@ export interface TopicInfo {
 export interface TopicCatalog {
   byName(name: TopicName): TopicInfo | null
   byId(topicId: TopicId): TopicInfo | null
+  /** The topics that restores are about to create. Groups get their progress first, which must not pass for that of a deleted topic. */
+  readonly restoring: ReadonlyMap<TopicId, TopicName>
 }
 
 /** The coordinator's settings, overridden by the configs of the group. */

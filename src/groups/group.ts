@@ -75,7 +75,7 @@ export class Group {
     if (stored.classicGeneration !== null && stored.epochChangedAtMs > stored.classicGeneration.changedAtMs)
       this.#dropClassicGroup(ctx)
     else if (stored.classicGeneration !== null) this.#dropConsumerMembers(ctx)
-    const isShareNewer = stored.share !== null && stored.share.changedAtMs >= stored.consumerChangedAtMs
+    const isShareNewer = stored.isShareGroup
     this.offsets = new CommittedOffsets(groupId, stored)
     this.offsets.markDeletedTopics(ctx)
     this.#shareGroup = stored.share && new ShareGroup(groupId, stored.share, ctx)

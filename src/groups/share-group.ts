@@ -156,6 +156,25 @@ export class ShareGroup {
     if (resets.length > 0) this.#states.reset(resets, caller.newStateEpoch(), ctx)
   }
 
+  /** Stores the progress in a topic that a restore is about to create. The options of the group's current workers stay. */
+  restore(
+    {
+      name,
+      topic,
+      states,
+    }: { readonly name: TopicName; readonly topic: ShareTopic; readonly states: readonly ShareReset[] },
+    caller: ShareCaller & { readonly newStateEpoch: () => number },
+    ctx: CoordinatorContext,
+  ): void {
+    this.#states.requireSpaceFor(states, ctx)
+    const changes = new Map([
+      [name, { ...(this.#topics.all.get(name) ?? topic), startRule: topic.startRule }],
+    ])
+    this.#topics.validate(changes, caller, () => this.members.subscribedTopics(() => true), ctx)
+    this.#topics.apply(changes, ctx)
+    if (states.length > 0) this.#states.reset(states, caller.newStateEpoch(), ctx)
+  }
+
   /** Returns those of the topics that the group had. */
   deleteTopics(names: readonly TopicName[], ctx: CoordinatorContext): ReadonlySet<TopicName> {
     this.requireEmpty('delete its state')
@@ -231,7 +250,10 @@ export class ShareGroup {
   }
 
   #dropStatesOfDeletedTopics(ctx: CoordinatorContext): void {
-    this.#states.dropTopics((topicId) => ctx.catalog.byId(topicId) === null, ctx)
+    this.#states.dropTopics(
+      (topicId) => ctx.catalog.byId(topicId) === null && !ctx.catalog.restoring.has(topicId),
+      ctx,
+    )
   }
 }
 

@@ -29,6 +29,8 @@ export interface ShareStateWrite extends TopicPartition {
 
 export interface ShareReset extends TopicPartition {
   readonly startOffset: Offset
+  /** Default: no record from `startOffset` on has been delivered. */
+  readonly state?: ShareState
 }
 
 const NEVER_LOADED = { leaderEpoch: -1, loadSequence: -1, state: null } as const
@@ -91,7 +93,7 @@ export class ShareStates {
   reset(resets: readonly ShareReset[], stateEpoch: number, ctx: CoordinatorContext): void {
     for (const reset of resets) {
       const before = this.#partitions.get(partitionKey(reset.topicId, reset.partition)) ?? NEVER_LOADED
-      const state = shareStateAt(reset.startOffset)
+      const state = reset.state ?? shareStateAt(reset.startOffset)
       this.#put(reset, { ...before, stateEpoch, writeSequence: -1, state }, ctx)
     }
   }

@@ -32,6 +32,16 @@ export class StoredGroup {
     return this.epoch === null && this.classicGeneration === null && entries === 0 && this.share === null
   }
 
+  get memberIds(): readonly string[] {
+    const classic = this.classicGeneration?.members.map(({ memberId }) => memberId) ?? []
+    return [...classic, ...this.members.keys(), ...(this.share?.members.keys() ?? [])]
+  }
+
+  /** The log can have records of both kinds, if a name was deleted and used again. The later change wins. */
+  get isShareGroup(): boolean {
+    return this.share !== null && this.share.changedAtMs >= this.consumerChangedAtMs
+  }
+
   /** When the group last changed as a consumer or classic group. */
   get consumerChangedAtMs(): number {
     let newestMs = Math.max(

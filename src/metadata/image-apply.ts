@@ -77,6 +77,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'share-groups-enabled':
     case 'timers-enabled':
     case 'tiering-enabled':
+    case 'restores-extended':
       return
     case 'topic-created':
     case 'topic-configs-changed':

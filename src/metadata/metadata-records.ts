@@ -401,6 +401,8 @@ export const metadataRecordSchema = union({
   }),
   /** Calls for a check of all objects, or notes the end of one. */
   'store-check-changed': storeCheckRecordSchema,
+  /** Locks out older nodes, which would drop the restored progress of a topic that does not exist yet, and not download history. */
+  'restores-extended': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

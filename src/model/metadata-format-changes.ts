@@ -47,6 +47,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'replication-factor-changed' },
   { record: 'remote-damage-changed' },
   { record: 'store-check-changed' },
+  { record: 'restores-extended' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
@@ -75,6 +76,9 @@ export const REPLICATION_FACTOR_METADATA_VERSION = versionOfRecord('replication-
 
 /** From this version on, damaged objects are recorded and repaired. */
 export const STORE_CHECK_METADATA_VERSION = versionOfRecord('store-check-changed')
+
+/** From this version on, a restore downloads by default, and can bring back the progress of groups. */
+export const EXTENDED_RESTORES_METADATA_VERSION = versionOfRecord('restores-extended')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

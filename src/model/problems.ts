@@ -86,6 +86,8 @@ export const PROBLEMS = {
 
   // Restores
   'restore-stalled': kind('warning', 'A restore cannot go on'),
+  'history-in-place': kind('warning', 'Restored records are only in the object store'),
+  'history-download-stalled': kind('warning', 'A broker cannot download restored records'),
 
   // Consumer groups
   'groups-stalled': kind('warning', 'Consumer groups are stalled'),

@@ -8,7 +8,7 @@ import {
 } from '../model/id-schemas.ts'
 import { PARTITIONS_PER_REQUEST_MAX, REPLICAS_MAX } from '../model/limits.ts'
 import { offsetRangesSchema } from '../model/tiering/log-damage.ts'
-import { boolean, integer, list, nullable, optional, struct } from '../schema/schema.ts'
+import { boolean, integer, list, nullable, oneOf, optional, struct } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 
@@ -27,6 +27,8 @@ const tiersSchema = struct({
   damaged: optional(offsetRangesSchema),
   /** The offsets whose objects are missing or corrupt, and cannot be uploaded again. */
   lost: optional(offsetRangesSchema),
+  /** Present if the topic is not tiered, and the objects have its restored records. `left` unless an operator has chosen. */
+  inPlace: optional(oneOf(['left', 'kept', 'downloading'])),
 })
 
 export const describeReplicas = defineApi({

@@ -207,6 +207,11 @@ export class PartitionFollower {
     this.#logStartOffset = Math.max(this.#logStartOffset, logStartOffset)
   }
 
+  /** The local log has got earlier records from the object store. The next response raises the start again if the leader's is later. */
+  logStartLowered(logStartOffset: Offset): void {
+    this.#logStartOffset = Math.min(this.#logStartOffset, logStartOffset)
+  }
+
   /**
    * Records an fsync up to the offset. Call `appended` first.
    * @returns the offset to report to the leader; null while the logs may diverge, since the leader would count the wrong records.

@@ -276,6 +276,11 @@ export class LogDirectory {
     return this.#diskSpace.space
   }
 
+  /** The free space above the reserve; null if it is unknown. */
+  get spareBytes(): number | null {
+    return this.#diskSpace.spareBytes
+  }
+
   get isDiskSpaceLow(): boolean {
     return this.#diskSpace.isAboveWarningLevel
   }

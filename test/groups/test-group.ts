@@ -45,6 +45,7 @@ export const JOIN: MemberReportedState = { memberEpoch: 0, owned: [] }
 
 export class TestCatalog implements TopicCatalog {
   readonly topics = new Map<string, TopicInfo>()
+  readonly restoring = new Map<string, string>()
   #made = 0
 
   /** Makes or resizes a topic. */

@@ -18,9 +18,11 @@ import type { NamedPartition } from '../../groups/group-records.ts'
 import type { GroupView, OffsetView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
+import { partitionOf } from '../../metadata/cluster-image.ts'
 import { withGroupConfigs } from '../../metadata/settings/group-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex, TopicName, TopicPartition } from '../../model/ids.ts'
+import { restoredEpochOf } from '../../model/tiering/remote-log.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
 import type {
   TransactionalProducerIdentity,
@@ -80,6 +82,7 @@ export class GroupCoordinator {
           verifier,
           counts: this.counts,
           memory: this.memory,
+          restoredEpoch: restoredEpochOf(partitionOf(registry.appliedImage, loader.role)?.remoteLog),
           catalog: () => this.#catalog,
           settingsFor: (groupId) => this.settingsFor(groupId),
         }),

@@ -1,10 +1,13 @@
+import type { GroupRecord } from '../../groups/group-records.ts'
 import { decodeRecord } from '../../groups/record-format.ts'
 import { StoredGroup } from '../../groups/stored-group.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch } from '../../model/ids.ts'
 import {
   baseOffsetOf,
   isControl,
   isTransactional,
+  leaderEpochOf,
   producerIdOf,
   recordsCountOf,
 } from '../../record/batch-format.ts'
@@ -20,10 +23,32 @@ export class GroupReplay implements Replay {
   readonly openTransactions = new Map<number, Set<string>>()
   readonly #plainRecords = new LatestValueReplay((bytes) => {
     const record = decodeRecord(bytes)
-    if (record !== null) this.#update(record.groupId, (group) => group.replay(record, bytes.timestampMs))
+    if (record === null) return
+    this.#update(record.groupId, (group) => group.replay(record, bytes.timestampMs))
+    this.#forgetRestoredMembers(record)
   })
+  readonly #restoredEpoch: LeaderEpoch
+  /** By group, the members that were last written by the backup's cluster; null until the replay has passed its batches. */
+  #restoredMembers: Map<string, Set<string>> | null = null
+
+  /** @param restoredEpoch batches of earlier leader epochs come from a backup */
+  constructor(restoredEpoch: LeaderEpoch = 0) {
+    this.#restoredEpoch = restoredEpoch
+  }
+
+  /** The members that a restore has brought back, and that no coordinator has removed yet. Call it after the last batch. */
+  restoredMembersOf(groupId: string): readonly string[] {
+    if (this.#restoredMembers === null) return this.groups.get(groupId)?.memberIds ?? []
+    return [...(this.#restoredMembers.get(groupId) ?? [])]
+  }
 
   addBatch(batch: Uint8Array): void {
+    if (this.#restoredMembers === null && leaderEpochOf(batch, 0) >= this.#restoredEpoch) {
+      this.flush()
+      this.#restoredMembers = new Map(
+        Array.from(this.groups, ([groupId, { memberIds }]) => [groupId, new Set(memberIds)]),
+      )
+    }
     // A batch that compaction has emptied neither opens nor ends a transaction.
     if (recordsCountOf(batch, 0) === 0) return
     if (!isTransactional(batch, 0)) {
@@ -38,6 +63,12 @@ export class GroupReplay implements Replay {
 
   flush(): void {
     this.#plainRecords.flush()
+  }
+
+  /** A native member rejoins with the id that it had, and must not be removed a second time. */
+  #forgetRestoredMembers(record: GroupRecord): void {
+    const restored = this.#restoredMembers?.get(record.groupId)
+    if (record.type === 'member' || record.type === 'share-member') restored?.delete(record.memberId)
   }
 
   #addPendingOffsets(batch: Uint8Array): void {

@@ -23,9 +23,11 @@ import type { GroupRecord } from '../../groups/group-records.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../groups/membership.ts'
 import { encodeRecord } from '../../groups/record-format.ts'
+import { evictMembers } from '../../groups/restored-progress.ts'
 import { StoredGroup } from '../../groups/stored-group.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import type { LeaderEpoch } from '../../model/ids.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../model/limits.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerEnvironment, GroupSettings } from '../common/broker-environment.ts'
@@ -62,6 +64,8 @@ export interface GroupShardOptions extends Pick<OffsetTransactionsOptions, 'veri
   readonly settingsFor: (groupId: string) => GroupSettings
   readonly counts: GroupCounts
   readonly memory: GroupMemory
+  /** Records of earlier leader epochs come from a backup. */
+  readonly restoredEpoch: LeaderEpoch | undefined
 }
 
 type Operation<T> = (group: Group, ctx: CoordinatorContext) => T
@@ -130,11 +134,14 @@ export class GroupShard {
     const { environment, loader } = this.#options
     const { partition, leaderEpoch } = this.role
     const startMs = environment.clock.monotonicMs()
-    const install = ({ groups, openTransactions }: GroupReplay): void => {
+    const install = (replay: GroupReplay): void => {
+      const { groups, openTransactions } = replay
       this.transactions.restore(openTransactions)
       for (const [groupId, stored] of groups) {
         const ctx = this.#newContext(groupId)
+        const restoredMembers = replay.restoredMembersOf(groupId)
         const group = new Group(groupId, stored, ctx)
+        evictMembers(group, restoredMembers, ctx)
         this.#applyEffects(group, ctx)
         this.#scheduleMemberExpiry(group.anyMembership.nextExpiryMs())
       }
@@ -142,7 +149,7 @@ export class GroupShard {
       if (groups.size > 0)
         environment.log.info('groups-loaded', { partition, leaderEpoch, groups: groups.size, tookMs })
     }
-    return loader.load(() => new GroupReplay(), install)
+    return loader.load(() => new GroupReplay(this.#options.restoredEpoch), install)
   }
 
   /** While the log is unwritable, existing members may still heartbeat; only joins are rejected. */

@@ -4,11 +4,15 @@ import { partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 
 /** Looks up topics in one metadata image for the group coordinator, and caches the results. */
 export class ImageCatalog implements TopicCatalog {
+  readonly restoring = new Map<TopicId, TopicName>()
   readonly #image: ClusterImage
   readonly #cache = new Map<TopicId, TopicInfo>()
 
   constructor(image: ClusterImage) {
     this.#image = image
+    for (const { topic, status, stepCount } of image.restores.values())
+      if (topic !== null && status === 'creating' && stepCount === 0)
+        this.restoring.set(topic.topicId, topic.name)
   }
 
   byName(name: TopicName): TopicInfo | null {
@@ -30,8 +34,9 @@ export class ImageCatalog implements TopicCatalog {
     return info
   }
 
-  /** Whether a topic was created, deleted or given more partitions. */
+  /** Whether a topic was created, deleted or given more partitions, or its restore was cancelled before it was created. */
   differsFrom(other: ImageCatalog): boolean {
+    if ([...other.restoring.keys()].some((topicId) => !this.restoring.has(topicId))) return true
     const { topics } = other.#image
     if (topics === this.#image.topics) return false
     if (topics.size !== this.#image.topics.size) return true

@@ -2,15 +2,16 @@
 
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
 import type { TopicCatalog } from '../../groups/context.ts'
+import type { GroupRecord } from '../../groups/group-records.ts'
 import type { ShareGroupView } from '../../groups/share/share-views.ts'
 import type { LoadedShareState, QueueHeartbeat, ShareHeartbeat } from '../../groups/share-group.ts'
 import type { ShareHeartbeatResult } from '../../groups/share-membership.ts'
 import type { ShareReset, ShareStateLoad, ShareStateWrite } from '../../groups/share-states.ts'
 import type { ShareCaller } from '../../groups/share-topics.ts'
 import { throwIfDenied } from '../../guard/acl/native-policy.ts'
-import type { Permissions } from '../../guard/acl/permissions.ts'
+import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { queueConfigOf } from '../../metadata/settings/share-group-configs.ts'
-import type { TopicName } from '../../model/ids.ts'
+import type { TopicId, TopicName } from '../../model/ids.ts'
 import type { QueueConfig, QueueProtocol } from '../../model/queues/queue-config.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
@@ -142,6 +143,13 @@ export class ShareGroupCoordinator {
   async reset(groupId: string, resets: readonly ShareReset[], caller: Caller): Promise<void> {
     if (!this.#gate.isOpen) await this.#openGate(groupId)
     await this.#shards.forKey(groupId).shareGroups.reset(groupId, resets, this.#callerOf(groupId, caller))
+  }
+
+  /** Stores a group's or a queue's progress in a topic that a restore is about to create. The restore has checked the ACLs. */
+  async restoreProgress(groupId: string, topicId: TopicId, records: readonly GroupRecord[]): Promise<void> {
+    await this.#shards.waitWhileLoading(groupId, LOAD_WAIT_MS)
+    const caller = this.#callerOf(groupId, { protocol: 'native', permissions: UNRESTRICTED })
+    await this.#shards.forKey(groupId).shareGroups.restoreProgress(groupId, { topicId, records }, caller)
   }
 
   /** Forgets the state and the options of the topics. Resolves to those that the group had. */

@@ -2,6 +2,8 @@
 
 import type { CoordinatorContext } from '../../groups/context.ts'
 import type { Group } from '../../groups/group.ts'
+import type { GroupRecord } from '../../groups/group-records.ts'
+import { restoreProgress } from '../../groups/restored-progress.ts'
 import type {
   LoadedShareState,
   QueueHeartbeat,
@@ -16,6 +18,7 @@ import {
   type ShareStateWrite,
 } from '../../groups/share-states.ts'
 import type { ShareCaller } from '../../groups/share-topics.ts'
+import type { TopicId } from '../../model/ids.ts'
 import type { QueueConfig } from '../../model/queues/queue-config.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
@@ -97,6 +100,20 @@ export class ShareGroupShard {
         share.reset(resets, { ...caller, newStateEpoch: () => this.#newStateEpoch() }, ctx),
       ),
     )
+  }
+
+  /** Also takes the offsets of a consumer group, since only the records tell the kind. */
+  restoreProgress(
+    groupId: string,
+    progress: { readonly topicId: TopicId; readonly records: readonly GroupRecord[] },
+    caller: ShareCaller,
+  ): Promise<void> {
+    const { admitGroup, apply, scheduleMemberExpiry } = this.#options
+    admitGroup(groupId)
+    return apply(groupId, (group, ctx) => {
+      restoreProgress(group, progress, { ...caller, newStateEpoch: () => this.#newStateEpoch() }, ctx)
+      scheduleMemberExpiry(group.anyMembership.nextExpiryMs())
+    })
   }
 
   /** While the log is unwritable, existing members may still heartbeat. */

@@ -17,6 +17,7 @@ import { ObjectStores } from './reads/object-stores.ts'
 import { partitionObjectsOf } from './reads/partition-objects-of.ts'
 import { RemoteHistory } from './reads/remote-history.ts'
 import { RemoteReads } from './reads/remote-reads.ts'
+import type { RestoreContext } from './restore/restore-context.ts'
 import { RestoreManager } from './restore/restore-manager.ts'
 import { storeProblems, temporaryStoreProblem } from './store-problems.ts'
 import { addTakeoverHandlers, type TakeoverContext } from './takeover/takeover-handlers.ts'
@@ -75,6 +76,7 @@ export interface RemoteStorageOptions
   extends BrokerContext,
     RemoteReaders,
     Pick<StoreProbeOptions, 'location'>,
+    Pick<RestoreContext, 'groups' | 'spareBytes'>,
     Pick<BackupsOptions, 'transactions'> {}
 
 export class RemoteStorage implements BrokerFeature {
@@ -125,15 +127,7 @@ export class RemoteStorage implements BrokerFeature {
     yield* historyProblems(this.#context.image())
     yield* backupProblems(this.#context.image())
     yield* this.#backups.problems()
-    for (const { problem } of this.restores.localProgress)
-      if (problem !== null)
-        yield {
-          code: 'restore-stalled',
-          message: `A restore cannot go on: ${problem}`,
-          advice: 'Fix the cause. The restore then continues by itself.',
-          command: 'restore --status',
-          mayNameAnything: true,
-        }
+    yield* this.restores.problems()
   }
 
   start(): void {

@@ -237,6 +237,12 @@ export class Partition implements TopicPartition, Tickable {
     if (this.log.transactions.isUsed) this.highWatermarkWaiters.wakeAll()
   }
 
+  /** Records from the store were put in front of the local log. */
+  historyPrepended(): void {
+    this.follower?.stateMachine.logStartLowered(this.log.localLogStartOffset)
+    this.#services.fetchers.markChanged(this)
+  }
+
   corruptionChanged(): void {
     // A repair can release the last stable offset.
     this.highWatermarkWaiters.wakeAll()

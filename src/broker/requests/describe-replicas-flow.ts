@@ -1,3 +1,4 @@
+import { isTiered } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import type { LogDamage } from '../../model/tiering/log-damage.ts'
@@ -12,6 +13,7 @@ import { replicaLags } from '../partition/replica-lag.ts'
 
 type Request = RequestOf<typeof describeReplicas>
 type Response = ResponseOf<typeof describeReplicas>
+type Tiers = NonNullable<Response['partitions'][number]['tiers']>
 
 export class DescribeReplicasHandler {
   readonly #registry: PartitionRegistry
@@ -31,7 +33,7 @@ export class DescribeReplicasHandler {
       role.checkEpoch(request.currentLeaderEpoch)
       const replicas = await replicaLags(role)
       const tiers = this.#hasTiers(role.log)
-        ? { tiers: await measureTiers(role.log, partition.remoteLog?.damage) }
+        ? { tiers: await measureTiers(role.log, partition.remoteLog?.damage, this.#inPlace(role.log)) }
         : {}
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
       return { error: null, leaderEpoch: role.leaderEpoch, replicas: [...replicas], ...tiers }
@@ -42,7 +44,13 @@ export class DescribeReplicasHandler {
 
   #hasTiers({ topicId, remoteRange }: PartitionLog): boolean {
     const topic = this.#registry.appliedImage.topics.get(topicId)
-    return remoteRange !== null || topic?.configs.get('remote.storage.enable') === 'true'
+    return remoteRange !== null || (topic !== undefined && isTiered(topic.configs))
+  }
+
+  #inPlace({ topicId, partition }: PartitionLog): Pick<Tiers, 'inPlace'> {
+    const topic = this.#registry.appliedImage.topics.get(topicId)
+    if (topic === undefined || isTiered(topic.configs)) return {}
+    return { inPlace: topic.partitions[partition]?.remoteLog?.inPlace ?? 'left' }
   }
 }
 
@@ -50,7 +58,8 @@ export class DescribeReplicasHandler {
 async function measureTiers(
   log: PartitionLog,
   damage: LogDamage | undefined,
-): Promise<Response['partitions'][number]['tiers']> {
+  inPlace: Pick<Tiers, 'inPlace'>,
+): Promise<Tiers | undefined> {
   const { localLogStartOffset, remoteRange, retentionStats } = log
   try {
     return {
@@ -60,6 +69,7 @@ async function measureTiers(
       remoteBytes: remoteRange?.sizeBytes ?? 0,
       notUploadedBytes: await retentionStats.bytesFrom(remoteRange?.endOffset ?? localLogStartOffset),
       ...(damage && { damaged: unionOf(subtract(damage.damaged, damage.lost)), lost: damage.lost }),
+      ...inPlace,
     }
   } catch (error) {
     if (error instanceof SegmentRemovedError) return undefined

@@ -72,7 +72,14 @@ export class ReplicaRepairer {
     const sources = new Map<NodeId | 'object-store', FetchRepairBatches>()
     for (const brokerId of this.#repairSources(partition))
       sources.set(brokerId, (offset) => this.#readFromReplica(brokerId, { ...request, offset }))
-    if (remoteReads !== undefined && endOffset <= (partition.log.remoteRange?.endOffset ?? -1))
+    // A download has removed aborted records and producer ids, which the objects would bring back.
+    const isDownloaded =
+      partition.remoteLog?.inPlace !== undefined && offset < partition.log.compaction.compactedBelow
+    if (
+      remoteReads !== undefined &&
+      !isDownloaded &&
+      endOffset <= (partition.log.remoteRange?.endOffset ?? -1)
+    )
       sources.set('object-store', (offset) => readFromStore(remoteReads, partition, { offset, endOffset }))
     for (const [from, source] of sources) {
       const fields = { topicId, partition: index, offset, endOffset, from }

@@ -1,6 +1,8 @@
 import { type Command, Option } from 'commander'
+import { printableLine } from '../../base/printable.ts'
 import type { RestoreAdmin } from '../../client/admin/backups/restore-admin.ts'
-import type { RestoreDescription } from '../../client/admin/backups/restore-types.ts'
+import type { InPlaceHistory, RestoreDescription } from '../../client/admin/backups/restore-types.ts'
+import { toVltavaError } from '../../model/errors.ts'
 import {
   type CommonOptions,
   requireYes,
@@ -12,10 +14,22 @@ import { formatByteSize, jsonLine, plural, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption, parseConfigs } from '../terminal/text-options.ts'
+import { inPlaceText } from '../topics/topic-download.ts'
 
 /** Longer than a new cluster waits for brokers that may still be starting. */
 const START_TIMEOUT_MS = 60_000
-const START_OPTIONS = ['from', 'backup', 'topic', 'as', 'config', 'download', 'pin', 'detach'] as const
+const START_OPTIONS = [
+  'from',
+  'backup',
+  'topic',
+  'as',
+  'config',
+  'download',
+  'inPlace',
+  'groups',
+  'pin',
+  'detach',
+] as const
 
 interface RestoreOptions extends CommonOptions {
   readonly from?: string
@@ -24,6 +38,8 @@ interface RestoreOptions extends CommonOptions {
   readonly as?: string
   readonly config?: readonly string[]
   readonly download?: boolean
+  readonly inPlace?: boolean
+  readonly groups?: boolean
   readonly pin: boolean
   readonly wait?: boolean
   readonly detach?: boolean
@@ -46,9 +62,23 @@ export function addRestoreCommand(command: Command, terminal: Terminal, run: Run
       'replace a config of the restored topics, such as retention.ms=-1; may be repeated',
       collectRepeatedOption,
     )
-    .option('--download', "put all history on the brokers' disks, instead of in their object store")
+    .option(
+      '--download',
+      "put all topics on the brokers' disks (default: those that are not tiered, if they fit)",
+    )
+    .addOption(
+      new Option(
+        '--in-place',
+        'read topics from the object store, instead of waiting for their download',
+      ).conflicts('download'),
+    )
+    .option(
+      '--groups',
+      "restore the progress of the topic's groups and queues (default: unless --as renames it)",
+    )
+    .option('--no-groups', 'restore the topic without that progress')
     .option('--no-pin', 'do not protect the backup from deletion; for a read-only store')
-    .option('--wait', 'also wait until the history is copied, and the backup is no longer needed')
+    .option('--wait', 'also wait until all replicas have their records, and the backup is no longer needed')
     .addOption(new Option('--detach', 'do not wait until the topics are usable').conflicts('wait'))
     .addOption(
       new Option('--status', 'list the running and the latest restores').conflicts([...START_OPTIONS]),
@@ -83,13 +113,16 @@ export function addRestoreCommand(command: Command, terminal: Terminal, run: Run
 }
 
 async function start(options: RestoreOptions, terminal: Terminal): Promise<number> {
-  const { from, backup: backupId, topic, as, download, pin, json = false } = options
+  const { from, backup: backupId, topic, as, groups, pin, json = false } = options
   if (topic === undefined && as !== undefined)
     throw new UsageError('--as renames one topic, so it needs --topic')
   if (topic === undefined && from === undefined)
     throw new UsageError(
       'say what to restore: --from <url> for a whole cluster, or --topic <name> for one topic',
     )
+  if (topic === undefined && groups === false)
+    throw new UsageError('a whole cluster always gets its groups back, so --no-groups needs --topic')
+  const download = options.inPlace === true ? false : options.download
   const configs = parseConfigs(options.config ?? [], '--config')
   const result = await withClient(options, terminal, async ({ admin: { restores } }) => {
     const restoreId = await restores.start({
@@ -99,6 +132,7 @@ async function start(options: RestoreOptions, terminal: Terminal): Promise<numbe
       as,
       configs,
       download,
+      groups,
       pin,
       timeoutMs: START_TIMEOUT_MS,
     })
@@ -124,6 +158,9 @@ async function follow(
   )
   const onProgress = (now: RestoreDescription): void => {
     if (last === undefined) for (const text of introduction(now)) line.printLine(text)
+    else for (const text of now.warnings.slice(last.warnings.length)) line.printLine(`Warning: ${text}`)
+    if (now.as !== null && now.status !== 'creating' && (last?.status ?? 'creating') === 'creating')
+      line.printLine(groupsText(now))
     if (now.status === 'copying' && last?.status !== 'copying')
       line.printLine(`${now.as === null ? 'The cluster' : `Topic ${now.as}`} is ready for clients.`)
     if (now.problem !== null && now.problem !== last?.problem) line.printLine(`Waiting: ${now.problem}`)
@@ -132,6 +169,8 @@ async function follow(
   const restore = await restores
     .wait(restoreId, { until: wait ? 'complete' : 'usable', onProgress })
     .finally(() => line.end())
+  for (const history of await listInPlace(restores))
+    if (history.topic === (restore.as ?? history.topic)) printToStderr(terminal, inPlaceText(history))
   printToStderr(
     terminal,
     restore.status === 'complete'
@@ -142,12 +181,16 @@ async function follow(
 }
 
 async function list(options: RestoreOptions, terminal: Terminal): Promise<number> {
-  const all = await withClient({ ...options, onlyReads: true }, terminal, async ({ admin: { restores } }) => {
-    for (const { restoreId, status } of options.wait === true ? await restores.list() : [])
-      if (status !== 'complete' && status !== 'incomplete')
-        await follow(restores, restoreId, options, terminal)
-    return await restores.list()
-  })
+  const { all, inPlace } = await withClient(
+    { ...options, onlyReads: true },
+    terminal,
+    async ({ admin: { restores } }) => {
+      for (const { restoreId, status } of options.wait === true ? await restores.list() : [])
+        if (status !== 'complete' && status !== 'incomplete')
+          await follow(restores, restoreId, options, terminal)
+      return { all: await restores.list(), inPlace: await listInPlace(restores) }
+    },
+  )
   const rows = all.map((restore) => [
     restore.restoreId,
     restore.status,
@@ -161,7 +204,27 @@ async function list(options: RestoreOptions, terminal: Terminal): Promise<number
   if (all.length === 0) printToStderr(terminal, 'Nothing has been restored into this cluster.')
   for (const { restoreId, problem } of all)
     if (problem !== null) printToStderr(terminal, `${restoreId}: ${problem}`)
+  for (const history of inPlace) printToStderr(terminal, inPlaceText(history))
   return EXIT.done
+}
+
+/** Brokers of 0.3.0 have no such list, and their restores can be followed all the same. */
+async function listInPlace(restores: RestoreAdmin): Promise<readonly InPlaceHistory[]> {
+  try {
+    return await restores.listInPlace()
+  } catch (error) {
+    if (toVltavaError(error).code === 'UNSUPPORTED_VERSION') return []
+    throw error
+  }
+}
+
+function groupsText({ groups, topic, as }: RestoreDescription): string {
+  if (groups === null)
+    return `The topic has no committed offsets or queue state${topic === as ? '' : '; --groups would restore them'}.`
+  if (groups.count === 0) return 'No progress of a group or a queue was restored.'
+  const others = groups.count - groups.names.length
+  const names = `${groups.names.map(printableLine).join(', ')}${others > 0 ? ` and ${others} more` : ''}`
+  return `These groups and queues go on from where they were in the backup: ${names}.`
 }
 
 async function cancel(restoreId: string, options: RestoreOptions, terminal: Terminal): Promise<number> {

@@ -40,6 +40,11 @@ export interface PartitionTiers {
   readonly damaged?: readonly { readonly startOffset: Offset; readonly endOffset: Offset }[] | undefined
   /** The offsets whose objects are missing or corrupt, and which no available replica has in full. Absent unless damage is known. */
   readonly lost?: readonly { readonly startOffset: Offset; readonly endOffset: Offset }[] | undefined
+  /**
+   * Present if the topic is not tiered, and its restored records are only in the object store. They were `left` there, are `kept`
+   * there on request, or are `downloading`.
+   */
+  readonly inPlace?: 'left' | 'kept' | 'downloading' | undefined
 }
 
 interface LeaderReport {

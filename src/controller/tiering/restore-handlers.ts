@@ -1,8 +1,9 @@
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { BrokersExpectedToRegister } from '../../metadata/placement/awaited-brokers.ts'
 import { decideRestoreChange } from '../../metadata/tiering/decide-restore.ts'
+import { decideInPlaceChange } from '../../metadata/tiering/in-place-history.ts'
 import type { Router } from '../../net/router.ts'
-import { changeRestore } from '../../protocol/tiering/restore-apis.ts'
+import { changeInPlaceHistory, changeRestore } from '../../protocol/tiering/restore-apis.ts'
 import type { TieringHandlerOptions } from './command-runner.ts'
 
 export function addRestoreHandlers(
@@ -17,5 +18,8 @@ export function addRestoreHandlers(
         body,
       ),
     ),
+  }))
+  router.handle(changeInPlaceHistory, async ({ body }) => ({
+    body: await controller().run((context) => decideInPlaceChange(context, body.change)),
   }))
 }

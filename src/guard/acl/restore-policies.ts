@@ -1,6 +1,11 @@
 // A restore reads any topic of a backup with the brokers' access to the store, and can add users and ACLs. So it needs `alter` on
 // the cluster, with which a user could grant itself any other permission. So does the list, which names topics and stores.
-import { cancelRestore, listRestores, startRestore } from '../../protocol/tiering/restore-apis.ts'
+import {
+  cancelRestore,
+  downloadHistory,
+  listRestores,
+  startRestore,
+} from '../../protocol/tiering/restore-apis.ts'
 import { ACTIONS } from './actions.ts'
 import { type Policy, policiesWithoutTarget } from './native-policy.ts'
 
@@ -8,4 +13,5 @@ export const RESTORE_POLICIES: readonly Policy[] = policiesWithoutTarget(ACTIONS
   startRestore,
   listRestores,
   cancelRestore,
+  downloadHistory,
 ])

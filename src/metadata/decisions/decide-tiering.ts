@@ -1,4 +1,5 @@
 // The rules for the configs of tiered topics, and what turning tiering on or off does to the metadata.
+import { operand } from '../../base/printable.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { TIERING_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { emptyRange } from '../../model/tiering/remote-log.ts'
@@ -43,7 +44,7 @@ export function checkNotCompacted({ name, partitions }: TopicBefore, configs: Co
     throw new VltavaError(
       'INVALID_CONFIG',
       `Topic ${name} cannot be compacted while its restored records are in the object store. ` +
-        'Keep cleanup.policy=delete on it until those records are deleted, or copy them to a compacted topic.',
+        `Download them first: vltava topic download ${operand(name)}`,
     )
 }
 

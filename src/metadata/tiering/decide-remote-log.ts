@@ -40,7 +40,7 @@ export function decideRemoteLogCommits(
     if (isRepeated(partition, commit)) return { error: null, version }
     const error = checkSender(partition, commit, request.brokerId) ?? checkChange(topic, partition, commit)
     if (error !== null) return { error, version }
-    const remoteLog = { version: version + 1, range, source }
+    const remoteLog = { ...partition.remoteLog, version: version + 1, range, source }
     const record: MetadataRecord = { type: 'remote-log-changed', topicId, partition: index, remoteLog }
     applyRecord(draft, record, context.nextOffset)
     records.push(record)

@@ -2,7 +2,8 @@
 // does not apply does nothing.
 import { unreachable } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { TopicId } from '../../model/ids.ts'
+import type { NodeId, TopicId } from '../../model/ids.ts'
+import { EXTENDED_RESTORES_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import {
   emptyRange,
   type RemoteLog,
@@ -16,14 +17,23 @@ import {
   PRODUCER_ID_BASE_MAX,
   RESTORES_MAX,
   type RestoreState,
+  withWarnings,
 } from '../../model/tiering/restore-state.ts'
 import { checkTopicName, isCoordinatorTopic } from '../../model/topic-name.ts'
-import { type ClusterImage, mayTakeReplicas, type PartitionImage, type TopicImage } from '../cluster-image.ts'
+import {
+  type ClusterImage,
+  mayTakeReplicas,
+  nonObserverReplicas,
+  type PartitionImage,
+  type TopicImage,
+} from '../cluster-image.ts'
 import type { PlacementContext } from '../decisions/decide-create-topic.ts'
 import { type Decision, decisionOf, type MetadataChangeResponse } from '../decisions/decision.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import type { AccessContext } from '../security/access-decision.ts'
-import { restoreStepRecords } from './restore-step.ts'
+import { extendedRestoreRecords } from './in-place-history.ts'
+import { downloadWhatFits } from './restore-space.ts'
+import { restoreStepRecords, wasTiered } from './restore-step.ts'
 
 type ChangeOf<Type> = Extract<RestoreChange, { readonly type: Type }>
 
@@ -78,6 +88,29 @@ export function needsBackup(image: ClusterImage, { restoreId, status }: RestoreS
   return status === 'creating' || restoringPartitions(image, restoreId).length > 0
 }
 
+/**
+ * The replicas that lack downloaded records. A partition stops using the backup once its in-sync replicas have them, so that a
+ * broker that is down holds up neither retention nor backups. The restore is complete only when the others have caught up.
+ */
+export function awaitedReplicas(
+  image: ClusterImage,
+  { topic: restored }: RestoreState,
+): (Pick<RestoringPartition, 'topic' | 'partition'> & { readonly brokerId: NodeId })[] {
+  return [...image.topics.values()]
+    .filter(({ topicId }) => restored === null || topicId === restored.topicId)
+    .flatMap((topic) =>
+      topic.partitions
+        .filter(
+          ({ remoteLog }) => remoteLog?.restoredEpoch !== undefined && remoteLog.range.manifest === null,
+        )
+        .flatMap((partition) =>
+          nonObserverReplicas(partition)
+            .filter((brokerId) => !partition.isr.includes(brokerId))
+            .map((brokerId) => ({ topic, partition, brokerId })),
+        ),
+    )
+}
+
 /** A restore never replaces anything (OBJ-26). `topic` is null for the whole cluster. */
 export function checkRestoreTarget(image: ClusterImage, topic: { readonly name: string } | null): void {
   if (topic !== null) {
@@ -109,11 +142,18 @@ export function nameList(names: readonly string[]): string {
 }
 
 function begin(
-  { image, nextOffset, expectedBrokers, authorizer }: PlacementContext & AccessContext,
+  { image, nextOffset, expectedBrokers, authorizer, nodesBelowVersion }: PlacementContext & AccessContext,
   { restore, replicaCount, lastProducerIdBlock, hasAcls }: ChangeOf<'begin'>,
 ): MetadataRecord[] {
   checkRestoreTarget(image, restore.topic)
-  const warnings = [...restore.warnings]
+  const warnings: string[] = []
+  const { history, groups, ...compatible } = restore
+  const needsNewNodes = history === 'download-if-fits' || groups !== undefined
+  const outdated = needsNewNodes ? nodesBelowVersion(EXTENDED_RESTORES_METADATA_VERSION) : []
+  if (outdated.length > 0)
+    warnings.push(
+      `Nodes ${outdated.join(', ')} run an older release, so topics are downloaded only with --download, and a single topic gets no progress of its groups.`,
+    )
   if (hasAcls && !authorizer.isOn)
     warnings.push(
       "The backup's ACLs protect nothing until the nodes run with login=required and authorizer=on.",
@@ -130,8 +170,9 @@ function begin(
   }
   const records: MetadataRecord[] = [
     { type: 'tiering-enabled' },
+    ...(needsNewNodes && outdated.length === 0 ? extendedRestoreRecords(image) : []),
     ...evictOldestRestore(image),
-    { type: 'restore-changed', restore: { ...restore, warnings } },
+    { type: 'restore-changed', restore: withWarnings(outdated.length > 0 ? compatible : restore, warnings) },
   ]
   if (restore.topic !== null) return records
   // Producers of the original cluster may come back with their ids (OBJ-24).
@@ -152,10 +193,27 @@ function evictOldestRestore({ restores }: ClusterImage): MetadataRecord[] {
 function applyStep(
   context: PlacementContext,
   restore: RestoreState,
-  { index, isLast, step }: ChangeOf<'step'>,
+  { index, isLast, step, disks, progress: restored }: ChangeOf<'step'>,
 ): MetadataRecord[] {
   if (restore.status !== 'creating' || index !== restore.stepCount) return []
-  const records = restoreStepRecords(context, restore, step)
+  const parts = step.type === 'topics' && restore.history === 'download-if-fits' ? step.topics : []
+  const { records, leftInPlace } = downloadWhatFits(
+    context.image,
+    restoreStepRecords(context, restore, step),
+    {
+      candidates: new Set(parts.filter((part) => !wasTiered(part)).map(({ topicId }) => topicId)),
+      disks,
+    },
+  )
+  const warnings = [...(restored?.warnings ?? [])]
+  if (leftInPlace.length > 0) {
+    const left = new Set(leftInPlace)
+    const names = parts.filter(({ topicId }) => left.has(topicId)).map(({ name }) => name)
+    warnings.push(
+      `These topics do not fit on the brokers' disks, so their records stay only in the object store: ${nameList(names)}. ` +
+        'Add disk space, and then run `vltava topic download` for each.',
+    )
+  }
   const empty = records.filter(
     (record) => record.type === 'partition-restored' && record.remoteLog.source === null,
   )
@@ -163,8 +221,12 @@ function applyStep(
     status: isLast ? 'copying' : 'creating',
     stepCount: index + 1,
     finishedPartitionCount: restore.finishedPartitionCount + empty.length,
+    ...(restored && { groups: restored.groups }),
   } as const
-  return [...records, { type: 'restore-changed', restore: { ...restore, ...progress } }]
+  return [
+    ...records,
+    { type: 'restore-changed', restore: withWarnings({ ...restore, ...progress }, warnings) },
+  ]
 }
 
 /**
@@ -205,12 +267,15 @@ function cancel(image: ClusterImage, restore: RestoreState): MetadataRecord[] {
     )
   return [
     ...unfinished.map((internal) => withoutSource(internal, emptyRange(internal.remoteLog.range.endOffset))),
-    endRecord(restore),
+    endRecord(restore, { lacksReplicas: awaitedReplicas(image, restore).length > 0 }),
   ]
 }
 
-function endRecord(restore: RestoreState): MetadataRecord {
-  const isWhole = restore.status === 'copying' && restore.finishedPartitionCount === restore.partitionCount
+function endRecord(restore: RestoreState, { lacksReplicas = false } = {}): MetadataRecord {
+  const isWhole =
+    !lacksReplicas &&
+    restore.status === 'copying' &&
+    restore.finishedPartitionCount === restore.partitionCount
   return { type: 'restore-changed', restore: { ...restore, status: isWhole ? 'complete' : 'incomplete' } }
 }
 

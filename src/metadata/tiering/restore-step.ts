@@ -20,6 +20,7 @@ import type { MetadataRecord } from '../metadata-records.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
 import {
   type ConfigMap,
+  isTiered,
   TOPIC_SETTINGS,
   toConfigList,
   toConfigMap,
@@ -92,6 +93,19 @@ export function checkTopicIsNew(
     )
 }
 
+/** Compaction and the coordinators need the whole log on disk. */
+export function mustDownload({ download }: Pick<RestoreState, 'download'>, part: RestoredTopicPart): boolean {
+  return download || isCoordinatorTopic(part.name) || topicConfigOf(originalConfigs(part)).cleanupCompacts
+}
+
+export function wasTiered(part: RestoredTopicPart): boolean {
+  return isTiered(originalConfigs(part))
+}
+
+function originalConfigs({ inherited, overrides }: RestoredTopicPart): ConfigMap {
+  return toConfigMap([...inherited, ...overrides])
+}
+
 function topicRecords(
   context: PlacementContext,
   restore: RestoreState,
@@ -122,7 +136,7 @@ function topicRecords(
     cause: causeOf(context, 'topic-created', CAUSE_DETAIL),
     synced: config.flushMessages === 1,
   }
-  const download = restore.download || config.cleanupCompacts || isCoordinatorTopic(name)
+  const download = mustDownload(restore, part) || config.cleanupCompacts
   const { placed, replicationFactor } = place(context, part)
   for (const [i, { leaderEpoch, directory, range }] of part.partitions.entries()) {
     const partition = firstPartition + i
@@ -135,7 +149,13 @@ function topicRecords(
         topicId,
         partition,
         leaderEpoch,
-        remoteLog: { version: 1, range, source },
+        remoteLog: {
+          version: 1,
+          range,
+          source,
+          restoredEpoch: leaderEpoch,
+          ...(restore.history === 'in-place' && source?.download === false && { inPlace: 'kept' }),
+        },
       },
     )
   }

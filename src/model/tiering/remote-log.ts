@@ -1,9 +1,9 @@
 // What the cluster metadata holds about the part of a partition that is in an object store. It is a pointer to a manifest, so its
 // size does not depend on the number of objects.
 
-import { boolean, type Infer, integer, nullable, optional, struct, text } from '../../schema/schema.ts'
+import { boolean, type Infer, integer, nullable, oneOf, optional, struct, text } from '../../schema/schema.ts'
 import { leaderEpochOrNoneSchema, leaderEpochSchema, offsetSchema } from '../id-schemas.ts'
-import type { Offset } from '../ids.ts'
+import type { LeaderEpoch, Offset } from '../ids.ts'
 import { logDamageSchema } from './log-damage.ts'
 
 const count = integer(0, Number.MAX_SAFE_INTEGER)
@@ -62,6 +62,15 @@ export const remoteLogSchema = struct({
   source: nullable(remoteSourceSchema),
   /** Known damage within `range`. Only `remote-damage-changed` sets it, without a new version. */
   damage: optional(logDamageSchema),
+  /** The first leader epoch after a restore. Batches of earlier epochs come from the backup. */
+  restoredEpoch: optional(leaderEpochSchema),
+  /** What the operator chose for restored records that are read in place: `kept` there, or `downloading` to the replicas. */
+  inPlace: optional(oneOf(['kept', 'downloading'])),
 })
 
 export type RemoteLog = Infer<typeof remoteLogSchema>
+
+/** Release 0.3.0 knows the epoch only while the partition has its source. */
+export function restoredEpochOf(remoteLog: RemoteLog | undefined): LeaderEpoch | undefined {
+  return remoteLog?.restoredEpoch ?? remoteLog?.source?.leaderEpoch
+}

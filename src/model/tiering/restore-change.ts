@@ -1,12 +1,18 @@
 // The changes with which brokers take a restore through the metadata. A backup can exceed one metadata batch, so it arrives in steps.
 import { boolean, type Infer, integer, list, optional, struct, text, union } from '../../schema/schema.ts'
 import { aclSchema } from '../acls.ts'
-import { leaderEpochSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
-import { GROUP_NAME_MAX_CHARACTERS, REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
+import { leaderEpochSchema, nodeIdSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
+import { GROUP_NAME_MAX_CHARACTERS, NODES_MAX, REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
 import { quotaEntitySchema, quotaValuesSchema } from '../quotas.ts'
 import { credentialsSchema, userNameSchema } from '../users.ts'
 import { remoteRangeSchema } from './remote-log.ts'
-import { PRODUCER_ID_BASE_MAX, restoreConfigsSchema, restoreStateSchema } from './restore-state.ts'
+import {
+  PRODUCER_ID_BASE_MAX,
+  restoreConfigsSchema,
+  restoredGroupsSchema,
+  restoreStateSchema,
+  restoreWarningsSchema,
+} from './restore-state.ts'
 
 /** The entries of a list in one change. The records of this many partitions fit in a metadata batch. */
 export const RESTORE_STEP_ENTRIES_MAX = 2_000
@@ -98,6 +104,22 @@ const stepSchema = union({
 
 export type RestoreStep = Infer<typeof stepSchema>
 
+const diskBudgetSchema = struct({
+  /** Those that know their free space. */
+  brokers: list(
+    struct({
+      brokerId: nodeIdSchema,
+      /** The free space above the disk reserve. */
+      spareBytes: integer(0, Number.MAX_SAFE_INTEGER),
+    }),
+    NODES_MAX,
+  ),
+  /** What each broker may get from later steps that must be downloaded. */
+  reservedBytes: integer(0, Number.MAX_SAFE_INTEGER),
+})
+
+export type DiskBudget = Infer<typeof diskBudgetSchema>
+
 export const restoreChangeSchema = union({
   /** Adds the restore, unless it exists. */
   begin: struct({
@@ -118,6 +140,10 @@ export const restoreChangeSchema = union({
     isLast: boolean(),
     /** What to create. */
     step: stepSchema,
+    /** Decides which of its topics fit. */
+    disks: optional(diskBudgetSchema),
+    /** The result of restoring the progress of groups, which precedes the first step. */
+    progress: optional(struct({ groups: restoredGroupsSchema, warnings: restoreWarningsSchema })),
   }),
   /** Removes the source of partitions. */
   finish: struct({
@@ -134,3 +160,24 @@ export const restoreChangeSchema = union({
 })
 
 export type RestoreChange = Infer<typeof restoreChangeSchema>
+
+/** The changes of restored records that are read in place. They can come long after the restore. */
+export const inPlaceChangeSchema = union({
+  /** Records what the operator wants. */
+  choose: struct({
+    /** The topic. */
+    topic: text(TOPIC_NAME_MAX_CHARACTERS),
+    /** Whether to download the records, or to keep them in place. */
+    download: boolean(),
+  }),
+  /** Drops the objects of partitions. */
+  finish: struct({
+    /** Those whose replicas all have the records, each with the epoch of the leader that says so. */
+    partitions: list(
+      struct({ topicId: topicIdSchema, partition: partitionIndexSchema, leaderEpoch: leaderEpochSchema }),
+      RESTORE_STEP_ENTRIES_MAX,
+    ),
+  }),
+})
+
+export type InPlaceChange = Infer<typeof inPlaceChangeSchema>

@@ -1,9 +1,9 @@
 // The requests with which clients start, follow and cancel restores, and with which brokers carry them out.
-import { clusterIdSchema, metadataOffsetSchema } from '../../model/id-schemas.ts'
-import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import { clusterIdSchema, metadataOffsetSchema, topicIdSchema } from '../../model/id-schemas.ts'
+import { MESSAGE_MAX_BYTES, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { backupIdSchema } from '../../model/tiering/backup-state.ts'
 import { storeUrlSchema } from '../../model/tiering/remote-log.ts'
-import { restoreChangeSchema } from '../../model/tiering/restore-change.ts'
+import { inPlaceChangeSchema, restoreChangeSchema } from '../../model/tiering/restore-change.ts'
 import {
   RESTORES_MAX,
   restoreConfigsSchema,
@@ -11,8 +11,24 @@ import {
   restoreMessageSchema,
   restoreStateSchema,
 } from '../../model/tiering/restore-state.ts'
-import { boolean, type Infer, integer, list, nullable, struct, text } from '../../schema/schema.ts'
+import {
+  boolean,
+  bytes,
+  type Infer,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+} from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
+import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
+
+/** Of the topics that are read in place, in one response. */
+export const IN_PLACE_TOPICS_MAX = 1_000
+export const PROGRESS_RECORDS_PER_REQUEST_MAX = 1_000
 
 const count = integer(0, Number.MAX_SAFE_INTEGER)
 const SOURCE_ERRORS = [
@@ -59,12 +75,23 @@ export const startRestore = defineApi({
     download: boolean(),
     /** Whether to protect the backup from deletion, which needs write access to its store. */
     pin: boolean(),
+    /** Whether to read in place even the topics that are not tiered, and that would fit on the disks. Default false. */
+    inPlace: optional(boolean()),
+    /** Whether to restore the progress of the groups and queues of `topic`. Default: if it keeps its name, and ACLs allow it. */
+    groups: optional(boolean()),
   }),
   response: struct({
     /** The restore that was started or found; null while the broker is still checking: repeat the request. */
     result: nullable(restoreIdSchema),
   }),
-  errors: [...SOURCE_ERRORS, ...BEGIN_ERRORS, 'INVALID_TOPIC', 'SERVER_BUSY'],
+  errors: [
+    ...SOURCE_ERRORS,
+    ...BEGIN_ERRORS,
+    'INVALID_TOPIC',
+    'SERVER_BUSY',
+    'GROUP_AUTHORIZATION_FAILED',
+    'TOPIC_AUTHORIZATION_FAILED',
+  ],
 })
 
 const restoreReportSchema = struct({
@@ -80,6 +107,23 @@ const restoreReportSchema = struct({
 
 export type RestoreReport = Infer<typeof restoreReportSchema>
 
+const inPlaceReportSchema = struct({
+  /** The name of the topic. */
+  topic: text(TOPIC_NAME_MAX_CHARACTERS),
+  /** `left` unless an operator has chosen. */
+  state: oneOf(['left', 'kept', 'downloading']),
+  /** The partitions that still need the object store. */
+  partitionCount: count,
+  /** The size of their objects. */
+  sizeBytes: count,
+  /** An estimate of what the replicas together have yet to download. */
+  remainingBytes: count,
+  /** What the download is waiting for. */
+  problem: nullable(restoreMessageSchema),
+})
+
+export type InPlaceReport = Infer<typeof inPlaceReportSchema>
+
 export const listRestores = defineApi({
   key: 191,
   name: 'list-restores',
@@ -89,11 +133,16 @@ export const listRestores = defineApi({
   servedBy: 'broker',
   oneWay: false,
   doc: 'Lists the running and the latest restores, with the progress that the brokers report.',
-  request: struct({}),
+  request: struct({
+    /** Limits `inPlace` to this topic. */
+    topic: optional(text(TOPIC_NAME_MAX_CHARACTERS)),
+  }),
   response: struct({
     /** Oldest first. */
     restores: list(restoreReportSchema, RESTORES_MAX),
     metadataOffset: metadataOffsetSchema,
+    /** The topics that are not tiered, and whose restored records are only in the object store. */
+    inPlace: optional(list(inPlaceReportSchema, IN_PLACE_TOPICS_MAX)),
   }),
   errors: ['REQUEST_TIMED_OUT'],
 })
@@ -190,8 +239,97 @@ export const reportRestores = defineApi({
       }),
       RESTORES_MAX,
     ),
+    /** The free space above the disk reserve, if it is known. */
+    spareBytes: optional(count),
+    /** The topics whose records this broker has yet to download from where they are read in place. */
+    downloads: optional(
+      list(
+        struct({
+          topicId: topicIdSchema,
+          /** An estimate. */
+          remainingBytes: count,
+          /** Why its last attempt failed. */
+          problem: nullable(restoreMessageSchema),
+        }),
+        IN_PLACE_TOPICS_MAX,
+      ),
+    ),
   }),
   errors: [],
+})
+
+const CHOICE_ERRORS = [
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'INVALID_CONFIG',
+  'UNSUPPORTED_VERSION',
+  'REQUEST_TIMED_OUT',
+] as const
+
+export const downloadHistory = defineApi({
+  key: 196,
+  name: 'download-history',
+  effect: 'change',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Starts or stops the download of restored records that a topic reads in place. It does nothing if there are none.',
+  request: struct({
+    /** A topic that is not tiered. */
+    topic: text(TOPIC_NAME_MAX_CHARACTERS),
+    /** false keeps the records in place. */
+    download: boolean(),
+  }),
+  response: struct({}),
+  errors: [...CHOICE_ERRORS],
+})
+
+export const changeInPlaceHistory = defineApi({
+  key: 197,
+  name: 'change-in-place-history',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'controller',
+  oneWay: false,
+  doc: 'Commits the start, the stop or the end of a download of records that are read in place.',
+  request: struct({
+    /** What to commit. */
+    change: inPlaceChangeSchema,
+  }),
+  response: struct({ metadataOffset: metadataOffsetSchema }),
+  errors: [...CHOICE_ERRORS, 'NOT_CONTROLLER'],
+})
+
+export const restoreGroupProgress = defineApi({
+  key: 198,
+  name: 'restore-group-progress',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: "Stores a group's progress in a topic that a restore is about to create. The coordinator refuses it once the topic exists.",
+  request: struct({
+    groupId: groupIdSchema,
+    /** The id that the topic will have. */
+    topicId: topicIdSchema,
+    /** The coordinator waits for this metadata, which has the restore. */
+    metadataOffset: metadataOffsetSchema,
+    /** Committed offsets, or a queue's topic and share partitions, as in `__consumer_offsets`. */
+    records: list(
+      struct({ key: bytes(1, MESSAGE_MAX_BYTES), value: bytes(1, MESSAGE_MAX_BYTES) }),
+      PROGRESS_RECORDS_PER_REQUEST_MAX,
+    ),
+  }),
+  response: struct({}),
+  errors: [
+    ...COORDINATOR_ERRORS,
+    'UNKNOWN_TOPIC_ID',
+    'INCONSISTENT_GROUP_PROTOCOL',
+    'GROUP_MAX_SIZE_REACHED',
+    'INVALID_CONFIG',
+  ],
 })
 
 export const RESTORE_APIS = [
@@ -201,4 +339,7 @@ export const RESTORE_APIS = [
   changeRestore,
   checkRestoreSource,
   reportRestores,
+  downloadHistory,
+  changeInPlaceHistory,
+  restoreGroupProgress,
 ] as const

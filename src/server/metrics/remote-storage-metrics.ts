@@ -195,6 +195,11 @@ export const REMOTE_STORAGE_METRICS: readonly MetricDefinition[] = [
     'Restores that still need their backup.',
     ({ remote }) => remote.restores.localProgress.length,
   ),
+  brokerGauge(
+    'vltava_restored_in_place_bytes',
+    "The size of the cluster's restored records that are only in the object store, although their topics are not tiered.",
+    ({ remote }) => remote.restores.inPlaceTopics.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+  ),
   brokerGauge('vltava_restores_stalled', 'Restores that cannot go on at this broker.', ({ remote }) =>
     countWhere(remote.restores.localProgress, ({ problem }) => problem !== null),
   ),

@@ -91,6 +91,15 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     return this.#space
   }
 
+  /** How much can be appended before appends are rejected; null if the free space is unknown. */
+  get spareBytes(): number | null {
+    if (this.#currentUsageLevel === 'full') return 0
+    if (this.#space === null) return null
+    const { availableBytes, totalBytes } = this.#space
+    const freeBytes = availableBytes - this.#bytesReservedSinceCheck
+    return Math.max(0, Math.floor(freeBytes - this.#minFreeBytesForWrites(totalBytes)))
+  }
+
   get isAboveWarningLevel(): boolean {
     return this.#currentUsageLevel !== 'low'
   }

@@ -41,6 +41,7 @@ import type { ReadBuffers } from '../segment/read-buffers.ts'
 import type { RecoveryTruncation } from '../segment/segment-recovery.ts'
 import { type ReadRange, TailCache, type TailCacheBudget } from '../segment/tail-cache.ts'
 import type { CompactionState } from '../upkeep/compaction-state.ts'
+import { HistoryPrepender, type HistorySegment } from '../upkeep/history-prepender.ts'
 import { LogCompaction } from '../upkeep/log-compaction.ts'
 import { LogCorruptionTracker, type PersistedCorruptionState } from '../upkeep/log-corruption-tracker.ts'
 import { LogRepair } from '../upkeep/log-repair.ts'
@@ -113,6 +114,7 @@ export class PartitionLog {
   readonly #reader: LogReader
   readonly #logStartTrimmer: LogStartTrimmer
   readonly #truncation: LogTruncation
+  readonly #prepender: HistoryPrepender
   readonly #removeFailureListener: () => void
   /** The recovery point at the last `writeIndexes`. */
   #indexedRecoveryPoint: Offset = -1
@@ -184,6 +186,8 @@ export class PartitionLog {
     this.#reader = new LogReader(components)
     this.#logStartTrimmer = trimmer
     this.#truncation = new LogTruncation(components)
+    const { diskSpace = NO_SPACE_LIMIT } = options
+    this.#prepender = new HistoryPrepender({ ...components, diskSpace, isClosed: () => this.#isClosed })
     this.#removeFailureListener = failure.onFailure(() => {
       writer.fail()
       flusher.fail()
@@ -393,6 +397,11 @@ export class PartitionLog {
    */
   startAfterObjects(start: LocalStart): Promise<void> {
     return this.#truncation.startAfterObjects(start)
+  }
+
+  /** Durably puts records of `remoteRange` in front of the local log. The leader epochs must cover them. */
+  prependHistory(segment: HistorySegment): Promise<void> {
+    return this.#prepender.prepend(segment)
   }
 
   /** Durably adds the missing leader epochs of the objects that end at `endOffset`. */

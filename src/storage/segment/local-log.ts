@@ -321,6 +321,23 @@ export class LocalLog implements LogSegments {
     }
   }
 
+  /** Puts the fsynced `.cleaned` segment in front of the first one, at whose base offset it must end. */
+  async prepend(cleaned: OpenSegment): Promise<void> {
+    const { fileSystem, directory, failure } = this.context
+    const range = { baseOffset: cleaned.baseOffset, endOffset: this.first.baseOffset }
+    try {
+      await commitSwap(fileSystem, { directory, range })
+      await finishSwap(fileSystem, { directory, range, replaced: [] })
+    } catch (error) {
+      // A file that memory does not know would leave a gap once the segment after it is deleted.
+      failure.markFailed(error)
+      throw error
+    }
+    await this.#sealIndexes(cleaned, range.endOffset)
+    this.#generation++
+    this.#segments.unshift(new Segment(this.context, range))
+  }
+
   /**
    * Discards the indexes of a repaired, sealed segment, so that the next read rebuilds them.
    * @param copyPath a repaired, fsynced copy that replaces the log file.

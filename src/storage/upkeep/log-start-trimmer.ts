@@ -113,6 +113,22 @@ export class LogStartTrimmer {
     this.#startOffset = offset
   }
 
+  /**
+   * Lowers the local start to a segment that `prepend` puts in front. Must not overlap with a write. The checkpoint comes first,
+   * since one below the first segment has no effect, and one inside the new segment hides the deleted records in it.
+   */
+  async extendTo(
+    baseOffset: Offset,
+    { prepend, onExtended }: { readonly prepend: () => Promise<void>; readonly onExtended: () => void },
+  ): Promise<void> {
+    const { checkpoint } = this.#options
+    const start = (): Offset => Math.max(baseOffset, this.wholeLogStartOffset)
+    if (start() > baseOffset || checkpoint.offset > baseOffset) await checkpoint.save(start())
+    await prepend()
+    this.#startOffset = start()
+    onExtended()
+  }
+
   /** Call before replacing all segments by one whose base offset is below the log start offset. */
   async checkpointLogStartOffset(): Promise<void> {
     const { checkpoint } = this.#options

@@ -160,6 +160,11 @@ export class LogTransactions implements TransactionUpkeep {
     this.#indexStartOffset = Math.max(this.#indexStartOffset, removedBelow)
   }
 
+  /** The records that were put in front of the log have no transactions, so the index is complete for them. */
+  onLogExtended(startOffset: Offset): void {
+    this.#indexStartOffset = Math.min(this.#indexStartOffset, startOffset)
+  }
+
   onCleared(): void {
     this.#indexStartOffset = 0
   }

@@ -46,7 +46,27 @@ describe('vltava restore', () => {
     })
   })
 
+  it('--in-place and --groups -> each view names the remedy, and that downloads the topic', async () => {
+    const remedy = 'only in the object store. Download them with: vltava topic download kept\n'
+    for (const line of ['topic create s', 'produce s one'])
+      expect(await vltava(line)).toMatchObject({ code: EXIT.done })
+    await cluster.client().admin.groups.reset({ group: 'billing', topics: ['s'], to: 1 })
+    await vltava('backup create')
+    const { text } = await vltava('restore --topic s --as kept --in-place --groups --wait')
+    expect(text).toContain('go on from where they were in the backup: billing.')
+    expect(text).toContain(remedy)
+    for (const line of ['restore --status', 'topic describe kept'])
+      expect((await vltava(line)).text).toContain(remedy)
+    expect(await vltava('topic download kept')).toEqual({
+      code: EXIT.done,
+      text: 'Topic kept reads no restored records from the object store.\n',
+    })
+    expect((await vltava('topic describe kept')).text).not.toContain('object store')
+  })
+
   it.each([
+    ['restore --from memory://store --no-groups', 'needs --topic'],
+    ['restore --topic t --in-place --download', 'cannot be used with'],
     ['restore', 'say what to restore'],
     ['restore --from memory://store --as u', 'needs --topic'],
     ['restore --status --topic t', 'cannot be used with'],

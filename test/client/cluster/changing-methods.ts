@@ -175,6 +175,8 @@ export const CHANGING_METHODS: readonly Row[] = [
     'start-restore',
     ({ admin }) => admin.restores.start({ topic: 't', as: 'copy', ...timeout }),
   ],
+  ['admin.restores.download', 'download-history', ({ admin }) => admin.restores.download('t', timeout)],
+  ['admin.restores.keepInPlace', 'download-history', ({ admin }) => admin.restores.keepInPlace('t', timeout)],
   [
     'admin.restores.cancel',
     'cancel-restore',

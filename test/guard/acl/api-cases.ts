@@ -163,6 +163,7 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['plan-store-takeover', ['alter cluster'], { token: 'a' }],
   ['take-over-store', ['alter cluster'], { deletesUnknown: false }],
   ['list-restores', ['alter cluster'], {}],
+  ['download-history', ['alter cluster'], { topic: 'none', download: true }],
   ['cancel-restore', ['alter cluster'], { restoreId: 'none' }],
   ['delete-backup', ['alter cluster'], { backupId: 'none', force: false }],
   ['count-timers', [], { partition: 0 }],

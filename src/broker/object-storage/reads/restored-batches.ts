@@ -33,6 +33,8 @@ export interface RestoredBatchesOptions {
   readonly objects: PartitionObjects
   readonly range: RemoteRange
   readonly cpu: ChecksumsAndCodecs
+  /** For batches that are not appended. A log that has never appended a marker would not hide it from consumers. */
+  readonly withoutMarkers?: boolean
 }
 
 /**
@@ -41,7 +43,7 @@ export interface RestoredBatchesOptions {
  * Producer ids are removed, because the cluster into which a topic is restored may have given them to others (OBJ-24).
  */
 export async function* restoredBatches(
-  { reader, objects, range, cpu }: RestoredBatchesOptions,
+  { reader, objects, range, cpu, withoutMarkers = false }: RestoredBatchesOptions,
   fromOffset: Offset = range.startOffset,
 ): AsyncGenerator<Uint8Array> {
   if (range.manifest === null || fromOffset >= range.endOffset) return
@@ -50,15 +52,21 @@ export async function* restoredBatches(
     const batches: Uint8Array[] = []
     for (const part of read.batches)
       for (let at = 0; at < part.length; at += batchSizeOf(part, at))
-        batches.push(resolveBatch(part.subarray(at, at + batchSizeOf(part, at)), aborted, cpu))
+        batches.push(
+          resolveBatch(part.subarray(at, at + batchSizeOf(part, at)), aborted, { cpu, withoutMarkers }),
+        )
     // A single batch would otherwise stay a view of the reader's cache.
     yield batches.length === 1 ? new Uint8Array(batches[0]!) : concatBytes(batches)
   }
 }
 
-function resolveBatch(batch: Uint8Array, aborted: AbortedBatches, cpu: ChecksumsAndCodecs): Uint8Array {
+function resolveBatch(
+  batch: Uint8Array,
+  aborted: AbortedBatches,
+  { cpu, withoutMarkers }: Pick<RestoredBatchesOptions, 'cpu' | 'withoutMarkers'>,
+): Uint8Array {
   const position = { baseOffset: baseOffsetOf(batch, 0), leaderEpoch: leaderEpochOf(batch, 0) }
-  if (isControl(batch, 0)) {
+  if (isControl(batch, 0) && !withoutMarkers) {
     const marker = buildMarker(NEUTRAL_MARKER, maxTimestampOf(batch, 0), cpu)
     writeBaseOffsetAndEpoch(marker, 0, position)
     return marker

@@ -1,11 +1,18 @@
 import { type ClusterImage, isBrokerActive } from '../../../metadata/cluster-image.ts'
 import type { NodeId } from '../../../model/ids.ts'
-import type { RestoreChange } from '../../../model/tiering/restore-change.ts'
+import type { InPlaceChange, RestoreChange } from '../../../model/tiering/restore-change.ts'
 import type { RestoreState } from '../../../model/tiering/restore-state.ts'
-import { changeRestore } from '../../../protocol/tiering/restore-apis.ts'
+import type { ResponseOf } from '../../../protocol/api.ts'
+import {
+  changeInPlaceHistory,
+  changeRestore,
+  type reportRestores,
+} from '../../../protocol/tiering/restore-apis.ts'
 import { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
+import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
 import { isRefusal } from '../../../remote/store/store-checks.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
+import type { GroupCoordinator } from '../../groups/group-coordinator.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import type { LogUploader } from '../tiering/log-uploader.ts'
 import type { StoreProbe } from '../tiering/store-probe.ts'
@@ -16,7 +23,13 @@ export interface RestoreContext extends BrokerContext {
   readonly stores: Pick<ObjectStores, 'own' | 'open'>
   readonly probe: Pick<StoreProbe, 'requireReady'>
   readonly uploader: Pick<LogUploader, 'throttle'>
+  readonly reader: RemoteLogReader
+  readonly groups: Pick<GroupCoordinator, 'offsetsPartitionOf' | 'shareGroups'>
+  /** This broker's free space above the disk reserve; null if it is unknown. */
+  readonly spareBytes: () => number | null
 }
+
+export type BrokerReport = ResponseOf<typeof reportRestores>
 
 export async function commitRestoreChange(
   { controllerChannel, whenApplied }: RestoreContext,
@@ -29,6 +42,15 @@ export async function commitRestoreChange(
     { restoreId, change },
     { timeoutMs },
   )
+  await whenApplied(metadataOffset, timeoutMs)
+}
+
+export async function commitInPlaceChange(
+  { controllerChannel, whenApplied }: RestoreContext,
+  change: InPlaceChange,
+): Promise<void> {
+  const timeoutMs = CHANGE_TIMEOUT_MS
+  const { metadataOffset } = await controllerChannel.request(changeInPlaceHistory, { change }, { timeoutMs })
   await whenApplied(metadataOffset, timeoutMs)
 }
 

@@ -1,9 +1,12 @@
 // A broker's entry point for restores: the request handlers, and the runner that does the work.
 import { settledWithin } from '../../../base/async/settled-within.ts'
+import { groupBy } from '../../../base/group-by.ts'
 import type { AuthorizingRouter } from '../../../guard/acl/native-authorization.ts'
-import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerActive } from '../../../metadata/cluster-image.ts'
 import { minIsrOf } from '../../../metadata/eligible-replicas.ts'
-import { restoringPartitions } from '../../../metadata/tiering/decide-restore.ts'
+import { awaitedReplicas, restoringPartitions } from '../../../metadata/tiering/decide-restore.ts'
+import { type InPlaceTopic, inPlaceTopics } from '../../../metadata/tiering/in-place-history.ts'
+import type { NodeFinding } from '../../../model/problems.ts'
 import {
   isRestoreRunning,
   RESTORE_MESSAGE_MAX_CHARACTERS,
@@ -13,40 +16,52 @@ import type { ResponseOf } from '../../../protocol/api.ts'
 import {
   cancelRestore,
   checkRestoreSource,
+  downloadHistory,
+  IN_PLACE_TOPICS_MAX,
+  type InPlaceReport,
   listRestores,
   type RestoreReport,
   reportRestores,
+  restoreGroupProgress,
   startRestore,
 } from '../../../protocol/tiering/restore-apis.ts'
 import { PolledCalls } from '../backup/polled-calls.ts'
+import { HistoryDownloader } from './history-downloader.ts'
 import {
   activeBrokerIds,
+  type BrokerReport,
   catalogAt,
+  commitInPlaceChange,
   commitRestoreChange,
   type RestoreContext,
   removePins,
 } from './restore-context.ts'
+import { downloadStalled, historyInPlace, restoreStalled } from './restore-problems.ts'
 import { labelOf, RestoreRunner } from './restore-runner.ts'
 import { beginRestore } from './restore-start.ts'
+import { storeProgress } from './topic-progress.ts'
 
 /** Each has the metadata of a backup in memory. */
 const CONCURRENT_STARTS_MAX = 4
 /** How long a response waits for a broker or a store that it can do without. */
 const OPTIONAL_WAIT_MS = 1_000
 
-type BrokerReports = ResponseOf<typeof reportRestores>['restores']
+type BrokerReports = BrokerReport['restores']
 
 export class RestoreManager {
   readonly #context: RestoreContext
   readonly #runner: RestoreRunner
+  readonly #downloader: HistoryDownloader
 
   constructor(context: RestoreContext) {
     this.#context = context
     this.#runner = new RestoreRunner(context)
+    this.#downloader = new HistoryDownloader(context)
   }
 
   onImage(): void {
     this.#runner.onImage()
+    this.#downloader.onImage()
   }
 
   addHandlers(router: AuthorizingRouter): void {
@@ -55,13 +70,21 @@ export class RestoreManager {
     router.handle(startRestore, async ({ body }, permissions) => ({
       body: { result: await starts.poll(body, () => beginRestore(context, body, permissions)) },
     }))
-    router.handle(listRestores, async () => ({ body: await this.#list() }))
+    router.handle(listRestores, async ({ body }) => ({ body: await this.#list(body.topic) }))
     router.handle(cancelRestore, async ({ body }) => ({ body: await this.#cancel(body.restoreId) }))
     router.handle(checkRestoreSource, async ({ body }) => {
       await catalogAt(context, body.url).readManifest(body)
       return { body: { hasStore: context.stores.own !== null } }
     })
-    router.handle(reportRestores, () => ({ body: { restores: this.localProgress } }))
+    router.handle(reportRestores, () => ({ body: this.#report() }))
+    router.handle(downloadHistory, async ({ body }) => {
+      await commitInPlaceChange(context, { type: 'choose', ...body })
+      return { body: {} }
+    })
+    router.handle(restoreGroupProgress, async ({ body }) => {
+      await storeProgress(context, body)
+      return { body: {} }
+    })
   }
 
   /** This broker's part in each running restore. */
@@ -72,21 +95,54 @@ export class RestoreManager {
     })
   }
 
-  async #list(): Promise<ResponseOf<typeof listRestores>> {
+  *problems(): Iterable<NodeFinding> {
+    for (const { problem } of this.localProgress) if (problem !== null) yield restoreStalled(problem)
+    yield* this.inPlaceTopics.map(historyInPlace)
+    for (const download of this.#downloader.downloads)
+      if (download.problem !== null) yield downloadStalled(this.#context.nodeId, download)
+  }
+
+  get inPlaceTopics(): readonly InPlaceTopic[] {
+    return this.#downloader.inPlaceTopics
+  }
+
+  #report(): BrokerReport {
+    const spareBytes = this.#context.spareBytes()
+    const downloads = this.#downloader.downloads.slice(0, IN_PLACE_TOPICS_MAX)
+    return {
+      restores: this.localProgress,
+      ...(spareBytes !== null && { spareBytes }),
+      downloads: downloads.map(({ topic: { topicId }, remainingBytes, problem }) => ({
+        topicId,
+        remainingBytes,
+        problem:
+          problem && `Broker ${this.#context.nodeId}: ${problem}`.slice(0, RESTORE_MESSAGE_MAX_CHARACTERS),
+      })),
+    }
+  }
+
+  async #list(topicName: string | undefined): Promise<ResponseOf<typeof listRestores>> {
     const { freshImage, peers, environment } = this.#context
     const image = await freshImage()
     const restores = [...image.restores.values()]
-    const reports: BrokerReports[] = []
-    const requests = (restores.some(isRestoreRunning) ? activeBrokerIds(image) : []).map(
-      async (brokerId, i) => {
-        const { body } = await peers.toBroker(brokerId, reportRestores, {}, { timeoutMs: OPTIONAL_WAIT_MS })
-        reports[i] = body.restores
-      },
-    )
+    const inPlace = inPlaceTopics(image)
+      .filter(({ topic }) => topic.name === (topicName ?? topic.name))
+      .slice(0, IN_PLACE_TOPICS_MAX)
+    const isBusy = restores.some(isRestoreRunning) || inPlace.some(({ state }) => state === 'downloading')
+    const reports: BrokerReport[] = []
+    const requests = (isBusy ? activeBrokerIds(image) : []).map(async (brokerId, i) => {
+      reports[i] = (await peers.toBroker(brokerId, reportRestores, {}, { timeoutMs: OPTIONAL_WAIT_MS })).body
+    })
     await settledWithin(environment.clock, requests, OPTIONAL_WAIT_MS)
+    const progress = reports.flatMap((report) => report.restores)
+    const downloads = groupBy(
+      reports.flatMap((report) => report.downloads ?? []),
+      ({ topicId }) => topicId,
+    )
     return {
-      restores: restores.map((restore) => describe(image, restore, reports.flat())),
+      restores: restores.map((restore) => describe(image, restore, progress)),
       metadataOffset: image.metadataOffset,
+      inPlace: inPlace.map((each) => describeInPlace(image, each, downloads.get(each.topic.topicId) ?? [])),
     }
   }
 
@@ -129,6 +185,34 @@ function describe(image: ClusterImage, restore: RestoreState, all: BrokerReports
     restore,
     downloadingPartitionCount: unfinished.filter(({ source }) => source.download).length,
     finishedBytes: status === 'creating' ? 0 : Math.max(0, sizeBytes - Math.max(0, remainingBytes)),
-    problem: reports.find(({ problem }) => problem !== null)?.problem ?? outage ?? null,
+    problem:
+      reports.find(({ problem }) => problem !== null)?.problem ??
+      outage ??
+      downBroker(image, awaitedReplicas(image, restore)),
   }
+}
+
+function describeInPlace(
+  image: ClusterImage,
+  { topic, partitions, sizeBytes, state }: InPlaceTopic,
+  reports: NonNullable<BrokerReport['downloads']>,
+): InPlaceReport {
+  const replicas = partitions.flatMap((partition) =>
+    partition.replicas.map((brokerId) => ({ topic, partition, brokerId })),
+  )
+  const problem = reports.find((report) => report.problem !== null)?.problem ?? downBroker(image, replicas)
+  return {
+    topic: topic.name,
+    state,
+    partitionCount: partitions.length,
+    sizeBytes,
+    remainingBytes: reports.reduce((sum, { remainingBytes }) => sum + remainingBytes, 0),
+    problem: state === 'downloading' ? problem : null,
+  }
+}
+
+function downBroker({ brokers }: ClusterImage, replicas: ReturnType<typeof awaitedReplicas>): string | null {
+  const down = replicas.find(({ brokerId }) => !isBrokerActive(brokers.get(brokerId)))
+  if (down === undefined) return null
+  return `${labelOf(down)} has a replica on broker ${down.brokerId}, which is down. Start it, or move its replicas with \`vltava broker drain ${down.brokerId}\`.`
 }

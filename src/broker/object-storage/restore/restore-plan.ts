@@ -21,8 +21,13 @@ import { partitionDirectory } from '../../../tiering/object-names.ts'
 const STEP_MAX_BYTES = 800 * 1024
 /** Upper bounds of what the records add to an entry, and of the two records of a partition. */
 const ENTRY_OVERHEAD_BYTES = 150
-const PARTITION_BYTES = 360
+const PARTITION_BYTES = 370
 const REPLICA_BYTES = 10
+/**
+ * A restored cluster keeps its topic ids, and the original may have had elections after the backup. Kafka's clients ignore a leader
+ * epoch below one that they have seen, and would take an equal one for the same records.
+ */
+const CLUSTER_EPOCH_GAP = 1_000
 
 export type PlanOptions = Pick<RestoreState, 'clusterId' | 'backupId' | 'topic' | 'configs' | 'hasStore'>
 
@@ -108,7 +113,7 @@ function restoredTopic(
           `Backup ${options.backupId} lacks partition ${partition} of ${topic.name}.`,
         )
       return {
-        leaderEpoch: leaderEpoch + 1,
+        leaderEpoch: leaderEpoch + (options.topic === null ? CLUSTER_EPOCH_GAP : 1),
         directory: partitionDirectory(options.clusterId, topic.topicId, partition),
         range,
       }

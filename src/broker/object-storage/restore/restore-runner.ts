@@ -6,6 +6,7 @@ import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import {
+  awaitedReplicas,
   needsBackup,
   type RestoringPartition,
   restoringPartitions,
@@ -14,12 +15,15 @@ import { VltavaError } from '../../../model/errors.ts'
 import { partitionKey } from '../../../model/ids.ts'
 import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/tiering/restore-change.ts'
 import { isRestoreRunning, type RestoreState } from '../../../model/tiering/restore-state.ts'
+import type { BackupContents } from '../../../remote/backups/backup-format.ts'
 import { copyRange } from '../../../remote/log/range-files.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
 import { isChoreBroker } from '../tiering/chore-broker.ts'
 import { catalogAt, commitRestoreChange, type RestoreContext, removePins } from './restore-context.ts'
+import { measureDisks, reservedBytes } from './restore-disks.ts'
 import { planRestore } from './restore-plan.ts'
+import { restoreTopicProgress } from './topic-progress.ts'
 
 const CHECK_INTERVAL_MS = 250
 const BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 30_000 }
@@ -102,7 +106,7 @@ export class RestoreRunner {
         this.#run(this.#want(restoreId, `create ${restoreId}`), 'Creating the topics', () =>
           this.#create(restore),
         )
-      else if (!needsBackup(image, restore))
+      else if (!needsBackup(image, restore) && awaitedReplicas(image, restore).length === 0)
         this.#run(this.#want(restoreId, `end ${restoreId}`), 'Removing the pin', () => this.#end(restore))
     }
     for (const [key, task] of this.#tasks) if (!task.isWanted) this.#tasks.delete(key)
@@ -179,15 +183,42 @@ export class RestoreRunner {
 
   async #create(restore: RestoreState): Promise<void> {
     const catalog = catalogAt(this.#context, restore.url)
-    const steps = planRestore(await catalog.readContents(await catalog.readManifest(restore)), restore)
+    const contents = await catalog.readContents(await catalog.readManifest(restore))
+    const steps = planRestore(contents, restore)
     for (let index = restore.stepCount; index < steps.length && !this.#context.tasks.isStopped; index++) {
-      const isLast = index === steps.length - 1
+      const step = steps[index]!
+      const progress = index === 0 ? await this.#restoreProgress(restore, contents) : undefined
+      const disks =
+        step.type === 'topics' && restore.history === 'download-if-fits'
+          ? {
+              brokers: await measureDisks(this.#context),
+              reservedBytes: reservedBytes(this.#context.image(), steps.slice(index + 1), restore),
+            }
+          : undefined
       await commitRestoreChange(this.#context, restore.restoreId, {
         type: 'step',
         index,
-        isLast,
-        step: steps[index]!,
+        isLast: index === steps.length - 1,
+        step,
+        disks,
+        progress,
       })
+    }
+  }
+
+  async #restoreProgress(
+    { topic, groups, ...restore }: RestoreState,
+    contents: BackupContents,
+  ): Promise<Awaited<ReturnType<typeof restoreTopicProgress>> | undefined> {
+    if (topic === null || groups === undefined) return undefined
+    try {
+      return await restoreTopicProgress(this.#context, { ...restore, topic, contents })
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      throw new VltavaError(
+        error.code,
+        `The progress of its groups comes first; to do without it, cancel the restore and repeat it with --no-groups. ${error.message}`,
+      )
     }
   }
 
@@ -260,7 +291,7 @@ export class RestoreRunner {
   }
 }
 
-export function labelOf({ topic, partition }: RestoringPartition): string {
+export function labelOf({ topic, partition }: Pick<RestoringPartition, 'topic' | 'partition'>): string {
   return `Partition ${partition.partition} of ${topic.name}`
 }
 

@@ -20,6 +20,7 @@ import {
   isRestoreRunning,
   PRODUCER_ID_BASE_MAX,
   RESTORE_MESSAGE_MAX_CHARACTERS,
+  type RestoreState,
 } from '../../../model/tiering/restore-state.ts'
 import { checkTopicName, isCoordinatorTopic } from '../../../model/topic-name.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
@@ -33,9 +34,16 @@ import {
   newPinName,
   type RestoreContext,
 } from './restore-context.ts'
+import { checkRequiredSpace } from './restore-disks.ts'
 import { type PlanOptions, planRestore, selectedTopics } from './restore-plan.ts'
+import { authorizeProgress } from './topic-progress.ts'
 
 const SOURCE_CHECK_TIMEOUT_MS = 30_000
+/**
+ * The original cluster went on giving out producer ids after the backup, to producers that may come back (OBJ-24). This many blocks
+ * are left to them, and up to as many again at random, for the producers of an earlier restore of the same backup.
+ */
+const PRODUCER_ID_BLOCK_GAP = 2 ** 23
 /** The controller decides on these, and it never refuses a restore that exists. */
 const REFUSALS: readonly string[] = [
   'RESTORE_REFUSED',
@@ -78,7 +86,11 @@ export async function beginRestore(
   if (hasStore) await context.probe.requireReady()
 
   const options: PlanOptions = { clusterId, backupId, topic, configs, hasStore }
-  const parts = planRestore(contents, options).flatMap((step) => (step.type === 'topics' ? step.topics : []))
+  const steps = planRestore(contents, options)
+  const download = request.download || !hasStore
+  await checkRequiredSpace(context, steps, { download, hasStore })
+  const progress = await planProgress(context, { ...request, clusterId, topic, contents }, permissions)
+  const parts = steps.flatMap((step) => (step.type === 'topics' ? step.topics : []))
   const partitions = parts.flatMap((part) => part.partitions)
   const startedAtMs = environment.clock.wallMs()
   await pinAndCommit(context, manifest, {
@@ -89,7 +101,10 @@ export async function beginRestore(
     ),
     lastProducerIdBlock: Math.min(
       PRODUCER_ID_BASE_MAX,
-      contents.image.producerIdBase + contents.image.metadataOffset,
+      contents.image.producerIdBase +
+        contents.image.metadataOffset +
+        PRODUCER_ID_BLOCK_GAP +
+        (environment.random.u32() % PRODUCER_ID_BLOCK_GAP),
     ),
     hasAcls: topic === null && contents.image.acls.size > 0,
     restore: {
@@ -98,9 +113,18 @@ export async function beginRestore(
       url,
       cutAtMs,
       startedAtMs,
-      download: request.download || !hasStore,
+      download,
+      ...(!download && { history: historyOf(request) }),
+      ...(progress.isRestored && { groups: { count: 0, names: [] } }),
       pin: request.pin ? newPinName(context, restoreId) : null,
-      warnings: warningsOf(image, contents, { ...options, ageMs: startedAtMs - cutAtMs }),
+      warnings: [
+        ...warningsOf(image, contents, {
+          ...options,
+          ageMs: startedAtMs - cutAtMs,
+          inPlace: request.inPlace,
+        }),
+        ...progress.warnings,
+      ],
       status: 'creating',
       stepCount: 0,
       partitionCount: partitions.length,
@@ -109,6 +133,33 @@ export async function beginRestore(
     },
   })
   return restoreId
+}
+
+function historyOf({ inPlace }: StartRequest): NonNullable<RestoreState['history']> {
+  return inPlace === true ? 'in-place' : 'download-if-fits'
+}
+
+/**
+ * Under a new name, the groups would show a lag in a topic that they do not read, so the default is off. A default must not
+ * refuse a restore, though: if it cannot be authorized, the topic comes without the progress.
+ */
+async function planProgress(
+  context: RestoreContext,
+  request: Pick<StartRequest, 'groups'> &
+    Pick<RestoreState, 'url' | 'clusterId' | 'topic'> & { readonly contents: BackupContents },
+  permissions: Permissions,
+): Promise<{ readonly isRestored: boolean; readonly warnings: readonly string[] }> {
+  const { topic, groups } = request
+  if (topic === null || !(groups ?? topic.name === topic.originalName))
+    return { isRestored: false, warnings: [] }
+  try {
+    await authorizeProgress(context, { ...request, topic }, permissions)
+    return { isRestored: true, warnings: [] }
+  } catch (error) {
+    if (!(error instanceof VltavaError) || error.retriable || groups === true) throw error
+    const warning = `The progress of the topic's groups and queues is not restored. ${error.message}`
+    return { isRestored: false, warnings: [warning.slice(0, RESTORE_MESSAGE_MAX_CHARACTERS)] }
+  }
 }
 
 /** Whether a policy or a tiering config is valid depends on the topic, so they are left to the usual change of configs. */
@@ -126,13 +177,15 @@ function findEqualRestore(image: ClusterImage, request: StartRequest): string | 
   return [...image.restores.values()]
     .filter(isRestoreRunning)
     .find(
-      ({ url, backupId, topic, configs, download, status }) =>
+      ({ url, backupId, topic, configs, download, status, history, groups }) =>
         url === request.url &&
         backupId === (request.backupId ?? backupId) &&
         topic?.name === request.topic?.name &&
         topic?.originalName === request.topic?.originalName &&
         (topic === null || status === 'creating' || image.topics.has(topic.topicId)) &&
         (download || !request.download) &&
+        (history ?? historyOf(request)) === historyOf(request) &&
+        (request.groups ?? groups !== undefined) === (groups !== undefined) &&
         isSameConfigs(toConfigMap(configs), toConfigMap(request.configs)),
     )?.restoreId
 }
@@ -201,7 +254,7 @@ async function checkBrokers(
 function warningsOf(
   image: ClusterImage,
   contents: BackupContents,
-  options: PlanOptions & { readonly ageMs: number },
+  options: PlanOptions & Pick<StartRequest, 'inPlace'> & { readonly ageMs: number },
 ): string[] {
   const topics = selectedTopics(contents, options).filter(({ name }) => !isCoordinatorTopic(name))
   const expired = topics.filter(({ configs }) => {
@@ -218,6 +271,10 @@ function warningsOf(
     [
       'This cluster has no remote.storage.url, so these topics are downloaded in full and are no longer tiered',
       topics.filter(({ configs }) => !options.hasStore && isTiered(configs)),
+    ],
+    [
+      'This cluster has no remote.storage.url, so these topics cannot stay in place and are downloaded',
+      topics.filter(({ configs }) => !options.hasStore && options.inPlace === true && !isTiered(configs)),
     ],
     [
       'These users exist already and keep their current passwords',

@@ -1,10 +1,13 @@
+import { operand } from '../../../base/printable.ts'
 import type { ErrorName } from '../../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { MetadataOffset } from '../../../model/ids.ts'
+import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
 import { newBackupToken } from '../../../model/tiering/backup-state.ts'
 import type { RequestOf } from '../../../protocol/api.ts'
 import {
   cancelRestore,
+  downloadHistory,
   listRestores,
   type RestoreReport,
   startRestore,
@@ -17,10 +20,13 @@ import { startCall } from '../admin-call.ts'
 import type { TimeoutOptions } from '../admin-options.ts'
 import { awaitPropagation } from '../propagation.ts'
 import {
+  type InPlaceHistory,
   type RestoreDescription,
   START_RESTORE_OPTIONS,
   type StartRestoreOptions,
+  WAIT_FOR_DOWNLOAD_OPTIONS,
   WAIT_FOR_RESTORE_OPTIONS,
+  type WaitForDownloadOptions,
   type WaitForRestoreOptions,
 } from './restore-types.ts'
 
@@ -34,6 +40,8 @@ const START_REFUSALS: readonly ErrorName[] = [
   'TOPIC_ALREADY_EXISTS',
   'BACKUP_NOT_FOUND',
   'INVALID_CONFIG',
+  'GROUP_AUTHORIZATION_FAILED',
+  'TOPIC_AUTHORIZATION_FAILED',
 ]
 
 /**
@@ -60,7 +68,7 @@ export class RestoreAdmin {
    * @throws VltavaError RESTORE_REFUSED, also if a store keeps failing; TOPIC_ALREADY_EXISTS; BACKUP_NOT_FOUND; INVALID_CONFIG
    */
   async start(options: StartRestoreOptions = {}): Promise<string> {
-    const { from, backupId, topic, as, configs, download, pin, ...rest } = resolveOptions(
+    const { from, backupId, topic, as, configs, download, groups, pin, ...rest } = resolveOptions(
       START_RESTORE_OPTIONS,
       options,
       'restores.start',
@@ -70,14 +78,21 @@ export class RestoreAdmin {
         'INVALID_ARGUMENT',
         'restores.start: `as` renames one topic, so it needs `topic`.',
       )
+    if (groups === false && topic === null)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'restores.start: a whole cluster always gets its groups back, so `groups: false` needs `topic`.',
+      )
     const request = {
       restoreId: newBackupToken(this.#context.environment.random),
       url: from,
       backupId,
       topic: topic === null ? null : { originalName: topic, name: as ?? topic },
       configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
-      download,
+      download: download === true,
       pin,
+      ...(download === false && { inPlace: true }),
+      ...(groups !== null && topic !== null && { groups }),
     }
     return await startCall(this.#context, rest, 'restores.start').run((call) => requestRestore(call, request))
   }
@@ -141,6 +156,69 @@ export class RestoreAdmin {
       call.send(cancelRestore, { restoreId }, ANY_BROKER),
     )
   }
+
+  /** Lists the topics that are not tiered, and whose restored records are only in the object store; at most 1,000. */
+  async listInPlace(options: TimeoutOptions = {}): Promise<readonly InPlaceHistory[]> {
+    return await fetchInPlace(startCall(this.#context, options, 'restores.listInPlace'), {})
+  }
+
+  /**
+   * Starts to download such a topic's restored records to all of its replicas. The topic stays available, and the download goes on
+   * without the client. It does nothing if the replicas have the records.
+   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; INVALID_CONFIG for a tiered topic; UNSUPPORTED_VERSION
+   */
+  async download(topic: string, options: TimeoutOptions = {}): Promise<void> {
+    await this.#choose({ topic, download: true }, options, 'restores.download')
+  }
+
+  /** Stops the download of a topic, or accepts that its restored records stay in the object store. Health then only notes them. */
+  async keepInPlace(topic: string, options: TimeoutOptions = {}): Promise<void> {
+    await this.#choose({ topic, download: false }, options, 'restores.keepInPlace')
+  }
+
+  /**
+   * Waits until a topic no longer reads restored records in place. `timeoutMs` applies to each request.
+   * @throws VltavaError RESTORE_REFUSED if its download is not running; REQUEST_TIMED_OUT after `stallTimeoutMs`
+   */
+  async waitForDownload(topic: string, options: WaitForDownloadOptions = {}): Promise<void> {
+    const method = 'restores.waitForDownload'
+    requireTopicName(topic, method)
+    const { stallTimeoutMs, onProgress, ...rest } = resolveOptions(WAIT_FOR_DOWNLOAD_OPTIONS, options, method)
+    const { clock } = this.#context.environment
+    let leastBytes = Number.POSITIVE_INFINITY
+    let healthyAtMs = 0
+    for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, POLL_MAX_MS)) {
+      const call = startCall(this.#context, rest, method)
+      const [history] = await fetchInPlace(call, { topic })
+      if (history === undefined) return
+      const { state, problem, remainingBytes } = history
+      if (state !== 'downloading')
+        throw new VltavaError(
+          'RESTORE_REFUSED',
+          `Topic ${topic} is not being downloaded. Start that with: vltava topic download ${operand(topic)}`,
+        )
+      onProgress?.(history)
+      if (problem === null || remainingBytes < leastBytes) healthyAtMs = clock.monotonicMs()
+      else if (clock.monotonicMs() - healthyAtMs >= stallTimeoutMs)
+        throw new VltavaError(
+          'REQUEST_TIMED_OUT',
+          `The download of ${topic} is stalled, and the brokers keep trying. ${problem}`,
+        )
+      leastBytes = Math.min(leastBytes, remainingBytes)
+      await call.pause(pauseMs)
+    }
+  }
+
+  async #choose(
+    request: RequestOf<typeof downloadHistory>,
+    options: TimeoutOptions,
+    method: string,
+  ): Promise<void> {
+    requireTopicName(request.topic, method)
+    await startCall(this.#context, options, method).run((call) =>
+      call.send(downloadHistory, request, ANY_BROKER),
+    )
+  }
 }
 
 function requestRestore(call: Call, request: RequestOf<typeof startRestore>): Promise<string> {
@@ -166,6 +244,18 @@ function requestRestore(call: Call, request: RequestOf<typeof startRestore>): Pr
       'The broker is still waiting for the store or the controller. The restore may yet start; repeat the call to find it.',
     )
   })
+}
+
+async function fetchInPlace(
+  call: Call,
+  request: RequestOf<typeof listRestores>,
+): Promise<readonly InPlaceHistory[]> {
+  const { inPlace } = await call.send(listRestores, request, ANY_BROKER)
+  if (inPlace !== undefined) return inPlace
+  throw new VltavaError(
+    'UNSUPPORTED_VERSION',
+    'The broker runs a release that does not list the topics that are read in place. Upgrade all nodes first.',
+  )
 }
 
 async function fetchRestores(
@@ -196,6 +286,7 @@ function describeRestore({
     finishedPartitionCount: restore.finishedPartitionCount,
     sizeBytes: restore.sizeBytes,
     finishedBytes,
+    groups: restore.stepCount > 0 ? (restore.groups ?? null) : null,
     warnings: restore.warnings,
     problem,
   }
@@ -207,4 +298,9 @@ function requireRestoreId(restoreId: string, call: string): void {
       'INVALID_ARGUMENT',
       `${call}: needs the id of a restore, got ${showValue(restoreId)}.`,
     )
+}
+
+function requireTopicName(topic: string, call: string): void {
+  if (typeof topic !== 'string' || topic === '' || topic.length > TOPIC_NAME_MAX_CHARACTERS)
+    throw new VltavaError('INVALID_ARGUMENT', `${call}: needs the name of a topic, got ${showValue(topic)}.`)
 }

@@ -1,6 +1,13 @@
 import type { ClusterId } from '../../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../../model/limits.ts'
-import { booleanOption, choiceOption, integerOption, type OptionsInput } from '../../common/options.ts'
+import {
+  booleanOption,
+  choiceOption,
+  customOption,
+  integerOption,
+  type Option,
+  type OptionsInput,
+} from '../../common/options.ts'
 import { optionalTextOption } from '../access-calls.ts'
 import { CREATE_TOPIC_OPTIONS, TIMEOUT_OPTIONS } from '../admin-options.ts'
 import { listenerOption, VERIFY_BACKUP_OPTIONS } from './backup-types.ts'
@@ -10,8 +17,8 @@ export interface RestoreDescription {
   /** Identifies the restore in this cluster. */
   readonly restoreId: string
   /**
-   * `creating` the topics, `downloading` the compacted and internal ones, `copying` the other history, and then `complete`. From
-   * `copying` on, clients can use all topics. It ends `incomplete` if it is cancelled, or if an unfinished topic is deleted.
+   * `creating` the topics, `downloading` them to the brokers' disks, `copying` the rest, and then `complete`. From `copying` on,
+   * clients can use all topics. It ends `incomplete` if it is cancelled, or if an unfinished topic is deleted.
    */
   readonly status: 'creating' | 'downloading' | 'copying' | 'complete' | 'incomplete'
   /** The URL of the backup's store. */
@@ -36,10 +43,39 @@ export interface RestoreDescription {
   readonly sizeBytes: number
   /** An estimate of how much of that is copied or downloaded; 0 if the restore is `incomplete`. */
   readonly finishedBytes: number
+  /**
+   * The consumer groups and queues that got back their progress in `topic`, with the first ten names. null for a whole cluster, if
+   * the progress is not restored, and until it is.
+   */
+  readonly groups: { readonly count: number; readonly names: readonly string[] } | null
   /** How the result differs from the original, such as by fewer replicas. */
   readonly warnings: readonly string[]
   /** What the restore is waiting for. The brokers keep trying. */
   readonly problem: string | null
+}
+
+/** A topic that is not tiered, and whose restored records are only in the object store. */
+export interface InPlaceHistory {
+  /** The name of the topic. */
+  readonly topic: string
+  /** The records were `left` there by a restore, are `kept` there on request, or are `downloading`. */
+  readonly state: 'left' | 'kept' | 'downloading'
+  /** The partitions that still need the object store. */
+  readonly partitionCount: number
+  /** The size of their records in it. */
+  readonly sizeBytes: number
+  /** While `downloading`, an estimate of what the replicas together have yet to download. */
+  readonly remainingBytes: number
+  /** What the download is waiting for. The brokers keep trying. */
+  readonly problem: string | null
+}
+
+function optionalBooleanOption(): Option<boolean | null> {
+  return customOption<boolean | null>({
+    fallback: null,
+    allowed: 'true or false',
+    check: (value) => value === null || typeof value === 'boolean',
+  })
 }
 
 export const START_RESTORE_OPTIONS = {
@@ -53,8 +89,13 @@ export const START_RESTORE_OPTIONS = {
   as: optionalTextOption(TOPIC_NAME_MAX_CHARACTERS),
   /** Topic configs that replace those of the backup, such as `{ 'retention.ms': '-1' }`. Default: none. */
   configs: CREATE_TOPIC_OPTIONS.configs,
-  /** Downloads all history to the brokers' disks, instead of leaving it in the object store. Default false. */
-  download: booleanOption(false),
+  /**
+   * true downloads all topics to the brokers' disks, and false reads them from the object store where possible. Default (null):
+   * downloads the topics that are not tiered, if they fit.
+   */
+  download: optionalBooleanOption(),
+  /** Restores the progress of the consumer groups and queues of `topic`. Default (null): if it keeps its name, and ACLs allow it. */
+  groups: optionalBooleanOption(),
   /** Protects the backup from deletion until the restore ends. Turn it off for a read-only store. Default true. */
   pin: booleanOption(true),
   ...TIMEOUT_OPTIONS,
@@ -70,6 +111,16 @@ export const WAIT_FOR_RESTORE_OPTIONS = {
   ...TIMEOUT_OPTIONS,
 } as const
 
+export const WAIT_FOR_DOWNLOAD_OPTIONS = {
+  /** How long to wait while the download has a problem and makes no progress. Default 60,000 ms. */
+  stallTimeoutMs: WAIT_FOR_RESTORE_OPTIONS.stallTimeoutMs,
+  /** Called about once a second. */
+  onProgress: listenerOption<InPlaceHistory>(),
+  ...TIMEOUT_OPTIONS,
+} as const
+
+/** The options of `restores.waitForDownload`. All are optional. */
+export type WaitForDownloadOptions = OptionsInput<typeof WAIT_FOR_DOWNLOAD_OPTIONS>
 /** The options of `restores.start`. All are optional. */
 export type StartRestoreOptions = OptionsInput<typeof START_RESTORE_OPTIONS>
 /** The options of `restores.wait`. All are optional. */

@@ -1,4 +1,5 @@
 // The steps of a restore, through the controller's decisions.
+
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../../src/base/random.ts'
 import { planRestore } from '../../../../src/broker/object-storage/restore/restore-plan.ts'
@@ -7,6 +8,8 @@ import { decideOffsetsTopic } from '../../../../src/metadata/decisions/decide-co
 import { decideCreateTopic } from '../../../../src/metadata/decisions/decide-create-topic.ts'
 import { type MetadataRecord, metadataBatchSchema } from '../../../../src/metadata/metadata-records.ts'
 import { decideRestoreChange } from '../../../../src/metadata/tiering/decide-restore.ts'
+import { inPlaceTopics } from '../../../../src/metadata/tiering/in-place-history.ts'
+import { EXTENDED_RESTORES_METADATA_VERSION } from '../../../../src/model/metadata-format-changes.ts'
 import { emptyRange } from '../../../../src/model/tiering/remote-log.ts'
 import { type RestoreChange, restoreChangeSchema } from '../../../../src/model/tiering/restore-change.ts'
 import { RESTORES_MAX, type RestoreState } from '../../../../src/model/tiering/restore-state.ts'
@@ -34,6 +37,7 @@ const RESTORE: RestoreState = {
   configs: [],
   hasStore: true,
   download: false,
+  history: 'download-if-fits',
   pin: null,
   warnings: [],
   status: 'creating',
@@ -220,7 +224,7 @@ describe('the steps of a restore', () => {
       const image = commit(restored(ONE_TOPIC, THREE), { type: 'finish', partitions: [finished, finished] })
       return commit(image, { type: 'end' }).restores.get(RESTORE.restoreId)?.status
     }
-    expect([finish(0), finish(1)]).toEqual(['copying', 'complete'])
+    expect([finish(0), finish(1_000)]).toEqual(['copying', 'complete'])
   })
 
   it('the most restores -> a new one replaces only one that has ended', () => {
@@ -237,5 +241,41 @@ describe('the steps of a restore', () => {
     expect(() => begin(full, 'more')).toThrow('can run at once')
     const { restores } = begin(commit(full, { type: 'cancel' }, 't3'), 'more')
     expect([restores.size, restores.has('t3'), restores.has('more')]).toEqual([RESTORES_MAX, false, true])
+  })
+})
+
+describe('where a restored topic goes', () => {
+  const SIZE = RANGE.sizeBytes
+  const original = withTopic(THREE, [{ replicas: [1, 2, 3] }, { replicas: [2, 3, 1] }])
+  const inPlace = (image: ClusterImage) => inPlaceTopics(image).map(({ state }) => state)
+
+  it.each([
+    ['space on every broker', [3, 3, 3], 0, []],
+    ['one broker with space for only one partition', [9, 9, 2], 0, ['left']],
+    ['space that a later step needs', [3, 3, 3], 1, ['left']],
+    ['a broker that does not know its space', [3, 3], 0, []],
+  ])('%s -> downloaded, or left in place with a warning', (_, spare, reserved, expected) => {
+    const brokers = spare.map((count, i) => ({ brokerId: i + 1, spareBytes: count * SIZE }))
+    const disks = { brokers, reservedBytes: reserved * SIZE }
+    const image = changesFor(original).reduce(
+      (before, change) => commit(before, change.type === 'step' ? { ...change, disks } : change),
+      THREE,
+    )
+    expect(inPlace(image)).toEqual(expected)
+    expect(image.restores.get(RESTORE.restoreId)!.warnings).toHaveLength(expected.length)
+  })
+
+  it('a node of an older release -> no new metadata, a warning, and the topic is reported as left in place', () => {
+    const context = { ...placing(THREE), nodesBelowVersion: () => [2] }
+    const begun = decided(
+      THREE,
+      decideRestoreChange(context, { restoreId: RESTORE.restoreId, change: BEGIN }),
+    )
+    const image = changesFor(original).reduce((before, change) => commit(before, change), begun)
+    expect(image.metadataVersion).toBeLessThan(EXTENDED_RESTORES_METADATA_VERSION)
+    expect(image.restores.get(RESTORE.restoreId)!.warnings).toEqual([
+      expect.stringContaining('Nodes 2 run an older'),
+    ])
+    expect(inPlace(image)).toEqual(['left'])
   })
 })

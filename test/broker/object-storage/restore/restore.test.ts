@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
-import { NEW, OLD, Site, TIERED } from './site.ts'
+import { restoringPartitions } from '../../../../src/metadata/tiering/decide-restore.ts'
+import { NEW, OLD, Site, TIERED, writeTransactions } from './site.ts'
 
 const COMPACTED = { 'cleanup.policy': 'compact' }
 const error = (code: string, message: string | RegExp) => ({ code, message: expect.stringMatching(message) })
@@ -17,24 +18,6 @@ async function backedUp(nodes = 1) {
 function blockCopies(site: Site, url: string): void {
   site.bucket(url).intercept = ({ operation, key }) =>
     operation === 'put' && /-b-.*\.log$/.test(key) && !/\/0{20}-/.test(key) ? { outcome: 'down' } : undefined
-}
-
-/** Writes a committed and an aborted transaction to the topics, and leaves a third one open. */
-async function writeTransactions(site: Site, topics: readonly string[]): Promise<void> {
-  let isOpen = false
-  const transaction = (value: string, end: () => unknown) =>
-    site.client.transaction(async (tx) => {
-      for (const topic of topics) await site.topic(topic).send(value, { key: value, tx })
-      await end()
-    })
-  await site.done(transaction('committed', () => {}))
-  await expect(site.done(transaction('aborted', () => Promise.reject(new Error('no'))))).rejects.toThrow('no')
-  transaction('open', () => {
-    isOpen = true
-    return new Promise(() => {})
-  }).catch(() => {})
-  await site.virtual.until(() => isOpen)
-  await site.done(transaction('later', () => {}))
 }
 
 describe('the restore of a cluster', () => {
@@ -180,7 +163,7 @@ describe('the restore of a cluster', () => {
     const site = await Site.start({ url: OLD, after: old })
     await site.backUp()
     blockCopies(site, OLD)
-    const { restoreId, status } = await site.restore({ from: OLD }, 'usable')
+    const { restoreId, status } = await site.restore({ from: OLD, download: false }, 'usable')
     expect(status).toBe('copying')
     await expect(site.backUp()).rejects.toMatchObject(error('BACKUP_FAILED', 'restored'))
     await old.done(old.admin.deleteTopic('plain'))
@@ -204,19 +187,20 @@ describe('the restore of a cluster', () => {
     const { old, plain, table } = await backedUp(3)
     const site = await Site.start({ url: NEW, nodes: 3, after: old })
     old.bucket(OLD).faults.delayMs = 100
-    const restoreId = await site.done(site.admin.restores.start({ from: OLD }))
+    const restoreId = await site.done(site.admin.restores.start({ from: OLD, download: false }))
     for (const url of [OLD, NEW])
       Object.assign(site.bucket(url).faults, { failPercent: 5, lostResponsePercent: 5 })
     expect(site.image.topics.size).toBe(0)
     await site.restartAll()
-    expect(await site.done(site.admin.restores.start({ from: `${OLD}/` }))).toBe(restoreId)
+    expect(await site.done(site.admin.restores.start({ from: `${OLD}/`, download: false }))).toBe(restoreId)
     await site.virtual.until(() => site.bucket(NEW).keys(`${site.image.clusterId}/logs/`).length > 0)
     expect(topicNamed(site.image, 'table').partitions[0]!.remoteLog?.source).toMatchObject({ download: true })
     await site.restartAll()
     site.virtual.cluster.node(1).kill()
+    await site.virtual.until(() => restoringPartitions(site.image).length === 0, 120_000)
+    site.virtual.cluster.node(1).start()
     await site.done(site.admin.restores.wait(restoreId))
     old.bucket(OLD).faults.outage = 'down'
-    site.virtual.cluster.node(1).start()
     await site.virtual.until(() =>
       [...site.image.topics.values()].every(({ partitions }) => partitions[0]!.isr.length === 3),
     )
@@ -229,16 +213,17 @@ describe('the restore of a cluster', () => {
     const { old } = await backedUp()
     const site = await Site.start({ url: NEW, after: old })
     const broker = site.virtual.cluster.node(1).server!.broker!
+    const stalls = () => broker.featureProblems.filter(({ code }) => code === 'restore-stalled')
     blockCopies(site, NEW)
-    const { restoreId } = await site.restore({ from: OLD }, 'usable')
-    await site.virtual.until(() => broker.featureProblems.length > 0)
-    expect(broker.featureProblems).toMatchObject([
+    const { restoreId } = await site.restore({ from: OLD, download: false }, 'usable')
+    await site.virtual.until(() => stalls().length > 0)
+    expect(stalls()).toMatchObject([
       { code: 'restore-stalled', message: expect.stringMatching(/(plain|table).*memory:\/\/new/) },
     ])
     site.bucket(NEW).heal()
-    await site.virtual.until(() => broker.featureProblems.length === 0)
+    await site.virtual.until(() => stalls().length === 0)
     expect(await site.done(site.admin.restores.wait(restoreId))).toMatchObject({ status: 'complete' })
-    expect(broker.featureProblems).toEqual([])
+    expect(stalls()).toEqual([])
   })
 
   it('OBJ-26: a cluster with a topic, no backup, or a broker that cannot see it -> refused, and nothing changes', async () => {
@@ -290,7 +275,7 @@ describe('the restore of a cluster', () => {
     for (const key of [old.dataKeys('table')[1]!, ...old.dataKeys('__consumer_offsets')])
       old.bucket(OLD).remove(key)
     const site = await Site.start({ url: NEW, after: old })
-    await expect(site.restore({ from: OLD })).rejects.toMatchObject(
+    await expect(site.restore({ from: OLD, download: false })).rejects.toMatchObject(
       error('REQUEST_TIMED_OUT', /stalled.*Partition \d of .*\.log/),
     )
     const { restoreId, status } = (await site.done(site.admin.restores.list()))[0]!
@@ -389,7 +374,7 @@ describe('the restore of a topic', () => {
   it('OBJ-12: the topic is deleted during the copy -> the restore ends incomplete, and frees the backup', async () => {
     const { old: site, backupId } = await backedUp()
     blockCopies(site, OLD)
-    const { restoreId } = await site.restore({ topic: 'plain', as: 'copy' }, 'usable')
+    const { restoreId } = await site.restore({ topic: 'plain', as: 'copy', download: false }, 'usable')
     await site.done(site.admin.deleteTopic('copy'))
     await expect(site.done(site.admin.restores.wait(restoreId))).rejects.toMatchObject(
       error('RESTORE_REFUSED', 'deleted'),

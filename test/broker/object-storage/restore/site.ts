@@ -138,3 +138,21 @@ export class Site {
     await this.virtual.untilAllReady()
   }
 }
+
+/** Writes a committed and an aborted transaction to the topics, and leaves a third one open. */
+export async function writeTransactions(site: Site, topics: readonly string[]): Promise<void> {
+  let isOpen = false
+  const transaction = (value: string, end: () => unknown) =>
+    site.client.transaction(async (tx) => {
+      for (const topic of topics) await site.topic(topic).send(value, { key: value, tx })
+      await end()
+    })
+  await site.done(transaction('committed', () => {}))
+  await expect(site.done(transaction('aborted', () => Promise.reject(new Error('no'))))).rejects.toThrow('no')
+  transaction('open', () => {
+    isOpen = true
+    return new Promise(() => {})
+  }).catch(() => {})
+  await site.virtual.until(() => isOpen)
+  await site.done(transaction('later', () => {}))
+}

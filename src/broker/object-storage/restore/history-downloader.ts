@@ -1,0 +1,253 @@
+// Downloads restored records that are read in place, once an operator has asked for it. Each replica extends its own log backwards,
+// while the partition serves clients. The leader commits the end when all replicas report the earlier log start.
+import type { TaskRun } from '../../../base/async/task-monitor.ts'
+import { NEVER, type TaskLoop } from '../../../base/async/task-scope.ts'
+import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+import { byteSize } from '../../../base/number-text.ts'
+import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { lacksRemoteEpochs } from '../../../log/remote-part.ts'
+import type { ClusterImage, TopicImage } from '../../../metadata/cluster-image.ts'
+import {
+  type InPlacePartition,
+  type InPlaceTopic,
+  inPlaceTopics,
+} from '../../../metadata/tiering/in-place-history.ts'
+import { downloadableBytes } from '../../../metadata/tiering/restore-space.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { type Offset, partitionKey, type TopicId } from '../../../model/ids.ts'
+import type { RemoteRange } from '../../../model/tiering/remote-log.ts'
+import { RESTORE_STEP_ENTRIES_MAX } from '../../../model/tiering/restore-change.ts'
+import { baseOffsetOf, batchSizeOf, nextOffsetOf } from '../../../record/batch-format.ts'
+import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import { UNKNOWN } from '../../../replication/follower-progress.ts'
+import { RELATIVE_OFFSET_MAX } from '../../../storage/segment/offset-index.ts'
+import type { Partition } from '../../partition/partition.ts'
+import { partitionObjectsOf } from '../reads/partition-objects-of.ts'
+import { restoredBatches } from '../reads/restored-batches.ts'
+import { commitInPlaceChange, type RestoreContext } from './restore-context.ts'
+
+const CHECK_INTERVAL_MS = 250
+const BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 10_000 }
+/** Small objects are joined into segments of about this size. It is also the most work that a restart repeats. */
+const SEGMENT_TARGET_BYTES = 64 * 1024 * 1024
+
+export interface LocalDownload {
+  readonly topic: TopicImage
+  readonly remainingBytes: number
+  readonly problem: string | null
+}
+
+interface Failure {
+  readonly problem: string
+  readonly count: number
+  readonly retryAtMs: number
+}
+
+export class HistoryDownloader {
+  readonly #context: RestoreContext
+  readonly #loop: TaskLoop
+  readonly #log: RateLimitedLog
+  readonly #failures = new Map<TopicId, Failure>()
+  #cached: { readonly topics: ClusterImage['topics']; readonly inPlace: readonly InPlaceTopic[] } | null =
+    null
+  #isChecking = false
+
+  constructor(context: RestoreContext) {
+    this.#context = context
+    this.#log = new RateLimitedLog(context.environment)
+    this.#loop = context.tasks.whenWoken({ name: 'history-download', onError: 'fatal' }, async (run) => {
+      const hasProgressed = await this.#takeTurn(run)
+      this.#isChecking = this.#wanted.length > 0
+      if (!this.#isChecking) return NEVER
+      return hasProgressed ? 0 : CHECK_INTERVAL_MS
+    })
+  }
+
+  onImage(): void {
+    if (!this.#isChecking && this.#wanted.length > 0) this.#loop.wake()
+  }
+
+  /** In the whole cluster. A cluster that has never restored anything pays nothing for this. */
+  get inPlaceTopics(): readonly InPlaceTopic[] {
+    const image = this.#context.image()
+    if (image.restores.size === 0) return []
+    if (this.#cached?.topics !== image.topics)
+      this.#cached = { topics: image.topics, inPlace: inPlaceTopics(image) }
+    return this.#cached.inPlace
+  }
+
+  get downloads(): LocalDownload[] {
+    return this.#wanted.map((wanted) => ({
+      topic: wanted.topic,
+      remainingBytes: this.#remainingBytes(wanted),
+      problem: this.#failures.get(wanted.topic.topicId)?.problem ?? null,
+    }))
+  }
+
+  get #wanted(): InPlaceTopic[] {
+    return this.inPlaceTopics.filter(({ state }) => state === 'downloading')
+  }
+
+  /** Takes one topic at a time, so that each has the free space that it was checked against. Resolves to whether it got further. */
+  async #takeTurn(run: TaskRun): Promise<boolean> {
+    const wanted = this.#wanted
+    const wantedIds = new Set(wanted.map(({ topic }) => topic.topicId))
+    for (const topicId of this.#failures.keys()) if (!wantedIds.has(topicId)) this.#failures.delete(topicId)
+    const { clock } = this.#context.environment
+    for (const download of wanted) {
+      const { topicId, name } = download.topic
+      const failure = this.#failures.get(topicId)
+      if (clock.monotonicMs() < (failure?.retryAtMs ?? 0)) continue
+      try {
+        const hasProgressed = await this.#advance(download)
+        this.#failures.delete(topicId)
+        if (hasProgressed) return true
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        if (this.#context.tasks.isStopped) return false
+        const count = (failure?.count ?? 0) + 1
+        const retryAtMs = clock.monotonicMs() + backoffDelayMs(BACKOFF, count)
+        this.#failures.set(topicId, { problem: error.message, count, retryAtMs })
+        run.recordFailure(error)
+        this.#log.warn('history-download-stalled', { topic: name, reason: error.message })
+      }
+    }
+    return false
+  }
+
+  /** Gives each partition one more segment. A damaged object of one partition does not hold up the others. */
+  async #advance(download: InPlaceTopic): Promise<boolean> {
+    const { topic, partitions } = download
+    await this.#commitFinished(download)
+    const neededBytes = this.#remainingBytes(download)
+    const freeBytes = downloadableBytes(this.#context.spareBytes() ?? Number.POSITIVE_INFINITY)
+    if (neededBytes > freeBytes)
+      throw new VltavaError(
+        'DISK_FULL',
+        `The records need ${byteSize(neededBytes)}, and the disk can spare ${byteSize(freeBytes)}. Add disk space, or move replicas to other brokers.`,
+      )
+    let hasProgressed = false
+    let failure: VltavaError | null = null
+    for (const { partition } of partitions) {
+      const replica = this.#context.registry.find(partitionKey(topic.topicId, partition))
+      if (replica === null || !this.#isWanted(replica)) continue
+      const startOffset = replica.log.localLogStartOffset
+      try {
+        await this.#prependSegment(replica)
+      } catch (error) {
+        if (!(error instanceof VltavaError)) throw error
+        failure ??= new VltavaError(error.code, `Partition ${partition}: ${error.message}`)
+      }
+      hasProgressed ||= replica.log.localLogStartOffset < startOffset
+    }
+    if (failure !== null && !hasProgressed) throw failure
+    return hasProgressed
+  }
+
+  async #prependSegment(replica: Partition): Promise<void> {
+    const { stores, reader, environment, image } = this.#context
+    const { log, topicId, partition } = replica
+    const { remoteRange: range, localLogStartOffset: endOffset } = log
+    if (range === null || endOffset <= range.startOffset || lacksRemoteEpochs(log)) return
+    if (log.hasGap)
+      throw new VltavaError(
+        'CORRUPT_MESSAGE',
+        'Records between the object store and the local log are missing.',
+      )
+    const objects = partitionObjectsOf(stores, image(), topicId, partition)
+    const maxBytes = Math.min(SEGMENT_TARGET_BYTES, log.settings.segmentBytes)
+    const fromOffset = await this.#segmentStart(objects, range, { endOffset, maxBytes })
+    const runs = restoredBatches(
+      { reader, objects, range, cpu: environment.cpu, withoutMarkers: true },
+      fromOffset,
+    )
+    // The log can start inside its first batch.
+    const first = await runs.next()
+    if (first.done === true) return
+    await log.prependHistory({
+      baseOffset: baseOffsetOf(first.value, 0),
+      endOffset,
+      batches: batchesBelow(endOffset, first.value, runs),
+      onPrepended: () => replica.historyPrepended(),
+    })
+  }
+
+  /** Goes back by whole objects, at least one. */
+  async #segmentStart(
+    objects: PartitionObjects,
+    range: RemoteRange,
+    { endOffset, maxBytes }: { readonly endOffset: Offset; readonly maxBytes: number },
+  ): Promise<Offset> {
+    let offset = endOffset
+    for (let sizeBytes = 0; offset > range.startOffset; ) {
+      const object = await this.#context.reader.objectAt(objects, range, offset - 1)
+      sizeBytes += object.sizeBytes
+      const isFull = sizeBytes > maxBytes || endOffset - object.baseOffset > RELATIVE_OFFSET_MAX
+      if (isFull && offset < endOffset) break
+      offset = object.baseOffset
+    }
+    return Math.max(offset, range.startOffset)
+  }
+
+  async #commitFinished({ topic: { topicId }, partitions }: InPlaceTopic): Promise<void> {
+    const finished = partitions
+      .filter((partition) => this.#isOnAllReplicas(topicId, partition))
+      .slice(0, RESTORE_STEP_ENTRIES_MAX)
+      .map(({ partition, leaderEpoch }) => ({ topicId, partition, leaderEpoch }))
+    if (finished.length > 0)
+      await commitInPlaceChange(this.#context, { type: 'finish', partitions: finished })
+  }
+
+  /** A follower that is still empty also starts early enough, so its end counts too. */
+  #isOnAllReplicas(
+    topicId: TopicId,
+    { partition, leaderEpoch, replicas, remoteLog }: InPlacePartition,
+  ): boolean {
+    const { registry, nodeId } = this.#context
+    const leader = registry.find(partitionKey(topicId, partition))?.leader
+    const { startOffset, endOffset } = remoteLog.range
+    if (leader?.leaderEpoch !== leaderEpoch || remoteLog.source !== null) return false
+    const { log, stateMachine } = leader
+    if (log.health.corruptRanges.length > 0) return false
+    const caughtUp = stateMachine.replicasCaughtUpTo(endOffset)
+    return replicas.every((brokerId) => {
+      const start =
+        brokerId === nodeId ? log.localLogStartOffset : stateMachine.followerLogStartOffset(brokerId)
+      return (
+        start !== UNKNOWN &&
+        start <= startOffset &&
+        caughtUp.some(({ id, flushed }) => id === brokerId && flushed)
+      )
+    })
+  }
+
+  #isWanted({ remoteLog, isClosed }: Partition): boolean {
+    return remoteLog?.inPlace === 'downloading' && !isClosed && !this.#context.tasks.isStopped
+  }
+
+  #remainingBytes({ topic, partitions }: InPlaceTopic): number {
+    let bytes = 0
+    for (const { partition, remoteLog } of partitions) {
+      const { startOffset, endOffset, sizeBytes } = remoteLog.range
+      const log = this.#context.registry.find(partitionKey(topic.topicId, partition))?.log
+      const missing = Math.min(endOffset, log?.localLogStartOffset ?? 0) - startOffset
+      if (missing > 0) bytes += Math.ceil((sizeBytes * missing) / (endOffset - startOffset))
+    }
+    return bytes
+  }
+}
+
+/** The objects go on after the start of the local log, which is at a batch boundary. */
+async function* batchesBelow(
+  endOffset: Offset,
+  first: Uint8Array,
+  rest: AsyncIterator<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  for (let run: Uint8Array | undefined = first; run !== undefined; run = (await rest.next()).value) {
+    let at = 0
+    let offset = 0
+    for (; at < run.length && offset < endOffset; at += batchSizeOf(run, at)) offset = nextOffsetOf(run, at)
+    yield run.subarray(0, at)
+    if (offset >= endOffset) return
+  }
+}

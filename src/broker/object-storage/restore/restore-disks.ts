@@ -1,0 +1,76 @@
+// Compares what a restore downloads with the free space that the brokers report.
+import { byteSize } from '../../../base/number-text.ts'
+import { type ClusterImage, mayTakeReplicas } from '../../../metadata/cluster-image.ts'
+import { mustDownload } from '../../../metadata/tiering/restore-step.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import type { DiskBudget, RestoreStep } from '../../../model/tiering/restore-change.ts'
+import type { RestoreState } from '../../../model/tiering/restore-state.ts'
+import { reportRestores } from '../../../protocol/tiering/restore-apis.ts'
+import { activeBrokerIds, type RestoreContext } from './restore-context.ts'
+
+const REPORT_TIMEOUT_MS = 5_000
+
+type Options = Pick<RestoreState, 'download' | 'hasStore'>
+
+/** Leaves out the brokers that are down, or that do not know their free space. */
+export async function measureDisks({ peers, image }: RestoreContext): Promise<DiskBudget['brokers']> {
+  const reports = await Promise.all(
+    activeBrokerIds(image()).map(async (brokerId) => {
+      const { body } = await peers.toBroker(brokerId, reportRestores, {}, { timeoutMs: REPORT_TIMEOUT_MS })
+      return body.spareBytes === undefined ? [] : [{ brokerId, spareBytes: body.spareBytes }]
+    }),
+  )
+  return reports.flat()
+}
+
+/** What one broker may get of the steps' required downloads. They are not placed yet, so it is an even share and one partition more. */
+export function reservedBytes(image: ClusterImage, steps: readonly RestoreStep[], options: Options): number {
+  const brokerCount = Math.max(1, placeableBrokerIds(image).length)
+  const { copiesBytes, singleBytes, largestBytes } = requiredDownloads(steps, options, brokerCount)
+  return Math.min(singleBytes, Math.ceil(copiesBytes / brokerCount) + largestBytes)
+}
+
+/** Refuses only what cannot fit under any placement. Such a restore would fill the disks, and stop the producers of all topics. */
+export async function checkRequiredSpace(
+  context: RestoreContext,
+  steps: readonly RestoreStep[],
+  options: Options,
+): Promise<void> {
+  const brokerIds = placeableBrokerIds(context.image())
+  const { copiesBytes, largestBytes } = requiredDownloads(steps, options, brokerIds.length)
+  if (copiesBytes === 0) return
+  const disks = (await measureDisks(context)).filter(({ brokerId }) => brokerIds.includes(brokerId))
+  if (disks.length < brokerIds.length) return
+  const spare = disks.map(({ spareBytes }) => spareBytes)
+  const totalBytes = spare.reduce((sum, bytes) => sum + bytes, 0)
+  if (copiesBytes <= totalBytes && largestBytes <= Math.max(...spare)) return
+  const withStore = options.download ? ', or restore without --download' : ''
+  throw new VltavaError(
+    'RESTORE_REFUSED',
+    `The restore must download ${byteSize(copiesBytes)} for all replicas, and ${byteSize(largestBytes)} for the largest one. ` +
+      `The brokers have ${byteSize(totalBytes)} above their disk reserves. Add disk space` +
+      `${options.hasStore ? withStore : ', or set remote.storage.url so that topics can stay in the object store'}.`,
+  )
+}
+
+function placeableBrokerIds({ brokers }: ClusterImage): number[] {
+  return [...brokers.values()].filter(mayTakeReplicas).map(({ brokerId }) => brokerId)
+}
+
+function requiredDownloads(
+  steps: readonly RestoreStep[],
+  options: Options,
+  brokerCount: number,
+): Record<'copiesBytes' | 'singleBytes' | 'largestBytes', number> {
+  const sizes = { copiesBytes: 0, singleBytes: 0, largestBytes: 0 }
+  for (const part of steps.flatMap((step) => (step.type === 'topics' ? step.topics : []))) {
+    if (!mustDownload(options, part)) continue
+    for (const { range } of part.partitions) {
+      sizes.copiesBytes +=
+        range.sizeBytes * Math.min(brokerCount, part.replicationFactor + part.observerCount)
+      sizes.singleBytes += range.sizeBytes
+      sizes.largestBytes = Math.max(sizes.largestBytes, range.sizeBytes)
+    }
+  }
+  return sizes
+}

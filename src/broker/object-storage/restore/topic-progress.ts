@@ -1,0 +1,197 @@
+// Brings back the progress of one topic's groups and queues: it replays the backup's `__consumer_offsets`, and sends each group's part
+// to its coordinator. The topic is created only afterwards, so a broker that takes over simply does it all again.
+import { forEachConcurrently } from '../../../base/async/for-each-concurrently.ts'
+import type { GroupRecord } from '../../../groups/group-records.ts'
+import { decodeRecord, encodeRecord } from '../../../groups/record-format.ts'
+import { progressRecords } from '../../../groups/restored-progress.ts'
+import { throwIfDenied } from '../../../guard/acl/native-policy.ts'
+import { type Permissions, UNRESTRICTED } from '../../../guard/acl/permissions.ts'
+import { queueConfigOf } from '../../../metadata/settings/share-group-configs.ts'
+import { nameList } from '../../../metadata/tiering/decide-restore.ts'
+import type { ErrorName } from '../../../model/error-codes.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import { OFFSETS_TOPIC } from '../../../model/group-names.ts'
+import { deadLetterTopicOf } from '../../../model/queues/queue-config.ts'
+import type { BackupPartition } from '../../../model/tiering/backup-partition.ts'
+import {
+  RESTORE_GROUP_NAMES_MAX,
+  RESTORE_MESSAGE_MAX_CHARACTERS,
+  type RestoredGroups,
+  type RestoreState,
+} from '../../../model/tiering/restore-state.ts'
+import type { RequestOf } from '../../../protocol/api.ts'
+import {
+  PROGRESS_RECORDS_PER_REQUEST_MAX,
+  restoreGroupProgress,
+} from '../../../protocol/tiering/restore-apis.ts'
+import { forEachBatch } from '../../../record/batch-reader.ts'
+import type { BackupContents } from '../../../remote/backups/backup-format.ts'
+import { PartitionObjects } from '../../../remote/log/partition-objects.ts'
+import { partitionDirectory } from '../../../tiering/object-names.ts'
+import { GROUP_COORDINATOR_TOPIC } from '../../cluster/coordinator-topic.ts'
+import { GroupReplay } from '../../groups/group-replay.ts'
+import { restoredBatches } from '../reads/restored-batches.ts'
+import type { RestoreContext } from './restore-context.ts'
+
+const REQUEST_TIMEOUT_MS = 10_000
+/** A request can exceed it by one record, which has at most one snapshot of a share partition. */
+const REQUEST_MAX_BYTES = 1024 * 1024
+const CONCURRENT_GROUPS = 8
+/** The group has become one of the other kind, is at a limit, or would read its own dead letters. */
+const GROUP_REFUSALS: readonly ErrorName[] = [
+  'INCONSISTENT_GROUP_PROTOCOL',
+  'GROUP_MAX_SIZE_REACHED',
+  'INVALID_CONFIG',
+]
+const UNREADABLE: readonly ErrorName[] = ['REMOTE_OBJECT_DAMAGED', 'INVALID_RECORD']
+
+type ProgressRequest = RequestOf<typeof restoreGroupProgress>
+
+interface Source extends Pick<RestoreState, 'url' | 'clusterId'> {
+  readonly topic: NonNullable<RestoreState['topic']>
+  readonly contents: BackupContents
+}
+
+interface GroupProgress {
+  readonly groupId: string
+  readonly records: readonly GroupRecord[]
+}
+
+/** Throws unless the caller could set this progress itself: by committing offsets, or by joining the queue with its options. */
+export async function authorizeProgress(
+  context: RestoreContext,
+  source: Source,
+  permissions: Permissions,
+): Promise<void> {
+  if (permissions === UNRESTRICTED) return
+  for (const partition of offsetsPartitions(source))
+    for (const { groupId, records } of await readProgress(context, source, partition)) {
+      throwIfDenied(
+        permissions.check('read', 'group', groupId) ?? permissions.check('read', 'topic', source.topic.name),
+      )
+      const [first] = records
+      if (first?.type !== 'share-topic' || first.value === null) continue
+      const config = queueConfigOf(context.settings.groups, context.image().groupConfigs.get(groupId))
+      const deadLetterTopic = deadLetterTopicOf(first.value.options, config)
+      if (deadLetterTopic !== null) throwIfDenied(permissions.check('write', 'topic', deadLetterTopic))
+    }
+}
+
+/** Reports what can never be restored as a warning, and throws what a retry may overcome. */
+export async function restoreTopicProgress(
+  context: RestoreContext,
+  source: Source,
+): Promise<{ readonly groups: RestoredGroups; readonly warnings: readonly string[] }> {
+  const restored: string[] = []
+  const refused = new Map<string, string>()
+  let damage: string | null = null
+  for (const partition of offsetsPartitions(source)) {
+    const groups = await readProgress(context, source, partition).catch((error: unknown) => {
+      damage = messageIfOneOf(UNREADABLE, error)
+      return []
+    })
+    await forEachConcurrently(groups, CONCURRENT_GROUPS, async (progress) => {
+      try {
+        await sendProgress(context, source, progress)
+        restored.push(progress.groupId)
+      } catch (error) {
+        refused.set(progress.groupId, messageIfOneOf(GROUP_REFUSALS, error))
+      }
+    })
+  }
+  const warnings: string[] = []
+  if (damage !== null)
+    warnings.push(
+      `Some groups may lack their progress, because the backup of ${OFFSETS_TOPIC} is damaged: ${damage}`,
+    )
+  if (refused.size > 0)
+    warnings.push(
+      `The progress of these groups was not restored: ${nameList([...refused.keys()])}. ${[...refused.values()][0]}`,
+    )
+  return {
+    groups: { count: restored.length, names: restored.sort().slice(0, RESTORE_GROUP_NAMES_MAX) },
+    warnings: warnings.map((text) => text.slice(0, RESTORE_MESSAGE_MAX_CHARACTERS)),
+  }
+}
+
+/** The coordinator's side. */
+export async function storeProgress(
+  { groups, whenApplied }: RestoreContext,
+  { groupId, topicId, metadataOffset, records }: ProgressRequest,
+): Promise<void> {
+  await whenApplied(metadataOffset, REQUEST_TIMEOUT_MS / 2)
+  const decoded = records.flatMap((bytes) => decodeRecord(bytes) ?? [])
+  await groups.shareGroups.restoreProgress(groupId, topicId, decoded)
+}
+
+function messageIfOneOf(codes: readonly ErrorName[], error: unknown): string {
+  if (error instanceof VltavaError && codes.includes(error.code)) return error.message
+  throw error
+}
+
+function offsetsPartitions({ contents }: Source): BackupPartition[] {
+  const offsetsTopicId = contents.image.topicIds.get(OFFSETS_TOPIC)
+  return contents.partitions.filter(({ topicId }) => topicId === offsetsTopicId)
+}
+
+/** Holds the groups of one partition in memory, as their coordinator did. */
+async function readProgress(
+  { stores, reader, environment, tasks }: RestoreContext,
+  { url, clusterId, topic, contents }: Source,
+  { topicId, partition, range }: BackupPartition,
+): Promise<GroupProgress[]> {
+  const directory = partitionDirectory(clusterId, topicId, partition)
+  const objects = new PartitionObjects({ store: stores.open(url), directory })
+  const replay = new GroupReplay()
+  for await (const bytes of restoredBatches({ reader, objects, range, cpu: environment.cpu })) {
+    if (tasks.isStopped) throw new VltavaError('SHUTTING_DOWN')
+    forEachBatch(bytes, (position, sizeBytes) =>
+      replay.addBatch(bytes.subarray(position, position + sizeBytes)),
+    )
+    replay.flush()
+  }
+  const originalId = contents.image.topicIds.get(topic.originalName)!
+  const ranges = contents.partitions
+    .filter((each) => each.topicId === originalId)
+    .sort((a, b) => a.partition - b.partition)
+    .map((each) => each.range)
+  const topics = { source: { name: topic.originalName, topicId: originalId, ranges }, target: topic }
+  return Array.from(replay.groups, ([groupId, stored]) => ({
+    groupId,
+    records: progressRecords(groupId, stored, topics),
+  })).filter(({ records }) => records.length > 0)
+}
+
+async function sendProgress(
+  { groups, peers, image }: RestoreContext,
+  { topic: { topicId } }: Source,
+  { groupId, records }: GroupProgress,
+): Promise<void> {
+  // A cluster without groups has yet to create their topic.
+  await groups.offsetsPartitionOf(groupId)
+  for (const chunk of requestChunks(records))
+    await peers.toCoordinator(
+      { topic: GROUP_COORDINATOR_TOPIC, key: groupId },
+      restoreGroupProgress,
+      { groupId, topicId, metadataOffset: image().metadataOffset, records: chunk },
+      { timeoutMs: REQUEST_TIMEOUT_MS },
+    )
+}
+
+/** Each request of a queue starts with its options, which tell the coordinator the kind of the group. */
+function* requestChunks(records: readonly GroupRecord[]): Iterable<ProgressRequest['records']> {
+  const encoded = records.map(encodeRecord).map(({ key, value }) => ({ key, value: value! }))
+  const header = encoded.splice(0, records[0]?.type === 'share-topic' ? 1 : 0)
+  let chunk = [...header]
+  let sizeBytes = 0
+  for (const record of encoded) {
+    if (chunk.length === PROGRESS_RECORDS_PER_REQUEST_MAX || sizeBytes >= REQUEST_MAX_BYTES) {
+      yield chunk
+      chunk = [...header]
+      sizeBytes = 0
+    }
+    chunk.push(record)
+    sizeBytes += record.key.length + record.value.length
+  }
+  yield chunk
+}

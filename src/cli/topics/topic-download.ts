@@ -1,0 +1,59 @@
+import type { Command } from 'commander'
+import { operand } from '../../base/printable.ts'
+import type { InPlaceHistory } from '../../client/admin/backups/restore-types.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { examples } from '../terminal/help-text.ts'
+import { formatByteSize, plural } from '../terminal/output.ts'
+import { ProgressLine } from '../terminal/progress-line.ts'
+import { EXIT, printToStderr, type RunAction, type Terminal } from '../terminal/terminal.ts'
+
+interface DownloadOptions extends CommonOptions {
+  readonly detach?: boolean
+  readonly cancel?: boolean
+}
+
+export function addDownloadCommand(command: Command, terminal: Terminal, run: RunAction): void {
+  withConnectionOptions(command.argument('<topic>', 'the name of the topic'))
+    .description('download restored records that are only in the object store to all replicas')
+    .option('--detach', 'do not wait for the download')
+    .option('--cancel', 'stop the download, and keep the records in the object store')
+    .addHelpText('after', '\nThe topic stays available. The download goes on if you interrupt the command.')
+    .addHelpText('after', examples('vltava topic download orders'))
+    .action((name: string, options: DownloadOptions) => run(() => download(name, options, terminal)))
+}
+
+export function inPlaceText({
+  topic,
+  state,
+  sizeBytes,
+}: Pick<InPlaceHistory, 'topic' | 'state' | 'sizeBytes'>): string {
+  const where = `Topic ${topic} has ${formatByteSize(sizeBytes)} of restored records that are only in the object store.`
+  const action = state === 'downloading' ? 'Follow their download' : 'Download them'
+  return `${where} ${action} with: vltava topic download ${operand(topic)}`
+}
+
+async function download(name: string, options: DownloadOptions, terminal: Terminal): Promise<number> {
+  const outcome = await withClient(options, terminal, async ({ admin: { restores } }) => {
+    if (options.cancel === true) {
+      await restores.keepInPlace(name)
+      return `Restored records of ${name} that are only in the object store stay there.`
+    }
+    await restores.download(name)
+    if (options.detach === true)
+      return '"vltava restore --status" lists the topic until its download has ended.'
+    let last: InPlaceHistory | undefined
+    const line = new ProgressLine(terminal, () =>
+      last === undefined
+        ? ''
+        : `downloading: ${plural(last.partitionCount, 'partition')} and ${formatByteSize(last.remainingBytes)} left`,
+    )
+    const onProgress = (now: InPlaceHistory): void => {
+      if (now.problem !== null && !last?.problem) line.printLine(`Waiting: ${now.problem}`)
+      last = now
+    }
+    await restores.waitForDownload(name, { onProgress }).finally(() => line.end())
+    return `Topic ${name} reads no restored records from the object store.`
+  })
+  printToStderr(terminal, outcome)
+  return EXIT.done
+}

@@ -1,0 +1,171 @@
+import { describe, expect, it } from 'vitest'
+import { topicNamed } from '../../../../src/metadata/cluster-image.ts'
+import { NEW, OLD, Site, TIERED, writeTransactions } from './site.ts'
+
+const error = (code: string, message: string | RegExp) => ({ code, message: expect.stringMatching(message) })
+
+function findings(site: Site) {
+  return site.virtual.cluster.nodes
+    .flatMap((node) => (node.isReady ? node.server!.broker!.featureProblems : []))
+    .filter(({ code }) => code.startsWith('history-'))
+}
+
+/** Leaves each broker this much free space above its reserve. */
+async function limitDisks(site: Site, spareBytes: number): Promise<void> {
+  for (const {
+    disk: { fileSystem },
+  } of site.virtual.cluster.nodes) {
+    const { totalBytes, availableBytes } = await site.done(fileSystem.space('/'))
+    fileSystem.capacityBytes = Math.ceil((totalBytes - availableBytes + spareBytes) / 0.95)
+  }
+  await site.virtual.pass(2_000)
+}
+
+async function fillLarge(site: Site, name: string): Promise<void> {
+  await site.done(site.admin.createTopic({ name }))
+  for (let i = 0; i < 4; i++) await site.send(name, `${i}`.padEnd(250_000, '.'))
+}
+
+/** Without the store and without caches. */
+async function expectOnEachReplica(site: Site, topic: string, expected: unknown): Promise<void> {
+  for (const url of [OLD, NEW]) site.bucket(url).faults.outage = 'down'
+  await site.restartAll()
+  const partition = () => topicNamed(site.image, topic).partitions[0]!
+  await site.virtual.until(() => partition().isr.length === partition().replicas.length)
+  for (const replica of partition().replicas) {
+    await site.done(site.admin.electLeaders({ topic, election: { kind: 'replica', replica } }))
+    expect(await site.read(topic), `broker ${replica}`).toEqual(expected)
+  }
+}
+
+describe('the download of a restored topic', () => {
+  it('by default, with a power loss and a broker that stays down -> complete only once every replica has it', async () => {
+    const site = await Site.start({ url: OLD, nodes: 3 })
+    await site.fill('plain')
+    const before = await site.read('plain')
+    const backupId = await site.backUp()
+    site.bucket(OLD).faults.delayMs = 200
+    const restoreId = await site.done(site.admin.restores.start({ topic: 'plain', as: 'copy' }))
+    await site.virtual.until(() => site.image.topicIds.has('copy'))
+    await site.restartAll()
+    const down = site.virtual.cluster.node(topicNamed(site.image, 'copy').partitions[0]!.leader ?? 1)
+    down.kill()
+    await site.done(site.admin.restores.wait(restoreId, { until: 'usable' }))
+    await expect(
+      site.done(site.admin.restores.wait(restoreId, { stallTimeoutMs: 2_000 })),
+    ).rejects.toMatchObject(error('REQUEST_TIMED_OUT', /replica on broker \d, which is down/))
+    await expect(site.done(site.admin.backups.delete(backupId))).rejects.toThrow(restoreId)
+    down.start()
+    await site.done(site.admin.restores.wait(restoreId))
+    expect(findings(site)).toEqual([])
+    await expectOnEachReplica(site, 'copy', before)
+  })
+
+  it('two topics that fit only one at a time -> one stays in place and is reported, until the remedy downloads it', async () => {
+    const old = await Site.start({ url: OLD })
+    await fillLarge(old, 'a')
+    await fillLarge(old, 'b')
+    await old.fill('tiered', TIERED)
+    const before = await old.read('b')
+    await old.backUp()
+    const site = await Site.start({ url: NEW, after: old })
+    await limitDisks(site, 1_800_000)
+    await expect(site.restore({ from: OLD, download: true })).rejects.toMatchObject(
+      error('RESTORE_REFUSED', 'without --download'),
+    )
+    const { warnings } = await site.restore({ from: OLD })
+    expect(warnings).toEqual([expect.stringMatching(/do not fit.*: b\./)])
+    expect(findings(site)).toMatchObject([{ code: 'history-in-place', command: 'topic download b' }])
+    expect((await site.done(site.admin.describeTopic('b'))).partitions[0]!.tiers).toMatchObject({
+      inPlace: 'left',
+    })
+    await expect(site.done(site.admin.restores.download('tiered'))).rejects.toMatchObject(
+      error('INVALID_CONFIG', 'is tiered'),
+    )
+
+    const { restores } = site.admin
+    await site.done(restores.download('b'))
+    await expect(site.done(restores.waitForDownload('b', { stallTimeoutMs: 1_000 }))).rejects.toThrow(
+      'Add disk space',
+    )
+    expect(findings(site).map(({ code }) => code)).toContain('history-download-stalled')
+    await site.done(restores.keepInPlace('b'))
+    expect(findings(site)).toMatchObject([{ code: 'history-in-place', severity: 'notice' }])
+    await limitDisks(site, 5_000_000)
+    await site.done(restores.download('b'))
+    await site.done(restores.waitForDownload('b'))
+    expect([findings(site), await site.done(restores.listInPlace())]).toEqual([[], []])
+    await expectOnEachReplica(site, 'b', before)
+  })
+
+  it('a cluster with neither a store nor the space -> refused before anything changes', async () => {
+    const old = await Site.start({ url: OLD })
+    await fillLarge(old, 'a')
+    await old.backUp()
+    const site = await Site.start({ url: null, after: old })
+    await limitDisks(site, 500_000)
+    await expect(site.restore({ from: OLD })).rejects.toMatchObject(
+      error('RESTORE_REFUSED', 'set remote.storage.url'),
+    )
+    expect([site.image.restores.size, site.pins]).toEqual([0, []])
+  })
+
+  it.each([1, 4, 7])(
+    'later, with new records, a deletion and a power loss after %i objects -> every replica has the same log',
+    async (readCount) => {
+      const site = await Site.start({ url: OLD, nodes: 3 })
+      await site.fill('plain', { 'segment.bytes': '1024' })
+      await site.done(site.topic('plain').sendAll(['x', 'y', 'z'].map((value) => ({ value }))))
+      await writeTransactions(site, ['plain'])
+      const backupId = await site.backUp()
+      await site.restore({ topic: 'plain', as: 'copy', download: false })
+      await site.done(site.admin.backups.delete(backupId))
+      await site.send('copy', 'before the download')
+      await site.restartAll()
+      const read = new Set<string>()
+      site.bucket(OLD).intercept = ({ operation, key, nodeId }) => {
+        if (operation !== 'get' || !key.endsWith('.log')) return undefined
+        if (read.size < readCount) read.add(`${nodeId} ${key}`)
+        return read.has(`${nodeId} ${key}`) ? undefined : { outcome: 'down' }
+      }
+      await site.done(site.admin.restores.download('copy'))
+      await site.virtual.until(() => read.size === readCount)
+      await site.restartAll()
+      await site.send('copy', 'during the download')
+      await site.done(
+        site.admin.deleteRecords({ topic: 'copy', partition: 0, before: readCount === 7 ? 13 : readCount }),
+      )
+      site.bucket(OLD).heal()
+      const expected = await site.read('copy')
+      expect(expected.slice(-4).map(({ value }) => value)).toEqual([
+        'committed',
+        'later',
+        'before the download',
+        'during the download',
+      ])
+      await site.done(site.admin.restores.waitForDownload('copy'))
+      expect(await site.read('copy')).toEqual(expected)
+      await site.virtual.until(() => site.dataKeys('copy').length === 0)
+      await expectOnEachReplica(site, 'copy', expected)
+    },
+  )
+
+  it('later, while a replica is down -> the objects stay until it has the records too', async () => {
+    const site = await Site.start({ url: OLD, nodes: 3 })
+    await site.fill('plain')
+    await site.backUp()
+    await site.restore({ topic: 'plain', as: 'copy', download: false })
+    const { leader, replicas } = topicNamed(site.image, 'copy').partitions[0]!
+    const follower = site.virtual.cluster.node(replicas.find((brokerId) => brokerId !== leader)!)
+    await site.send('copy', 'new')
+    const expected = await site.read('copy')
+    follower.kill()
+    await site.done(site.admin.restores.download('copy'))
+    await expect(
+      site.done(site.admin.restores.waitForDownload('copy', { stallTimeoutMs: 5_000 })),
+    ).rejects.toThrow('which is down')
+    follower.start()
+    await site.done(site.admin.restores.waitForDownload('copy'))
+    await expectOnEachReplica(site, 'copy', expected)
+  })
+})
