@@ -26,6 +26,7 @@ export const RECEIVERS: Readonly<Record<string, string>> = {
   QueueAdmin: 'admin.queues',
   QuorumAdmin: 'admin.quorum',
   QuotaAdmin: 'admin.quotas',
+  RestoreAdmin: 'admin.restores',
   ScenarioCluster: 'sim.cluster',
   Simulation: 'sim',
   TimerAdmin: 'admin.timers',
@@ -161,12 +162,12 @@ export const PAGES: readonly Page[] = [
   },
   {
     file: 'admin-backups.md',
-    title: 'Admin for backups',
-    purpose: 'Create, list, verify and delete backups, and take over the object store.',
+    title: 'Admin for backups and restores',
+    purpose: 'Create, verify and delete backups, restore from them, and take over the object store.',
     intro:
-      '`client.admin.backups` does from code what `vltava backup` does from a shell, and `client.admin.store` what `vltava store` does.',
-    sources: /^src\/client\/admin\/backups\/(backup|store)/,
-    main: ['BackupAdmin', 'StoreAdmin'],
+      '`client.admin.backups`, `restores` and `store` do from code what `vltava backup`, `vltava restore` and `vltava store` do from a shell.',
+    sources: /^src\/client\/admin\/backups\//,
+    main: ['BackupAdmin', 'RestoreAdmin', 'StoreAdmin'],
   },
   {
     file: 'admin-transactions.md',

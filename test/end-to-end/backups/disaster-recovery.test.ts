@@ -32,9 +32,6 @@ async function start(store: string): Promise<LocalCluster> {
     'remote.storage.url': store,
     'remote.log.manager.task.interval.ms': '100',
     'offsets.topic.num.partitions': '2',
-    // The restored group waits this long for the member that it had at the cut.
-    'group.consumer.session.timeout.ms': '5000',
-    'group.consumer.heartbeat.interval.ms': '500',
     'transaction.state.log.num.partitions': '2',
   }
   const cluster = await startCluster('disaster', { settings })

@@ -1,7 +1,9 @@
 // Restores a backup into a new cluster, under faults of that cluster and of the store, and compares it with the cut.
+
 import { isInternalTopicName } from '../../../src/model/topic-name.ts'
 import type { FaultName } from '../../../src/testing/cluster/faults.ts'
 import { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
+import { randomChance } from '../../../src/testing/process/random-choices.ts'
 import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
 import { Nemesis } from '../../../src/testing/simulation/nemesis.ts'
 import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
@@ -80,8 +82,9 @@ export class RestoredCluster {
     // The coordinators write to the internal topics at once.
     const cuts = allCuts.filter(({ log }) => !isInternalTopicName(log.model.topic))
     await this.#awaitHealthy()
+    const download = randomChance(this.#context.random('restored in place'), 50) ? false : null
     const restoreId = await this.#eventually(() =>
-      restores.start({ from: STORE_URL, backupId, configs: KEEPS_RECORDS }),
+      restores.start({ from: STORE_URL, backupId, configs: KEEPS_RECORDS, download }),
     )
     const useEarly = async (): Promise<void> => {
       await this.#eventually(() => restores.wait(restoreId, { until: 'usable', ...LIMIT }))
@@ -89,6 +92,10 @@ export class RestoredCluster {
       await Promise.all(
         cuts.filter(({ log }) => log.model.topic === ORDERS).map((cut) => this.#checkWrite(cut)),
       )
+      for (const { topic } of await this.#eventually(() => restores.listInPlace(LIMIT))) {
+        await this.#eventually(() => restores.download(topic, LIMIT))
+        await this.#eventually(() => restores.waitForDownload(topic, LIMIT))
+      }
     }
     await Promise.all([useEarly(), this.#injectFaults()])
     await this.#eventually(() => restores.wait(restoreId, LIMIT))

@@ -65,6 +65,7 @@ describe('the download of a restored topic', () => {
     const old = await Site.start({ url: OLD })
     await fillLarge(old, 'a')
     await fillLarge(old, 'b')
+    await old.send('b', 'larger'.padEnd(1_000, '.'))
     await old.fill('tiered', TIERED)
     const before = await old.read('b')
     await old.backUp()
@@ -145,7 +146,6 @@ describe('the download of a restored topic', () => {
       ])
       await site.done(site.admin.restores.waitForDownload('copy'))
       expect(await site.read('copy')).toEqual(expected)
-      await site.virtual.until(() => site.dataKeys('copy').length === 0)
       await expectOnEachReplica(site, 'copy', expected)
     },
   )
@@ -166,6 +166,7 @@ describe('the download of a restored topic', () => {
     ).rejects.toThrow('which is down')
     follower.start()
     await site.done(site.admin.restores.waitForDownload('copy'))
+    await site.virtual.until(() => site.dataKeys('copy').length === 0)
     await expectOnEachReplica(site, 'copy', expected)
   })
 })

@@ -124,9 +124,10 @@ describe('the groups of a restored topic', () => {
     const seen = { readers: [] as string[], workers: [] as string[] }
     const running = [
       site.topic('t').consume('readers', ({ value }) => void seen.readers.push(value), {
+        from: 'beginning',
         consumer: { waitForTopics: true },
       }),
-      site.topic('t').work('workers', ({ value }) => void seen.workers.push(value)),
+      site.topic('t').work('workers', ({ value }) => void seen.workers.push(value), { from: 'beginning' }),
     ]
     const untilSeen = (value: string) =>
       site.virtual.until(() => seen.readers.includes(value) && seen.workers.includes(value), 60_000)
