@@ -14,6 +14,7 @@ import {
   recoverPartition,
   waitsFor,
 } from '../metadata/decisions/decide-unclean-recovery.ts'
+import type { Decision, DecisionContext } from '../metadata/decisions/decision.ts'
 import type { ElectLeadersResult } from '../metadata/decisions/election-results.ts'
 import type { TopicAndPartitionImage } from '../metadata/partition-change.ts'
 import { type LogSurvey, replicaLogs } from '../metadata/replica-logs.ts'
@@ -24,8 +25,11 @@ import type { RequestOf, ResponseOf } from '../protocol/api.ts'
 import type { electLeaders } from '../protocol/elect-leaders.ts'
 import { wireErrorOrNone } from '../protocol/error-schema.ts'
 import type { electUncleanLeaders, planUncleanElections } from '../protocol/unclean-elections.ts'
-import type { Controller } from './controller.ts'
-import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
+import {
+  COMMAND_TIMEOUT_MS,
+  type ControllerEnvironment,
+  type ControllerSettings,
+} from './controller-environment.ts'
 import { type LogSurveyOptions, surveyLogs } from './log-survey.ts'
 
 /** A survey takes at most this long, and at most half of its request's timeout. */
@@ -34,10 +38,20 @@ const SURVEY_MAX_MS = 2_000
 const RECHECK_MS = 500
 const RECHECK_MAX_MS = 10_000
 
+type RunCommand = <Response>(
+  decide: (context: DecisionContext) => Decision<Response>,
+  timeoutMs: number,
+) => Promise<Response>
+
 export interface UncleanElectionsOptions extends Pick<LogSurveyOptions, 'sessions'> {
   readonly environment: Pick<ControllerEnvironment, 'clock' | 'log' | 'process'>
   readonly settings: Pick<ControllerSettings, 'uncleanElectionWaitMs'>
-  readonly controller: Pick<Controller, 'image' | 'run' | 'runNonIdempotent'>
+  readonly controller: {
+    /** The committed metadata. */
+    readonly image: ClusterImage
+    readonly run: RunCommand
+    readonly runNonIdempotent: RunCommand
+  }
 }
 
 export class UncleanElections {
@@ -146,12 +160,17 @@ export class UncleanElections {
       const { survey } = await this.#survey(page, Number.POSITIVE_INFINITY)
       if (this.#tasks.isStopped) return NEVER
       const surveyed = new Set(page.map(waitKey))
-      await controller.run((context) => ({
-        records: [...recoverablePartitions(context.image)]
-          .filter((target) => surveyed.has(waitKey(target)))
-          .flatMap((target) => recoverPartition(context, target, { survey, ...this.#waitOf(target) }) ?? []),
-        response: null,
-      }))
+      await controller.run(
+        (context) => ({
+          records: [...recoverablePartitions(context.image)]
+            .filter((target) => surveyed.has(waitKey(target)))
+            .flatMap(
+              (target) => recoverPartition(context, target, { survey, ...this.#waitOf(target) }) ?? [],
+            ),
+          response: null,
+        }),
+        COMMAND_TIMEOUT_MS,
+      )
     }
     if (targets.length === 0) return NEVER
     const newestMs = [...this.#recoverableSinceMs.values()].reduce((a, b) => Math.max(a, b))
