@@ -43,7 +43,7 @@ describe('the record of damage', () => {
     [30, undefined],
   ])('10 to 29 are lost, with a copy from 20 on, and the log now starts at %i -> %j', (start, expected) => {
     const left = damageWithin(
-      { damaged: [], lost: [span(10, 30)], resumeOffset: 20, problem: '' },
+      { damaged: [], lost: [span(10, 30)], resumeOffset: 20, hasUnaskedReplica: false, problem: '' },
       span(start, 99),
     )
     expect(left && { damaged: left.damaged, lost: left.lost }).toEqual(expected)

@@ -18,7 +18,7 @@ import type { MetadataRecord } from '../metadata-records.ts'
 type Report<Type extends DamageReport['type']> = Extract<DamageReport, { readonly type: Type }>
 type LogReport = Extract<DamageReport, TopicPartition>
 
-const NO_DAMAGE: LogDamage = { damaged: [], lost: [], resumeOffset: 0, problem: '' }
+const NO_DAMAGE: LogDamage = { damaged: [], lost: [], resumeOffset: 0, hasUnaskedReplica: false, problem: '' }
 
 export function decideDamageReport(
   context: DecisionContext,
@@ -65,7 +65,8 @@ function logRecords(context: DecisionContext, report: LogReport): MetadataRecord
 }
 
 function changedDamage(damage: LogDamage, report: LogReport): LogDamage {
-  if (report.type === 'log-retry') return { ...damage, damaged: [...damage.damaged, ...damage.lost] }
+  if (report.type === 'log-retry')
+    return { ...damage, damaged: [...damage.damaged, ...damage.lost], hasUnaskedReplica: false }
   if (report.type === 'log-damaged') {
     const damaged = [...damage.damaged, ...subtract(report.ranges, damage.lost)]
     return { ...damage, damaged, problem: damage.problem || report.problem }
@@ -75,6 +76,7 @@ function changedDamage(damage: LogDamage, report: LogReport): LogDamage {
     damaged: subtract(damage.damaged, [report.examined]),
     lost,
     resumeOffset: resumeOffsetOf(lost.at(-1)?.endOffset ?? 0, damage, report),
+    hasUnaskedReplica: damage.hasUnaskedReplica || report.hasUnaskedReplica,
     problem: report.problem ?? damage.problem,
   }
 }

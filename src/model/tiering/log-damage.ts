@@ -1,6 +1,6 @@
 // What the cluster metadata holds about the missing and corrupt objects of a tiered partition. It lists offsets and not objects, so
 // its size is bounded however many objects are affected (docs/adr/0069-damage-is-recorded-and-repaired.md).
-import { type Infer, list, struct, text } from '../../schema/schema.ts'
+import { boolean, type Infer, list, struct, text } from '../../schema/schema.ts'
 import { offsetSchema } from '../id-schemas.ts'
 import {
   intersection,
@@ -23,6 +23,8 @@ export const logDamageSchema = struct({
   lost: offsetRangesSchema,
   /** The lost offsets from here on still have a copy. Deleting the records before it ends the loss. */
   resumeOffset: offsetSchema,
+  /** Whether a replica was down during the search for copies, and so may have one. */
+  hasUnaskedReplica: boolean(),
   /** Names one of the objects, and what is wrong with it. */
   problem: damageProblemSchema,
 })
@@ -43,5 +45,5 @@ export function damageWithin(damage: LogDamage | undefined, range: OffsetRange):
   const damaged = clip(isRestRepairable ? [...damage.damaged, ...damage.lost] : damage.damaged)
   const lost = isRestRepairable ? [] : clip(damage.lost)
   if (damaged.length + lost.length === 0) return undefined
-  return { damaged, lost, resumeOffset: lost.length === 0 ? 0 : damage.resumeOffset, problem: damage.problem }
+  return { ...damage, damaged, lost, ...(lost.length === 0 && { resumeOffset: 0, hasUnaskedReplica: false }) }
 }

@@ -1,5 +1,5 @@
 // The background check of the object store in the cluster metadata, and the reports of damage that brokers send to the controller.
-import { type Infer, integer, nullable, struct, union } from '../../schema/schema.ts'
+import { boolean, type Infer, integer, nullable, struct, union } from '../../schema/schema.ts'
 import { metadataOffsetSchema, offsetSchema, partitionIndexSchema, topicIdSchema } from '../id-schemas.ts'
 import { backupFindingsSchema } from './backup-damage.ts'
 import { backupIdSchema } from './backup-state.ts'
@@ -55,6 +55,8 @@ export const damageReportSchema = union({
     lost: offsetRangesSchema,
     /** The lost offsets from here on have a copy. */
     resumeOffset: offsetSchema,
+    /** Whether a replica that may have them was down. */
+    hasUnaskedReplica: boolean(),
     /** Names a lost object; null if there is none. */
     problem: nullable(damageProblemSchema),
   }),

@@ -51,6 +51,12 @@ export class TierInvariants {
     for (const { topicId, name, partitions, configs } of topics.values()) {
       for (const { partition, remoteLog } of partitions) {
         const key = partitionKey(topicId, partition)
+        const damage = remoteLog?.damage
+        demand(
+          damage === undefined,
+          'FALSE-DAMAGE',
+          () => `${key} has lost no object, but: ${damage?.problem}`,
+        )
         const previous = this.#remoteLogs.get(key)
         if (remoteLog === undefined || remoteLog.version === previous?.version) continue
         this.#remoteLogs.set(key, remoteLog)

@@ -74,6 +74,7 @@ function randomSettings({ hasBackups }: TieringPlan, random: Random): Record<str
     'remote.storage.cleanup.interval.ms': randomElement(random, [200, 600]),
     'remote.storage.delete.delay.ms': randomElement(random, [0, 300]),
     'remote.storage.claim.wait.ms': 500,
+    'remote.storage.check.interval.ms': 5_000,
     'log.cleaner.backoff.ms': randomElement(random, [500, 1_500]),
     'replica.high.watermark.checkpoint.interval.ms': randomElement(random, [1_000, 5_000]),
     'backup.interval.ms': hasBackups && randomChance(random, 20) ? 1_500 : 0,

@@ -164,6 +164,7 @@ export class BackupRun {
       if (step === null) return `Topic ${target.topic.name} was deleted.`
       if (step === 'cut-again') return `${partitionName(target)} has damaged objects.`
       if (step === 'omit') return omittedPartition(target)
+      this.#damage.onStepDone(key)
       const { prefix, outcome, leaderEpoch } = step
       if (prefix === null) this.#prefixes.delete(key)
       else this.#prefixes.set(key, prefix)

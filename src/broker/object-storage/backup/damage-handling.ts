@@ -70,6 +70,10 @@ export class DamageHandling {
     }
   }
 
+  onStepDone(key: PartitionKey): void {
+    this.#corruptSinceMs.delete(key)
+  }
+
   async onStepFailed(target: CutPartition, error: unknown): Promise<Reaction> {
     const key = partitionKey(target.topicId, target.partition)
     if (error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE') {

@@ -21,7 +21,7 @@ function* partitionProblems(
   { partition, replicas }: PartitionImage,
   { range, damage }: RemoteLog,
 ): Iterable<NodeFinding> {
-  const { damaged, lost, resumeOffset, problem } = damage!
+  const { damaged, lost, resumeOffset, hasUnaskedReplica, problem } = damage!
   const subject = `of partition ${partition} of ${topic}`
   const pending = subtract(damaged, lost)
   if (pending.length > 0)
@@ -34,18 +34,26 @@ function* partitionProblems(
     }
   if (lost.length === 0) return
   const message = `Offsets ${describeRanges(lost)} ${subject} cannot be read from the object store, and no available replica has them all. ${sentence(problem)}`
+  const finding = { code: 'history-lost', message } as const
   const down = replicas.filter((brokerId) => !isBrokerActive(brokers.get(brokerId)))
+  const putBack = 'the objects back from an earlier version or a copy of the bucket'
   const deleted = describeRanges([{ startOffset: range.startOffset, endOffset: resumeOffset }])
-  yield {
-    code: 'history-lost',
-    message,
-    advice:
-      down.length > 0
-        ? `Start broker ${down.join(' and ')} with its disk, which may still have the records. Or put the objects back from an earlier version or a copy of the bucket.`
-        : 'Put the objects back from an earlier version or a copy of the bucket, and run `vltava backup check-store`. ' +
-          `If there is none, you can give up offsets ${deleted}, including the intact records among them, so that consumers and backups go on: ` +
-          `\`vltava topic delete-records ${shellQuote(topic)} --partition ${partition} --before ${resumeOffset}\`.`,
-  }
+  // A deletion is advised only once every replica has been asked.
+  if (down.length > 0)
+    yield {
+      ...finding,
+      advice: `Start broker ${down.join(' and ')} with its disk, which may still have the records. Or put ${putBack}.`,
+    }
+  else if (hasUnaskedReplica || damaged.length > 0)
+    yield { ...finding, advice: 'Wait while the leader searches for copies, and then check again.' }
+  else
+    yield {
+      ...finding,
+      advice:
+        `Put ${putBack}, and run \`vltava backup check-store\`. ` +
+        `If there is none, you can give up offsets ${deleted}, including the intact records among them, so that consumers and backups go on: ` +
+        `\`vltava topic delete-records ${shellQuote(topic)} --partition ${partition} --before ${resumeOffset}\`.`,
+    }
 }
 
 /** Only the latest backup makes the cluster unhealthy, because a new one cannot heal the others. */

@@ -4,6 +4,7 @@
 // A data object with an intact index gets the same bytes under the same key, which also heals the backups that share it. Anything
 // else is replaced by new objects under a new root.
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
+import { partitionOf } from '../../../metadata/cluster-image.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { type OffsetRange, unionOf } from '../../../model/tiering/offset-ranges.ts'
@@ -51,6 +52,7 @@ export class RemoteLogRepair {
       return false
     const search = this.#search
     if (damage.damaged.length > 0 || search === null) return true
+    if (damage.hasUnaskedReplica && !this.#isReplicaDown) return true
     return (
       this.#nowMs >= search.atMs + backoffDelayMs(RECHECK, Math.max(1, search.count)) ||
       activeReplicas(this.#services.image(), this.#role).some((id) => !search.replicas.includes(id))
@@ -86,6 +88,7 @@ export class RemoteLogRepair {
     const context = reporter.readContextOf(this.#role)
     const replacements: Replacement[] = []
     const losses: Loss[] = []
+    let wasReplicaDown = this.#isReplicaDown
     let examined = within
     let objectCount = 0
     let sizeBytes = 0
@@ -95,6 +98,7 @@ export class RemoteLogRepair {
       const outcome = error === null ? null : await this.#repairLeaf(leaf, error)
       if (outcome !== null && 'resumeOffset' in outcome) losses.push(outcome)
       else if (outcome !== null) replacements.push(outcome)
+      wasReplicaDown ||= this.#isReplicaDown
       examined = { startOffset: Math.min(examined.startOffset, leaf.startOffset), endOffset: leaf.endOffset }
       sizeBytes += found instanceof VltavaError ? STEP_BYTES : found.sizeBytes
       if (++objectCount === STEP_OBJECTS_MAX || sizeBytes >= STEP_BYTES) break
@@ -113,6 +117,7 @@ export class RemoteLogRepair {
       examined,
       lost: unionOf(losses),
       resumeOffset: losses.at(-1)?.resumeOffset ?? 0,
+      hasUnaskedReplica: wasReplicaDown && losses.length > 0,
       problem: losses[0]?.problem ?? null,
     })
   }
@@ -146,6 +151,11 @@ export class RemoteLogRepair {
     counters.repairedObjects++
     environment.log.warn('remote-object-repaired', { topicId, partition, name, isReplaced: false })
     return null
+  }
+
+  get #isReplicaDown(): boolean {
+    const image = this.#services.image()
+    return activeReplicas(image, this.#role).length < (partitionOf(image, this.#role)?.replicas.length ?? 0)
   }
 
   get #nowMs(): number {

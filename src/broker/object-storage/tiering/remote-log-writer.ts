@@ -132,7 +132,7 @@ export class RemoteLogWriter {
     const states = new Map<Offset, Uint8Array>()
     for (const replacement of replacements) {
       const previous = states.get(replacement.startOffset) ?? (await this.#producerStateBefore(replacement))
-      const { objects, state } = await this.#uploadAgain(context, replacement, previous)
+      const { objects, state } = await this.#uploadAgain({ ...context, version }, replacement, previous)
       written.set(replacement.name, objects)
       states.set(replacement.endOffset, state)
     }
@@ -154,12 +154,11 @@ export class RemoteLogWriter {
   }
 
   async #uploadAgain(
-    { objects, tag }: ManifestContext,
+    { objects, tag, version }: ManifestContext & { readonly version: number },
     { startOffset, endOffset, read, aborted, writtenAtMs }: Replacement,
     previous: Uint8Array | null,
   ): Promise<{ objects: WrittenObject[]; state: Uint8Array }> {
     const { uploader, clockCheck } = this.#services
-    const { version } = this.current
     const written: WrittenObject[] = []
     let state = previous
     for (let baseOffset = startOffset; baseOffset < endOffset; baseOffset = written.at(-1)!.entry.endOffset) {

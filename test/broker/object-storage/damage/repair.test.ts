@@ -83,7 +83,11 @@ describe('the repair of tiered objects', () => {
     const { problems } = await stage.done(site.admin.cluster.health({ strict: true }))
     expect(problems.find(({ code }) => code === 'history-lost')?.advice).toMatch(/^Start broker (2 and )?3 /)
     stage.node(3).start()
-    await stage.virtual.until(() => site.damage === undefined)
+    const { virtual } = stage
+    const advisesDeletion = (): boolean =>
+      stage.node(1).server!.broker!.featureProblems.some(({ advice }) => advice.includes('delete-records'))
+    await virtual.until(() => site.damage === undefined || advisesDeletion())
+    expect(site.damage).toBeUndefined()
     expect(await site.storedValues()).toEqual(OLD)
   })
 
@@ -98,6 +102,22 @@ describe('the repair of tiered objects', () => {
     site.remove(lost)
     stage.node(2).start()
     await stage.virtual.until(() => site.topic.image.isr.length === 2)
+    expect(await site.storedValues()).toEqual([...OLD, 'later'])
+  })
+
+  it('a replica with the last copy wins an unclean election behind the objects -> it puts them back first', async () => {
+    const site = await DamageStage.start({ replicas: [3, 2] })
+    const { stage } = site
+    const lost = site.keys('log')
+    stage.node(2).kill()
+    await site.topic.send(['later'])
+    await site.untilUploaded()
+    stage.node(3).kill()
+    site.remove(lost)
+    stage.node(2).start()
+    await stage.virtual.until(() => stage.node(2).isReady && site.topic.image.leader === null)
+    await stage.done(site.admin.electLeaders({ topic: 't', election: { kind: 'unclean', replica: 2 } }))
+    await stage.virtual.until(() => site.topic.leaders.length > 0)
     expect(await site.storedValues()).toEqual([...OLD, 'later'])
   })
 
