@@ -18,6 +18,7 @@ import { seal } from '../../tiering/object-encoding.ts'
 import { abortedOverlapping, type Block, encodeIndex } from '../../tiering/object-index.ts'
 import { indexNameOf, newObjectName, type WriterTag } from '../../tiering/object-names.ts'
 import type { StreamedBody } from '../store/object-store.ts'
+import { isRefusal } from '../store/store-checks.ts'
 import type { PartitionObjects } from './partition-objects.ts'
 import { loadIndexObject } from './range-files.ts'
 
@@ -100,7 +101,8 @@ export async function writeObject(context: WriteContext, source: ObjectSource): 
 
 /**
  * Writes a lost data object again under its own key. Its index has the checksum of the original, so the key never gets other bytes.
- * @returns false if the index is damaged too, the source has other bytes, or the store does not take them
+ * @returns false if the index is damaged too, the source has other bytes, or the store refuses them
+ * @throws VltavaError REMOTE_STORAGE_UNAVAILABLE if another attempt may succeed
  */
 export async function putBackObject(
   context: Omit<WriteContext, 'tag'>,
@@ -116,8 +118,9 @@ export async function putBackObject(
     await store.put(key, streamedBody(context, whole, object.index.blocks.at(-1)!))
     return true
   } catch (error) {
-    if (error instanceof VltavaError) return false
-    throw error
+    if (!(error instanceof VltavaError)) throw error
+    if (error.code === 'REMOTE_STORAGE_UNAVAILABLE' && !isRefusal(error)) throw error
+    return false
   }
 }
 

@@ -13,7 +13,15 @@ describe('the policy of list-backups', () => {
         check: () => null,
         permissions: { may: () => mayAlter } as unknown as Permissions,
         serve: () => ({
-          body: { backups: [{ progress: { problem: 'Partition 0 of salaries has no leader.' } }] },
+          body: {
+            backups: [
+              {
+                progress: { problem: 'Partition 0 of salaries has no leader.' },
+                manifest: { omissions: { partitions: [{ topic: 'salaries' }] } },
+                damage: { partitions: [{ topic: 'salaries' }] },
+              },
+            ],
+          },
         }),
       })
       expect(JSON.stringify(response).includes('salaries')).toBe(mayAlter)

@@ -3,6 +3,9 @@ import { seededRandom } from '../../../src/base/random.ts'
 import { MANIFEST_FAN_OUT } from '../../../src/model/tiering/object-limits.ts'
 import { emptyRange } from '../../../src/model/tiering/remote-log.ts'
 import { leaderEpochOf } from '../../../src/record/batch-format.ts'
+import { replaceObjects } from '../../../src/remote/log/manifest-writer.ts'
+import type { WrittenObject } from '../../../src/remote/log/object-writer.ts'
+import { leavesOf, RangeCheck } from '../../../src/remote/log/range-check.ts'
 import type { ManifestEntry } from '../../../src/tiering/manifest.ts'
 import { newObjectName } from '../../../src/tiering/object-names.ts'
 import { DIRECTORY, KIB, StoredLog, toArray } from './stored-log.ts'
@@ -45,6 +48,34 @@ test.each([1, 2, 3])(
       )
     }
     for (const range of ranges) expect(await log.isReadable(range)).toBe(true)
+  },
+)
+
+test.each([1, 2, 3])(
+  'replaceObjects: random objects and manifests of a deep tree are lost (seed %i) -> found, replaced, and open to appends',
+  async (seed) => {
+    const random = seededRandom(seed)
+    const log = await new StoredLog().produce(30).upload({ maxBytes: 1 })
+    const source = { objects: log.objects, cpu: log.environment.cpu }
+    const check = () => log.run(new RangeCheck(source, { readsRecords: () => true }).check(log.range))
+    for (let round = 0; round < 4; round++) {
+      for (const key of log.bucket.keys()) if (random.below(8) === 0) log.bucket.remove(key)
+      // As after a deletion that could not read the manifests.
+      log.range = { ...log.range, startOffset: log.range.startOffset + random.below(5) }
+      const replacements = new Map<string, WrittenObject[]>()
+      for (const range of (await check())!.ranges)
+        for (const { name, startOffset, endOffset } of await log.run(
+          toArray(leavesOf(source, log.range, range)),
+        )) {
+          replacements.set(name, [])
+          for (let baseOffset = startOffset; baseOffset < endOffset; baseOffset++)
+            replacements.get(name)!.push(await log.write({ baseOffset, endOffset: baseOffset + 1 }))
+        }
+      log.range = await log.run(replaceObjects(log.context, log.range, replacements))
+      await log.produce(4).upload({ maxBytes: 1 })
+      log.resetReader()
+      expect([await check(), await log.isReadable()]).toEqual([null, true])
+    }
   },
 )
 

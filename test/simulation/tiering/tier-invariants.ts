@@ -54,7 +54,7 @@ export class TierInvariants {
         const damage = remoteLog?.damage
         demand(
           damage === undefined,
-          'FALSE-DAMAGE',
+          'LOST-OBJECT',
           () => `${key} has lost no object, but: ${damage?.problem}`,
         )
         const previous = this.#remoteLogs.get(key)

@@ -27,6 +27,7 @@ import type { RequestOf } from '../../../protocol/api.ts'
 import { checkRestoreSource, type startRestore } from '../../../protocol/tiering/restore-apis.ts'
 import type { BackupCatalog } from '../../../remote/backups/backup-catalog.ts'
 import type { BackupContents } from '../../../remote/backups/backup-format.ts'
+import { gapWarnings } from './backup-gaps.ts'
 import {
   activeBrokerIds,
   catalogAt,
@@ -118,6 +119,7 @@ export async function beginRestore(
       ...(progress.isRestored && { groups: { count: 0, names: [] } }),
       pin: request.pin ? newPinName(context, restoreId) : null,
       warnings: [
+        ...gapWarnings(image, contents, { ...options, isNamed: request.backupId !== null }),
         ...warningsOf(image, contents, {
           ...options,
           ageMs: startedAtMs - cutAtMs,

@@ -84,11 +84,31 @@ describe('backups and damage', () => {
         { topic: 't', problem: partial.problem },
       ])
       expect((await site.problems()).sort()).toEqual(['backup-partial', 'history-lost'])
+      const { restores } = site.admin
+      const { backupId } = (await stage.done(stage.backups.list()))[0]!
+      await expect(stage.done(restores.start({ topic: 't', as: 'copy' }))).rejects.toThrow(lack)
+      const restoreId = await stage.done(restores.start({ topic: 't', as: 'copy', backupId }))
+      expect((await stage.done(restores.wait(restoreId))).warnings).toContainEqual(partial.problem)
       await stage.done(site.admin.deleteRecords({ topic: 't', partition: 0, before: 45 }))
       await stage.done(stage.backups.create())
       expect(await site.problems()).toEqual([])
     },
   )
+
+  it('the only replica of a topic is corrupt -> a partial backup of the other topics', async () => {
+    const settings = { 'backup.stall.timeout.ms': 4_000, 'log.tail.cache.bytes': 0, 'log.journal.bytes': 0 }
+    const stage = await BackupStage.start({ nodes: 1, settings })
+    const topic = await stage.topic('t')
+    for (const each of [topic, await stage.topic('other')]) await each.send(OLD)
+    const node = stage.node(1)
+    const path = `/data/topics/${topic.id}/0/${'0'.repeat(20)}.log`
+    expect(node.disk.fileSystem.flip(path, 900, 1)).toBe(true)
+    await expect(stage.done(stage.backups.create())).rejects.toThrow(
+      /lacks offsets 0 to 44 of partition 0 of t,/,
+    )
+    expect([await stage.values('t'), await stage.values('other')]).toEqual([[], OLD])
+    stage.virtual.logged.length = 0
+  })
 
   it('a scheduled backup fails, or cannot start -> unhealthy until one succeeds', async () => {
     const settings = { 'backup.interval.ms': 60_000, 'backup.stall.timeout.ms': 2_000 }

@@ -1,0 +1,42 @@
+// What a restore must say about a partial or damaged backup.
+import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import { VltavaError } from '../../../model/errors.ts'
+import {
+  describeAffected,
+  describeBackupDamage,
+  summarizeAffected,
+} from '../../../model/tiering/backup-damage.ts'
+import { RESTORE_MESSAGE_MAX_CHARACTERS } from '../../../model/tiering/restore-state.ts'
+import type { BackupContents } from '../../../remote/backups/backup-format.ts'
+import { type PlanOptions, selectedTopics } from './restore-plan.ts'
+
+/**
+ * @param isNamed whether the operator chose this backup. An earlier one may be whole, and a cluster can be restored only once.
+ * @throws VltavaError RESTORE_REFUSED if the latest backup lacks records of the restored topics
+ */
+export function gapWarnings(
+  image: ClusterImage,
+  contents: BackupContents,
+  { isNamed, ...options }: PlanOptions & { readonly isNamed: boolean },
+): string[] {
+  const { backupId, clusterId } = options
+  const names = new Map(selectedTopics(contents, options).map(({ topicId, name }) => [topicId, name]))
+  const omitted = contents.partitions.flatMap(({ topicId, partition, omitted: offsets }) => {
+    const topic = names.get(topicId)
+    return offsets === undefined || topic === undefined ? [] : [{ topicId, topic, partition, ...offsets }]
+  })
+  const warnings: string[] = []
+  if (omitted.length > 0) {
+    const lack = `Backup ${backupId} is partial: it lacks ${describeAffected(summarizeAffected(omitted))}.`
+    if (!isNamed)
+      throw new VltavaError(
+        'RESTORE_REFUSED',
+        `${lack} To restore it anyway, add --backup ${backupId}. Or choose an earlier one from \`vltava backup list\`.`,
+      )
+    warnings.push(lack)
+  }
+  const damage = clusterId === image.clusterId ? image.backups.get(backupId)?.damage : undefined
+  if (damage?.hasMore || damage?.partitions.some(({ topicId }) => names.has(topicId)))
+    warnings.push(`Backup ${backupId} is damaged, so the restore may stall. ${describeBackupDamage(damage)}`)
+  return warnings.map((warning) => warning.slice(0, RESTORE_MESSAGE_MAX_CHARACTERS))
+}
