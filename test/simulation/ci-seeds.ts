@@ -9,6 +9,7 @@ const FIXED_SEEDS: Readonly<Record<LoadKind, number>> = {
   transactions: 40,
   queues: 50,
   tiering: 40,
+  operations: 25,
 }
 /** Of each kind. They run twice, to check determinism. */
 const FRESH_SEEDS = 5

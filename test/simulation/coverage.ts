@@ -171,6 +171,27 @@ const TIERING_MARKS: readonly string[] = [
   'restored without a store',
 ]
 
+const OPERATIONS_MARKS: readonly string[] = [
+  'fault during an operation',
+  'grown from one node',
+  'grown beyond three nodes',
+  'shrunk',
+  'shrunk below three nodes',
+  'disks replaced after the probe',
+  'disks replaced after cluster health',
+  'node destroyed',
+  'destroyed node decommissioned',
+  'journals damaged',
+  'in-sync replicas lost',
+  'majority lost',
+  'old nodes returned',
+  'objects lost with a local copy',
+  'objects lost without a local copy',
+  'remedy topic alter',
+  'remedy partition elect',
+  'remedy topic delete-records',
+]
+
 /** Too rare for CI to wait for. */
 const SWEEP_ONLY_MARKS: readonly string[] = ['log backup-cut-repeated']
 
@@ -182,6 +203,7 @@ export const COVERAGE: Readonly<
   transactions: { runs: 50, marks: TRANSACTION_MARKS },
   queues: { runs: 200, marks: QUEUE_MARKS },
   tiering: { runs: 300, marks: TIERING_MARKS },
+  operations: { runs: 200, marks: OPERATIONS_MARKS },
 }
 
 export function missingMarks(

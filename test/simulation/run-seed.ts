@@ -4,7 +4,9 @@ import {
   type PoisonError,
 } from '../../src/platform/node/nondeterministic-api-guard.ts'
 import type { RunReport } from './messages.ts'
+import { runOperations } from './operations/operations-run.ts'
 import { runSimulation, type SimulationOptions } from './run/simulation-run.ts'
+import { loadKindOf } from './seed-ranges.ts'
 
 export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promise<RunReport> {
   const strays: string[] = []
@@ -18,7 +20,7 @@ export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promi
   process.on('unhandledRejection', onRejection)
   const startUs = process.cpuUsage()
   try {
-    const result = await runSimulation({
+    const result = await (loadKindOf(options.seed) === 'operations' ? runOperations : runSimulation)({
       ...options,
       onTurn: { begin: () => poison.startEnforcing(), end: () => poison.stopEnforcing() },
     })

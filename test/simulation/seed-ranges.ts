@@ -1,6 +1,6 @@
 // Each kind of load has a range of seeds, so that a seed alone decides a run.
 
-export const LOAD_KINDS = ['plain', 'transactions', 'queues', 'tiering'] as const
+export const LOAD_KINDS = ['plain', 'transactions', 'queues', 'tiering', 'operations'] as const
 
 export type LoadKind = (typeof LOAD_KINDS)[number]
 
@@ -9,14 +9,13 @@ export const FIRST_SEEDS: Readonly<Record<LoadKind, number>> = {
   transactions: 4_000_000_000,
   queues: 5_000_000_000,
   tiering: 6_000_000_000,
+  operations: 7_000_000_000,
 }
 
-export const SEED_MAX = 6_999_999_999
+export const SEED_MAX = 7_999_999_999
 
 export function loadKindOf(seed: number): LoadKind {
-  if (seed >= FIRST_SEEDS.tiering) return 'tiering'
-  if (seed >= FIRST_SEEDS.queues) return 'queues'
-  return seed >= FIRST_SEEDS.transactions ? 'transactions' : 'plain'
+  return LOAD_KINDS.findLast((kind) => seed >= FIRST_SEEDS[kind]) ?? 'plain'
 }
 
 /** Exclusive. */

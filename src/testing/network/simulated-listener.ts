@@ -1,6 +1,6 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { CLOSE_CODES } from '../../net/close-codes.ts'
-import type { Listener, ListenOptions } from '../../net/transport.ts'
+import type { HttpHandler, Listener, ListenOptions } from '../../net/transport.ts'
 import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 
@@ -21,6 +21,10 @@ export class SimulatedListener implements Listener {
 
   get isClosed(): boolean {
     return this.#closed !== null
+  }
+
+  get httpHandler(): HttpHandler | null {
+    return this.#options.httpHandler ?? null
   }
 
   /** Must be called from a timer of the listening process. */

@@ -4,7 +4,7 @@ import { crc32c as tableCrc32c } from '../../base/crc32c.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { formatHostPort, type HostPort, parseServerUrl } from '../../net/server-address.ts'
-import type { Channel, ConnectOptions, ListenerFactory, Transport } from '../../net/transport.ts'
+import type { Channel, ConnectOptions, HttpHandler, ListenerFactory, Transport } from '../../net/transport.ts'
 import { ChannelPair } from './channel-pair.ts'
 import { ConnectAttempt, type NetworkRoute } from './dial.ts'
 import { ListenerTable } from './listener-table.ts'
@@ -101,6 +101,11 @@ export class SimulatedNetwork {
 
   get isQuiescent(): boolean {
     return this.openChannelCount === 0 && this.pendingDialCount === 0 && this.openListenerCount === 0
+  }
+
+  /** For probes such as `/readyz`, which bypass links and their faults; null if nothing serves HTTP there. */
+  httpHandlerAt(address: HostPort): HttpHandler | null {
+    return this.#listeners.at(address)?.httpHandler ?? null
   }
 
   /** Creates the network interface for one process. Faults refer to it by `name`, and the network calls it through `clock`. */

@@ -28,7 +28,7 @@ export interface FaultInjectionConfig {
 export interface NemesisOptions extends FaultHooks {
   readonly kernel: SimulationKernel
   readonly random: Random
-  readonly cluster: SimulatedCluster
+  readonly cluster: Pick<SimulatedCluster, 'nodes' | 'hostNames'>
   readonly network: SimulatedNetwork
   readonly config: FaultInjectionConfig
   readonly onTrace: (line: string) => void

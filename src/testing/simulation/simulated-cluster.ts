@@ -51,6 +51,8 @@ export interface SimulatedClientOptions {
   /** The clock of the process that owns the client. Default: a new clock. */
   readonly clock?: SimulatedClock
   readonly options?: TestClientOptions
+  /** The nodes that the client contacts first. Default: all. */
+  readonly bootstrapNodes?: readonly NodeId[]
 }
 
 export class SimulatedCluster {
@@ -78,7 +80,7 @@ export class SimulatedCluster {
   }
 
   get bootstrap(): string {
-    return this.nodes.map(({ name }) => `ws://${name}:${PORT}`).join(',')
+    return bootstrapOf(this.nodes.map(({ id }) => id))
   }
 
   /** The names of all nodes and clients on the network. Clients in the same process share a name. */
@@ -123,7 +125,7 @@ export class SimulatedCluster {
     } = given
     const timerCountingClock = new HaltableClock(clock)
     const client = createTestClient(given.options ?? {}, {
-      bootstrap: this.bootstrap,
+      bootstrap: given.bootstrapNodes === undefined ? this.bootstrap : bootstrapOf(given.bootstrapNodes),
       nodeSettings: this.#options.settings,
       defaultAuth: this.#options.auth ?? operatorAuth(simulatedSecret(), clock),
       clock: timerCountingClock,
@@ -154,4 +156,8 @@ export class SimulatedCluster {
       ...(racks === null ? {} : { 'broker.rack': `rack-${1 + ((id - 1) % racks)}` }),
     }
   }
+}
+
+function bootstrapOf(ids: readonly NodeId[]): string {
+  return ids.map((id) => `ws://${nodeName(id)}:${PORT}`).join(',')
 }

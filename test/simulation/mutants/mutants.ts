@@ -4,6 +4,7 @@ import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { GRAY_MUTANTS } from './gray-mutants.ts'
 import { GROUP_MUTANTS } from './group-mutants.ts'
 import type { Mutant } from './mutant.ts'
+import { OPERATIONS_MUTANTS } from './operations/operations-mutants.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { PRODUCER_MUTANTS } from './producer-mutants.ts'
 import { QUEUE_MUTANTS } from './queues/queue-mutants.ts'
@@ -28,6 +29,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...QUEUE_MUTANTS,
   ...TIERING_MUTANTS,
+  ...OPERATIONS_MUTANTS,
   ...CANARIES,
 ]
 

@@ -99,7 +99,7 @@ export function runSimulation(options: SimulationOptions): Promise<SimulationRes
 function planOfSeed(streams: RandomStreams, { seed, faults }: SimulationOptions): SimulationPlan {
   const plan = planOf(streams, faults)
   const kind = loadKindOf(seed)
-  if (kind === 'plain') return plan
+  if (kind === 'plain' || kind === 'operations') return plan
   const withLoad = { transactions: withTransactions, queues: withQueues, tiering: withTiering }[kind]
   return withLoad(plan, streams.stream(kind))
 }
@@ -586,7 +586,7 @@ class SimulationRun {
 /** The run reached `eventsMax`. */
 class StoppedEarly extends Error {}
 
-function describeError(thrown: unknown): string {
+export function describeError(thrown: unknown): string {
   if (!(thrown instanceof Error)) return String(thrown)
   const cause = thrown.cause === undefined ? '' : ` (because of ${describeError(thrown.cause)})`
   return `${thrown.name === 'Error' ? '' : `${thrown.name}: `}${thrown.message}${cause}`

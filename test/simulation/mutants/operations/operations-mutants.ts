@@ -1,0 +1,71 @@
+// Checks that pass too early, and remedies that destroy records. Only the seeds with an operator can detect them.
+import type { Mutant } from '../mutant.ts'
+
+export const OPERATIONS_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'H1',
+    name: 'a controller without its vote passes the in-sync probe',
+    item: 'ONE-NODE',
+    edit: {
+      file: 'src/server/in-sync-latch.ts',
+      text: "if (vote.state === 'pending') return vote.reason",
+      replacement: '',
+    },
+    killer: { kind: 'simulation', expected: /ONE-NODE/ },
+  },
+  {
+    id: 'H2',
+    name: 'the health check overlooks topics with too few replicas',
+    item: 'ONE-NODE',
+    edit: {
+      file: 'src/server/problems/replica-problems.ts',
+      text: 'if (actual < expected) {',
+      replacement: 'if (actual < 0) {',
+    },
+    killer: { kind: 'simulation', expected: /ONE-NODE/ },
+  },
+  {
+    id: 'H3',
+    name: 'the health check overlooks a missing voter',
+    item: 'ONE-NODE',
+    edit: {
+      file: 'src/client/admin/health/assess-votes.ts',
+      text: 'voters.length >= FAULT_TOLERANT_VOTERS) return missing',
+      replacement: 'voters.length >= FAULT_TOLERANT_VOTERS) return []',
+    },
+    killer: { kind: 'simulation', expected: /ONE-NODE/ },
+  },
+  {
+    id: 'H4',
+    name: 'an unclean election takes the first replica',
+    item: 'REMEDY',
+    edit: {
+      file: 'src/metadata/decisions/decide-unclean-election.ts',
+      text: 'const candidates = logs.filter(canLead)',
+      replacement: 'const candidates = logs.filter(canLead).slice(0, 1)',
+    },
+    killer: { kind: 'simulation', expected: /REMEDY: .* (?:was acknowledged as|reads end before)/ },
+  },
+  {
+    id: 'H5',
+    name: 'local retention does not confirm that the objects exist',
+    item: 'REMEDY',
+    edit: {
+      file: 'src/broker/object-storage/tiering/tiering-manager.ts',
+      text: 'await guard.deletableBelow(partition.log, expiredBelow)',
+      replacement: 'expiredBelow',
+    },
+    killer: { kind: 'simulation', expected: /REMEDY/ },
+  },
+  {
+    id: 'H6',
+    name: 'the health check overlooks lost history',
+    item: 'REMEDY',
+    edit: {
+      file: 'src/broker/object-storage/check/damage-problems.ts',
+      text: 'if (lost.length === 0) return',
+      replacement: 'if (lost.length >= 0) return',
+    },
+    killer: { kind: 'simulation', expected: /REMEDY/ },
+  },
+]
