@@ -13,7 +13,7 @@ describeInChromium('console: brokers', (open) => {
     const page = await open(consoleUrl(cluster, '/brokers'))
     await follow(page, 'Controllers')
     await eventually(async () =>
-      (await column(page, 'Controllers', 1)).toSorted((a, b) => a.localeCompare(b)),
+      (await column(page, 'Controllers', 1)).toSorted((a = '', b = '') => a.localeCompare(b)),
     ).toEqual(['Active controller', expect.stringContaining('None: an operator removed it'), 'Voter'])
   })
 
