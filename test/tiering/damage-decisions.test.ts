@@ -70,7 +70,7 @@ describe('the retention of two backups', () => {
     ['DDPPP', [0, 2]],
     ['PDII', [0, 1]],
   ])('intact, partial and damaged ones as in %s -> %j expire', (kinds, expired) => {
-    const backups = [...kinds].map((kind) => ({
+    const backups = kinds.split('').map((kind) => ({
       status: 'complete',
       isScheduled: true,
       manifest: { omissions: kind === 'P' ? {} : undefined },

@@ -1,6 +1,6 @@
 // Reads data objects whose index or manifest is lost. Nothing vouches for their bytes, nor that they were ever committed, so the
 // caller must check the checksum and the leader epoch of every batch.
-import type { Offset } from '../../model/ids.ts'
+import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { batchSizeOf, HEADER_BYTES, nextOffsetOf } from '../../record/batch-format.ts'
 import { parseObjectName } from '../../tiering/object-names.ts'
 import type { ObjectPage } from '../store/object-store.ts'
@@ -21,8 +21,11 @@ export interface UnindexedObject {
   readonly sizeBytes: number
 }
 
-/** Leaves out the objects of backups, which may have abort markers that the log never had. */
-export async function listDataObjects(objects: PartitionObjects): Promise<UnindexedObject[]> {
+/** Leaves out the objects of backups, which may have abort markers that the log never had, unless the log was restored from them. */
+export async function listDataObjects(
+  objects: PartitionObjects,
+  restoredEpoch: LeaderEpoch = 0,
+): Promise<UnindexedObject[]> {
   const { store, key: directory } = objects.locateOwn('')
   const listed: UnindexedObject[] = []
   let token: string | null = null
@@ -31,7 +34,7 @@ export async function listDataObjects(objects: PartitionObjects): Promise<Uninde
     for (const { key, sizeBytes } of page.objects) {
       const name = key.slice(directory.length)
       const parsed = name.endsWith('.log') ? parseObjectName(name) : null
-      if (parsed !== null && parsed.version !== 'backup')
+      if (parsed !== null && (parsed.version !== 'backup' || parsed.leaderEpoch < restoredEpoch))
         listed.push({ name, baseOffset: parsed.baseOffset, sizeBytes })
     }
     token = page.nextToken

@@ -187,6 +187,7 @@ describe('a change of the replication factor', () => {
       damaged: [{ startOffset: 0, endOffset: 5 }],
       lost: [],
       resumeOffset: 0,
+      hasUnaskedReplica: false,
       problem: 'missing',
     }
     const partitions = [

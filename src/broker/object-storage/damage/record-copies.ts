@@ -32,10 +32,14 @@ import { offsetAfter } from '../../../storage/partition-log/read-ahead.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 
-const REQUEST_TIMEOUT = { timeoutMs: 5_000 }
+const REQUEST_TIMEOUT = { timeoutMs: 5_000 } as const
 const PIECE = { maxBytes: UPLOAD_READ_BYTES, atLeastOneBatch: true } as const
 /** These say that a source lacks the offset. After any other error that is unknown, and the repair is tried again. */
-const LACKS_OFFSET = new Set(['OFFSET_OUT_OF_RANGE', 'CORRUPT_MESSAGE', 'REMOTE_OBJECT_DAMAGED'])
+const LACKS_OFFSET: ReadonlySet<string> = new Set([
+  'OFFSET_OUT_OF_RANGE',
+  'CORRUPT_MESSAGE',
+  'REMOTE_OBJECT_DAMAGED',
+])
 
 type Batches = readonly Uint8Array[]
 
@@ -162,7 +166,9 @@ export class RecordCopies {
     const entry = await reader.objectAt(objects, range, offset).catch(asDamage)
     const name = entry instanceof VltavaError ? null : entry.name
     if (this.#unindexed === null || this.#unindexed.name !== name) {
-      const candidates = entry instanceof VltavaError ? await listDataObjects(objects) : [entry]
+      const restoredEpoch = partitionOf(this.#options.image(), role)?.remoteLog?.restoredEpoch
+      const candidates =
+        entry instanceof VltavaError ? await listDataObjects(objects, restoredEpoch) : [entry]
       this.#unindexed = { name, source: new UnindexedObjects(objects, candidates) }
     }
     for await (const bytes of this.#unindexed.source.copiesOf(offset)) {

@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import { VirtualTopic } from '../../../scenarios/virtual-topic.ts'
+import { BackupStage } from '../backup/backup-stage.ts'
 import { DamageStage, OLD } from './damage-stage.ts'
 
 const LOSSES: readonly (readonly [string, (site: DamageStage) => unknown])[] = [
@@ -67,6 +69,21 @@ describe('the repair of tiered objects', () => {
       expect([kind, await stage.values('t', backupId)]).toEqual([kind, ['first', ...OLD.slice(0, 20)]])
       await stage.done(stage.backups.delete(backupId))
     }
+  })
+
+  it('a topic that was restored in place loses its manifests -> rebuilt from the objects of the backup', async () => {
+    const stage = await BackupStage.start({ nodes: 1 })
+    const { admin } = stage.client
+    await (await stage.topic('t')).send(OLD)
+    await stage.done(stage.backups.create())
+    const restoreId = await stage.done(admin.restores.start({ topic: 't', as: 'copy', download: false }))
+    await stage.done(admin.restores.wait(restoreId))
+    const copy = await VirtualTopic.find(stage.virtual, 'copy')
+    stage.node(1).kill()
+    for (const key of stage.keys(copy.id)) if (key.endsWith('.manifest')) stage.bucket.remove(key)
+    stage.node(1).start()
+    await stage.virtual.untilAllReady()
+    expect(await copy.readAll()).toEqual(OLD)
   })
 
   it('only a follower that is down has the records -> lost until it returns, through a change of the leader', async () => {
