@@ -132,15 +132,8 @@ export class PartitionLog {
     const writerComponents = { localLog, epochs, derived, tailCache, flusher, failure, producers }
     const writer = createWriter(environment, options, writerComponents)
     const { logStart: checkpoint, remoteRange = null } = options
-    const trimmer = new LogStartTrimmer({
-      localLog,
-      epochs,
-      derived,
-      writer,
-      checkpoint,
-      startOffset,
-      remoteRange,
-    })
+    const trimmerOptions = { localLog, epochs, derived, writer, checkpoint, startOffset, remoteRange }
+    const trimmer = new LogStartTrimmer(trimmerOptions)
     const corruptionTracker = new LogCorruptionTracker({
       segments,
       epochs,
@@ -168,6 +161,8 @@ export class PartitionLog {
       corruptionTracker,
       failure,
       lowerRecoveryPoint: options.lowerRecoveryPoint,
+      diskSpace: options.diskSpace ?? NO_SPACE_LIMIT,
+      isClosed: (): boolean => this.#isClosed,
     }
     this.topicId = topicId
     this.partition = partition
@@ -186,8 +181,7 @@ export class PartitionLog {
     this.#reader = new LogReader(components)
     this.#logStartTrimmer = trimmer
     this.#truncation = new LogTruncation(components)
-    const { diskSpace = NO_SPACE_LIMIT } = options
-    this.#prepender = new HistoryPrepender({ ...components, diskSpace, isClosed: () => this.#isClosed })
+    this.#prepender = new HistoryPrepender(components)
     this.#removeFailureListener = failure.onFailure(() => {
       writer.fail()
       flusher.fail()

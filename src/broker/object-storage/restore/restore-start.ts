@@ -1,4 +1,5 @@
 // Checks everything that could refuse a restore, pins the backup, and only then commits the restore.
+import type { Random } from '../../../base/random.ts'
 import type { Permissions } from '../../../guard/acl/permissions.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { newTopicId } from '../../../metadata/decisions/decide-create-topic.ts'
@@ -70,7 +71,7 @@ export async function beginRestore(
       'This cluster has no remote.storage.url. Name the store of the backup with --from.',
     )
   const request = { ...given, url: store.url, configs: checkedConfigs(given.configs) }
-  const { restoreId, url, configs } = request
+  const { restoreId, url, configs, inPlace } = request
   if (request.topic !== null) checkTopicName(request.topic.originalName)
   const image = await context.freshImage()
   const existingId = image.restores.has(restoreId) ? restoreId : findEqualRestore(image, request)
@@ -100,13 +101,7 @@ export async function beginRestore(
       (most, part) => Math.max(most, part.replicationFactor + part.observerCount),
       0,
     ),
-    lastProducerIdBlock: Math.min(
-      PRODUCER_ID_BASE_MAX,
-      contents.image.producerIdBase +
-        contents.image.metadataOffset +
-        PRODUCER_ID_BLOCK_GAP +
-        (environment.random.u32() % PRODUCER_ID_BLOCK_GAP),
-    ),
+    lastProducerIdBlock: lastProducerIdBlock(contents, environment.random),
     hasAcls: topic === null && contents.image.acls.size > 0,
     restore: {
       ...options,
@@ -120,11 +115,7 @@ export async function beginRestore(
       pin: request.pin ? newPinName(context, restoreId) : null,
       warnings: [
         ...gapWarnings(image, contents, { ...options, isNamed: request.backupId !== null }),
-        ...warningsOf(image, contents, {
-          ...options,
-          ageMs: startedAtMs - cutAtMs,
-          inPlace: request.inPlace,
-        }),
+        ...warningsOf(image, contents, { ...options, ageMs: startedAtMs - cutAtMs, inPlace }),
         ...progress.warnings,
       ],
       status: 'creating',
@@ -135,6 +126,11 @@ export async function beginRestore(
     },
   })
   return restoreId
+}
+
+function lastProducerIdBlock({ image }: BackupContents, random: Random): number {
+  const gap = PRODUCER_ID_BLOCK_GAP + random.below(PRODUCER_ID_BLOCK_GAP)
+  return Math.min(PRODUCER_ID_BASE_MAX, image.producerIdBase + image.metadataOffset + gap)
 }
 
 function historyOf({ inPlace }: StartRequest): NonNullable<RestoreState['history']> {

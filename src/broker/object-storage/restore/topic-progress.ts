@@ -86,6 +86,7 @@ export async function restoreTopicProgress(
   const refused = new Map<string, string>()
   let damage: string | null = null
   for (const partition of offsetsPartitions(source)) {
+    if (partition.omitted !== undefined) damage = `It lacks records of partition ${partition.partition}.`
     const groups = await readProgress(context, source, partition).catch((error: unknown) => {
       damage = messageIfOneOf(UNREADABLE, error)
       return []
