@@ -57,6 +57,8 @@ export async function replaceDisks(context: OperationsContext): Promise<void> {
   const usesProbe = randomChance(random, 60)
   for (const id of shuffled(random, fleet.members).slice(0, randomIntBetween(random, 2, 3))) {
     fleet.endFaults()
+    // The controller notices a stop at once, so the new disk has its records soon, and perhaps before its vote.
+    if (randomChance(random, 70)) await fleet.stop(id)
     excuseSingleCopies(context, id)
     fleet.destroy(id)
     fleet.start([id])
