@@ -29,22 +29,31 @@ export class InSyncLatch {
 
   /** The reason names no topic, because the endpoint needs no authentication. */
   outOfSyncReason({ broker, controller }: InSyncRoles): string | null {
-    if (controller !== null && !this.#isVoteSettled) {
-      const vote = controller.ownVote
-      if (vote.state === 'pending') return vote.reason
-      this.#isVoteSettled = vote.state !== 'standby'
-    }
-    if (broker === null || this.#hasBeenInSync) return null
+    const voteReason = controller === null ? null : this.#voteReason(controller.ownVote)
+    if (broker === null || this.#hasBeenInSync) return voteReason
+    // The ISR comes first: a cut link can hold up both, and which one it does depends on where the active controller is.
+    const reason = this.#isrReason(broker.image) ?? voteReason
+    this.#hasBeenInSync = reason === null
+    return reason
+  }
+
+  #voteReason(vote: OwnVote): string | null {
+    if (this.#isVoteSettled) return null
+    if (vote.state === 'pending') return vote.reason
+    this.#isVoteSettled = vote.state !== 'standby'
+    return null
+  }
+
+  #isrReason({ topics }: Pick<ClusterImage, 'topics'>): string | null {
     let missing = 0
     let leaderless = 0
-    for (const { partitions } of broker.image.topics.values()) {
+    for (const { partitions } of topics.values()) {
       for (const partition of partitions) {
         if (!this.#mustJoinIsr(partition)) continue
         missing++
         if (partition.leader === null) leaderless++
       }
     }
-    this.#hasBeenInSync = missing === 0
     if (missing === 0) return null
     const reason = `the broker is not in the ISR of ${missing} ${missing === 1 ? 'partition' : 'partitions'} yet`
     return leaderless === 0

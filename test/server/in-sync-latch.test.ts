@@ -43,6 +43,19 @@ describe('in-sync latch of broker 3', () => {
     expect(reasons).toEqual(['no vote', null, 'no vote', null, null])
   })
 
+  it('neither a vote nor the ISR -> names the ISR, and passes only with both at once', () => {
+    const latch = new InSyncLatch(3, { isNewDisk: false })
+    const pending: OwnVote = { state: 'pending', reason: 'no vote' }
+    const probe = (isr: number[], ownVote: OwnVote) =>
+      latch.outOfSyncReason({ ...imageOf({ isr }), controller: { ownVote } })
+    expect([
+      probe([1], pending),
+      probe([1, 3], pending),
+      probe([1], { state: 'voter' }),
+      probe([1, 3], { state: 'voter' }),
+    ]).toEqual([ONE_MISSING, 'no vote', ONE_MISSING, null])
+  })
+
   it('catches up, then lags again -> stays in sync', () => {
     const latch = new InSyncLatch(3, { isNewDisk: false })
     const inSync = { isr: [1, 2, 3] }

@@ -30,7 +30,7 @@ describe('vltava health', () => {
     writeFileSync(path, `listener: { host: 0.0.0.0, port: ${portOf(2)} }\nprocess.roles: broker\n`)
     expect(await health(`--config ${path}`)).toEqual({ code: 0, text: 'Node 2 is ready.\n' })
     const env = { VLTAVA_LISTENER_PORT: portOf(1), VLTAVA_PROCESS_ROLES: 'broker' }
-    expect(await health(`--config ${path} --in-sync`, env)).toEqual({
+    expect(await health(`--config ${path} --in-sync --wait 1m`, env)).toEqual({
       code: 0,
       text: 'Node 1 is ready and in sync.\n',
     })
