@@ -186,7 +186,9 @@ export class AdminHandlers {
   }: Call<typeof alterPartitionReassignments>): Reply<typeof alterPartitionReassignments> {
     const { controller, replicaAdjuster } = this.#options
     const { metadataOffset, partitions } = await controller.runNonIdempotent((context) => {
-      const decision = decideReassign(context, request.partitions)
+      const decision = decideReassign(context, request.partitions, (brokerId, log) =>
+        replicaAdjuster.isKnownDamaged(brokerId, log),
+      )
       for (const [i, { topic, error }] of decision.response.partitions.entries())
         if (error === null && request.partitions[i]!.replicas === null) replicaAdjuster.onCancel(topic)
       return decision

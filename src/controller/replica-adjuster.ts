@@ -12,7 +12,13 @@ import {
 import { decideReplicationFactor, partitionsLeft } from '../metadata/decisions/decide-replication-factor.ts'
 import { highestInternalFactors } from '../metadata/replication-factor.ts'
 import { VltavaError } from '../model/errors.ts'
-import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../model/ids.ts'
+import {
+  type NodeId,
+  type PartitionKey,
+  partitionKey,
+  type TopicId,
+  type TopicPartition,
+} from '../model/ids.ts'
 import { checkExistingTopicName, isCoordinatorTopic } from '../model/topic-name.ts'
 import type { Call } from '../net/router.ts'
 import type { RequestOf } from '../protocol/api.ts'
@@ -84,6 +90,11 @@ export class ReplicaAdjuster {
     const { controller, clock } = this.#options
     const topicId = controller.image.topicIds.get(topicName)
     if (topicId !== undefined) this.#pausedUntilMs.set(topicId, clock.monotonicMs() + PAUSE_AFTER_CANCEL_MS)
+  }
+
+  isKnownDamaged(brokerId: NodeId, { topicId, partition }: TopicPartition): boolean {
+    const report = this.#reportOf(this.#options.controller.image, brokerId)
+    return report?.damagedLogs.has(partitionKey(topicId, partition)) === true
   }
 
   /** Proposes a step that is due at once, so that a balance or a drain that lists the moves does not plan between two steps. */

@@ -1,5 +1,5 @@
 // Starts or cancels partition reassignments. Rejects any that could lose records or leave too few replicas.
-import type { MetadataOffset, NodeId, PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { MetadataOffset, NodeId, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
 import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import {
   type ClusterImage,
@@ -22,7 +22,7 @@ import {
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
 import { combinedReplicas } from '../reassignment.ts'
-import { explicitMinIsr } from '../replication-factor.ts'
+import { explicitMinIsr, settledReplicationFactor } from '../replication-factor.ts'
 import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
 import { dropsOnlyCordonedReplicas, recordsOfOperatorsChoice } from './operator-replication-factor.ts'
 
@@ -45,10 +45,14 @@ export interface ReassignResult {
   readonly partitions: readonly PartitionReassignResult[]
 }
 
+/** Whether the broker's last heartbeat reported damage in this log. */
+type IsKnownDamaged = (brokerId: NodeId, log: TopicPartition) => boolean
+
 /** Processes the partitions in order; each sees the effects of the previous ones. */
 export function decideReassign(
   context: DecisionContext,
   request: readonly PartitionReassignRequest[],
+  isKnownDamaged: IsKnownDamaged = () => false,
 ): Decision<ReassignResult> {
   const draft = new ImageDraft(context.image)
   const replicaCounts = replicaCountsByBroker(context.image)
@@ -56,7 +60,7 @@ export function decideReassign(
   const changedTopics = new Set<TopicId>()
   const partitions = request.map((wanted): PartitionReassignResult => {
     const { topic: name, partition } = wanted
-    const outcome = reassign(context, { draft, replicaCounts, wanted })
+    const outcome = reassign(context, { draft, replicaCounts, wanted, isKnownDamaged })
     if (outcome === null) return { topic: name, partition, error: null }
     if ('code' in outcome) return { topic: name, partition, error: outcome }
     const before = draft.partition(outcome)!.replicas
@@ -78,11 +82,12 @@ interface PartitionReassignContext {
   readonly draft: ImageDraft
   readonly replicaCounts: ReadonlyMap<NodeId, number>
   readonly wanted: PartitionReassignRequest
+  readonly isKnownDamaged: IsKnownDamaged
 }
 
 function reassign(
   context: DecisionContext,
-  { draft, replicaCounts, wanted }: PartitionReassignContext,
+  { draft, replicaCounts, wanted, isKnownDamaged }: PartitionReassignContext,
 ): PartitionError | PartitionChanged | null {
   const topicId = draft.topicIdOf(wanted.topic)
   const topic = topicId === undefined ? undefined : draft.topic(topicId)
@@ -106,7 +111,9 @@ function reassign(
       detail: `${label} moves from [${original.join(', ')}] to [${inProgress.join(', ')}]; wait for the end or cancel it first.`,
     }
   }
-  const problem = invalidAssignmentReason(context, { ...target, replicas, replicaCounts })
+  const problem =
+    invalidAssignmentReason(context, { ...target, replicas, replicaCounts }) ??
+    lastIntactCopyReason(context.image, { ...target, replicas }, isKnownDamaged)
   if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${label}: ${problem}` }
   const detail = `an operator moves the replicas from [${partition.replicas.join(', ')}] to [${replicas.join(', ')}]`
   return startReassignment(context, { ...target, cause: causeOf(context, 'operator', detail) }, replicas)
@@ -213,6 +220,27 @@ function invalidAssignmentReason(
     if (problem !== null) return `broker ${brokerId} ${problem}`
   }
   return null
+}
+
+/**
+ * A drain that drops replicas does not choose which ones stay. A damaged replica remains in the ISR while it is repaired from the
+ * others, and any replica may have the last copy of a lost object.
+ */
+function lastIntactCopyReason(
+  image: ClusterImage,
+  { topic, partition, replicas }: TopicAndPartitionImage & { readonly replicas: readonly NodeId[] },
+  isKnownDamaged: IsKnownDamaged,
+): string | null {
+  const kept = nonObserverReplicas({ replicas, observers: partition.observers })
+  if (kept.length >= settledReplicationFactor(partition)) return null
+  if (!dropsOnlyCordonedReplicas(image, partition.replicas, replicas)) return null
+  const risk =
+    'so a replica that would be dropped may have the last intact copy; "vltava cluster health" says how to repair it.'
+  if (partition.remoteLog?.damage !== undefined) return `its history in the object store is damaged, ${risk}`
+  const log = { topicId: topic.topicId, partition: partition.partition }
+  return kept.every((brokerId) => isKnownDamaged(brokerId, log))
+    ? `its log is damaged on [${kept.join(', ')}], ${risk}`
+    : null
 }
 
 /** Returns null for a valid broker. A current replica is valid even while down; the reassignment completes on its return. */

@@ -195,6 +195,21 @@ describe('a change of the replication factor', () => {
     ]
     const image = { ...whole, topics: new Map([[TOPIC, { ...topicNamed(whole, 't'), partitions }]]) }
     expect(step(image)).toBe(image)
+    expect(partition(reassign(cordon(image, 3), [1, 2])).replicas).toEqual([1, 2, 3])
+  })
+
+  it.each<[number[], number[], boolean]>([
+    [[1], [1], true],
+    [[1, 2], [1, 2], true],
+    [[1, 2], [1], false],
+    [[1], [2, 3], false],
+  ])('a drain keeps %j, and %j are damaged -> refused is %s', (replicas, damaged, isRefused) => {
+    const image = cordon(cordon(withTopic(THREE, { replicas: [1, 2, 3] }), 2), 3)
+    const request = [{ topic: 't', partition: 0, replicas }]
+    const { response } = decideReassign(contextOf(image), request, (id) => damaged.includes(id))
+    expect(response.partitions[0]!.error?.detail ?? null).toEqual(
+      isRefused ? expect.stringContaining('last intact copy') : null,
+    )
   })
 
   it('more partitions than fit into a step -> several steps, then the change ends and the choice stays', () => {
