@@ -83,7 +83,8 @@ function fragileQuorum(
         ...finding,
         advice:
           'Run three controllers: list them in controller.quorum.voters, and give them the role controller. They join the ' +
-          'voters by themselves, unless they were removed.',
+          'voters by themselves, unless they were removed. The Helm chart cannot add controllers; there, restore a backup into a new ' +
+          'installation that has three.',
         command: 'quorum describe',
       }
     : {
