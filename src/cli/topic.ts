@@ -252,7 +252,9 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
       replicaStates: partition.replicaStates,
       tiers: partition.tiers,
     }))
-    printJson(terminal, { isStale: topic.isStale, name: topic.name, id: topic.id, partitions })
+    const { isStale, id, requestedReplicationFactor, targetReplicationFactor } = topic
+    const factors = { requestedReplicationFactor, targetReplicationFactor }
+    printJson(terminal, { isStale, name: topic.name, id, ...factors, partitions })
     return EXIT.done
   }
   const hasObservers = topic.partitions.some(({ observers }) => observers.length > 0)
@@ -271,7 +273,7 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
   ])
   const partitionsTable = table(hasObservers ? `${header} OBSERVERS` : header, rows)
   const stale = topic.isStale ? ' (stale metadata: leaders and ISR as last known)' : ''
-  terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${stale}\n${partitionsTable}`)
+  terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${factorNote(topic)}${stale}\n${partitionsTable}`)
   for (const details of [tiersTable(topic), inPlaceNote(topic), lagTable(topic)])
     if (details !== '') terminal.stdout.write(`\n${details}`)
   for (const partition of topic.partitions) {
@@ -287,6 +289,12 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
       )
   }
   return EXIT.done
+}
+
+function factorNote(topic: TopicDescription): string {
+  const { requestedReplicationFactor: requested, targetReplicationFactor: target } = topic
+  if (target !== undefined) return `, changing to replication factor ${target}`
+  return requested === undefined ? '' : `, requested replication factor ${requested}`
 }
 
 function tiersTable({ partitions }: TopicDescription): string {

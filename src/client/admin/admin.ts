@@ -142,6 +142,10 @@ export interface PartitionDescription extends PartitionView {
 export interface TopicDescription extends TopicListing {
   /** The topic's config overrides, without defaults. */
   readonly configs: Readonly<Record<string, string>>
+  /** The replication factor that the topic's owner asked for. Absent if the topic took the default, or if that is unknown. */
+  readonly requestedReplicationFactor?: number
+  /** The replication factor to which the controller is changing the partitions. Absent if no change is in progress. */
+  readonly targetReplicationFactor?: number
   /** The leader, the replicas and the offsets of each partition. */
   readonly partitions: readonly PartitionDescription[]
 }
@@ -468,7 +472,12 @@ export class Admin {
       }
     })
     const configs = Object.fromEntries(topic.configs)
-    return { ...staleFlag(snapshot), name: topic.name, id: topic.topicId, configs, partitions }
+    const { requested = null, target = null } = topic.replication ?? {}
+    const factors = {
+      ...(requested !== null && { requestedReplicationFactor: requested }),
+      ...(target !== null && { targetReplicationFactor: target }),
+    }
+    return { ...staleFlag(snapshot), name: topic.name, id: topic.topicId, configs, ...factors, partitions }
   }
 
   /** Describes several topics, in the order of the names. */

@@ -73,6 +73,7 @@ export interface TopicView {
   readonly available: readonly PartitionIndex[]
   /** The overrides, without the cluster-wide defaults. */
   readonly configs: ReadonlyMap<string, string>
+  readonly replication?: MetadataResponse['topics'][number]['replication']
   readonly maxMessageBytes: number
   /** Whether the topic is compacted, so that every record needs a key. */
   readonly isCompacted: boolean
@@ -308,6 +309,7 @@ function toTopicView(
     partitions,
     available: availablePartitions(partitions),
     configs: overridesOf(response),
+    replication: response.replication,
     maxMessageBytes: parseMaxMessageBytes(configs.get('max.message.bytes')),
     isCompacted: configs.get('cleanup.policy')?.includes('compact') ?? false,
     metadataOffset,

@@ -125,6 +125,10 @@ describe('the replication factor', () => {
     })
     await virtual.until(() => obstacles.size > 0)
     expect([...obstacles]).toEqual([expect.stringContaining('t/0 needs more brokers that are up')])
+    expect(await done(client.admin.describeTopic('t'))).toMatchObject({
+      requestedReplicationFactor: 3,
+      targetReplicationFactor: 3,
+    })
     node(1).kill()
     for (const id of [1, 3]) node(id).start()
     await done(change)
