@@ -124,7 +124,7 @@ export class RemoteStorage implements BrokerFeature {
   *problems(): Iterable<NodeFinding> {
     yield* storeProblems({ probe: this.probe, collector: this.collector, temporaryUrl: this.#temporaryUrl })
     yield* this.tiering.problems()
-    yield* historyProblems(this.#context.image())
+    yield* historyProblems(this.#context.image(), { canRepair: !this.probe.hasFailed })
     yield* backupProblems(this.#context.image())
     yield* this.#backups.problems()
     yield* this.restores.problems()

@@ -1,6 +1,5 @@
 // The problems of a broker's object store that leave it readable. A store that is unusable is reported by the broker's survey.
 import type { NodeFinding } from '../../model/problems.ts'
-import { NOT_OWNER_ADVICE } from './ownership/prefix-ownership.ts'
 import type { ObjectCollector } from './tiering/object-collector.ts'
 import type { StoreProbe } from './tiering/store-probe.ts'
 
@@ -13,13 +12,7 @@ export interface StoreState {
 
 export function* storeProblems({ probe, collector, temporaryUrl }: StoreState): Iterable<NodeFinding> {
   const refusal = probe.ownership?.refusal ?? null
-  if (refusal !== null)
-    yield {
-      code: 'object-store-not-owned',
-      message: refusal,
-      advice: NOT_OWNER_ADVICE,
-      command: 'store take-over',
-    }
+  if (refusal !== null) yield { code: 'object-store-not-owned', ...refusal }
   const deletionRefusal = probe.deletionRefusal ?? collector.refused?.reason
   if (deletionRefusal !== undefined)
     yield {

@@ -1,4 +1,4 @@
-// The health problems of tiered history and of backups. They follow from the metadata, so every broker reports the same.
+// The health problems of tiered history and of backups. They follow from the metadata, so every broker reports them.
 import { shellQuote } from '../../../base/printable.ts'
 import { type ClusterImage, isBrokerActive, type PartitionImage } from '../../../metadata/cluster-image.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
@@ -7,12 +7,18 @@ import type { BackupState } from '../../../model/tiering/backup-state.ts'
 import { describeRanges, subtract } from '../../../model/tiering/offset-ranges.ts'
 import type { RemoteLog } from '../../../model/tiering/remote-log.ts'
 
-export function* historyProblems(image: ClusterImage): Iterable<NodeFinding> {
+const NO_REPAIR_ADVICE =
+  'Resolve the problem with the object store first, because nothing is repaired until the cluster can write there. Replace no disk meanwhile.'
+
+export function* historyProblems(
+  image: ClusterImage,
+  { canRepair }: { readonly canRepair: boolean },
+): Iterable<NodeFinding> {
   for (const { name, partitions } of image.topics.values())
     for (const partition of partitions)
       if (partition.remoteLog?.damage !== undefined)
         for (const finding of partitionProblems(image, name, partition, partition.remoteLog))
-          yield { ...finding, topics: [name] }
+          yield { ...finding, ...(!canRepair && { advice: NO_REPAIR_ADVICE }), topics: [name] }
 }
 
 function* partitionProblems(

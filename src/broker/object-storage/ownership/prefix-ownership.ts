@@ -1,10 +1,13 @@
 // Knows whether this broker's cluster owns its prefix in the store, and admits every write and deletion accordingly (ADR 70).
 // The store probe drives it: `inspect` before it writes anything, `establish` before it reports the store as ready, and then `renew`.
 
+import { isBrokerActive } from '../../../metadata/cluster-image.ts'
 import { hasKnownBackup } from '../../../metadata/remote-storage-image.ts'
 import { isStorePinned } from '../../../metadata/tiering/decide-bind-store.ts'
 import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
 import { VltavaError } from '../../../model/errors.ts'
+import type { NodeId } from '../../../model/ids.ts'
+import type { NodeFinding } from '../../../model/problems.ts'
 import { type BrokerSite, highestGeneration } from '../../../model/tiering/store-ownership.ts'
 import { BackupCatalog, DELETION_MARK_NAME, isPublished } from '../../../remote/backups/backup-catalog.ts'
 import type { ObjectStore } from '../../../remote/store/object-store.ts'
@@ -21,6 +24,7 @@ const RENEWAL_PAUSE_MS = 30_000
 /** Beyond this number of claims in the store, a restart in place adds none. */
 const RESTART_CLAIMS_MAX = 4
 const CLAIM_ATTEMPTS = 3
+const NAMED_BROKERS_MAX = 5
 
 const REFUSALS = {
   outbid:
@@ -30,9 +34,12 @@ const REFUSALS = {
     'it has a backup that this cluster has never heard of, so this cluster is a copy or was rolled back',
 } as const
 
-export const NOT_OWNER_ADVICE =
+const NOT_OWNER_ADVICE =
   'The cluster reads from the store, but writes and deletes nothing there. A copy for tests can stay that way. ' +
   'If this is the real cluster, stop the other one and run `vltava store take-over`, which first shows what that means.'
+
+/** Why the cluster may not change the store, and what to do about it. */
+export type Refusal = Pick<NodeFinding, 'message' | 'advice' | 'command'>
 
 type AllowedPlan = Extract<ClaimPlan, { readonly refusal: null }>
 
@@ -54,7 +61,7 @@ export interface Inspection {
 export class PrefixOwnership implements StoreGate {
   readonly #options: PrefixOwnershipOptions
   readonly #chain: ClaimChain
-  #refusal: string | null = null
+  #refusal: Refusal | null = null
   /** The last listing without a rival, since this process first became the owner; null while it is not. */
   #verified: ClaimListing | null = null
   #verifying: Promise<ClaimListing> | null = null
@@ -68,8 +75,8 @@ export class PrefixOwnership implements StoreGate {
     this.#chain = new ClaimChain(options, options.store)
   }
 
-  /** Why the cluster is not the owner, without a final period; null if it is, or if that is not known yet. */
-  get refusal(): string | null {
+  /** null if the cluster is the owner, or if no check has ended yet. */
+  get refusal(): Refusal | null {
     return this.#refusal
   }
 
@@ -91,8 +98,10 @@ export class PrefixOwnership implements StoreGate {
     const listing = await this.#chain.list()
     const { ownership, rivals } = listing
     const hasWaited = this.isOwner && this.#wait?.since === ownership.waitingSince && this.waitLeftMs === 0
+    const absent = this.#absentClaimants(listing)
     const match = rivals.some(({ isFirm }) => isFirm) ? 'copy' : await this.#match(listing)
     const plan = planClaim({ ownership, rivals, match, hasWaited })
+    if (plan.refusal === 'copy' && absent.length > 0) return this.#awaitBrokers(absent)
     if (plan.refusal !== null) return this.#refuse(plan.refusal)
     // Release 0.3.0 made no claims, so a later backup is the only trace of another history.
     const isFirst = ownership.generation === 0 && ownership.keepId === null && !this.isOwner
@@ -116,13 +125,19 @@ export class PrefixOwnership implements StoreGate {
     return null
   }
 
-  /** Claims again if the wait is over or the store has changed. A failure leaves the cluster the owner. */
+  /** Call when a check has failed after `inspect` found no objection, so that an earlier refusal does not hide the failure. */
+  forgetRefusal(): void {
+    this.#refusal = null
+  }
+
+  /** Claims if this broker never has, the wait is over or the store has changed. A failure leaves the cluster the owner. */
   async renew(inspection: Inspection): Promise<void> {
     const { listing, plan } = inspection
-    const { generation, waitingSince } = listing.ownership
+    const { generation, waitingSince, sites } = listing.ownership
     const pauseMs = RENEWAL_PAUSE_MS * (listing.claims.length - 1) ** 2
     const isDue =
-      generation === 0 ||
+      // After an upgrade, the cluster must not depend on the one broker that made the first claim.
+      !sites.some(({ brokerId }) => brokerId === this.#options.nodeId) ||
       (waitingSince !== null && plan.kind === 'firm') ||
       (generation <= this.#changedAtGeneration && this.#nowMs >= this.#claimedAtMs + pauseMs)
     const after = isDue ? await this.#claim(inspection) : listing
@@ -159,7 +174,7 @@ export class PrefixOwnership implements StoreGate {
       await this.#verify()
     // That includes the pins in the prefixes of others, which a copy shares with its original.
     if (this.#refusal !== null)
-      throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', `${this.#refusal}. ${NOT_OWNER_ADVICE}`)
+      throw new VltavaError('REMOTE_STORAGE_UNAVAILABLE', `${this.#refusal.message}. ${this.#refusal.advice}`)
     if (!isOwnKey) return
     if (!this.isOwner) throw this.#error('this broker has not yet confirmed that its cluster owns it.')
     if (isDeletion && this.waitLeftMs !== null)
@@ -202,6 +217,15 @@ export class PrefixOwnership implements StoreGate {
     if ((match === 'copy' || match === 'replaced') && silent.length > 0)
       throw this.#error(`broker ${silent[0]} has not yet confirmed that this cluster owns it.`)
     return match
+  }
+
+  /** The brokers that are down, and whose sites could show that this cluster is no copy. */
+  #absentClaimants({ ownership }: ClaimListing): NodeId[] {
+    const { brokers } = this.#options.image()
+    return ownership.sites
+      .map(({ brokerId }) => brokerId)
+      .filter((brokerId) => brokers.has(brokerId) && !isBrokerActive(brokers.get(brokerId)))
+      .sort((a, b) => a - b)
   }
 
   async #hasUnknownBackup(): Promise<boolean> {
@@ -249,10 +273,26 @@ export class PrefixOwnership implements StoreGate {
   }
 
   #refuse(reason: keyof typeof REFUSALS): null {
-    const { store, image } = this.#options
-    this.#refusal = `This cluster does not own ${store.url}/${image().clusterId}: ${REFUSALS[reason]}`
+    const message = `This cluster does not own ${this.#prefix}: ${REFUSALS[reason]}`
+    this.#refusal = { message, advice: NOT_OWNER_ADVICE, command: 'store take-over' }
     this.#verified = null
     return null
+  }
+
+  #awaitBrokers(absent: readonly NodeId[]): null {
+    const broker = `broker ${absent.slice(0, NAMED_BROKERS_MAX).join(' or ')}`
+    this.#refusal = {
+      message: `This cluster cannot confirm that it owns ${this.#prefix}: no running broker has the data directory or the address with which it was claimed, but ${broker} may have`,
+      advice:
+        `Start ${broker}, or wait until it is back. Until then the cluster only reads from the store. ` +
+        'If it is lost for good, and this cluster is no copy, run `vltava store take-over`, which first shows what that means.',
+    }
+    this.#verified = null
+    return null
+  }
+
+  get #prefix(): string {
+    return `${this.#options.store.url}/${this.#options.image().clusterId}`
   }
 
   #isOwnKey(key: string): boolean {

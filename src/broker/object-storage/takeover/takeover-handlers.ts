@@ -51,6 +51,6 @@ async function inspect({ stores, probe, freshImage }: TakeoverContext): Promise<
   if (stores.own === null || ownership === null) throw new VltavaError('INVALID_CONFIG', probe.problem!)
   await freshImage()
   await probe.requireRightStore(stores.own)
-  const refusal = (await ownership.inspect()) === null ? ownership.refusal : null
+  const refusal = (await ownership.inspect()) === null ? ownership.refusal!.message : null
   return { store: stores.own, ownership, refusal }
 }

@@ -29,7 +29,7 @@ import { ignoreRefusal, unavailableError } from '../../../remote/store/store-che
 import { storeMarkerKey } from '../../../tiering/object-names.ts'
 import type { BrokerContext } from '../../feature/broker-feature.ts'
 import { type BrokerLocation, readBrokerSite, readPeerSites } from '../ownership/broker-site.ts'
-import { type Inspection, NOT_OWNER_ADVICE, PrefixOwnership } from '../ownership/prefix-ownership.ts'
+import { type Inspection, PrefixOwnership } from '../ownership/prefix-ownership.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import { TestObjects } from './test-objects.ts'
 
@@ -180,7 +180,8 @@ export class StoreProbe {
     const { ownership } = this
     const round = this.#check(stores.ungated, ownership).then(
       (inspection) => {
-        this.#finishRound(inspection === null ? `${ownership.refusal}. ${NOT_OWNER_ADVICE}` : null)
+        const { refusal } = ownership
+        this.#finishRound(inspection === null ? `${refusal?.message}. ${refusal?.advice}` : null)
         return inspection
       },
       (error: unknown) => {
@@ -234,9 +235,14 @@ export class StoreProbe {
       return await ownership.inspect()
     })
     if (inspection === null) return null
-    await this.#checkAccess(store)
-    if (!isPinned) await this.#bindUnlessBound(store)
-    return await ownership.establish(inspection)
+    try {
+      await this.#checkAccess(store)
+      if (!isPinned) await this.#bindUnlessBound(store)
+      return await ownership.establish(inspection)
+    } catch (error) {
+      ownership.forgetRefusal()
+      throw error
+    }
   }
 
   async #bindUnlessBound(store: ObjectStore): Promise<void> {

@@ -154,6 +154,30 @@ describe('the true owner', () => {
     expect(copy.isOwner).toBe(true)
   })
 
+  it.each(['returns', 'is lost'])(
+    'only a broker that is down has made a claim, as after growth, and it %s -> the advice fits',
+    async (fate) => {
+      const cluster = await Twin.original(3)
+      const { virtual } = cluster
+      const [first, ...others] = virtual.cluster.nodes
+      cluster.kill()
+      // Their claims are of no use on other machines.
+      cluster.replaceFiles(FILE_COPY, cluster.snapshot(), others)
+      cluster.launch()
+      first!.kill()
+      const findings = () => cluster.brokers.flatMap(({ featureProblems }) => featureProblems)
+      await virtual.until(() => others.every(({ isReady }) => isReady) && findings().length === 2)
+      for (const { advice, command } of findings())
+        expect([advice, command]).toEqual([expect.stringMatching(/^Start broker 1, or wait/), undefined])
+      if (fate === 'returns') {
+        first!.start()
+        await virtual.untilAllReady()
+      } else await cluster.done(cluster.admin.store.takeOver())
+      await cluster.pass(1_000)
+      expect([cluster.isOwner, cluster.problems, await cluster.read()]).toEqual([true, [], 'abc'])
+    },
+  )
+
   it.each(['ok', 'late'] as const)(
     'crashes while it writes a claim (%s) -> it recognizes that claim',
     async (outcome) => {

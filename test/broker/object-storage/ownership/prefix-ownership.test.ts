@@ -62,11 +62,23 @@ test('a node runs 0.3.0 -> the prefix is used without a claim, until an upgraded
     await expect(mixed.ownership.admit('delete', key)).rejects.toThrow('does not own')
 })
 
+test('another broker makes the first claim after an upgrade -> this one records its site too', async () => {
+  const buckets = new MemoryBuckets()
+  const cluster = Object.assign(startCluster(buckets, UNCLAIMED, 1), { hasOldNode: true })
+  await cluster.check()
+  const other = startCluster(buckets, UNCLAIMED, 2)
+  await other.check()
+  const storeOwnership = { ...other.image.storeOwnership!, sites: [{ brokerId: 2, site: SITE }] }
+  Object.assign(cluster, { hasOldNode: false, image: { ...other.image, storeOwnership } })
+  await cluster.check()
+  expect(cluster.image.storeOwnership!.sites).toContainEqual({ brokerId: 1, site: SITE })
+})
+
 test('a prefix of 0.3.0 has a backup that the cluster lacks -> no claim without a takeover', async () => {
   const buckets = new MemoryBuckets()
   buckets.get('store').set(`${UNCLAIMED.clusterId}/backups/newer/manifest`, Uint8Array.of(1))
   const cluster = startCluster(buckets, UNCLAIMED, 1)
-  expect([await cluster.check(), cluster.ownership.refusal]).toEqual([
+  expect([await cluster.check(), cluster.ownership.refusal?.message]).toEqual([
     false,
     expect.stringContaining('backup'),
   ])
