@@ -89,11 +89,15 @@ function choosePrefix(cut: PartitionCut, uploaded: StablePrefix | null, log: Bac
 
 function isReusable(prefix: StablePrefix, cut: PartitionCut, log: BackupLogView): boolean {
   const isOfThisCut = prefix.highWatermark === cut.highWatermark && prefix.lastEpoch === cut.lastEpoch
+  // A broker of release 0.3.0 that runs the backup drops the root between two steps, and each would then start over.
+  const hasSameRoot =
+    prefix.tieredManifest === undefined ? isOfThisCut : prefix.tieredManifest === cut.tiered?.manifest
   return (
     (isOfThisCut || (prefix.highWatermark < cut.highWatermark && hasRecordsOf(prefix, log))) &&
     // Newer tiered objects take the place of the backup's own, or the history would be stored twice. They also take the
     // place of older ones, which may have been replaced or left out of the cut because they are damaged.
-    (cut.tiered === null ? prefix.tieredBelow === 0 : prefix.tieredManifest === cut.tiered.manifest) &&
+    prefix.tieredBelow === (cut.tiered?.endOffset ?? 0) &&
+    (cut.tiered === null || hasSameRoot) &&
     // After a compaction the log is uploaded anew, or the backups would keep every value that a key ever had.
     log.compactedBelow <= prefix.compactedBelow &&
     // The prefix must have no value whose tombstone is missing from the rest.

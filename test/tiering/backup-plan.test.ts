@@ -67,6 +67,11 @@ describe('planBackupStep', () => {
       { cut: { tiered: range(0, 30) }, prefix: { tieredBelow: 30, tieredManifest: 'm' } },
     ],
     [
+      'release 0.3.0 passes on the last step',
+      'extend 0-40',
+      { cut: { tiered: range(0, 30) }, prefix: { ...OF_THIS_CUT, tieredBelow: 30 } },
+    ],
+    [
       'a repair has replaced tiered objects',
       'extend 0-30',
       { cut: { tiered: range(0, 30) }, prefix: { tieredBelow: 30, tieredManifest: 'old' } },
