@@ -54,10 +54,13 @@ export class DamageReporter {
     )
   }
 
+  knownDamage(target: TopicPartition): OffsetRange[] {
+    return untrustedRanges(partitionOf(this.#options.image(), target)?.remoteLog?.damage)
+  }
+
   /** Checks the object of this offset in the background. Without an offset, it checks the manifests and indexes of all. */
   suspect({ topicId, partition }: TopicPartition, offset: Offset | null): void {
-    const damage = partitionOf(this.#options.image(), { topicId, partition })?.remoteLog?.damage
-    const isKnown = untrustedRanges(damage).some(
+    const isKnown = this.knownDamage({ topicId, partition }).some(
       ({ startOffset, endOffset }) => offset === null || (startOffset <= offset && offset < endOffset),
     )
     if (isKnown || !this.canRecord) return
@@ -68,8 +71,7 @@ export class DamageReporter {
   /** Checks the offsets again, against the newest metadata, and resolves once their damage is recorded. */
   async confirm(target: TopicPartition, ranges: readonly OffsetRange[], readsRecords = true): Promise<void> {
     const { topicId, partition } = target
-    const known = untrustedRanges(partitionOf(this.#options.image(), target)?.remoteLog?.damage)
-    for (const within of subtract(ranges, known)) {
+    for (const within of subtract(ranges, this.knownDamage(target))) {
       const remoteLog = partitionOf(await this.#options.freshImage(), target)?.remoteLog
       if (remoteLog === undefined || remoteLog.source !== null) return
       const check = new RangeCheck(this.readContextOf(target), { readsRecords: () => readsRecords })

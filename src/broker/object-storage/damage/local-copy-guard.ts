@@ -3,7 +3,12 @@
 import { RateLimitedLog } from '../../../base/rate-limited-log.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
-import { describeRanges, intersection, type OffsetRange } from '../../../model/tiering/offset-ranges.ts'
+import {
+  describeRanges,
+  intersection,
+  type OffsetRange,
+  overlaps,
+} from '../../../model/tiering/offset-ranges.ts'
 import { UPLOAD_READ_BYTES } from '../../../model/tiering/upload-limits.ts'
 import { putBackObject } from '../../../remote/log/object-writer.ts'
 import { leavesOf, RangeCheck, type RangeDamage } from '../../../remote/log/range-check.ts'
@@ -59,7 +64,11 @@ export class LocalCopyGuard {
 
   async #findDamage(log: PartitionLog, endOffset: Offset): Promise<RangeDamage | null> {
     if (log.remoteRange === null) return null
-    const check = new RangeCheck(this.#damage.readContextOf(log), { readsRecords: () => false })
+    const check = new RangeCheck(this.#damage.readContextOf(log), {
+      // An object that is known to be corrupt may have the right size.
+      readsRecords: ({ baseOffset: startOffset, endOffset: end }) =>
+        this.#damage.knownDamage(log).some((range) => overlaps(range, { startOffset, endOffset: end })),
+    })
     return await check.check(log.remoteRange, { startOffset: log.firstReadableOffset, endOffset })
   }
 

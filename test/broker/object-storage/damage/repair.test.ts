@@ -122,6 +122,27 @@ describe('the repair of tiered objects', () => {
     expect(await site.storedValues()).toEqual([...OLD, 'later'])
   })
 
+  it('an object is corrupt, and the last copy is on a follower that fell behind -> starting it repairs the object', async () => {
+    const site = await DamageStage.start({ replicas: [1, 2] })
+    const { stage } = site
+    stage.node(2).kill()
+    await site.topic.send(['later'])
+    await site.untilUploaded()
+    await site.moveToStore()
+    site.corrupt(site.keys('log')[1]!)
+    await site.checkAndRepair()
+    // The leader's search must not get ahead of the follower.
+    stage.bucket.intercept = ({ operation, key }) =>
+      operation === 'put' && key.endsWith('.log') ? { outcome: 'down' } : undefined
+    stage.node(2).start()
+    await stage.virtual.untilAllReady()
+    await stage.virtual.pass(3_000)
+    expect(site.logOn(2).localLogStartOffset).toBe(0)
+    stage.bucket.heal()
+    await stage.virtual.until(() => site.topic.image.isr.length === 2 && site.damage === undefined)
+    expect(await site.storedValues()).toEqual([...OLD, 'later'])
+  })
+
   it('a replica with the last copy wins an unclean election behind the objects -> it puts them back first', async () => {
     const site = await DamageStage.start({ replicas: [3, 2] })
     const { stage } = site
