@@ -48,6 +48,8 @@ export interface RecordCopiesOptions
   readonly role: LeaderRole
   readonly reader: RemoteLogReader
   readonly objects: PartitionObjects
+  /** The objects that were unknown at a takeover or a recovery; null if there is no such list. */
+  readonly keptObjects: () => Promise<{ has(name: string): boolean } | null>
   /** Called for the bytes of a survey. It may throw to cancel. */
   readonly throttle: (bytes: number) => Promise<void>
 }
@@ -62,7 +64,7 @@ export interface Survey {
 export class RecordCopies {
   readonly #options: RecordCopiesOptions
   /** The last object that was read without its index. Its name is null for all that a listing has found. */
-  #unindexed: { readonly name: string | null; readonly source: UnindexedObjects } | null = null
+  #unindexed: { readonly name: string | null; readonly sources: readonly UnindexedObjects[] } | null = null
 
   constructor(options: RecordCopiesOptions) {
     this.#options = options
@@ -169,12 +171,19 @@ export class RecordCopies {
       const restoredEpoch = partitionOf(this.#options.image(), role)?.remoteLog?.restoredEpoch
       const candidates =
         entry instanceof VltavaError ? await listDataObjects(objects, restoredEpoch) : [entry]
-      this.#unindexed = { name, source: new UnindexedObjects(objects, candidates) }
+      // Another history of the cluster can have other records under the same offsets and epochs. Its objects come last, but they
+      // are needed: those of this history are among them if their manifest was lost before the takeover.
+      const kept = name === null ? await this.#options.keptObjects() : null
+      const groups = [false, true].map((isKept) =>
+        candidates.filter((each) => (kept?.has(each.name) ?? false) === isKept),
+      )
+      this.#unindexed = { name, sources: groups.map((group) => new UnindexedObjects(objects, group)) }
     }
-    for await (const bytes of this.#unindexed.source.copiesOf(offset)) {
-      const batches = this.#verified(bytes, offset)
-      if (batches.length > 0) return batches
-    }
+    for (const source of this.#unindexed.sources)
+      for await (const bytes of source.copiesOf(offset)) {
+        const batches = this.#verified(bytes, offset)
+        if (batches.length > 0) return batches
+      }
     return []
   }
 

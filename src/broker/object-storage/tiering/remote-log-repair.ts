@@ -5,6 +5,7 @@
 // else is replaced by new objects under a new root.
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import { partitionOf } from '../../../metadata/cluster-image.ts'
+import { ownershipOf } from '../../../metadata/tiering/decide-store-ownership.ts'
 import { VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
 import { type OffsetRange, unionOf } from '../../../model/tiering/offset-ranges.ts'
@@ -12,6 +13,7 @@ import { putBackObject } from '../../../remote/log/object-writer.ts'
 import { damageText, findObjectDamage, type Leaf, leavesOf } from '../../../remote/log/range-check.ts'
 import type { LeaderRole } from '../../partition/leader-role.ts'
 import { activeReplicas, RecordCopies } from '../damage/record-copies.ts'
+import { KeptObjects } from './kept-objects.ts'
 import type { RemoteLogServices, RemoteLogWriter, Replacement } from './remote-log-writer.ts'
 
 /** The partition's uploads wait for a step. */
@@ -135,6 +137,7 @@ export class RemoteLogRepair {
       ...this.#services,
       role: this.#role,
       objects,
+      keptObjects: () => this.#loadKeptObjects(),
       throttle: async (bytes) => {
         await throttle(bytes)
         // A source in memory would otherwise keep producers waiting.
@@ -151,6 +154,18 @@ export class RemoteLogRepair {
     counters.repairedObjects++
     environment.log.warn('remote-object-repaired', { topicId, partition, name, isReplaced: false })
     return null
+  }
+
+  async #loadKeptObjects(): Promise<KeptObjects | null> {
+    const { image, stores, environment } = this.#services
+    const { keepId } = ownershipOf(image())
+    if (keepId === null || stores.own === null) return null
+    return await KeptObjects.load({
+      store: stores.own,
+      cpu: environment.cpu,
+      clusterId: image().clusterId!,
+      keepId,
+    })
   }
 
   get #isReplicaDown(): boolean {

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { text } from '../../../../src/client/typed/text-codecs.ts'
 import { DISK_SNAPSHOT, FILE_COPY, HOME, Twin, WAIT_MS } from './twins.ts'
 
 const NOT_OWNED = 'object-store-not-owned'
@@ -103,6 +104,26 @@ describe('a copy of a cluster', () => {
     await cluster.done(cluster.admin.store.takeOver({ deleteUnknown: true }))
     await cluster.pass(WAIT_MS + 5_000)
     expect([dataKeys(cluster), cluster.problems]).toEqual([keys.slice(0, -1), []])
+  })
+
+  it('a manifest is lost after a takeover -> the repair passes over the objects of the other history', async () => {
+    const original = await Twin.original()
+    const copy = await original.copy(FILE_COPY).start()
+    original.kill()
+    await original.start()
+    // Both have had one election, so these records share their offsets and epochs.
+    await original.send('d', 'e')
+    original.kill()
+    await copy.done(copy.client.topic('events', { value: text() }).send('x'))
+    await copy.done(copy.client.topic('events', { value: text() }).send('y'))
+    await copy.done(copy.admin.store.takeOver())
+    await copy.done(copy.admin.backups.checkStore())
+    await copy.pass(WAIT_MS + 10_000)
+    expect(copy.localStartOffset).toBe(5)
+    for (const key of copy.bucket.keys()) if (key.endsWith('.manifest')) copy.bucket.remove(key)
+    copy.kill()
+    await copy.start()
+    expect(await copy.read()).toBe('abcxy')
   })
 
   it('a copy takes over -> the former owner deletes nothing from then on, and stays fenced after a restart', async () => {
