@@ -163,6 +163,11 @@ export class LogTransactions implements TransactionUpkeep {
   /** The records that were put in front of the log have no transactions, so the index is complete for them. */
   onLogExtended(startOffset: Offset): void {
     this.#indexStartOffset = Math.min(this.#indexStartOffset, startOffset)
+    const aborted = this.#state?.aborted
+    if (aborted === undefined || aborted.startOffset <= startOffset) return
+    // With the later start in its snapshot, the next startup would scan the whole log.
+    aborted.startOffset = startOffset
+    this.#log.producers.snapshotManager.markSnapshotStale()
   }
 
   onCleared(): void {

@@ -150,6 +150,64 @@ describe('the download of a restored topic', () => {
     },
   )
 
+  it('later, with new transactions and a disk that is replaced midway -> the same records, also in the next backup', async () => {
+    const site = await Site.start({ url: OLD, nodes: 3 })
+    await site.fill('plain', { 'segment.bytes': '1024' })
+    await site.backUp()
+    await site.restore({ topic: 'plain', as: 'copy', download: false })
+    await site.done(site.client.transaction((tx) => site.topic('copy').send('committed', { tx })))
+    const aborted = site.client.transaction(async (tx) => {
+      await site.topic('copy').send('aborted', { tx })
+      throw new Error('no')
+    })
+    await expect(site.done(aborted)).rejects.toThrow('no')
+    await site.backUp()
+    const [oldest] = site.dataKeys('copy')
+    site.bucket(OLD).intercept = ({ key }) => (key === oldest ? { outcome: 'down' } : undefined)
+    await site.done(site.admin.restores.download('copy'))
+    await site.virtual.pass(2_000)
+    const { leader, replicas } = topicNamed(site.image, 'copy').partitions[0]!
+    const follower = site.virtual.cluster.node(replicas.find((brokerId) => brokerId !== leader)!)
+    follower.kill()
+    follower.wipeDisk()
+    follower.start()
+    await site.virtual.pass(15_000)
+    expect(await site.done(site.admin.restores.listInPlace())).toMatchObject([{ state: 'downloading' }])
+    site.bucket(OLD).heal()
+    await site.done(site.admin.restores.waitForDownload('copy'))
+    const expected = await site.read('copy')
+    expect(expected.map(({ value }) => value)).toEqual([
+      ...(await site.read('plain')).map(({ value }) => value),
+      'committed',
+    ])
+    await site.backUp()
+    await site.restore({ topic: 'copy', as: 'again' })
+    expect(await site.read('again')).toEqual(expected)
+    await expectOnEachReplica(site, 'copy', expected)
+  })
+
+  it('later, in a log with a transaction -> the next startup does not scan the log', async () => {
+    const site = await Site.start({ url: OLD })
+    await site.fill('plain')
+    await site.backUp()
+    await site.restore({ topic: 'plain', as: 'copy', download: false })
+    await site.done(site.client.transaction((tx) => site.topic('copy').send('committed', { tx })))
+    const node = site.virtual.cluster.node(1)
+    const restart = async (): Promise<void> => {
+      node.stop()
+      await site.virtual.until(() => node.server === null)
+      node.start()
+      await site.virtual.untilAllReady()
+    }
+    await restart()
+    await site.send('copy', 'for a new snapshot')
+    await site.done(site.admin.restores.download('copy'))
+    await site.done(site.admin.restores.waitForDownload('copy'))
+    await restart()
+    expect(await site.read('copy')).toHaveLength(14)
+    expect(site.virtual.events).not.toContain('transactions-rebuilt')
+  })
+
   it('later, while a replica is down -> the objects stay until it has the records too', async () => {
     const site = await Site.start({ url: OLD, nodes: 3 })
     await site.fill('plain')
