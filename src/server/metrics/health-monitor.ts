@@ -3,7 +3,7 @@ import { settledWithin } from '../../base/async/settled-within.ts'
 import { silentLog } from '../../base/log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { checkHealth } from '../../client/admin/health/check-health.ts'
-import type { ClusterHealth } from '../../client/admin/health/health-report.ts'
+import type { ClusterHealth, ClusterProblem } from '../../client/admin/health/health-report.ts'
 import type { ConnectionPool } from '../../client/cluster/client-context.ts'
 import { closeClientContext, createClientContext } from '../../client/cluster/create-client-context.ts'
 import { resolveCreateClientOptions } from '../../client/common/client-options.ts'
@@ -22,9 +22,23 @@ const RESULT_AGE_MAX_MS = 5 * 60_000
 /** Stands for this broker until the check has metadata. */
 const OWN_URL = 'ws://self:1'
 
+const CHECK_IS_LATE: ClusterProblem = {
+  code: 'problems-unchecked',
+  severity: 'unknown',
+  message: 'The health check waits for a node',
+  advice: 'Check again.',
+  command: null,
+}
+
+interface CheckResult {
+  readonly health: ClusterHealth
+  readonly atMs: number
+  readonly tookMs: number
+}
+
 export class HealthMonitor {
   readonly #broker: BrokerNode
-  #latest: { readonly health: ClusterHealth; readonly atMs: number } | null = null
+  #latest: CheckResult | null = null
   #running: Promise<void> | null = null
 
   constructor(broker: BrokerNode) {
@@ -52,7 +66,16 @@ export class HealthMonitor {
         })
       await settledWithin(clock, [this.#running], SCRAPE_WAIT_MS)
     }
-    return ageMs() < RESULT_AGE_MAX_MS ? this.#latest!.health : null
+    if (ageMs() >= RESULT_AGE_MAX_MS) return null
+    const { health, tookMs } = this.#latest!
+    // A check that has become slow may have met a fault that the previous result lacks. One that is always slow says nothing.
+    return this.#running !== null && tookMs < SCRAPE_WAIT_MS
+      ? {
+          ...health,
+          status: health.status === 'healthy' ? 'unknown' : health.status,
+          problems: [...health.problems, CHECK_IS_LATE],
+        }
+      : health
   }
 
   async #check(): Promise<void> {
@@ -65,8 +88,10 @@ export class HealthMonitor {
     const scope = this.#broker.tasks.child()
     scope.own({ cancel: () => void closeClientContext(client) })
     try {
+      const startMs = clock.monotonicMs()
       const health = await checkHealth(client, {})
-      this.#latest = { health, atMs: clock.monotonicMs() }
+      const atMs = clock.monotonicMs()
+      this.#latest = { health, atMs, tookMs: atMs - startMs }
     } finally {
       scope.cancel()
     }

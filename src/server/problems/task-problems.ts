@@ -16,6 +16,7 @@ const REPORTED_ELSEWHERE: ReadonlySet<string> = new Set([
   'dead-letter-write',
   'object-store-check',
   'restore-step',
+  'history-download',
 ])
 
 export function taskProblems(

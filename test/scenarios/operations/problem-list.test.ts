@@ -177,15 +177,17 @@ describe('the problems of brokers', () => {
     expect((await scraped()).samples).toContain('unavailable no-controller')
   })
 
-  it('a broker is frozen -> a scrape does not wait for the check, and the next one has its result', async () => {
+  it('a broker freezes -> a scrape neither waits for the check nor repeats a healthy result, and the next one has the cause', async () => {
     await start()
     const endpoint = new MetricsEndpoint(virtual.cluster.node(1).server!)
-    virtual.cluster.node(3).pause()
     const scrape = async (): Promise<string> => String((await done(endpoint.scrape())).body)
-    expect(await scrape()).not.toContain('vltava_problems{')
+    expect(await scrape()).not.toMatch(/^vltava_problems.* 1$/m)
     await virtual.pass(10_000)
-    expect(await scrape()).toMatch(
-      /^vltava_problems\{code="broker-(down|unreachable)",severity="degraded"\} 1$/m,
-    )
+    virtual.cluster.node(3).pause()
+    expect(await scrape()).toContain('vltava_problems{code="problems-unchecked",severity="unknown"} 1')
+    await virtual.pass(10_000)
+    const next = await scrape()
+    expect(next).toMatch(/^vltava_problems\{code="broker-(down|unreachable)",severity="degraded"\} 1$/m)
+    expect(next).not.toContain('code="problems-unchecked",severity="unknown"')
   })
 })
