@@ -41,7 +41,7 @@ export function addPartitionCommands(partition: Command, terminal: Terminal, run
       '--unclean',
       'for partitions without a leader, show what each replica has and would lose, then elect the most recent one, or the one that --to names',
     )
-    .option('--yes', 'accept the loss that --unclean shows; required without a terminal')
+    .option('--yes', 'accept the loss that --unclean shows; without it, only --all asks on a terminal')
     .option('--json', 'print one JSON object')
     .addHelpText(
       'after',

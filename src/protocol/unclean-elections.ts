@@ -66,7 +66,7 @@ export const planUncleanElections = defineApi({
   request: struct({
     /** null: all topics, including internal ones. */
     topic: nullable(text(1_000)),
-    /** Partitions of `topic`; null: all that have no leader. */
+    /** Partitions of `topic`; null: all of them, or without a topic all that have no leader. */
     partitions: nullable(list(partitionIndexSchema, PARTITIONS_PER_TOPIC_MAX)),
     /** The replica to elect; null: the one with the most recent log. */
     replica: nullable(nodeIdSchema),

@@ -41,18 +41,24 @@ export async function electUncleanly(
   if (plans === null) return await electOnOlderCluster(admin, options, terminal)
   await write(json ? terminal.stderr : terminal.stdout, formatElectionPlans(plans))
   const electable = plans.filter(({ leader }) => leader !== null).length
-  if (electable > 0 && !yes) {
-    const effect = `This elects ${plural(electable, 'leader')}, and records that a new leader lacks are lost for good`
+  // Scripts rely on the form with a topic: without --yes, it never waits for an answer, and always exits with 2.
+  if (!yes && (electable > 0 || topic !== null)) {
+    for (const { error, replicas } of plans)
+      if (error !== null && replicas.length > 0) printToStderr(terminal, error.message)
+    const effect =
+      electable > 0
+        ? `This elects ${plural(electable, 'leader')}, and records that a new leader lacks are lost for good`
+        : 'No leader can be elected now. If that changes, records that a new leader lacks are lost for good'
     if (json) printJson(terminal, { topic, plans: plans.map(withErrorText), partitions: [] })
-    if (json || !terminal.isInputTty || !terminal.isErrorTty)
+    if (topic !== null || json || !terminal.isInputTty || !terminal.isErrorTty)
       throw new UsageError(`${effect}; add --yes if you mean it. Nothing was changed.`)
     await askForYes(terminal, effect)
   }
   return printResults({ plans, results: await admin.electUncleanLeaders(plans) }, options, terminal)
 }
 
-export function formatElectionPlans(plans: readonly UncleanElectionPlan[]): string {
-  if (plans.length === 0) return 'No partition is offline.\n'
+function formatElectionPlans(plans: readonly UncleanElectionPlan[]): string {
+  if (plans.every(({ replicas }) => replicas.length === 0)) return 'No selected partition is offline.\n'
   const rows = plans.flatMap((plan) =>
     plan.replicas.map((replica) => [
       `${plan.topic}/${plan.partition}`,
@@ -144,11 +150,10 @@ function printResults(
   if (json)
     printJson(terminal, { topic, plans: plans.map(withErrorText), partitions: results.map(withErrorText) })
   else {
-    for (const { topic, partition, leader, error } of results)
-      printToStderr(
-        terminal,
-        error?.message ?? `${topic}/${partition}: broker ${leader} leads, elected uncleanly.`,
-      )
+    for (const { topic: name, partition, leader, error } of results) {
+      const subject = `Partition ${topic === null ? `${name}/` : ''}${partition}`
+      printToStderr(terminal, `${subject}: ${error?.message ?? `broker ${leader} leads, elected uncleanly.`}`)
+    }
   }
   return results.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done
 }

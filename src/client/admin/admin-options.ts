@@ -155,13 +155,13 @@ export function resolveElectLeaders(input: ElectLeadersOptions) {
 }
 
 const PLAN_UNCLEAN_ELECTIONS_OPTIONS = {
-  /** The topic whose offline partitions to plan for. Default (null): all topics, including internal ones. */
+  /** The topic to plan for. Default (null): the offline partitions of all topics, including internal ones. */
   topic: customOption<string | null>({
     fallback: null,
     allowed: 'the name of a topic, or null for all',
     check: (value) => value === null || typeof value === 'string',
   }),
-  /** Only these partitions of `topic`. Default (null): all that have no leader. */
+  /** Only these partitions of `topic`. Default (null): all. The plan of one that has a leader has the error ELECTION_NOT_NEEDED. */
   partitions: partitionsOption,
   /** The replica to elect. Default (null): the live one with the most recent log. */
   replica: customOption<NodeId | null>({

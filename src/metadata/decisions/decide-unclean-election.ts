@@ -1,7 +1,9 @@
 // Unclean elections that an operator orders: the plan, with what each replica would lose, and its execution (ADR 67).
+import { withOptions } from '../../base/printable.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type NodeId, type PartitionIndex, partitionKey } from '../../model/ids.ts'
+import { electionCommand } from '../../model/offline-cause.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import type { ElectionPlan, ReplicaOutcome } from '../../model/unclean-election.ts'
 import { type ClusterImage, noSuchPartitionMessage, topicNamed } from '../cluster-image.ts'
@@ -30,7 +32,7 @@ import {
 export interface ElectionSelection {
   /** null: all topics. */
   readonly topic: string | null
-  /** null: all partitions without a leader. */
+  /** null: all partitions of the topic, as in every election. Without a topic, all that have no leader. */
   readonly partitions: readonly PartitionIndex[] | null
   /** Selects only what follows this partition. */
   readonly after: { readonly topic: string; readonly partition: PartitionIndex } | null
@@ -59,7 +61,8 @@ export function* selectPartitions(
       throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartitionMessage(topic, missing))
     if (after !== null && topic.name < after.topic) continue
     for (const partition of topic.partitions.slice(topic.name === after?.topic ? after.partition + 1 : 0))
-      if (named?.has(partition.partition) ?? partition.leader === null) yield { topic, partition }
+      if (named?.has(partition.partition) ?? (name !== null || partition.leader === null))
+        yield { topic, partition }
   }
 }
 
@@ -136,7 +139,8 @@ export function electWithoutPlan(context: DecisionContext, election: UncleanElec
     ? `broker ${plan.leader} lacks the last ${recordsLost(longer.log, log, target.partition)} records of broker ${longer.brokerId}`
     : awaited !== undefined && running.length > 1 && `the log of broker ${awaited.brokerId} is not known yet`
   if (risk === false) return { record: elect(context, target, plan) }
-  const remedy = `To accept the loss, use admin.planUncleanElections, or vltava partition elect --unclean --to ${plan.leader}.`
+  const command = withOptions(electionCommand(plan.topic, plan.partition), ` --to ${plan.leader}`)
+  const remedy = `To accept the loss, use admin.planUncleanElections, or "vltava ${command}".`
   return { error: refusal(target, `${risk}. ${remedy}`) }
 }
 

@@ -1,6 +1,7 @@
 // No replica is known to be complete. Whoever orders the election, the most recent log wins, and every remedy fits the cause.
 import { Readable } from 'node:stream'
 import { afterEach, describe, expect, it } from 'vitest'
+import { UsageError } from '../../../src/cli/terminal/terminal.ts'
 import { electUncleanly } from '../../../src/cli/topics/unclean-election.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
@@ -97,6 +98,7 @@ describe('REP-30: a partition without a complete replica', () => {
       election: { kind: 'unclean', replica: first },
     })
     expect(named!.error?.message).toContain('lacks the last 4 records')
+    expect(named!.error?.message).toContain(`vltava partition elect t --partition 0 --unclean --to ${first}`)
 
     const answering = (answer: string) => ({
       isInputTty: true,
@@ -114,6 +116,27 @@ describe('REP-30: a partition without a complete replica', () => {
       answering('yes\n'),
     )
     expect(confirmed).toMatchObject({ code: 0, text: expect.stringContaining(`broker ${second} leads`) })
+    await expectAllRecords()
+  })
+
+  it('the command with a topic, as in scripts -> never asks, needs --yes, and reports every partition', async () => {
+    await crashBoth()
+    await restart(first, second)
+    await client.admin.createPartitions(TOPIC, 2)
+    const run = (options: Partial<typeof ALL>) =>
+      capture((terminal) => electUncleanly(client.admin, { ...ALL, ...options, topic: TOPIC }, terminal), {
+        isInputTty: true,
+        isErrorTty: true,
+        stdin: Readable.from(['yes\n']),
+      })
+    await expect(run({})).rejects.toThrow(UsageError)
+    expect(await run({ yes: true })).toEqual({
+      code: 1,
+      text: expect.stringMatching(
+        /^Partition 0: broker \d leads, elected uncleanly\.\nPartition 1: .* leads; /m,
+      ),
+    })
+    await expect(run({})).rejects.toThrow(UsageError)
     await expectAllRecords()
   })
 
