@@ -36,6 +36,7 @@ export const PROBLEMS = {
 
   // After a forced recovery
   'cleanup-held': kind('notice', 'Retention and compaction wait after a forced recovery'),
+  'unused-logs-kept': kind('notice', 'A broker keeps logs from before a forced recovery'),
 
   // Brokers
   'broker-down': kind('degraded', 'A broker is down'),
@@ -59,6 +60,7 @@ export const PROBLEMS = {
   // Partitions
   'partitions-unchecked': kind('unknown', 'The state of the partitions is unknown'),
   'partitions-offline': kind('unavailable', 'Partitions have no leader'),
+  'leader-cannot-load': kind('unavailable', 'A leader cannot load its log from the object store'),
   'partitions-below-minimum': kind('unavailable', 'Partitions have too few in-sync replicas for acks=all'),
   'partitions-under-replicated': kind('degraded', 'Partitions have a replica that is out of sync'),
 

@@ -110,7 +110,6 @@ const METADATA_LOG: TopicPartition = { topicId: 'metadata', partition: 0 }
 export class LogDirectory {
   readonly #options: LogDirectoryOptions
   readonly #environment: LogEnvironment
-  readonly #topicDirectories: TopicDirectories
   readonly #lock: DirectoryLock
   readonly #files: DirectoryFiles
   readonly #diskSpace: DiskSpaceMonitor
@@ -126,6 +125,7 @@ export class LogDirectory {
   readonly #directoryChangeQueue = new SerialExecutor(QUEUED_DIRECTORY_CHANGES_MAX)
   /** The broker epoch of the previous run; null if that did not shut down cleanly, or was not a broker. */
   readonly cleanShutdownBrokerEpoch: BrokerEpoch | null
+  readonly topicDirectories: TopicDirectories
   onClusterJoined: () => void = () => {}
 
   private constructor(parts: {
@@ -141,7 +141,7 @@ export class LogDirectory {
   }) {
     this.#options = parts.options
     this.#environment = parts.environment
-    this.#topicDirectories = parts.topics
+    this.topicDirectories = parts.topics
     this.#lock = parts.lock
     this.#files = parts.files
     this.#diskSpace = parts.diskSpace
@@ -376,7 +376,7 @@ export class LogDirectory {
       if (!options.create) throw missingLogError(partition, this.#files.recoveryPoint(key))
       await this.#directoryChangeQueue.run(async () => {
         await this.#files.removeFromCheckpoints(key)
-        await this.#topicDirectories.create(partition)
+        await this.topicDirectories.create(partition)
       })
       this.#partitionsOnDisk.set(key, partition)
     }
@@ -384,7 +384,7 @@ export class LogDirectory {
     const log = await this.#openLog({
       ...partition,
       ...options,
-      path: this.#topicDirectories.pathOf(partition),
+      path: this.topicDirectories.pathOf(partition),
       diskSpace: this.#diskSpace,
       journal: this.#journalManager.journal,
       toleratesCorruption: true,
@@ -438,13 +438,13 @@ export class LogDirectory {
     const fileDeleteDelayMs = delayMs ?? lastKnownMs
     await this.#directoryChangeQueue.run(async () => {
       const dueMs = Math.min(this.#options.clock.wallMs() + fileDeleteDelayMs, Number.MAX_SAFE_INTEGER)
-      const deleted = await this.#topicDirectories.markDeleted(partition, dueMs)
+      const deleted = await this.topicDirectories.markDeleted(partition, dueMs)
       this.#partitionsOnDisk.delete(key)
       this.#cleanlyClosedLogSettings.delete(key)
       this.#logsMissingFromCheckpoint.delete(key)
       // Delete the partition's files before updating the checkpoint files, which on a full disk need that space.
       const isDue = deleted !== null && this.#environment.removals.shouldRemoveNow(fileDeleteDelayMs)
-      if (isDue) await this.#topicDirectories.removeDeleted(deleted)
+      if (isDue) await this.topicDirectories.removeDeleted(deleted)
       else if (deleted !== null) this.#removeLater(deleted)
       await this.#removeFromCheckpoints(key)
     })
@@ -454,7 +454,7 @@ export class LogDirectory {
   setPartitionAside(partition: TopicPartition): Promise<string> {
     const key = partitionKey(partition.topicId, partition.partition)
     return this.#directoryChangeQueue.run(async () => {
-      const path = await this.#topicDirectories.setAside(partition, this.recovery!.recoveryId)
+      const path = await this.topicDirectories.setAside(partition, this.recovery!.recoveryId)
       this.#partitionsOnDisk.delete(key)
       await this.#removeFromCheckpoints(key)
       return path
@@ -511,7 +511,7 @@ export class LogDirectory {
 
   #recoverJournal(): Promise<void> {
     const logDirectories = new Map(
-      [...this.#partitionsOnDisk].map(([key, partition]) => [key, this.#topicDirectories.pathOf(partition)]),
+      [...this.#partitionsOnDisk].map(([key, partition]) => [key, this.topicDirectories.pathOf(partition)]),
     )
     const wasCleanShutdown = this.cleanShutdownBrokerEpoch !== null
     return this.#journalManager.recover({
@@ -551,7 +551,7 @@ export class LogDirectory {
 
   #removeLater(deleted: DeletedPartition): void {
     const run = (): Promise<void> =>
-      this.#directoryChangeQueue.run(() => this.#topicDirectories.removeDeleted(deleted))
+      this.#directoryChangeQueue.run(() => this.topicDirectories.removeDeleted(deleted))
     const delayMs = deleted.dueMs - this.#options.clock.wallMs()
     this.#environment.removals.add({ path: deleted.path, run }, delayMs)
   }

@@ -1,5 +1,5 @@
 // Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention, compaction and checkpoints.
-
+import type { TopicId } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { NodeFinding } from '../../model/problems.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
@@ -11,7 +11,7 @@ import { checkpointLogs, startCheckpoints } from './checkpointer.ts'
 import { ClockCheck } from './clock-check.ts'
 import { CompactionPeers } from './compaction-peers.ts'
 import { LogCleaner } from './log-cleaner.ts'
-import { logProblems } from './log-problems.ts'
+import { logProblems, unusedLogProblems } from './log-problems.ts'
 import { ReplicaRepairer, type ReplicaRepairerOptions } from './replica-repairer.ts'
 import { RetentionCheck, type RetentionCheckOptions } from './retention-check.ts'
 
@@ -35,11 +35,13 @@ export class LogMaintenance {
   readonly #cleaner: LogCleaner
   /** When this run began, if it is the first one after a forced recovery; otherwise 0. */
   readonly #firstRunAtMs: number
+  readonly #startupTopics: ReadonlySet<TopicId>
 
   constructor(options: LogMaintenanceOptions) {
     const { environment, settings, registry, voters } = options
     this.#options = options
     this.#firstRunAtMs = options.directory.recovery?.stage === 'unsorted' ? environment.clock.wallMs() : 0
+    this.#startupTopics = new Set(options.directory.partitions().map(({ topicId }) => topicId))
     this.#repairer = new ReplicaRepairer(options)
     this.#scrub = new LogScrub({
       ...environment,
@@ -66,6 +68,7 @@ export class LogMaintenance {
 
   *problems(): Iterable<NodeFinding> {
     yield* logProblems(this.#options.identity.nodeId, this.#options.registry, this.#scrub)
+    yield* unusedLogProblems(this.#options.identity.nodeId, this.#options, this.#startupTopics)
     if (!this.#isCleanupHeld) return
     yield {
       code: 'cleanup-held',

@@ -1,10 +1,13 @@
 // Reports the damage that the scrubber, a read or the startup has found in this broker's logs. No I/O.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { operand, shellQuote } from '../../base/printable.ts'
-import { type NodeId, partitionKey } from '../../model/ids.ts'
+import { type NodeId, partitionKey, type TopicId } from '../../model/ids.ts'
 import type { NodeFinding } from '../../model/problems.ts'
+import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { LogScrub } from '../../storage/upkeep/log-scrub.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+
+const PATHS_SHOWN_MAX = 5
 
 export function* logProblems(
   nodeId: NodeId,
@@ -41,6 +44,20 @@ export function* logProblems(
             'There is no other replica. Keep the log, because its other records are intact. Unless the broker repairs it from the object store, restore the records from a backup under a new topic name.',
         }
   }
+  for (const { topicId, partition, leader, remoteProblem } of registry.hostedPartitions) {
+    if (leader !== null || remoteProblem === null) continue
+    const topic = topics.get(topicId)
+    const assigned = topic?.partitions[partition]
+    // A restore reports its own problems.
+    if (topic === undefined || assigned?.leader !== nodeId || assigned.remoteLog?.source) continue
+    yield {
+      code: 'leader-cannot-load',
+      message: `Broker ${nodeId} cannot lead ${topic.name}/${partition}, because its log is behind the object store and cannot be loaded from there: ${remoteProblem.replace(/\.$/, '')}`,
+      advice:
+        'Fix the access to the store, or put the object back from an earlier version or a copy of the bucket. If there is none, restore the topic from a backup under a new name.',
+      topics: [topic.name],
+    }
+  }
   for (const [{ topicId, partition }, error] of scrub.unreadableLogs) {
     const topic = topics.get(topicId)?.name
     if (topic === undefined) continue
@@ -50,5 +67,34 @@ export function* logProblems(
       advice: 'Check its disk. If that is failing, move its replicas to other brokers before you replace it.',
       topics: [topic],
     }
+  }
+}
+
+/**
+ * The logs that a forced recovery has left on the disk.
+ * @param startupTopics the topics that had logs at startup. A later log may exist before the image with its topic is published.
+ */
+export function* unusedLogProblems(
+  nodeId: NodeId,
+  { directory, registry }: { readonly directory: LogDirectory; readonly registry: PartitionRegistry },
+  startupTopics: ReadonlySet<TopicId>,
+): Iterable<NodeFinding> {
+  const { recovery, topics, deletedTopics } = registry.appliedImage
+  if (recovery === undefined) return
+  const unknown = directory
+    .partitions()
+    .filter(
+      ({ topicId }) => startupTopics.has(topicId) && !topics.has(topicId) && !deletedTopics.has(topicId),
+    )
+  const { topicDirectories } = directory
+  const paths = [...topicDirectories.setAsidePaths, ...unknown.map((log) => topicDirectories.pathOf(log))]
+  if (paths.length === 0) return
+  const more = paths.length > PATHS_SHOWN_MAX ? `, and ${paths.length - PATHS_SHOWN_MAX} more` : ''
+  yield {
+    code: 'unused-logs-kept',
+    message: `Broker ${nodeId} keeps logs from before the forced recovery that it does not serve: ${paths.slice(0, PATHS_SHOWN_MAX).join(', ')}${more}`,
+    advice:
+      'They may be the only copy of their records, which `vltava log dump PATH --records` prints. They use disk space until you remove them, which the broker notices at its next start.',
+    mayNameAnything: true,
   }
 }

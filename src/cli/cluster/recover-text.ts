@@ -161,9 +161,18 @@ function consequencesText(report: RecoveryReport): string {
   const leads = report.topics.some(({ partitions }) =>
     partitions.some(({ outcome }) => outcome === 'in-sync' || outcome === 'possibly-behind'),
   )
+  const needsObjects = report.topics.some(({ partitions }) =>
+    partitions.some(({ endOffset, remoteEndOffset }) => (endOffset ?? 0) < (remoteEndOffset ?? 0)),
+  )
   return [
     `The configs, the quotas, ${plural(metadata.userCount, 'user')} and ${plural(metadata.aclCount, 'ACL')} are kept as this node knows them.`,
     'If the cluster went on without this node, all later records and changes are LOST, and revoked permissions come back.',
+    ...(needsObjects
+      ? [
+          'The object store was not checked. If the cluster went on uploading, it may have deleted the manifests that this node names.\n' +
+            'A partition whose new leader ends before its objects is then UNREADABLE, and must be restored from a backup. Its objects stay.',
+        ]
+      : []),
     ...(unregisteredBrokers.length > 0
       ? [`Brokers that are unregistered: ${unregisteredBrokers.join(', ')}.`]
       : []),

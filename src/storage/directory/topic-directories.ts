@@ -15,6 +15,8 @@ const PARTITION_NAME_PATTERN = /^(0|[1-9]\d{0,9})$/
  */
 const DELETED_DIRECTORY_NAME = /^(\d+)\.(?:(\d+)-)?[A-Za-z0-9_-]+\.deleted$/
 
+const SET_ASIDE_INFIX = '.before-'
+
 export interface DeletedPartition {
   readonly partition: TopicPartition
   readonly path: string
@@ -38,6 +40,8 @@ interface TopicDirectoriesOptions {
 }
 
 export class TopicDirectories {
+  /** The logs that `setAside` has renamed, in this run or an earlier one. */
+  readonly setAsidePaths = new Set<string>()
   readonly #options: TopicDirectoriesOptions
 
   constructor(options: TopicDirectoriesOptions) {
@@ -73,7 +77,8 @@ export class TopicDirectories {
         else if (partition !== undefined) {
           const topicPartition = { topicId: topic.name, partition: Number(partition) }
           deleted.push({ partition: topicPartition, path: entryPath, dueMs: Number(dueMs) })
-        } else log.warn('unknown-file-left-alone', { path: entryPath })
+        } else if (isDirectory && name.includes(SET_ASIDE_INFIX)) this.setAsidePaths.add(entryPath)
+        else log.warn('unknown-file-left-alone', { path: entryPath })
       }
       await this.#removeIfEmpty(topicPath)
     }
@@ -113,10 +118,11 @@ export class TopicDirectories {
   async setAside(partition: TopicPartition, recoveryId: string): Promise<string> {
     const { fileSystem } = this.#options
     const path = this.pathOf(partition)
-    const keptPath = `${path}.before-${recoveryId}`
+    const keptPath = path + SET_ASIDE_INFIX + recoveryId
     // An earlier attempt may have failed after the rename.
     if (await fileSystem.exists(path)) await fileSystem.rename(path, keptPath)
     await fileSystem.syncDirectory(this.#topicPath(partition.topicId))
+    this.setAsidePaths.add(keptPath)
     return keptPath
   }
 

@@ -1,8 +1,18 @@
 import { describe, expect, it } from 'vitest'
+import { recoveryPlanText } from '../../../src/cli/cluster/recover-text.ts'
 import { readSmallFile, removeTree, writeFully } from '../../../src/storage/files/file-io.ts'
 import type { FileSystem } from '../../../src/storage/files/file-system.ts'
 import { lines, VirtualTopic } from '../virtual-topic.ts'
 import { outcomesOf, Stage } from './stage.ts'
+
+const TIERING = {
+  'remote.storage.url': 'memory://store',
+  'remote.log.upload.interval.ms': 0,
+  'remote.log.manager.task.interval.ms': 200,
+  'remote.storage.cleanup.interval.ms': 1_000,
+  'remote.storage.delete.delay.ms': 30_000,
+  'remote.storage.claim.wait.ms': 2_000,
+}
 
 /** Returns a function that puts the files back, with the recovery points that belong to them. */
 async function saveMetadata(fileSystem: FileSystem): Promise<(later: FileSystem) => Promise<void>> {
@@ -17,6 +27,41 @@ async function saveMetadata(fileSystem: FileSystem): Promise<(later: FileSystem)
     for (const [name, bytes] of files)
       await writeFully(await later.open(`/data/${name}`, 'create'), [bytes], 0)
   }
+}
+
+async function problemOf(stage: Stage, code: string) {
+  const { problems, notices } = await stage.virtual.done(stage.client().admin.cluster.health())
+  return [...problems, ...notices].find((problem) => problem.code === code)
+}
+
+/** The record of `orders` is only in the store, under a manifest that the lost nodes have replaced and deleted. */
+async function recoverAfterLostRoot(replicationFactor: number) {
+  const settings = {
+    ...TIERING,
+    'remote.storage.delete.delay.ms': 1_000,
+    'log.retention.check.interval.ms': 500,
+  }
+  const stage = await Stage.start({ settings })
+  const { virtual } = stage
+  const { admin } = stage.client()
+  const configs = { 'remote.storage.enable': 'true', 'local.retention.bytes': '0' }
+  await virtual.done(admin.createTopic({ name: 'orders', replicationFactor, configs }))
+  const orders = await VirtualTopic.find(virtual, 'orders')
+  const survivor = (orders.image.leader! % 3) + 1
+  await orders.send(['a'])
+  await virtual.until(() => orders.image.remoteLog?.range.endOffset === 1)
+  await virtual.pass(500)
+  await virtual.until(() => orders.replicaOn(stage.node(survivor))?.log.localLogStartOffset !== 0)
+  const root = orders.image.remoteLog!.range.manifest!
+  stage.kill(survivor)
+  await orders.send(['lost'])
+  const bucket = virtual.cluster.buckets.get('store')
+  await virtual.until(() => !bucket.keys().some((key) => key.endsWith(root)), 120_000)
+  stage.kill(...[1, 2, 3].filter((id) => id !== survivor))
+  const report = await stage.recover(survivor)
+  await stage.startNodes(survivor)
+  await virtual.done(admin.store.takeOver())
+  return { stage, report }
 }
 
 describe('a survivor with stale metadata', () => {
@@ -67,6 +112,8 @@ describe('a survivor with stale metadata', () => {
     stage.kill(1)
     await stage.startNodes(1)
     await virtual.pass(70_000)
+    const kept = await problemOf(stage, 'unused-logs-kept')
+    expect(kept?.message).toContain(`${orders.id}/1.before-${report.recoveryId}, /data/topics/${later.id}/0`)
     stage.kill(1)
     const segments = Object.entries(await stage.files(1)).filter(
       ([path, crc]) => path.endsWith('.log') && crc !== 0,
@@ -96,15 +143,7 @@ describe('a survivor with stale metadata', () => {
   })
 
   it('it missed uploads -> the collector spares those objects, also after its own uploads have passed them', async () => {
-    const settings = {
-      'remote.storage.url': 'memory://store',
-      'remote.log.upload.interval.ms': 0,
-      'remote.log.manager.task.interval.ms': 200,
-      'remote.storage.cleanup.interval.ms': 1_000,
-      'remote.storage.delete.delay.ms': 30_000,
-      'remote.storage.claim.wait.ms': 2_000,
-    }
-    const stage = await Stage.start({ settings })
+    const stage = await Stage.start({ settings: TIERING })
     const { virtual } = stage
     const orders = await stage.topic('orders', { 'remote.storage.enable': 'true' })
     const upload = async (value: string, endOffset: number): Promise<void> => {
@@ -130,6 +169,26 @@ describe('a survivor with stale metadata', () => {
     await virtual.until(() => virtual.events.includes('remote-objects-deleted'), 120_000)
     expect(objects('.log')).toEqual(expect.arrayContaining(before))
     expect(await orders.readAll()).toEqual(['a', 'b', 'c'])
+  })
+
+  it('its root manifest was collected -> the history is repaired from the data objects', async () => {
+    const { stage, report } = await recoverAfterLostRoot(3)
+    const { virtual } = stage
+    expect(recoveryPlanText(report)).not.toContain('UNREADABLE')
+    const orders = await VirtualTopic.find(virtual, 'orders')
+    expect(await orders.readAll()).toEqual(['a'])
+  })
+
+  it('its root manifest was collected, and an empty replacement is elected -> the preview and health say so', async () => {
+    const { stage, report } = await recoverAfterLostRoot(1)
+    expect(recoveryPlanText(report)).toContain('UNREADABLE')
+    await stage.replace(...report.awaitedBrokers)
+    await stage.electAll()
+    await stage.virtual.pass(2_000)
+    expect(await problemOf(stage, 'leader-cannot-load')).toMatchObject({
+      severity: 'unavailable',
+      message: expect.stringContaining('.manifest'),
+    })
   })
 
   it('a second broker is kept, and has more -> the partition waits for it, and its log wins', async () => {

@@ -101,6 +101,29 @@ describe('the survivor of a lost majority', () => {
     expect(partitions().filter(({ leader }) => leader === null)).toEqual([])
   })
 
+  it('a locked cluster -> its users log in, and its ACLs still decide', async () => {
+    const stage = await Stage.start({ settings: { login: 'required', authorizer: 'on' } })
+    const { virtual } = stage
+    const { admin } = stage.client()
+    await stage.topic('orders')
+    await virtual.done(admin.users.create({ name: 'alice', password: 'correct horse' }))
+    await virtual.done(
+      admin.acls.add({ principal: 'User:alice', operation: 'read', resource: 'topic', name: 'orders' }),
+    )
+    stage.kill(1, 2, 3)
+    await stage.recover(1)
+    await stage.startNodes(1)
+    const as = (password: string) =>
+      virtual.cluster.client({ options: { auth: { user: 'alice', password } } }).client.admin
+    expect(await virtual.done(as('correct horse').describeTopic('orders'))).toMatchObject({ name: 'orders' })
+    await expect(virtual.done(as('correct horse').deleteTopic('orders'))).rejects.toMatchObject({
+      code: expect.stringContaining('AUTHORIZ'),
+    })
+    await expect(virtual.done(as('wrong').describeTopic('orders'))).rejects.toMatchObject({
+      code: expect.stringContaining('AUTHENTICATION'),
+    })
+  })
+
   it('its journal is damaged -> the log is reported as possibly behind, and leads', async () => {
     const stage = await Stage.start()
     const orders = await stage.topic('orders')
