@@ -28,6 +28,14 @@ const CALLS: readonly [string, (client: Client, wrong: never) => unknown, readon
   ['admin.describeConfigs', ({ admin }, wrong) => admin.describeConfigs(wrong), NO_TEXTS],
   ['admin.alterConfigs', ({ admin }, wrong) => admin.alterConfigs(wrong), [undefined, ...NO_OBJECTS]],
   ['admin.electLeaders', ({ admin }, wrong) => admin.electLeaders(wrong), [undefined, ...NO_OBJECTS]],
+  ['admin.planUncleanElections', ({ admin }, wrong) => admin.planUncleanElections(wrong), NO_OBJECTS],
+  [
+    'admin.electUncleanLeaders',
+    ({ admin }, wrong) => admin.electUncleanLeaders(wrong),
+    [undefined, {}, [null]],
+  ],
+  ['store.planTakeover', ({ admin }, wrong) => admin.store.planTakeover(wrong), NO_OBJECTS],
+  ['store.takeOver', ({ admin }, wrong) => admin.store.takeOver(wrong), NO_OBJECTS],
   [
     'admin.reassignPartitions',
     ({ admin }, wrong) => admin.reassignPartitions(wrong),

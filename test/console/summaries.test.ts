@@ -81,6 +81,7 @@ describe('summaries of the console', () => {
       '3 partitions below minimum',
       'Broker 3 is down',
       '9 partitions under-replicated',
+      'Topic min-3 has 3 replicas and min.insync.replicas 3',
     ])
     const offline = (await admin.listTopics())[0]!.partitions.findIndex(({ leader }) => leader === null)
     expect(concerns[0]!.command).toBe(`vltava explain alone/${offline} --bootstrap ${cluster.server(1).url}`)

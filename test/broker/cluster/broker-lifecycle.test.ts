@@ -54,7 +54,9 @@ function lifecycleAt(
 ): BrokerLifecycle {
   const { clock } = controllers
   const environment = { clock, log, process: new MemoryProcess() } as unknown as BrokerEnvironment
+  const unset = { topicReplicationFactor: 0 }
   const settings: Partial<BrokerSettings> = {
+    ...({ groups: unset, transactions: unset, timers: unset } as Partial<BrokerSettings>),
     heartbeatIntervalMs: 500,
     heartbeatTimeoutMs: 2_000,
     controllerRequestTimeoutMs: 2_000,
