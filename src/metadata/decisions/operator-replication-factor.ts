@@ -2,9 +2,10 @@
 // take a lower factor that somebody chose for an accident.
 import type { NodeId } from '../../model/ids.ts'
 import { REPLICATION_FACTOR_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import type { ClusterImage, TopicImage } from '../cluster-image.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import { isOnlyGrowing, settledReplicationFactor } from '../replication-factor.ts'
+import { growsAutomatically, isOnlyGrowing, settledReplicationFactor } from '../replication-factor.ts'
+import { REPLICATION_FACTOR_DEFAULT } from '../settings/topic-default-settings.ts'
 import { causeOf, type DecisionContext } from './decision.ts'
 
 /** Whether a reassignment removes replicas only because their brokers are leaving the cluster. */
@@ -15,6 +16,12 @@ export function dropsOnlyCordonedReplicas(
 ): boolean {
   const dropped = before.filter((brokerId) => !after.includes(brokerId))
   return dropped.length > 0 && dropped.every((brokerId) => brokers.get(brokerId)?.cordoned === true)
+}
+
+/** Going from [1] over [1, 2] to [2] moves a replica. A topic whose factor nobody chose must stay on the list of problems then. */
+function mayEndMoveInTwoSteps(topic: TopicImage, old: PartitionImage): boolean {
+  const isChosen = (topic.replication?.requested ?? null) !== null
+  return !isChosen && !growsAutomatically(topic) && settledReplicationFactor(old) < REPLICATION_FACTOR_DEFAULT
 }
 
 /**
@@ -42,7 +49,7 @@ export function recordsOfOperatorsChoice(context: DecisionContext, after: TopicI
     const replicas = partition.reassignment?.target ?? partition.replicas
     if (isLower && dropsOnlyCordonedReplicas(image, old.replicas, replicas)) continue
     if (factor !== target) target = null
-    if (isLower) lowest = Math.min(lowest, factor)
+    if (isLower && !mayEndMoveInTwoSteps(before, old)) lowest = Math.min(lowest, factor)
   }
   if (Number.isFinite(lowest)) requested = target === null ? Math.min(lowest, requested ?? lowest) : requested
   else if (requested !== null && target === null) requested = Math.max(requested, fewest)

@@ -254,6 +254,11 @@ describe('a change of the replication factor', () => {
     const shrunk = reassign(cordon(cordon(image, 2), 3), [1])
     expect([targetOf(shrunk), replicationOf(shrunk)]).toEqual([[1], undefined])
   })
+
+  it('the second step of moving a single replica -> no choice, so health still names the topic', () => {
+    const moved = reassign(withTopic(THREE, { replicas: [1, 2] }), [1])
+    expect([targetOf(moved), replicationOf(moved)]).toEqual([[1], undefined])
+  })
 })
 
 describe('replicaProblems', () => {
