@@ -130,6 +130,11 @@ export class PrefixOwnership implements StoreGate {
     this.#refusal = null
   }
 
+  /** Call when a check has failed. Another cluster cannot object while the store is down, so that time does not count. */
+  restartWait(): void {
+    if (this.#wait !== null) this.#wait = { ...this.#wait, startedAtMs: this.#nowMs }
+  }
+
   /** Claims if this broker never has, the wait is over or the store has changed. A failure leaves the cluster the owner. */
   async renew(inspection: Inspection): Promise<void> {
     const { listing, plan } = inspection

@@ -185,6 +185,7 @@ export class StoreProbe {
         return inspection
       },
       (error: unknown) => {
+        ownership.restartWait()
         this.#finishRound(messageWithCauses(error))
         throw error
       },

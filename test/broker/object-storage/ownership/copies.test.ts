@@ -46,6 +46,18 @@ describe('a copy of a cluster', () => {
     expect(await original.done(original.admin.backups.list({ from: 'memory://store' }))).toHaveLength(1)
   })
 
+  it('the store is down for the whole wait of a disk snapshot -> the wait begins again, and the original wins', async () => {
+    const original = await Twin.original()
+    await original.pass(CHECK_MS)
+    const copy = await original.copy(DISK_SNAPSHOT).start()
+    original.bucket.faults.outage = 'down'
+    await copy.pass(WAIT_MS + 5_000)
+    original.bucket.heal()
+    await copy.virtual.pass(CHECK_MS)
+    await copy.pass(2 * CHECK_MS)
+    expect([original.isOwner, copy.problems]).toEqual([true, [NOT_OWNED]])
+  })
+
   it.each([0, 4, 8, 12])(
     'a disk snapshot starts %i ms before the original -> the original wins',
     async (ms) => {
