@@ -87,6 +87,7 @@ export const PROBLEMS = {
   'backup-damaged': kind('warning', 'Objects of a backup are missing or corrupt'),
 
   // Restores
+  'restore-running': kind('warning', 'A restore has not finished'),
   'restore-stalled': kind('warning', 'A restore cannot go on'),
   'history-in-place': kind('warning', 'Restored records are only in the object store'),
   'history-download-stalled': kind('warning', 'A broker cannot download restored records'),

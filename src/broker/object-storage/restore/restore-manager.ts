@@ -36,7 +36,7 @@ import {
   type RestoreContext,
   removePins,
 } from './restore-context.ts'
-import { downloadStalled, historyInPlace, restoreStalled } from './restore-problems.ts'
+import { downloadStalled, historyInPlace, restoreRunning, restoreStalled } from './restore-problems.ts'
 import { labelOf, RestoreRunner } from './restore-runner.ts'
 import { beginRestore } from './restore-start.ts'
 import { storeProgress } from './topic-progress.ts'
@@ -96,7 +96,10 @@ export class RestoreManager {
   }
 
   *problems(): Iterable<NodeFinding> {
-    for (const { problem } of this.localProgress) if (problem !== null) yield restoreStalled(problem)
+    for (const { restoreId, problem } of this.localProgress) {
+      yield restoreRunning(restoreId)
+      if (problem !== null) yield restoreStalled(problem)
+    }
     yield* this.inPlaceTopics.map(historyInPlace)
     for (const download of this.#downloader.downloads)
       if (download.problem !== null) yield downloadStalled(this.#context.nodeId, download)

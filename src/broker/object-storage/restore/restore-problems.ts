@@ -6,6 +6,16 @@ import type { NodeId } from '../../../model/ids.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import type { LocalDownload } from './history-downloader.ts'
 
+/** The partitions have leaders and full ISRs meanwhile, so nothing else shows that the cluster still depends on the backup. */
+export function restoreRunning(restoreId: string): NodeFinding {
+  return {
+    code: 'restore-running',
+    message: `Restore ${restoreId} has not finished, so some records are only in its backup`,
+    advice: 'Wait, and keep the backup until the restore is complete.',
+    command: 'restore --status',
+  }
+}
+
 export function restoreStalled(problem: string): NodeFinding {
   return {
     code: 'restore-stalled',

@@ -220,10 +220,13 @@ describe('the restore of a cluster', () => {
     expect(stalls()).toMatchObject([
       { code: 'restore-stalled', message: expect.stringMatching(/(plain|table).*memory:\/\/new/) },
     ])
+    const codes = () => broker.featureProblems.map(({ code }) => code)
+    expect(codes()).toContain('restore-running')
     site.bucket(NEW).heal()
     await site.virtual.until(() => stalls().length === 0)
     expect(await site.done(site.admin.restores.wait(restoreId))).toMatchObject({ status: 'complete' })
     expect(stalls()).toEqual([])
+    expect(codes()).not.toContain('restore-running')
   })
 
   it('OBJ-26: a cluster with a topic, no backup, or a broker that cannot see it -> refused, and nothing changes', async () => {
