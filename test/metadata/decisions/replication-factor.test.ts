@@ -256,7 +256,10 @@ describe('a change of the replication factor', () => {
   })
 
   it('the second step of moving a single replica -> no choice, so health still names the topic', () => {
-    const moved = reassign(withTopic(THREE, { replicas: [1, 2] }), [1])
+    const moved = reassign(
+      withTopic(THREE, { replicas: [1, 2], configs: { 'min.insync.replicas': '1' } }),
+      [1],
+    )
     expect([targetOf(moved), replicationOf(moved)]).toEqual([[1], undefined])
   })
 })
