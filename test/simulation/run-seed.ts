@@ -4,9 +4,13 @@ import {
   type PoisonError,
 } from '../../src/platform/node/nondeterministic-api-guard.ts'
 import type { RunReport } from './messages.ts'
-import { runOperations } from './operations/operations-run.ts'
+import { type OperationsResult, runOperations } from './operations/operations-run.ts'
 import { runSimulation, type SimulationOptions } from './run/simulation-run.ts'
 import { loadKindOf } from './seed-ranges.ts'
+
+export function runKindOfSeed(options: SimulationOptions): Promise<OperationsResult> {
+  return loadKindOf(options.seed) === 'operations' ? runOperations(options) : runSimulation(options)
+}
 
 export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promise<RunReport> {
   const strays: string[] = []
@@ -20,7 +24,7 @@ export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promi
   process.on('unhandledRejection', onRejection)
   const startUs = process.cpuUsage()
   try {
-    const result = await (loadKindOf(options.seed) === 'operations' ? runOperations : runSimulation)({
+    const result = await runKindOfSeed({
       ...options,
       onTurn: { begin: () => poison.startEnforcing(), end: () => poison.stopEnforcing() },
     })

@@ -1,7 +1,7 @@
 // A process that runs seeds, each with the mutant that its request names. seed-runner.ts bundles it with all mutants.
 import { NondeterministicApiGuard } from '../../../src/platform/node/nondeterministic-api-guard.ts'
 import type { RunReport, RunRequest } from '../messages.ts'
-import { runSimulation } from '../run/simulation-run.ts'
+import { runKindOfSeed } from '../run-seed.ts'
 import { activateMutant } from './active-mutant.ts'
 
 export interface MutantRequest extends RunRequest {
@@ -26,7 +26,7 @@ async function run({ mutantId, isReal, ...options }: MutantRequest): Promise<Run
     if (stray !== null) throw new Error(stray)
     if (!isReal) guard.startEnforcing()
   }
-  const { plan, ...result } = await runSimulation({
+  const { plan, ...result } = await runKindOfSeed({
     ...options,
     onTurn: { begin, end: () => guard.stopEnforcing() },
   })

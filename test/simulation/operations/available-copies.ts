@@ -1,7 +1,6 @@
 // Finds the records that still exist after a disaster. It reads the files and the bucket, because the cluster's own view would prove nothing.
 import { batchSizeOf, HEADER_BYTES } from '../../../src/record/batch-format.ts'
 import { readBatchHeader } from '../../../src/record/batch-reader.ts'
-import type { MemoryBucket } from '../../../src/remote/store/memory-bucket.ts'
 import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { storedBatches } from '../invariants/latest-records.ts'
 import { type PartitionName, recordKey, type StoredRecord } from './ledger.ts'
@@ -21,25 +20,23 @@ export class AvailableCopies {
         if (topic === undefined) continue
         const range = { dataDir, topicId, partition, from: 0, to: log.logEndOffset }
         for (const batch of storedBatches(fileSystem, range, log.bufferedTail))
-          this.#addBatch({ topic, partition }, batch)
+          this.addRecords(recordsIn({ topic, partition }, batch))
       }
     }
     return this
   }
 
-  /** @param keys the data objects of the partition that the metadata names */
-  addObjects(name: PartitionName, bucket: MemoryBucket, keys: readonly string[]): this {
-    for (const key of keys) {
-      let bytes = bucket.peek(key) ?? new Uint8Array(0)
-      for (; bytes.length >= HEADER_BYTES; bytes = bytes.subarray(batchSizeOf(bytes, 0)))
-        this.#addBatch(name, bytes)
-    }
+  addRecords(records: Iterable<StoredRecord>): this {
+    for (const record of records) this.#keys.add(recordKey(record))
     return this
   }
+}
 
-  #addBatch(name: PartitionName, batch: Uint8Array): void {
-    const { baseOffset, lastOffsetDelta, leaderEpoch } = readBatchHeader(batch, 0)
-    for (let offset = baseOffset; offset <= baseOffset + lastOffsetDelta; offset++)
-      this.#keys.add(recordKey({ ...name, offset, leaderEpoch }))
+/** @param batches whole batches, as in a data object */
+export function* recordsIn(name: PartitionName, batches: Uint8Array): Iterable<StoredRecord> {
+  for (let rest = batches; rest.length >= HEADER_BYTES; rest = rest.subarray(batchSizeOf(rest, 0))) {
+    const { baseOffset, lastOffsetDelta, leaderEpoch } = readBatchHeader(rest, 0)
+    for (let delta = 0; delta <= lastOffsetDelta; delta++)
+      yield { ...name, offset: baseOffset + delta, leaderEpoch }
   }
 }

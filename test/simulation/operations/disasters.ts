@@ -21,8 +21,8 @@ import { demand } from '../invariants/violation.ts'
 import { sleep } from '../run/operator.ts'
 import { BUCKET } from '../tiering/tiering-plan.ts'
 import type { Application } from './application.ts'
-import { AvailableCopies } from './available-copies.ts'
-import { recordKey } from './ledger.ts'
+import { AvailableCopies, recordsIn } from './available-copies.ts'
+import { recordKey, type StoredRecord } from './ledger.ts'
 import { type OperationsContext, repeatCommand } from './operations-context.ts'
 import { EVENTS, ORDERS } from './operations-plan.ts'
 import { restoreHealth } from './remedies.ts'
@@ -135,19 +135,32 @@ export async function loseObjects(context: OperationsContext, application: Appli
   if (keys.length === 0) return
   // The newest objects are those whose records are still on the disks.
   const choice = randomChance(random, 50) ? keys.slice(-2) : keys
-  for (const key of shuffled(random, choice).slice(0, randomIntBetween(random, 1, 2))) {
-    world.log(`operator loses ${key}`)
-    bucket.remove(key)
-  }
+  const lost = shuffled(random, choice)
+    .slice(0, randomIntBetween(random, 1, 2))
+    .map((key) => {
+      const records = recordsOfObject(context, key)
+      world.log(`operator loses ${key}`)
+      bucket.remove(key)
+      return records
+    })
   // A replica may have confirmed an object just before, and be deleting its records.
   await sleep(clock, 300)
-  const isExcused = await excuseWhatIsGone(context, () => true)
-  onMark(`objects lost ${isExcused ? 'without' : 'with'} a local copy`)
+  const copies = await excuseWhatIsGone(context, () => true)
+  const beyondRepair = lost.filter((records) => !records.every((record) => copies.has(record))).flat()
+  onMark(`objects lost ${beyondRepair.length > 0 ? 'without' : 'with'} a local copy`)
+  const startMax = Math.max(logStartOffset(context), ...beyondRepair.map(({ offset }) => offset + 1))
   // Local retention gets its chance to delete the last copy.
   await sleep(clock, random.below(4_000))
   context.fleet.beginFaults()
   await repeatCommand(context, 'REMEDY', (admin) => admin.backups.checkStore())
   await restoreHealth(context)
+  // The remedy lists what it deletes. But it must not be needed for records that could be repaired.
+  const start = logStartOffset(context)
+  demand(
+    start <= startMax,
+    'REMEDY',
+    () => `${EVENTS} starts at ${start}, but had copies from ${startMax} on`,
+  )
   await application.checkWholeLog('REMEDY', EVENTS)
   await application.checkReads('REMEDY')
 }
@@ -174,11 +187,11 @@ async function letFallBehind({ world, fleet, clock }: OperationsContext, id: Nod
   await sleep(clock, FALL_BEHIND_MS)
 }
 
-/**
- * Collects the copies of the running nodes and of the store until the condition holds, and excuses all other records.
- * @returns whether an acknowledged record is gone
- */
-async function excuseWhatIsGone(context: OperationsContext, isComplete: () => boolean): Promise<boolean> {
+/** Collects the copies of the running nodes and of the store until the condition holds, and excuses all other records. */
+async function excuseWhatIsGone(
+  context: OperationsContext,
+  isComplete: () => boolean,
+): Promise<AvailableCopies> {
   const { world, ledger, clock, plan } = context
   const copies = new AvailableCopies()
   for (let leftMs = 60_000; ; leftMs -= 20) {
@@ -188,19 +201,25 @@ async function excuseWhatIsGone(context: OperationsContext, isComplete: () => bo
     await sleep(clock, 20)
   }
   if (plan.topics.includes(EVENTS))
-    copies.addObjects(
-      { topic: EVENTS, partition: 0 },
-      world.cluster.buckets.get(BUCKET),
-      dataObjects(context),
-    )
+    for (const key of dataObjects(context)) copies.addRecords(recordsOfObject(context, key))
   const gone = ledger.excuse((record) => !copies.has(record))
   if (gone.length > 0) world.log(`operator has lost ${gone.length} records, first ${recordKey(gone[0]!)}`)
-  return gone.length > 0
+  return copies
 }
 
 function newestImage({ world }: OperationsContext): ClusterImage {
   const images = world.cluster.runningNodes().flatMap(({ server }) => server.broker?.image ?? [])
   return images.reduce((newest, image) => (image.metadataOffset > newest.metadataOffset ? image : newest))
+}
+
+function logStartOffset(context: OperationsContext): number {
+  const { topics, topicIds } = newestImage(context)
+  return topics.get(topicIds.get(EVENTS)!)!.partitions[0]!.remoteLog?.range.startOffset ?? 0
+}
+
+function recordsOfObject({ world }: OperationsContext, key: string): readonly StoredRecord[] {
+  const bytes = world.cluster.buckets.get(BUCKET).peek(key) ?? new Uint8Array(0)
+  return [...recordsIn({ topic: EVENTS, partition: 0 }, bytes)]
 }
 
 /** The keys of the data objects that the metadata names, in the order of their offsets. */

@@ -99,7 +99,8 @@ export function runSimulation(options: SimulationOptions): Promise<SimulationRes
 function planOfSeed(streams: RandomStreams, { seed, faults }: SimulationOptions): SimulationPlan {
   const plan = planOf(streams, faults)
   const kind = loadKindOf(seed)
-  if (kind === 'plain' || kind === 'operations') return plan
+  if (kind === 'operations') throw new Error(`Seed ${seed} has an operator, so it needs runOperations.`)
+  if (kind === 'plain') return plan
   const withLoad = { transactions: withTransactions, queues: withQueues, tiering: withTiering }[kind]
   return withLoad(plan, streams.stream(kind))
 }

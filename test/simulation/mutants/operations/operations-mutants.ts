@@ -41,8 +41,8 @@ export const OPERATIONS_MUTANTS: readonly Mutant[] = [
     item: 'REMEDY',
     edit: {
       file: 'src/metadata/decisions/decide-unclean-election.ts',
-      text: 'const candidates = logs.filter(canLead)',
-      replacement: 'const candidates = logs.filter(canLead).slice(0, 1)',
+      text: 'mostRecentLog(logs.filter(isReported)) ?? candidates[0]!',
+      replacement: 'candidates[0]!',
     },
     killer: { kind: 'simulation', expected: /REMEDY: .* (?:was acknowledged as|reads end before)/ },
   },
