@@ -206,7 +206,8 @@ export class LocalLogs {
   #finishSorting(): void {
     const { directory, environment } = this.#options
     if (this.#unsortedLogs.size > 0) return
-    directory.setRecovery({ ...directory.recovery!, stage: 'done' }).catch((error: unknown) => {
+    const sortedAtMs = Math.floor(environment.clock.wallMs())
+    directory.setRecovery({ ...directory.recovery!, stage: 'done', sortedAtMs }).catch((error: unknown) => {
       environment.log.warn('checkpoint-failed', { path: directory.path, error })
     })
   }

@@ -33,14 +33,16 @@ export class LogMaintenance {
   readonly #scrub: LogScrub
   readonly #retention: RetentionCheck
   readonly #cleaner: LogCleaner
-  /** When this run began, if it is the first one after a forced recovery; otherwise 0. */
+  /** When this directory was first used after a forced recovery; 0 if it has no logs from before one. */
   readonly #firstRunAtMs: number
   readonly #startupTopics: ReadonlySet<TopicId>
 
   constructor(options: LogMaintenanceOptions) {
     const { environment, settings, registry, voters } = options
     this.#options = options
-    this.#firstRunAtMs = options.directory.recovery?.stage === 'unsorted' ? environment.clock.wallMs() : 0
+    const { recovery } = options.directory
+    this.#firstRunAtMs =
+      recovery?.stage === 'unsorted' ? environment.clock.wallMs() : (recovery?.sortedAtMs ?? 0)
     this.#startupTopics = new Set(options.directory.partitions().map(({ topicId }) => topicId))
     this.#repairer = new ReplicaRepairer(options)
     this.#scrub = new LogScrub({

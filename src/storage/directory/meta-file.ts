@@ -21,6 +21,8 @@ export interface DirectoryRecovery {
    * recovery that the metadata does not assign to it, and that must not be deleted.
    */
   readonly stage: (typeof RECOVERY_STAGES)[number]
+  /** The wall time at which the first start after the command had sorted the logs. */
+  readonly sortedAtMs?: number
 }
 
 export interface DirectoryMeta {
@@ -146,8 +148,9 @@ function parseMeta(data: unknown): DirectoryMeta | null {
 
 function parseRecovery(data: unknown): DirectoryRecovery | null {
   if (!isObject(data)) return null
-  const { recoveryId } = data
+  const { recoveryId, sortedAtMs } = data
   const stage = RECOVERY_STAGES.find((known) => known === data['stage'])
   const isValid = typeof recoveryId === 'string' && RECOVERY_ID_FORMAT.regex.test(recoveryId)
-  return isValid && stage !== undefined ? { recoveryId, stage } : null
+  if (!isValid || stage === undefined) return null
+  return { recoveryId, stage, ...(typeof sortedAtMs === 'number' && { sortedAtMs }) }
 }

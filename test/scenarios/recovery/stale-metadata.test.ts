@@ -127,7 +127,7 @@ describe('a survivor with stale metadata', () => {
     expect(virtual.failures).toEqual([])
   })
 
-  it('it missed a longer retention -> nothing expires until the hold has ended', async () => {
+  it('it missed a longer retention -> nothing expires until the hold has ended, also after a restart', async () => {
     const settings = { 'log.retention.check.interval.ms': 1_000, 'recovery.cleanup.hold.ms': 20_000 }
     const stage = await Stage.start({ settings })
     const { virtual } = stage
@@ -136,6 +136,9 @@ describe('a survivor with stale metadata', () => {
     stage.kill(1, 2, 3)
     await stage.recover(1)
     await virtual.pass(30_000)
+    await stage.startNodes(1)
+    await virtual.pass(1_000)
+    stage.kill(1)
     await stage.startNodes(1)
     await virtual.pass(10_000)
     expect(await orders.readAll()).toEqual(['a'])
