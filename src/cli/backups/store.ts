@@ -90,7 +90,7 @@ function describeUnknown(
   ])
   const kept = refusal === null ? 'Those from before a takeover or a recovery stay' : 'They stay'
   const fate = isDeleted
-    ? 'Their records will be deleted, and so will all that another cluster uploads until it is fenced.'
+    ? 'Their records will be deleted, and so will all that another cluster uploads until it is fenced. Objects of topics that this cluster never had stay.'
     : `${kept}, unless you add --delete-unknown.`
   return (
     `This cluster does not use ${plural(unknownObjectCount, 'object')} with ${formatByteSize(unknownBytes)}. ${fate}\n` +
