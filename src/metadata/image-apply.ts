@@ -157,7 +157,8 @@ function applyRemoteDamage(draft: ImageDraft, record: MetadataRecordOf<'remote-d
 }
 
 /** Damage ends with its offsets, whatever has deleted them. */
-function withDamage({ damage: _, ...remoteLog }: RemoteLog, known: LogDamage | undefined): RemoteLog {
+function withDamage(previous: RemoteLog, known: LogDamage | undefined): RemoteLog {
+  const { damage: _, ...remoteLog } = previous
   const damage = damageWithin(known, remoteLog.range)
   return damage === undefined ? remoteLog : { ...remoteLog, damage }
 }

@@ -110,7 +110,12 @@ export class OverlayFileSystem implements FileSystem {
   async #file(path: string): Promise<OverlayFile> {
     if (this.#get(path) === undefined) {
       const handle = await this.#base.open(path, 'read')
-      const sizeBytes = await handle.size().finally(() => handle.close())
+      let sizeBytes: number
+      try {
+        sizeBytes = await handle.size()
+      } finally {
+        await handle.close()
+      }
       if (this.#get(path) === undefined)
         this.#set(path, { basePath: path, baseBytes: sizeBytes, sizeBytes, pages: new Map() })
     }
