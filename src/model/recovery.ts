@@ -1,17 +1,10 @@
 // A forced recovery (`vltava cluster recover`) keeps the cluster id, but starts a new history. Nodes of two histories must never
 // exchange a message (docs/adr/0068-a-recovery-starts-a-new-history.md).
-import { type Infer, integer, list, struct, text } from '../schema/schema.ts'
+import { type Infer, integer, list, struct } from '../schema/schema.ts'
 import { leaderEpochSchema, metadataOffsetSchema, nodeIdSchema } from './id-schemas.ts'
 import type { ClusterId } from './ids.ts'
 import { NODES_MAX } from './limits.ts'
-
-/** The generation, which counts the recoveries of the cluster, and then a random part with a checksum. */
-export const RECOVERY_ID_FORMAT = {
-  regex: /^[1-9]\d{0,5}-[0-9a-f]{16}$/,
-  meaning: 'a number, a hyphen and 16 hexadecimal digits',
-} as const
-
-export const recoveryIdSchema = text(23, RECOVERY_ID_FORMAT)
+import { recoveryIdSchema } from './recovery-id-schema.ts'
 
 export const recoverySchema = struct({
   /** Every node of the recovered cluster also has it in its data directory. */

@@ -11,7 +11,8 @@ export const topicReplicationSchema = struct({
   target: nullable(replicationFactorSchema),
 })
 
-export const internalTopicFactorsSchema = struct({
+/** Marked as pure, so that the browser reader leaves it out. */
+export const internalTopicFactorsSchema = /* @__PURE__ */ struct({
   /** offsets.topic.replication.factor; 0 if it is not set. */
   offsets: integer(0, REPLICAS_MAX),
   /** transaction.state.log.replication.factor; 0 if it is not set. */

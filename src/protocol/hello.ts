@@ -1,6 +1,6 @@
 import { clusterIdSchema, incarnationIdSchema, nodeIdSchema } from '../model/id-schemas.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from '../model/limits.ts'
-import { recoveryIdSchema } from '../model/recovery.ts'
+import { recoveryIdSchema } from '../model/recovery-id-schema.ts'
 import {
   boolean,
   bytes,

@@ -3,7 +3,7 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Random } from '../../base/random.ts'
 import type { ClusterId } from '../../model/ids.ts'
-import { RECOVERY_ID_FORMAT } from '../../model/recovery.ts'
+import { RECOVERY_ID_FORMAT } from '../../model/recovery-id-schema.ts'
 
 const HEX_DIGITS = 8
 

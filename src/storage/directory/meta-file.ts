@@ -5,7 +5,7 @@ import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, DirectoryId, NodeId } from '../../model/ids.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
-import { RECOVERY_ID_FORMAT } from '../../model/recovery.ts'
+import { RECOVERY_ID_FORMAT } from '../../model/recovery-id-schema.ts'
 import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 import { joinPath } from '../files/file-system.ts'
 
