@@ -16,7 +16,7 @@ describeInChromium('console: backups', (open) => {
     await eventually(() => column(page, 'Backups', 1)).toEqual(['complete'])
     expect(await column(page, 'Backups', 5)).toEqual(['69 B'])
 
-    await admin.restores.wait(await admin.restores.start({ topic: 'orders', as: 'copy' }))
+    await admin.restores.wait(await admin.restores.start({ topic: 'orders', as: 'copy', download: false }))
     await eventually(() => column(page, 'Restores', 1)).toEqual(['complete'])
     expect(await overflowOf(page)).toBe(0)
     await follow(page, 'Topics')

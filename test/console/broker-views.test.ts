@@ -24,7 +24,7 @@ describeInChromium('console: brokers', (open) => {
     await cluster.kill(3)
     const page = await open(consoleUrl(cluster), PHONE)
     await follow(page, 'Open broker 3')
-    await eventually(() => status(page)).toContain('Every broker already hosts three/0. Add a broker first.')
+    await eventually(() => status(page)).toContain('Every broker already hosts three/0. Add a broker first')
     expect(await button(page, 'Drain').isDisabled()).toBe(true)
     expect((await rows(page, 'Partitions'))[0]).toEqual([
       'three/0',
