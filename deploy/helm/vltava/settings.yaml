@@ -164,6 +164,9 @@ remote.storage.timeout.ms: {"min":100,"max":600000,"pattern":"^([0-9]+([.][0-9]+
 remote.storage.cleanup.interval.ms: {"min":100,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"100 ms to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 remote.storage.delete.delay.ms: {"min":0,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 remote.storage.claim.wait.ms: {"min":0,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+remote.storage.check.interval.ms: {"min":0,"max":31536000000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 365 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
+remote.storage.check.max.requests.per.second: {"min":1,"max":100000,"pattern":"^[0-9]+$","allowed":"an integer, 1 to 100000"}
+remote.storage.check.max.bytes.per.second: {"min":1024,"max":9007199254740991,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB or more, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 remote.log.object.bytes: {"min":1024,"max":1073741824,"pattern":"^[0-9]+([.][0-9]+)? ?([KkMGT]i?)?B$","allowed":"1 KiB to 1 GiB, as an integer or a size such as 512KiB, 64MiB, 10GiB or 500MB"}
 remote.log.upload.interval.ms: {"min":0,"max":604800000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"0 to 7 days, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
 remote.log.manager.task.interval.ms: {"min":10,"max":3600000,"pattern":"^([0-9]+([.][0-9]+)? ?(ms|[smhdw]) ?)+$","allowed":"10 ms to 1 hour, as an integer or a duration such as 500ms, 30s, 15m, 12h, 7d or 2w"}
