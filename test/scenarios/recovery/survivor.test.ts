@@ -36,7 +36,7 @@ describe('the survivor of a lost majority', () => {
     await virtual.done(sent)
     expect(await orders.readAll()).toEqual(['a', 'b'])
     await virtual.until(() => stage.imageOn(3).voters.length === 3)
-    expect(stage.node(1).server!.directory.recovery).toMatchObject(stage.node(3).server!.directory.recovery!)
+    expect(stage.node(3).server!.directory.recovery).toMatchObject(stage.node(1).server!.directory.recovery!)
     expect(virtual.failures).toEqual([])
   })
 
