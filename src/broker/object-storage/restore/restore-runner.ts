@@ -29,6 +29,8 @@ const CHECK_INTERVAL_MS = 250
 const BACKOFF: Backoff = { baseMs: CHECK_INTERVAL_MS, maxMs: 30_000 }
 /** Each copies four objects at a time, with one chunk of each in memory. */
 const CONCURRENT_COPIES = 2
+/** A store that refuses for this long is taken to forbid deletions. A pin that stays keeps its backup from being deleted. */
+const PIN_REFUSAL_MAX_MS = 10_000
 
 /** Work that is retried for as long as the metadata calls for it. */
 interface Task {
@@ -55,6 +57,7 @@ export class RestoreRunner {
   #waitingCopies: { readonly task: Task; readonly restoring: RestoringPartition }[] = []
   #copyCount = 0
   #isChecking = false
+  #pinRefusal: { readonly restoreId: string; readonly sinceMs: number } | null = null
 
   constructor(context: RestoreContext) {
     this.#context = context
@@ -224,7 +227,15 @@ export class RestoreRunner {
 
   async #end(restore: RestoreState): Promise<void> {
     const { restoreId, backupId, partitionCount, finishedPartitionCount } = restore
-    await removePins(this.#context, restore)
+    if (!(await removePins(this.#context, restore))) {
+      const nowMs = this.#context.environment.clock.monotonicMs()
+      if (this.#pinRefusal?.restoreId !== restoreId) this.#pinRefusal = { restoreId, sinceMs: nowMs }
+      if (nowMs - this.#pinRefusal.sinceMs < PIN_REFUSAL_MAX_MS)
+        throw new VltavaError(
+          'REMOTE_STORAGE_UNAVAILABLE',
+          'The store refuses to remove the pin of the backup.',
+        )
+    }
     await commitRestoreChange(this.#context, restoreId, { type: 'end' })
     this.#context.environment.log.info('restore-ended', {
       restoreId,

@@ -209,6 +209,18 @@ describe('the restore of a cluster', () => {
     expect([await site.read('plain'), await site.read('table'), site.pins]).toEqual([plain, table, []])
   })
 
+  it('the store refuses for a moment to remove the pin -> it is removed later', async () => {
+    const { old } = await backedUp()
+    const site = await Site.start({ url: NEW, after: old })
+    let refusalsLeft = 2
+    old.bucket(OLD).intercept = ({ operation, key }) =>
+      operation === 'delete' && key.includes('/pins/') && refusalsLeft-- > 0
+        ? { outcome: 'denied' }
+        : undefined
+    await site.restore({ from: OLD })
+    expect([refusalsLeft < 0, site.pins]).toEqual([true, []])
+  })
+
   it('the copies fail, and later succeed -> the broker reports restore-stalled in between', async () => {
     const { old } = await backedUp()
     const site = await Site.start({ url: NEW, after: old })
