@@ -298,7 +298,7 @@ export class BrokerNode {
     const { transactions, markers, abortHangingTransaction } = this.#add(
       transactionsFeature(context(), { producerIds, groups, onAppended }),
     )
-    const { shares } = this.#add(queuesFeature(context(), { groups, budget, listOffsets }))
+    const { shares } = this.#add(queuesFeature(context(), { groups, budget, listOffsets, counters }))
     const { timers } = this.#add(timersFeature(context(), { transactions, verifier, voterClockReader }))
     const location = { dataPath: directory.path, advertisedUrl: identity.url }
     this.remote = this.#add(

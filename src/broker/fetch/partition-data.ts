@@ -1,7 +1,7 @@
 import type { Offset } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { replicaFetch } from '../../protocol/replica-fetch.ts'
-import { batchSizeOf, recordsCountOf } from '../../record/batch-format.ts'
+import { batchSizeOf, isControl, recordsCountOf } from '../../record/batch-format.ts'
 import type { ReadResult, ReplicaBounds } from '../partition/replica-read.ts'
 
 /** One partition of a native fetch response. The schema for consumers omits `compactedBelow`. */
@@ -67,10 +67,11 @@ export function totalBytes(batches: readonly Uint8Array[]): number {
   return bytes
 }
 
-/** `parts` are buffers of whole batches, whose framing the log has validated. */
+/** `parts` are buffers of whole batches, whose framing the log has validated. Transaction markers are not counted. */
 export function countRecords(parts: readonly Uint8Array[]): number {
   let records = 0
   for (const part of parts)
-    for (let at = 0; at < part.length; at += batchSizeOf(part, at)) records += recordsCountOf(part, at)
+    for (let at = 0; at < part.length; at += batchSizeOf(part, at))
+      if (!isControl(part, at)) records += recordsCountOf(part, at)
   return records
 }

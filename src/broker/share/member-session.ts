@@ -26,6 +26,7 @@ export interface MemberSessionOptions extends ShareMember, Pick<ShareContext, 'm
   readonly hostOf: (partition: TopicPartition) => SharePartitionHost
   readonly requireLeader: (partition: TopicPartition) => void
   readonly newLockId: () => number
+  readonly onFetched: (request: ShareFetchRequest, result: ShareFetchResult) => void
   readonly onClosed: () => void
 }
 
@@ -82,6 +83,7 @@ export class MemberSession implements ShareSession {
     return new Promise((resolve) => {
       const onComplete = (result: ShareFetchResult): void => {
         this.#fetches.delete(fetch)
+        this.#options.onFetched(request, result)
         resolve(result)
       }
       const fetch = new ShareFetch({

@@ -6,7 +6,9 @@ import { ShareManager, type ShareManagerOptions } from './share-manager.ts'
 
 export function queuesFeature(
   context: BrokerContext,
-  parts: Pick<ShareManagerOptions, 'budget' | 'listOffsets'> & { readonly groups: GroupCoordinator },
+  parts: Pick<ShareManagerOptions, 'budget' | 'listOffsets' | 'counters'> & {
+    readonly groups: GroupCoordinator
+  },
 ): BrokerFeature & { readonly shares: ShareManager } {
   const shares = new ShareManager({ ...context, ...parts })
   return {

@@ -6,19 +6,30 @@ import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { partitionKey, type TopicPartition } from '../../model/ids.ts'
 import { budgetBytes, type MemoryUse } from '../../model/memory-budgets.ts'
+import { lengthOf } from '../../share/record-ranges.ts'
+import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import { totalBytes } from '../fetch/partition-data.ts'
 import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-memory-budget.ts'
 import { memberKey } from '../groups/member-connection-tracker.ts'
 import { MemberSession } from './member-session.ts'
 import { RetentionLosses } from './retention-losses.ts'
 import { ShareReadBudget } from './share-log-reader.ts'
 import { type ShareContext, SharePartitionHost } from './share-partition-host.ts'
-import type { LoadedSharePartition, ShareCounts, ShareMember, ShareSessions } from './share-sessions-api.ts'
+import type {
+  LoadedSharePartition,
+  ShareCounts,
+  ShareFetchRequest,
+  ShareFetchResult,
+  ShareMember,
+  ShareSessions,
+} from './share-sessions-api.ts'
 import { type SharePartitionId, ShareStateClient } from './share-state-client.ts'
 
 export interface ShareManagerOptions extends BrokerContext {
   readonly listOffsets: ShareContext['listOffsets']
   readonly budget: ResponseMemoryBudget
+  readonly counters: BrokerCounters
 }
 
 export class ShareManager implements ShareSessions {
@@ -91,6 +102,7 @@ export class ShareManager implements ShareSessions {
       requireLeader: ({ topicId, partition }) =>
         void registry.require(partitionKey(topicId, partition)).requireLeader(),
       newLockId: () => ++this.#lockCount,
+      onFetched: (request, result) => this.#countTraffic(request, result),
       onClosed: () => this.#sessions.delete(key),
     })
     this.#sessions.set(key, session)
@@ -117,6 +129,27 @@ export class ShareManager implements ShareSessions {
 
   stop(): void {
     for (const host of this.#hosts.values()) host.end(stoppingError())
+  }
+
+  #countTraffic(request: ShareFetchRequest, result: ShareFetchResult): void {
+    for (const partition of request.partitions) {
+      const counters = this.#countersOf(partition)
+      if (counters !== null) counters.fetchRequests++
+    }
+    for (const partition of result.partitions) {
+      const counters = this.#countersOf(partition)
+      if (counters === null) continue
+      // A batch may also hold the records of other members.
+      for (const range of partition.acquired) counters.messagesOut += lengthOf(range)
+      counters.bytesOut += totalBytes(partition.batches)
+      if (partition.error !== null) counters.failedFetchRequests++
+    }
+  }
+
+  /** Requests for partitions that are not hosted here must not create counters. */
+  #countersOf({ topicId, partition }: TopicPartition): TopicCounters | null {
+    const { registry, counters } = this.#options
+    return registry.find(partitionKey(topicId, partition)) === null ? null : counters.topic(topicId)
   }
 
   #hostOf(groupId: string, { topicId, partition }: TopicPartition): SharePartitionHost {
