@@ -1,6 +1,8 @@
 // Writes the dead letters of one share partition, with the broker's own rights (KIP-1191). The order is: store the records as
 // archiving, write their letters, store them as finished. So a failover can repeat a letter, but not lose one. Unlike Kafka, the
 // writer never gives up.
+
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { NEVER, type TaskLoop, type TaskScope } from '../../base/async/task-scope.ts'
 import type { Backoff } from '../../base/backoff.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
@@ -21,6 +23,7 @@ import type { ShareLogReader } from './share-log-reader.ts'
 import type { SharePartitionId } from './share-state-client.ts'
 import type { ShareStateWriter } from './share-state-writer.ts'
 
+/** At least. Each write that times out may leave another copy of its letters. */
 const PRODUCE_TIMEOUT_MS = 10_000
 const BACKOFF: Backoff = { baseMs: 100, maxMs: 2_000 }
 const READ_POLL_MS = 100
@@ -43,10 +46,12 @@ export class DeadLetterWriter {
   readonly #options: DeadLetterWriterOptions
   readonly #tasks: TaskScope
   readonly #loop: TaskLoop
+  readonly #timeout: AdaptiveTimeout
 
   constructor(options: DeadLetterWriterOptions) {
     const { core, id, warnings } = options
     this.#options = options
+    this.#timeout = new AdaptiveTimeout(options.environment.clock)
     // A scope of its own, because waking the partition's would end the wait for the lease of the previous leader.
     this.#tasks = options.tasks.child()
     const onFailure = (error: VltavaError): void => {
@@ -151,8 +156,9 @@ export class DeadLetterWriter {
     const { peers, id } = this.#options
     if (this.#tasks.isStopped) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
     const partition = id.partition % partitions.length
-    const options = { timeoutMs: PRODUCE_TIMEOUT_MS, transactionalId: null }
-    const [error] = await peers.produce([{ topicId, partition, batch }], options)
+    const [error] = await this.#timeout.run(PRODUCE_TIMEOUT_MS, (timeoutMs) =>
+      peers.produce([{ topicId, partition, batch }], { timeoutMs, transactionalId: null }),
+    )
     if (error)
       throw new VltavaError(
         error.code,

@@ -14,12 +14,13 @@ import type { ShareFetchPartition } from './share-sessions-api.ts'
 
 export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager): void {
   router.handle(shareFetch, async ({ body, connection, response }, permissions) => {
-    const { maxRecords, maxBytes, maxWaitMs } = body
+    const { maxRecords, maxBytes, maxWaitMs, extraWaitMs } = body
     const request = {
       partitions: partitionsOf(body, permissions),
       maxRecords,
       maxBytes,
       maxWaitMs,
+      extraWaitMs,
       mode: 'cut' as const,
     }
     // A member that has reconnected has given up its locks, though the broker may not have seen its old connection close.

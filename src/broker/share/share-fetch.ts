@@ -179,16 +179,29 @@ export class ShareFetch implements ParkedShareFetch {
   }
 
   #onTimeout(): void {
-    const { clock } = this.#options
+    const { clock, request } = this.#options
     this.isExpired = true
     if (this.tryComplete()) return
-    const leftMs = this.#arrivedAtMs + PREPARATION_WAIT_MS - clock.monotonicMs()
+    // A write that is slower than the lease serves only the fetches that arrived before it, so the next fetch would start over.
+    const extendedMs = this.#expectsRecords() ? request.maxWaitMs + request.extraWaitMs : 0
+    const leftMs = this.#arrivedAtMs + Math.max(PREPARATION_WAIT_MS, extendedMs) - clock.monotonicMs()
     if (leftMs >= 1) {
-      this.#armTimer(leftMs)
+      this.#armTimer(Math.min(leftMs, PREPARATION_WAIT_MS))
       return
     }
     this.#failUnconfirmed()
     this.complete()
+  }
+
+  #expectsRecords(): boolean {
+    const { targets, memberId } = this.#options
+    return (
+      !this.isWatching &&
+      targets.some(
+        ({ host, sessionWrite }) =>
+          host.isConfirmed(sessionWrite) && host.stateError === null && host.hasRecordsFor(memberId),
+      )
+    )
   }
 
   #failUnconfirmed(): void {

@@ -19,6 +19,8 @@ export interface ShareFetchRequest {
   readonly maxRecords: number
   readonly maxBytes: number
   readonly maxWaitMs: number
+  /** How much longer to wait for records that only lack a lease or a read. Records acquired after the client's timeout lose an attempt. */
+  readonly extraWaitMs: number
   readonly mode: AcquireMode
 }
 

@@ -16,8 +16,11 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 const LEASE_MS = 1_000
 /** The lease and a margin for clocks that run up to a tenth too fast or too slow. */
 export const PREDECESSOR_LEASE_MS = 1_250
-/** A write may take longer than the lease. The fetches that arrived before it began may still use it for this long. */
-const SLOW_WRITE_GRACE_MS = 250
+/**
+ * A write may take longer than the lease. The fetches that arrived before it began may still use it for this many times its
+ * duration, because reading their records is probably slow as well.
+ */
+const SLOW_WRITE_GRACE_FACTOR = 2
 /** Without records to deliver, a fetch causes a write this often. It reveals a reset, and brings the current policy. */
 const IDLE_CONFIRMATION_INTERVAL_MS = 10_000
 const BACKOFF: Backoff = { baseMs: 20, maxMs: 500 }
@@ -89,7 +92,8 @@ export class ShareStateWriter {
     const nowMs = this.#options.environment.clock.monotonicMs()
     const { startedAtMs, atMs } = this.#confirmed
     if (nowMs < startedAtMs + LEASE_MS) return true
-    if (this.isConfirmed(fetchSequence) && nowMs < atMs + SLOW_WRITE_GRACE_MS) return true
+    const graceMs = SLOW_WRITE_GRACE_FACTOR * (atMs - startedAtMs)
+    if (this.isConfirmed(fetchSequence) && nowMs < atMs + graceMs) return true
     if (this.#inFlight.length === 0) this.requestWrite()
     return false
   }

@@ -5,6 +5,8 @@
 //
 // A new or failed partition first gets a probe, which neither acquires nor waits. So it fixes the start offset and shows a recovery
 // even while the consumer is busy or paused.
+
+import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ReceivedMessage } from '../../net/connection.ts'
@@ -47,6 +49,8 @@ interface Fetch {
 interface Leader {
   readonly session: ShareSession
   readonly fetches: Set<Fetch>
+  /** Follows the time by which fetches outlast their `maxWaitMs`. */
+  readonly extraWait: AdaptiveTimeout
   /** The key of the target that `hasMore` is about. */
   targetKey: string
   hasMore: boolean
@@ -161,7 +165,16 @@ export class ShareFetcher {
       }
       const { member } = this.#parts.membership
       const session = new ShareSession(this.#context, { brokerId, connection, member, losses: this.#losses })
-      leader = { session, fetches: new Set(), targetKey: key, hasMore: true, notBeforeMs: 0, lastTurn: 0 }
+      const extraWait = new AdaptiveTimeout(this.#context.clock)
+      leader = {
+        session,
+        extraWait,
+        fetches: new Set(),
+        targetKey: key,
+        hasMore: true,
+        notBeforeMs: 0,
+        lastTurn: 0,
+      }
       this.#leaders.set(brokerId, leader)
     }
     if (leader.targetKey !== key) leader.hasMore = true
@@ -178,6 +191,9 @@ export class ShareFetcher {
     const { client, clock, wake, wakeAt, fail } = this.#context
     const { groupId, memberId } = this.#parts.membership.member
     const fetch = { target, maxRecords, maxWaitMs, sentAtMs: clock.monotonicMs(), reservedSlots: maxRecords }
+    const { requestTimeoutMs } = client.settings
+    const marginMs = Math.min(Math.floor(requestTimeoutMs / 2), ADAPTIVE_TIMEOUT_MAX_MS)
+    const extraWaitMs = leader.extraWait.atLeast(marginMs)
     const request = {
       groupId,
       memberId,
@@ -185,11 +201,14 @@ export class ShareFetcher {
       maxRecords,
       maxBytes: FETCH_MAX_BYTES,
       maxWaitMs,
+      extraWaitMs,
     }
     leader.fetches.add(fetch)
     if (maxRecords > 0) wakeAt(fetch.sentAtMs + maxWaitMs + RESERVATION_MS)
     leader.session.connection
-      .request(shareFetch, request, { timeoutMs: maxWaitMs + client.settings.requestTimeoutMs })
+      .request(shareFetch, request, {
+        timeoutMs: maxWaitMs + Math.max(requestTimeoutMs, extraWaitMs + marginMs),
+      })
       .then(
         (response) => this.#handleResponse(leader, fetch, response),
         (thrown: unknown) => {
@@ -209,6 +228,7 @@ export class ShareFetcher {
     const { session } = leader
     const { target, maxRecords, maxWaitMs, sentAtMs } = fetch
     leader.fetches.delete(fetch)
+    leader.extraWait.recordSince(sentAtMs + maxWaitMs)
     // A fetch that a quota delayed may have opened the session again.
     if (this.#isClosed && payload.length > 0) session.close().catch(this.#context.fail)
     if (this.#isClosed || !session.connection.isOpen) return

@@ -41,6 +41,8 @@ type PartitionResponse = NonNullable<NonNullable<ResponseOf<Api>['responses']>[n
 const ACQUIRE_MODES = ['batch', 'exact'] as const
 /** Clients fetch again at once after an error. So a response with nothing but errors waits this long for other records. */
 export const ERROR_RESPONSE_DELAY_MS = 250
+/** Below the default `request.timeout.ms`. A client with a shorter one disconnects, which ends the fetch before it acquires. */
+const SLOW_FETCH_MAX_MS = 25_000
 
 interface Fetched {
   readonly acquired: readonly ShareFetchPartitionResult[]
@@ -152,6 +154,7 @@ class ShareFetch {
         maxRecords: Math.min(request.maxRecords, SHARE_LOCKS_MAX),
         maxBytes: clamp(request.maxBytes, 1, BATCH_ABSOLUTE_MAX_BYTES),
         maxWaitMs,
+        extraWaitMs: Math.max(0, SLOW_FETCH_MAX_MS - maxWaitMs),
         mode: ACQUIRE_MODES[request.shareAcquireMode]!,
       },
       connection.currentResponse ?? null,

@@ -1,4 +1,6 @@
 // The requests of a share group's member to the leaders. A member's locks at a broker belong to the connection of its fetches.
+
+import { ADAPTIVE_TIMEOUT_MAX_MS } from '../../base/async/adaptive-timeout.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import {
   BATCH_ABSOLUTE_MAX_BYTES,
@@ -10,7 +12,7 @@ import {
   SHARE_REASON_MAX_CHARACTERS,
 } from '../../model/limits.ts'
 import { ACKNOWLEDGE_TYPES } from '../../model/queues/share-state.ts'
-import { boolean, integer, list, nullable, oneOf, struct, text } from '../../schema/schema.ts'
+import { boolean, integer, list, nullable, oneOf, struct, text, withFallback } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { groupIdSchema, memberIdSchema, partitionSetSchema } from '../groups/group-schemas.ts'
@@ -39,6 +41,8 @@ export const shareFetch = defineApi({
     /** Maximum bytes of records. A larger first record is still returned. */
     maxBytes: integer(1, BATCH_ABSOLUTE_MAX_BYTES),
     maxWaitMs: integer(0, SHARE_FETCH_WAIT_MAX_MS),
+    /** How much longer the fetch may wait for a slow write or read that its records need. The client's timeout must cover it. */
+    extraWaitMs: withFallback(integer(0, ADAPTIVE_TIMEOUT_MAX_MS), 0),
   }),
   response: struct({
     /** Only the partitions with records or an error. */

@@ -58,6 +58,8 @@ const ZERO_LATENCY_IO_PERCENT = 40
 
 export class SimulatedDisk {
   faults: DiskFaults = HEALTHY_DISK
+  /** Added to the time of each operation. Unlike `faults`, it outlasts the end of all faults. */
+  extraDelayMs: (kind: FileOperation['kind']) => number = () => 0
   readonly #options: SimulatedDiskOptions
   readonly #fileSystemOptions = { onOperation: (operation: FileOperation) => this.#onOperation(operation) }
   #fileSystem: MemoryFileSystem
@@ -100,7 +102,7 @@ export class SimulatedDisk {
     const { random, onEvent } = this.#options
     onEvent(`disk #${sequence} ${kind} ${path}`)
     const fault = this.#randomFault(kind, path)
-    const delayMs = this.#randomDelayMs(kind)
+    const delayMs = this.#randomDelayMs(kind) + this.extraDelayMs(kind)
     const clock = this.#clock
     if (clock === null) return fault
     if (delayMs === 0 && randomChance(random, ZERO_LATENCY_IO_PERCENT)) return fault

@@ -207,6 +207,7 @@ it("describe -> the leader's locks while its state epoch lasts, and the records 
     maxRecords: 3,
     maxBytes: 10_000,
     maxWaitMs: 5_000,
+    extraWaitMs: 0,
   })
   expect(await progress()).toEqual([
     [[0, 3], 7],

@@ -34,7 +34,15 @@ export class Member {
   /** Time stands still. Resolves to the offsets, to the code of an error, or for a watching fetch to `hasMore`. */
   async park(maxRecords: number, maxWaitMs: number): Promise<number[] | string | boolean> {
     const topics = [{ topicId: this.#queue.jobs.id, partitions: [0] }]
-    const request = { groupId, memberId: this.memberId, topics, maxRecords, maxBytes: 1e6, maxWaitMs }
+    const request = {
+      groupId,
+      memberId: this.memberId,
+      topics,
+      maxRecords,
+      maxBytes: 1e6,
+      maxWaitMs,
+      extraWaitMs: 0,
+    }
     const {
       partitions: [result],
       hasMore,
