@@ -42,7 +42,7 @@ export interface DeadLetterInfo {
   readonly omitted?: string
 }
 
-/** The default dead-letter topic of a worker. Its letters name their source, so it does no harm if two names coincide. */
+/** The default dead-letter topic of a worker. Two workers whose names coincide share it. */
 export function deadLetterTopicName(topic: string, group: string): string {
   return derivedTopicName('dlq', { topic, group, isPlain: /^[\w.-]+$/.test(group) })
 }
@@ -53,6 +53,34 @@ export function deadLetterTopicName(topic: string, group: string): string {
  */
 export function retryTopicName(topic: string, group: string): string {
   return derivedTopicName('retry', { topic, group, isPlain: /^[\w-]+$/.test(group) })
+}
+
+/** Whether workers of the group read their replays from this topic. `sources` are needed only to recognize a shortened name. */
+export function isRetryTopicOf(name: string, group: string, sources: readonly string[]): boolean {
+  if (!name.startsWith('retry.')) return false
+  const topics = [...splitDerivedName('retry.', name).map(({ topic }) => topic), ...sources]
+  return topics.some((topic) => retryTopicName(topic, group) === name)
+}
+
+/** The existing sources that a dead-letter topic is named after. `dlq.a.b.c` can have two: `a` with `b.c`, and `a.b` with `c`. */
+export function sourcesInName(
+  deadLetterTopic: string,
+  topics: Pick<ReadonlySet<string>, 'has'>,
+): readonly { readonly topic: string; readonly group: string; readonly hasRetryTopic: boolean }[] {
+  return splitDerivedName('dlq.', deadLetterTopic)
+    .map(({ topic, group }) => ({ topic, group, hasRetryTopic: topics.has(retryTopicName(topic, group)) }))
+    .filter(({ topic, hasRetryTopic }) => hasRetryTopic || topics.has(topic))
+}
+
+function splitDerivedName(
+  prefix: string,
+  name: string,
+): { readonly topic: string; readonly group: string }[] {
+  const rest = name.startsWith(prefix) ? name.slice(prefix.length) : ''
+  return Array.from(rest.matchAll(/\./g), ({ index }) => ({
+    topic: rest.slice(0, index),
+    group: rest.slice(index + 1),
+  }))
 }
 
 /** A name that is too long, or whose group is not plain, ends in a checksum of the exact topic and group. */
