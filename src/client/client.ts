@@ -19,6 +19,7 @@ import {
 } from './group/group-options.ts'
 import { CLOSE_OPTIONS, Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
+import { LastAttemptGate } from './queue/last-attempt-gate.ts'
 import type { QueueConsumer } from './queue/queue-consumer.ts'
 import type { TokenPositions } from './reads/token-positions.ts'
 import { OneShotReader, type ReadResult } from './session/one-shot-reader.ts'
@@ -82,6 +83,7 @@ export class Client {
       createConsumer: (options) => this.consumer(options),
       createGroupConsumer: (options, onClosed) => this.#createGroupConsumer(options, null, onClosed),
       addQueueConsumer: (create) => this.#addQueueConsumer(create),
+      lastAttemptGate: new LastAttemptGate(),
     }
   }
 

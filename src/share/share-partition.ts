@@ -10,9 +10,9 @@ import type { Offset } from '../model/ids.ts'
 import { SHARE_DEAD_LETTER_RANGES_MAX, SHARE_LOCKS_MAX, SHARE_STATE_RANGES_MAX } from '../model/limits.ts'
 import type { FailureReason } from '../model/queues/dead-letter-format.ts'
 import type { QueuePolicy } from '../model/queues/queue-policy.ts'
-import type { SharePauseReason, ShareSummary } from '../model/queues/share-state.ts'
+import type { AbandonedFilter, SharePauseReason, ShareSummary } from '../model/queues/share-state.ts'
 import { checkAcknowledgements, type ShareAcknowledgement } from './acknowledgements.ts'
-import { MEMBER_WEIGHT_MAX, weightOf } from './poison-isolation.ts'
+import { MEMBER_WEIGHT_MAX, passesFilter, weightOf } from './poison-isolation.ts'
 import { lengthOf, type RangeChange, type RecordRange, RecordRanges } from './record-ranges.ts'
 import { abandoned, failed, released, returned, unlocked } from './record-transitions.ts'
 
@@ -43,6 +43,8 @@ export interface AcquireRequest {
   /** Never used before for this share partition. */
   readonly lockId: number
   readonly maxRecords: number
+  /** Default: all. */
+  readonly abandoned?: AbandonedFilter | undefined
   readonly nowMs: number
 }
 
@@ -114,6 +116,16 @@ export class SharePartition {
     return this.#ranges.rangeCounts.archiving > 0
   }
 
+  /** Whether an abandoned record could be acquired for its last attempt. */
+  get hasLastAttempts(): boolean {
+    const { all, rangeCounts } = this.#ranges
+    if (rangeCounts.available === 0 || this.#freeLocks === 0) return false
+    const { deliveryCountLimit } = this.policy
+    return all.some(
+      (range) => range.state === 'available' && weightOf(range, deliveryCountLimit) === MEMBER_WEIGHT_MAX,
+    )
+  }
+
   get summary(): ShareSummary {
     const { available, acquired, backoff, archiving } = this.#ranges.recordCounts
     return {
@@ -142,17 +154,18 @@ export class SharePartition {
   }
 
   /** Where the member's next acquisition would begin, whether or not the log has that offset yet; null if it can get nothing. */
-  nextOffsetFor(memberId: string): Offset | null {
-    return this.#nextCandidate(memberId, 0)?.range.firstOffset ?? null
+  nextOffsetFor(memberId: string, filter?: AbandonedFilter): Offset | null {
+    return this.#nextCandidate(memberId, 0, filter)?.range.firstOffset ?? null
   }
 
   /** Locks records for the member: those that were delivered before, and then new ones. */
-  acquire({ memberId, lockId, maxRecords, nowMs }: AcquireRequest, source: RecordSource): AcquiredRecords[] {
+  acquire(request: AcquireRequest, source: RecordSource): AcquiredRecords[] {
+    const { memberId, lockId, maxRecords, nowMs } = request
     const acquired: AcquiredRecords[] = []
     const dueMs = nowMs + this.policy.lockDurationMs
     let offset = 0
     for (let wanted = maxRecords; wanted > 0; ) {
-      const candidate = this.#nextCandidate(memberId, offset)
+      const candidate = this.#nextCandidate(memberId, offset, request.abandoned)
       if (candidate === null) break
       const { range, weight, max } = candidate
       const isLastAttempt = weight === MEMBER_WEIGHT_MAX
@@ -265,6 +278,7 @@ export class SharePartition {
   #nextCandidate(
     memberId: string,
     offset: Offset,
+    filter: AbandonedFilter = 'all',
   ): { readonly range: RecordRange; readonly weight: number; readonly max: number } | null {
     const { all, recordCounts, rangeCounts } = this.#ranges
     const freeLocks = this.#freeLocks
@@ -279,6 +293,7 @@ export class SharePartition {
       const range = all[i]!
       if (range.state !== 'available') continue
       const weight = weightOf(range, this.policy.deliveryCountLimit)
+      if (!passesFilter(weight, filter)) continue
       const length = lengthOf(range)
       const max = Math.min(
         freeLocks,
@@ -289,7 +304,7 @@ export class SharePartition {
       if (max > 0) return { range, weight, max }
     }
     const max = Math.min(freeLocks, freeRanges)
-    return this.pauseReason === null && max > 0
+    return this.pauseReason === null && max > 0 && passesFilter(0, filter)
       ? { range: newRecords(this.#endOffset), weight: 0, max }
       : null
   }

@@ -14,27 +14,31 @@ import type { ShareFetchPartition } from './share-sessions-api.ts'
 
 export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager): void {
   router.handle(shareFetch, async ({ body, connection, response }, permissions) => {
-    const { maxRecords, maxBytes, maxWaitMs, extraWaitMs } = body
+    const { maxRecords, maxBytes, maxWaitMs, extraWaitMs, abandoned } = body
     const request = {
       partitions: partitionsOf(body, permissions),
       maxRecords,
       maxBytes,
       maxWaitMs,
       extraWaitMs,
+      abandoned,
       mode: 'cut' as const,
     }
     // A member that has reconnected has given up its locks, though the broker may not have seen its old connection close.
     const earlier = shares.find(body)
     if (earlier?.connection !== connection) earlier?.close('release')
     const session = shares.open(body, connection)
-    const { partitions, hasMore } = await session.fetch(request, response)
+    const { partitions, ...outlook } = await session.fetch(request, response)
     // A close that arrived together with the fetch has taken the records back, and another member may have them by now.
     if (session.isClosed) return { body: { partitions: [], hasMore: false } }
     const results = partitions.map((result) => ({
       ...result,
       batchesBytes: result.batches.reduce((sum, { length }) => sum + length, 0),
     }))
-    return { body: { partitions: results, hasMore }, payload: partitions.flatMap(({ batches }) => batches) }
+    return {
+      body: { partitions: results, ...outlook },
+      payload: partitions.flatMap(({ batches }) => batches),
+    }
   })
   router.handle(shareAcknowledge, async ({ body, connection }) => {
     const session = shares.find(body)

@@ -79,14 +79,14 @@ export class ShareFetch implements ParkedShareFetch {
 
   tryComplete(): boolean {
     if (this.#isDone || this.#isAcquiring) return this.#isDone
-    const { targets, memberId } = this.#options
+    const { targets } = this.#options
     const ready: FetchTarget[] = []
     let isPreparing = false
     for (const target of targets) {
       const { host, request, sessionWrite, fetchWrite } = target
       if (host.endError !== null) this.#fail(target, toWireError(host.endError))
       else if (!host.isConfirmed(sessionWrite)) isPreparing = true
-      else if (host.hasRecordsFor(memberId)) {
+      else if (this.#hasRecords(host)) {
         const denial = request.authorize()
         if (denial !== null) this.#fail(target, denial)
         // A watching fetch checks the lease too, so that it is renewed by the time that its member acquires.
@@ -96,18 +96,18 @@ export class ShareFetch implements ParkedShareFetch {
     }
     if (!this.isWatching && ready.length > 0) {
       this.#acquire(ready)
-      isPreparing ||= this.#results.length === 0 && ready.some(({ host }) => host.hasRecordsFor(memberId))
+      isPreparing ||= this.#results.length === 0 && ready.some(({ host }) => this.#hasRecords(host))
     }
     // A watching fetch without a wait asks whether all of its partitions are usable, so it waits for each of them.
     const hasResult = this.#results.length > 0 || (this.isWatching && !this.isExpired && ready.length > 0)
-    if (hasResult || (this.isExpired && !isPreparing)) this.complete()
+    if (hasResult || this.#announcesLastAttempt() || (this.isExpired && !isPreparing)) this.complete()
     return this.#isDone
   }
 
   /** Responds with what there is. */
   complete(): void {
     if (this.#isDone) return
-    const { targets, memberId, request, onComplete } = this.#options
+    const { targets, request, onComplete } = this.#options
     if (this.isWatching && request.maxWaitMs <= 0) this.#failUnconfirmed()
     this.#isDone = true
     this.#timer?.cancel()
@@ -115,8 +115,23 @@ export class ShareFetch implements ParkedShareFetch {
     for (const { host } of targets) host.turns.remove(this)
     onComplete({
       partitions: this.#results,
-      hasMore: targets.some(({ host }) => host.hasRecordsFor(memberId)),
+      hasLastAttempts: targets.some(({ host }) => host.hasLastAttempts),
+      hasMore: targets.some(({ host }) => this.#hasRecords(host)),
     })
+  }
+
+  #hasRecords(host: SharePartitionHost): boolean {
+    return host.hasRecordsFor(this.#options.memberId, this.#options.request.abandoned)
+  }
+
+  /** A parked fetch ends for a last attempt that it may not acquire, so that its member can make way for it. */
+  #announcesLastAttempt(): boolean {
+    const { request, targets } = this.#options
+    return (
+      !this.isExpired &&
+      request.abandoned === 'no-last-attempts' &&
+      targets.some(({ host }) => host.hasLastAttempts)
+    )
   }
 
   #acquire(ready: readonly FetchTarget[]): void {
@@ -153,7 +168,7 @@ export class ShareFetch implements ParkedShareFetch {
       const lockId = newLockId()
       try {
         const { acquired, batches } = host.acquire(
-          { memberId, lockId, maxRecords, nowMs },
+          { memberId, lockId, maxRecords, nowMs, abandoned: request.abandoned },
           { mode, maxBytes: maxBytes - sizeBytes, mayExceed: sizeBytes === 0 },
         )
         if (acquired.length === 0) continue
@@ -194,22 +209,22 @@ export class ShareFetch implements ParkedShareFetch {
   }
 
   #expectsRecords(): boolean {
-    const { targets, memberId } = this.#options
+    const { targets } = this.#options
     return (
       !this.isWatching &&
       targets.some(
         ({ host, sessionWrite }) =>
-          host.isConfirmed(sessionWrite) && host.stateError === null && host.hasRecordsFor(memberId),
+          host.isConfirmed(sessionWrite) && host.stateError === null && this.#hasRecords(host),
       )
     )
   }
 
   #failUnconfirmed(): void {
-    const { targets, memberId } = this.#options
+    const { targets } = this.#options
     for (const target of targets) {
       const { host, sessionWrite } = target
       const isBlocked =
-        !host.isConfirmed(sessionWrite) || (host.stateError !== null && host.hasRecordsFor(memberId))
+        !host.isConfirmed(sessionWrite) || (host.stateError !== null && this.#hasRecords(host))
       const detail = `The coordinator has not confirmed the state of the group. ${host.stateError?.message ?? 'Try again.'}`
       if (isBlocked) this.#fail(target, wireError('COORDINATOR_NOT_AVAILABLE', detail))
     }

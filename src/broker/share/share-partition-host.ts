@@ -9,7 +9,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import type { QueuePolicy, QueueStart } from '../../model/queues/queue-policy.ts'
-import { type ShareState, shareStateAt } from '../../model/queues/share-state.ts'
+import { type AbandonedFilter, type ShareState, shareStateAt } from '../../model/queues/share-state.ts'
 import type { ShareAcknowledgement } from '../../share/acknowledgements.ts'
 import { withinLog } from '../../share/log-divergence.ts'
 import { ResponseBatches, type ResponseBatchesOptions } from '../../share/response-batches.ts'
@@ -122,6 +122,10 @@ export class SharePartitionHost implements PartitionWatcher {
     return this.#loaded === null ? this.#loadError : this.#loaded.stateWriter.lastError
   }
 
+  get hasLastAttempts(): boolean {
+    return this.endError === null && this.#loaded?.core.hasLastAttempts === true
+  }
+
   describe(): Pick<LoadedSharePartition, 'stateEpoch' | 'status' | 'idleMs'> | null {
     if (this.#loaded === null) return null
     const { stateEpoch, core, deadLetters } = this.#loaded
@@ -162,12 +166,12 @@ export class SharePartitionHost implements PartitionWatcher {
   }
 
   /** Whether the log has an offset that the member could acquire. One that is being loaded from the store counts afterwards. */
-  hasRecordsFor(memberId: string): boolean {
+  hasRecordsFor(memberId: string, filter?: AbandonedFilter): boolean {
     const core = this.#loaded?.core
     if (core === undefined || this.endError !== null) return false
     const { log, remoteReads } = this.#options.role
     this.#followLogStart(core)
-    const offset = core.nextOffsetFor(memberId) ?? Number.POSITIVE_INFINITY
+    const offset = core.nextOffsetFor(memberId, filter) ?? Number.POSITIVE_INFINITY
     return offset < this.#readableEndOffset && remoteReads?.isLoading(log, offset) !== true
   }
 

@@ -1,7 +1,7 @@
 // What both protocols use of the share partitions that a broker leads.
 import type { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
-import type { SharePauseReason, ShareSummary } from '../../model/queues/share-state.ts'
+import type { AbandonedFilter, SharePauseReason, ShareSummary } from '../../model/queues/share-state.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 import type { ShareAcknowledgement } from '../../share/acknowledgements.ts'
@@ -22,6 +22,8 @@ export interface ShareFetchRequest {
   /** How much longer to wait for records that only lack a lease or a read. Records acquired after the client's timeout lose an attempt. */
   readonly extraWaitMs: number
   readonly mode: AcquireMode
+  /** Default: all. */
+  readonly abandoned?: AbandonedFilter | undefined
 }
 
 export interface ShareFetchPartitionResult extends TopicPartition {
@@ -38,6 +40,7 @@ export interface ShareFetchResult {
   /** Only the partitions with records or an error. */
   readonly partitions: readonly ShareFetchPartitionResult[]
   readonly hasMore: boolean
+  readonly hasLastAttempts?: boolean
 }
 
 /** One member of one group at this broker. */

@@ -50,6 +50,7 @@ export class Acknowledger {
   add(delivery: Delivery): void {
     this.#decided.push(delivery)
     this.#unconfirmedCount++
+    delivery.lock.unconfirmedCount++
   }
 
   flush(nowMs: number): void {
@@ -146,10 +147,11 @@ export class Acknowledger {
     for (const range of ranges) this.#settle(range, { outcome: 'unknown', error })
   }
 
-  #settle({ deliveries }: DeliveryRange, { outcome, error }: Outcome): void {
+  #settle({ lock, deliveries }: DeliveryRange, { outcome, error }: Outcome): void {
     const { onAcknowledged } = this.#context.options
     const { type } = deliveries[0]!.verdict
     this.#unconfirmedCount -= deliveries.length
+    lock.unconfirmedCount -= deliveries.length
     if (onAcknowledged === null || type === 'return') return
     const result = { type, outcome, error }
     for (const delivery of deliveries) onAcknowledged(delivery, result)

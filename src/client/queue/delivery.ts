@@ -32,6 +32,8 @@ export interface RecordLock {
   readonly deliveries: Delivery[]
   /** The deliveries whose acknowledgement is not sent yet. */
   heldCount: number
+  /** The deliveries with a verdict that the broker has not responded to. */
+  unconfirmedCount: number
   /** The newest leader epoch that the lock was granted or checked in. */
   leaderEpoch: LeaderEpoch
   /** Whether it may have expired before it arrived. No handler starts until a renewal has settled that. */
@@ -53,6 +55,8 @@ export class Delivery implements Attempt, HandlerContext {
   /** `open`: the handler's outcome counts. `decided`: the verdict waits to be sent. `ended`: it is sent, or the lock is lost. */
   status: 'open' | 'decided' | 'ended' = 'open'
   verdict: Verdict = RETURN
+  /** Whether its previous delivery may have crashed a worker. */
+  mayBeAbandoned = false
   /** null until the handler is called. */
   startedAtMs: number | null = null
   /** Created on first use, because it costs more than the rest of a delivery. */

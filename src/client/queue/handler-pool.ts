@@ -20,6 +20,8 @@ export class HandlerPool {
   #waitingCount = 0
   #runningCount = 0
   #startedCount = 0
+  /** The waiting and running deliveries with `mayBeAbandoned`. */
+  #abandonedCount = 0
   #isPaused = false
   #isYielding = false
   #afterIo: Timer | null = null
@@ -34,6 +36,14 @@ export class HandlerPool {
 
   get oldestStartedAtMs(): number | null {
     return this.#running.first?.value.startedAtMs ?? null
+  }
+
+  get isIdle(): boolean {
+    return this.#runningCount + this.#waitingCount === 0
+  }
+
+  get hasAbandoned(): boolean {
+    return this.#abandonedCount > 0
   }
 
   get isPaused(): boolean {
@@ -51,13 +61,14 @@ export class HandlerPool {
     return Math.min(concurrency - this.#runningCount, limit - this.#startedCount) - this.#waitingCount
   }
 
-  /** Takes as many deliveries as it has free slots, and returns the others to the broker. */
-  offer(deliveries: readonly Delivery[]): void {
+  /** Takes as many admitted deliveries as it has free slots, and returns the others to the broker. */
+  offer(deliveries: readonly Delivery[], admits: (delivery: Delivery) => boolean): void {
     let { freeSlots } = this
     for (const delivery of deliveries) {
-      if (freeSlots-- > 0) {
+      if (admits(delivery) && freeSlots-- > 0) {
         this.#waiting.add(delivery.node)
         this.#waitingCount++
+        if (delivery.mayBeAbandoned) this.#abandonedCount++
       } else {
         delivery.decide(RETURN)
       }
@@ -67,7 +78,10 @@ export class HandlerPool {
   /** Starts no more handlers, and returns the deliveries that wait for one. */
   pause(): void {
     this.#isPaused = true
-    for (let next = this.#waiting.shift(); next !== null; next = this.#waiting.shift()) next.decide(RETURN)
+    for (let next = this.#waiting.shift(); next !== null; next = this.#waiting.shift()) {
+      next.decide(RETURN)
+      if (next.mayBeAbandoned) this.#abandonedCount--
+    }
     this.#waitingCount = 0
   }
 
@@ -89,6 +103,7 @@ export class HandlerPool {
       this.#waiting.delete(delivery.node)
       this.#waitingCount--
       if (delivery.status === 'open') this.#start(delivery, nowMs)
+      else if (delivery.mayBeAbandoned) this.#abandonedCount--
     }
     for (let oldest = this.#running.first; oldest !== null; oldest = this.#running.first) {
       const deadlineMs = oldest.value.startedAtMs! + options.handlerTimeoutMs
@@ -176,9 +191,10 @@ export class HandlerPool {
     await options.onFailure(delivery, thrown, action)
   }
 
-  #freeSlot({ node }: Delivery): void {
+  #freeSlot({ node, mayBeAbandoned }: Delivery): void {
     if (!node.isQueued) return
     this.#running.delete(node)
+    if (mayBeAbandoned) this.#abandonedCount--
     if (--this.#runningCount === 0) this.#context.wake()
     else this.#wakeAfterIo()
   }

@@ -14,6 +14,7 @@ import { closedError } from '../common/options.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import { nextRetryState, type RetryState } from '../group/group-context.ts'
 import { HandlerPool } from './handler-pool.ts'
+import type { LastAttemptGate } from './last-attempt-gate.ts'
 import type { QueueConsumerOptions, QueueContext } from './queue-context.ts'
 import { QueueMembership } from './queue-membership.ts'
 import { QueuePartitions } from './queue-partitions.ts'
@@ -62,7 +63,7 @@ export class QueueConsumer {
   #shutdownDeadlineMs = Number.POSITIVE_INFINITY
   #stallCheckAtMs: number
 
-  constructor(client: ClientContext, options: QueueConsumerOptions) {
+  constructor(client: ClientContext, options: QueueConsumerOptions, gate: LastAttemptGate) {
     const { clock, log, cpu } = client.environment
     this.closed = this.#closed.promise
     this.#loop = new WorkLoop({
@@ -90,6 +91,7 @@ export class QueueConsumer {
       membership: this.#membership,
       partitions: this.#partitions,
       pool: this.#pool,
+      gate,
       dial: (broker) => this.#loop.dial(broker),
     })
     this.#stallCheckAtMs = clock.monotonicMs() + STALLED_AFTER_MS
@@ -200,6 +202,7 @@ export class QueueConsumer {
       else this.#loop.wakeAt(this.#shutdownDeadlineMs)
       this.#fetcher.maintainSessions(nowMs, false)
       if (this.#pool.hasReachedLimit && !this.isClosing) this.#beginClosing()
+      this.#fetcher.serveLastAttempts(nowMs)
       if (!this.isClosing && this.#membership.hasJoined) this.#fetcher.fetch(nowMs)
       if (nowMs >= this.#stallCheckAtMs) this.#logStall(nowMs)
     } catch (thrown) {

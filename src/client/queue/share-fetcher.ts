@@ -5,16 +5,21 @@
 //
 // A new or failed partition first gets a probe, which neither acquires nor waits. So it fixes the start offset and shows a recovery
 // even while the consumer is busy or paused.
+//
+// The last attempt of an abandoned record gets a fetch of its own, when the LastAttemptGate allows it.
 
 import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import type { AbandonedFilter } from '../../model/queues/share-state.ts'
 import type { ReceivedMessage } from '../../net/connection.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { shareFetch } from '../../protocol/queues/share-fetch.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
+import type { Delivery } from './delivery.ts'
 import type { HandlerPool } from './handler-pool.ts'
+import type { GateMember, LastAttemptGate } from './last-attempt-gate.ts'
 import { LockLosses } from './lock-losses.ts'
 import type { QueueContext } from './queue-context.ts'
 import type { QueueMembership } from './queue-membership.ts'
@@ -42,6 +47,7 @@ interface Fetch {
   readonly target: FetchTarget
   readonly maxRecords: number
   readonly maxWaitMs: number
+  readonly abandoned: AbandonedFilter
   readonly sentAtMs: number
   reservedSlots: number
 }
@@ -54,6 +60,7 @@ interface Leader {
   /** The key of the target that `hasMore` is about. */
   targetKey: string
   hasMore: boolean
+  hasLastAttempts: boolean
   notBeforeMs: number
   /** The number of the last acquiring fetch that went to this broker. */
   lastTurn: number
@@ -63,6 +70,7 @@ export interface ShareFetcherParts {
   readonly membership: QueueMembership
   readonly partitions: QueuePartitions
   readonly pool: HandlerPool
+  readonly gate: LastAttemptGate
   readonly dial: (broker: BrokerView) => void
 }
 
@@ -71,6 +79,10 @@ export class ShareFetcher {
   readonly #parts: ShareFetcherParts
   readonly #losses: LockLosses
   readonly #leaders = new Map<NodeId, Leader>()
+  readonly #gateMember: GateMember
+  /** Set during this consumer's turn at the gate, from its fetch on. */
+  #lastAttempt: { readonly leader: Leader; readonly fetch: Fetch; delivery?: Delivery | undefined } | null =
+    null
   #turn = 0
   #isClosed = false
 
@@ -78,6 +90,8 @@ export class ShareFetcher {
     this.#context = context
     this.#parts = parts
     this.#losses = new LockLosses(context)
+    this.#gateMember = { pool: parts.pool, wake: context.wake, wakeAt: context.wakeAt }
+    parts.gate.add(this.#gateMember)
   }
 
   get unconfirmedCount(): number {
@@ -99,10 +113,37 @@ export class ShareFetcher {
     }
   }
 
+  /** Call before `fetch`, and also while the consumer closes, because other consumers may be waiting for it. */
+  serveLastAttempts(nowMs: number): void {
+    const { partitions, pool, gate } = this.#parts
+    if (this.#lastAttempt !== null) {
+      const { leader, fetch, delivery } = this.#lastAttempt
+      // Until the acknowledgement has arrived, a crash would still make a dead letter of the record.
+      const isHeld = delivery !== undefined && (delivery.node.isQueued || delivery.lock.unconfirmedCount > 0)
+      const isInProgress = isHeld || leader.fetches.has(fetch)
+      gate.update(this.#gateMember, isInProgress, nowMs)
+      if (isInProgress) return
+      this.#lastAttempt = null
+    }
+    let next: { readonly leader: Leader; readonly target: FetchTarget } | null = null
+    for (const target of partitions.targets) {
+      const leader = this.#leaders.get(target.broker.brokerId)
+      if (leader?.hasLastAttempts && (next === null || leader.lastTurn < next.leader.lastTurn))
+        next = { leader, target }
+    }
+    if (!gate.update(this.#gateMember, next !== null && pool.freeSlots > 0, nowMs)) return
+    const { leader, target } = next!
+    if (!this.#canFetch(leader, nowMs)) return
+    leader.lastTurn = ++this.#turn
+    // If the fetch fails, the broker gets no other turn until it responds again.
+    leader.hasLastAttempts = false
+    this.#lastAttempt = { leader, fetch: this.#send(leader, target, 1, 0, 'last-attempt') }
+  }
+
   fetch(nowMs: number): void {
-    const { partitions, pool } = this.#parts
+    const { partitions, pool, gate } = this.#parts
     const { targets, hasSingleLeader } = partitions
-    const freeSlots = pool.freeSlots - this.#reservedSlots(nowMs)
+    const freeSlots = gate.pausesOthers ? 0 : pool.freeSlots - this.#reservedSlots(nowMs)
     let next: { readonly leader: Leader; readonly target: FetchTarget } | null = null
     for (const target of targets) {
       const leader = this.#leaderOf(target)
@@ -133,6 +174,7 @@ export class ShareFetcher {
   /** Never rejects. */
   async close(): Promise<void> {
     this.#isClosed = true
+    this.#parts.gate.remove(this.#gateMember, this.#context.clock.monotonicMs())
     await Promise.all([...this.#leaders.values()].map(({ session }) => session.close()))
   }
 
@@ -143,7 +185,11 @@ export class ShareFetcher {
     for (const { fetches } of this.#leaders.values()) {
       for (const fetch of fetches) {
         if (fetch.reservedSlots === 0) continue
-        const endMs = fetch.sentAtMs + fetch.maxWaitMs + RESERVATION_MS
+        // A last attempt that found its slot taken would need another turn.
+        const endMs =
+          fetch === this.#lastAttempt?.fetch
+            ? Number.POSITIVE_INFINITY
+            : fetch.sentAtMs + fetch.maxWaitMs + RESERVATION_MS
         const isOutdated = fetch.maxWaitMs > 0 && !(hasSingleLeader && targets[0]!.key === fetch.target.key)
         if (isOutdated || nowMs >= endMs) fetch.reservedSlots = 0
         else this.#context.wakeAt(endMs)
@@ -172,6 +218,7 @@ export class ShareFetcher {
         fetches: new Set(),
         targetKey: key,
         hasMore: true,
+        hasLastAttempts: false,
         notBeforeMs: 0,
         lastTurn: 0,
       }
@@ -187,10 +234,23 @@ export class ShareFetcher {
     return nowMs >= notBeforeMs && fetches.size < FETCHES_MAX && !session.acknowledger.isBacklogged
   }
 
-  #send(leader: Leader, target: FetchTarget, maxRecords: number, maxWaitMs: number): void {
+  #send(
+    leader: Leader,
+    target: FetchTarget,
+    maxRecords: number,
+    maxWaitMs: number,
+    abandoned = this.#parts.gate.filter,
+  ): Fetch {
     const { client, clock, wake, wakeAt, fail } = this.#context
     const { groupId, memberId } = this.#parts.membership.member
-    const fetch = { target, maxRecords, maxWaitMs, sentAtMs: clock.monotonicMs(), reservedSlots: maxRecords }
+    const fetch = {
+      target,
+      maxRecords,
+      maxWaitMs,
+      abandoned,
+      sentAtMs: clock.monotonicMs(),
+      reservedSlots: maxRecords,
+    }
     const { requestTimeoutMs } = client.settings
     const marginMs = Math.min(Math.floor(requestTimeoutMs / 2), ADAPTIVE_TIMEOUT_MAX_MS)
     const extraWaitMs = leader.extraWait.atLeast(marginMs)
@@ -200,6 +260,7 @@ export class ShareFetcher {
       topics: target.topics,
       maxRecords,
       maxBytes: FETCH_MAX_BYTES,
+      abandoned,
       maxWaitMs,
       extraWaitMs,
     }
@@ -217,6 +278,7 @@ export class ShareFetcher {
         },
       )
       .then(wake, fail)
+    return fetch
   }
 
   #handleResponse(
@@ -224,7 +286,7 @@ export class ShareFetcher {
     fetch: Fetch,
     { body, payload }: ReceivedMessage<ResponseOf<typeof shareFetch>>,
   ): void {
-    const { partitions, pool } = this.#parts
+    const { partitions } = this.#parts
     const { session } = leader
     const { target, maxRecords, maxWaitMs, sentAtMs } = fetch
     leader.fetches.delete(fetch)
@@ -243,7 +305,7 @@ export class ShareFetcher {
       if (partition?.leader !== session.brokerId) continue
       try {
         if (result.error !== null) throw fromWireError(result.error)
-        pool.offer(session.hold(partition, result, { batches, sentAtMs, nowMs }))
+        this.#offer(fetch, session.hold(partition, result, { batches, sentAtMs, nowMs }))
       } catch (thrown) {
         if (!(thrown instanceof VltavaError)) throw thrown
         failed.add(partition)
@@ -252,9 +314,23 @@ export class ShareFetcher {
     }
     if (target.needsProbe) partitions.recordProbe(target, failed, body.hasMore)
     if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
+    if (body.hasLastAttempts || target.key === leader.targetKey)
+      leader.hasLastAttempts = body.hasLastAttempts ?? false
     const isInVain = maxRecords > 0 || (maxWaitMs > 0 && !body.hasMore)
     if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
       leader.notBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
+  }
+
+  #offer(fetch: Fetch, deliveries: readonly Delivery[]): void {
+    const { pool, gate } = this.#parts
+    if (this.#lastAttempt?.fetch === fetch) {
+      this.#lastAttempt.delivery ??= deliveries[0]
+      pool.offer(deliveries, () => true)
+      return
+    }
+    if (fetch.abandoned !== 'none')
+      for (const delivery of deliveries) delivery.mayBeAbandoned = delivery.attempt > 1
+    pool.offer(deliveries, ({ mayBeAbandoned }) => gate.admits(mayBeAbandoned))
   }
 
   #recordFailure({ session }: Leader, failed: readonly QueuePartition[], error: VltavaError): void {

@@ -66,6 +66,7 @@ export class ShareSession {
       acknowledge: this.#acknowledge,
       deliveries: [],
       heldCount: 0,
+      unconfirmedCount: 0,
       leaderEpoch: partition.leaderEpoch,
       isInDoubt,
       expiresAtMs: (isInDoubt ? nowMs : sentAtMs) + durationMs,

@@ -11,6 +11,7 @@ import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { ResolvedGroupOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delayed, DelayOptions } from '../producer/timer-record.ts'
+import type { LastAttemptGate } from '../queue/last-attempt-gate.ts'
 import { QueueConsumer } from '../queue/queue-consumer.ts'
 import type { Transaction, WorkerTransaction } from '../transactions/transaction.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
@@ -70,6 +71,7 @@ export interface TopicClient {
   readonly createGroupConsumer: (options: ResolvedGroupOptions, onClosed: () => void) => GroupConsumer
   /** Creates the consumer unless the client is closing, and closes it with the client. */
   readonly addQueueConsumer: (create: () => QueueConsumer) => QueueConsumer
+  readonly lastAttemptGate: LastAttemptGate
 }
 
 /**
@@ -261,7 +263,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     const prepare = (signal: AbortSignal): Promise<void> =>
       createFailureTopics(context, resolved.failureTopics, { signal })
     const consumer = client.addQueueConsumer(
-      () => new QueueConsumer(context, { ...resolved.consumer, ...callbacks, prepare }),
+      () =>
+        new QueueConsumer(context, { ...resolved.consumer, ...callbacks, prepare }, client.lastAttemptGate),
     )
     return new QueueWorker(consumer, context.abortListeners)
   }

@@ -7,6 +7,13 @@ import type { Offset } from '../ids.ts'
 export const ACKNOWLEDGE_TYPES = ['gap', 'accept', 'release', 'reject', 'renew', 'return'] as const
 export type AcknowledgeType = (typeof ACKNOWLEDGE_TYPES)[number]
 
+/**
+ * Which abandoned records a fetch may acquire: those whose worker was lost during their previous delivery. `last-attempt` acquires
+ * no other records.
+ */
+export const ABANDONED_FILTERS = ['all', 'no-last-attempts', 'none', 'last-attempt'] as const
+export type AbandonedFilter = (typeof ABANDONED_FILTERS)[number]
+
 /** Why a share partition delivers no new records. Each names the limit that it has reached. */
 export const SHARE_PAUSE_REASONS = ['locks', 'backoff-records', 'state-ranges', 'dead-letters'] as const
 export type SharePauseReason = (typeof SHARE_PAUSE_REASONS)[number]

@@ -11,8 +11,18 @@ import {
   SHARE_LOCKS_MAX,
   SHARE_REASON_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { ACKNOWLEDGE_TYPES } from '../../model/queues/share-state.ts'
-import { boolean, integer, list, nullable, oneOf, struct, text, withFallback } from '../../schema/schema.ts'
+import { ABANDONED_FILTERS, ACKNOWLEDGE_TYPES } from '../../model/queues/share-state.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+  withFallback,
+} from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { groupIdSchema, memberIdSchema, partitionSetSchema } from '../groups/group-schemas.ts'
@@ -41,6 +51,11 @@ export const shareFetch = defineApi({
     /** Maximum bytes of records. A larger first record is still returned. */
     maxBytes: integer(1, BATCH_ABSOLUTE_MAX_BYTES),
     maxWaitMs: integer(0, SHARE_FETCH_WAIT_MAX_MS),
+    /**
+     * Which of the records that a lost worker has abandoned may be acquired; `all` if absent. `last-attempt` acquires no other
+     * records. `no-last-attempts` does not park while `hasLastAttempts` is true.
+     */
+    abandoned: optional(oneOf(ABANDONED_FILTERS)),
     /** How much longer the fetch may wait for a slow write or read that its records need. The client's timeout must cover it. */
     extraWaitMs: withFallback(integer(0, ADAPTIVE_TIMEOUT_MAX_MS), 0),
   }),
@@ -78,6 +93,8 @@ export const shareFetch = defineApi({
     ),
     /** Whether another fetch is likely to get records at once. */
     hasMore: boolean(),
+    /** Whether an abandoned record waits for its last attempt. */
+    hasLastAttempts: optional(boolean()),
   }),
   payload: {
     response: 'uncompressed record batches that hold exactly the acquired records, partition by partition',
