@@ -7,6 +7,7 @@ import { toVltavaError, VltavaError } from '../model/errors.ts'
 import { COMMANDS } from './commands.ts'
 import { commandName } from './terminal/command-entry.ts'
 import { withFlagNames } from './terminal/flag-names.ts'
+import { checkRepeatedOptions } from './terminal/repeated-options.ts'
 import {
   EXIT,
   printLinesToStderr,
@@ -42,7 +43,7 @@ async function buildProgram(
     'after',
     '\nStart here:\n  vltava demo            watch a cluster lose its leader without losing a record\n  vltava demo --list     more failures to watch, each a story of a few seconds\n  vltava cluster up      run three brokers on this machine\n',
   )
-  inheritSettings(program)
+  configureSubcommands(program, terminal)
   return program
 }
 
@@ -53,10 +54,11 @@ function dashHint(error: string): string {
 }
 
 /** Commander does not apply exitOverride to subcommands created earlier, so copy the settings recursively. */
-function inheritSettings(command: Command): void {
+function configureSubcommands(command: Command, terminal: Terminal): void {
   for (const sub of command.commands) {
     sub.copyInheritedSettings(command)
-    inheritSettings(sub)
+    checkRepeatedOptions(sub, terminal)
+    configureSubcommands(sub, terminal)
   }
 }
 
