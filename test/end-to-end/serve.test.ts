@@ -10,11 +10,12 @@ const scratch = makeDirectory('serve')
 afterAll(() => removeDirectory(scratch))
 
 describe('serve', () => {
-  it('SIGHUP without a terminal, then signals one after another -> it goes on, then stops in order', async () => {
+  it('SIGUSR1 and SIGHUP without a terminal, then signals one after another -> it goes on without a debugger, then stops in order', async () => {
     const dataDir = join(scratch, 'signals')
     const [port] = await freePorts(1)
     const node = startCommand(['serve', '--data-dir', dataDir, '--port', String(port)])
     await node.whenSaid('"event":"serving"')
+    node.child.kill('SIGUSR1')
     // Only a broker that was registered can leave the mark of a clean stop.
     expect(await runCommand(['topic', 'create', 'orders', '-b', `127.0.0.1:${port}`])).toMatchObject({
       code: 0,
@@ -24,6 +25,7 @@ describe('serve', () => {
     for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGTERM'] as const) node.child.kill(signal)
     const { code, signal, stderr } = await node.done
     expect({ code, signal }).toEqual({ code: 0, signal: null })
+    expect(stderr).not.toMatch(/debugger|inspector/i)
     expect(existsSync(join(dataDir, 'clean-shutdown'))).toBe(true)
     for (const line of stderr.trimEnd().split('\n')) expect(line.split('"nodeId"')).toHaveLength(2)
   })
