@@ -75,10 +75,18 @@ function parseCredentialsFile(text: string): Variables {
   let isDefaultProfile = true
   for (const line of text.split(/[\r\n]/).map((one) => one.trim())) {
     if (line.startsWith('[')) isDefaultProfile = line.startsWith('[default]')
-    const [, name, , value = ''] = /^(?:export\s+)?(aws_\w+)\s*=\s*(["']?)(.*)\2$/i.exec(line) ?? []
-    if (name !== undefined && isDefaultProfile) values[name.toUpperCase()] = value
+    const [, name, value = ''] = /^(?:export\s+)?(aws_\w+)\s*=(.*)$/i.exec(line) ?? []
+    if (name !== undefined && isDefaultProfile) values[name.toUpperCase()] = withoutQuotesAndComment(value)
   }
   return values
+}
+
+/** As in a shell, a comment begins only after a blank or a closing quote. `util.parseEnv` would cut a secret at any #. */
+function withoutQuotesAndComment(value: string): string {
+  return (
+    /^\s*(["'])(.*?)\1\s*(?:[#;].*)?$/.exec(value)?.[2] ??
+    value.replace(/(?<=\S)\s+[#;].*|^\s+[#;](\s.*)?$/, '')
+  )
 }
 
 function keysOf(variables: Variables, source: string): S3Credentials {

@@ -75,3 +75,16 @@ test('a stand-in for the chain: loaded only on request and once, and its errors 
   loadChain.mockRejectedValue(new Error('not installed'))
   await expect(source(true)()).rejects.toThrow('needs the package @aws-sdk/credential-provider-node')
 })
+
+test.each([
+  ['"a" # rotated in "March"', 'a'],
+  ["'a'# old", 'a'],
+  ['a\t#old', 'a'],
+  [' a ; old', 'a'],
+  ['"a # b" # c', 'a # b'],
+  ['a#b;c', 'a#b;c'],
+  [' #a', '#a'],
+  [' # none yet', undefined],
+])('credentials file: the value %s -> %s', async (value, expected) => {
+  expect((await fromFile(`${LINES}AWS_SESSION_TOKEN=${value}`).read()).sessionToken).toBe(expected)
+})
