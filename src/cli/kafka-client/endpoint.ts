@@ -14,7 +14,7 @@ import type { TlsCredentials } from '../../net/tls.ts'
 import { expandHome } from '../terminal/secret-file.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { parseChoice } from '../terminal/text-options.ts'
-import { parseProperties } from './java-properties.ts'
+import { decodeProperties, parseProperties } from './java-properties.ts'
 
 export const SASL_MECHANISMS = ['PLAIN', ...SCRAM_MECHANISMS, 'OAUTHBEARER'] as const
 export type SaslMechanism = (typeof SASL_MECHANISMS)[number]
@@ -99,7 +99,7 @@ export function parseBootstrap(text: string, option: string): readonly KafkaAddr
 }
 
 function readConfig(path: string, names: EndpointNames): Properties {
-  const entries = [...parseProperties(decodeText(readSmallFile(path, names.config)))]
+  const entries = [...parseProperties(decodeProperties(readSmallFile(path, names.config)))]
   const indirect = entries.find(([key, value]) => /^(ssl|sasl)\./.test(key) && /\$\{\w+:[^}]+\}/.test(value))
   if (indirect !== undefined)
     throw new UsageError(

@@ -1,6 +1,13 @@
 // Reads and writes the format of java.util.Properties.
+import { isUtf8 } from 'node:buffer'
+import { decodeText, detectEncoding } from '../../base/text-encoding.ts'
 
 const ESCAPED_CONTROLS: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' }
+
+/** Java reads these files as ISO 8859-1, but editors save UTF-8. Text in the former is hardly ever valid in the latter. */
+export function decodeProperties(bytes: Buffer): string {
+  return detectEncoding(bytes) === 'utf-8' && !isUtf8(bytes) ? bytes.toString('latin1') : decodeText(bytes)
+}
 
 /** As in Java, the last of several entries with one key wins. */
 export function parseProperties(text: string): Map<string, string> {

@@ -72,6 +72,14 @@ describe('resolveEndpoint', () => {
     ])
   })
 
+  it.each(['latin1', 'utf8', 'utf16le'] as const)(
+    'a file in %s -> the password with its accents',
+    (encoding) => {
+      const text = `${SASL}sasl.jaas.config=M required username="jörg" password="größe£";`
+      expect(endpointOf(Buffer.from(text, encoding)).sasl).toMatchObject({ user: 'jörg', password: 'größe£' })
+    },
+  )
+
   it('options -> Java properties that mean the same', () => {
     const authority = testAuthority()
     const login = { user: 'a"b', password: 'p\\"; x="ž' }
