@@ -134,7 +134,7 @@ function readTopic(item: YamlValue, reader: ValueReader): DesiredTopic | null {
     return /^(replicas|replication|rf)$/.test(key) ? 'Did you mean replicationFactor?' : undefined
   })
   const count = (key: (typeof TOPIC_KEYS)[number], min: number, max: number): Located<number> | null => {
-    const text = fields[key] === undefined ? null : reader.text(fields[key], key)
+    const text = fields[key] === undefined ? null : reader.numberText(fields[key], key)
     return (
       text &&
       reader.check(text.line, () => ({
@@ -172,7 +172,9 @@ function readConfigs(given: YamlValue | undefined, rules: ConfigRules, reader: V
     }
     const parts = name.endsWith('cleanup.policy')
       ? reader.texts(value, name)
-      : [reader.text(value, name) ?? []].flat()
+      : [
+          (/\.(name|version)$/.test(name) ? reader.text(value, name) : reader.numberText(value, name)) ?? [],
+        ].flat()
     if (parts.length === 0) continue
     const text = parts.map((part) => part.value).join(',')
     const canonical = reader.check(line, () =>

@@ -43,7 +43,7 @@ function readQuota(item: YamlValue, reader: ValueReader): Quota | null {
   const [user = null, clientId = null, ip = null] = QUOTA_ENTITY_FIELDS.map((key) => textOf(key)?.value)
   const entity = withCanonicalIp({ user: user === null ? null : userNameOf(user), clientId, ip })
   const values = QUOTA_NAMES.flatMap((name): QuotaValue[] => {
-    const text = textOf(name)
+    const text = fields[name] === undefined ? null : reader.numberText(fields[name], name)
     if (text === null) return []
     const read = EXPONENT_NOTATION.test(text.value)
       ? { value: Number(text.value) }

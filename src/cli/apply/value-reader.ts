@@ -87,6 +87,15 @@ export class ValueReader {
     return this.report(value.line, `${what} has no value. Give it one, or remove it.${asText}`)
   }
 
+  /** Like `text`, but a whole number that Helm or Python wrote as 6.048e+08 or 604800000.0 is returned in plain digits. */
+  numberText(value: YamlValue, what: string): Located<string> | null {
+    const text = this.text(value, what)
+    // 1.000 stays as it is, because it means one thousand in some locales.
+    if (text === null || !/^-?\d+(\.00?|(\.\d+)?e[+-]?\d+)$/i.test(text.value)) return text
+    const number = Number(text.value)
+    return Number.isSafeInteger(number) ? { ...text, value: String(number) } : text
+  }
+
   /** One value or a list of them; empty if the key is absent. */
   texts(value: YamlValue | undefined, what: string): readonly Located<string>[] {
     if (value === undefined) return []

@@ -3,6 +3,7 @@ import type { Document, ErrorCode, LineCounter } from 'yaml'
 import { decodeText } from '../../base/text-encoding.ts'
 
 const NO_BREAK_SPACE = '\u00a0'
+const DOCUMENT_MARKER = /^(---|\.\.\.)([ \t]+#|[ \t]*$)/
 
 /** What decoding puts in place of invalid UTF-8. */
 export const REPLACEMENT_CHARACTER = '\ufffd'
@@ -24,7 +25,17 @@ const YAML_ERROR_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
 
 export function decodeYaml(bytes: Uint8Array): string {
   // The YAML parser does not treat a lone carriage return as a line break.
-  return decodeText(bytes).replaceAll(/\r\n?/g, '\n')
+  return withoutEmptyDocuments(decodeText(bytes).replaceAll(/\r\n?/g, '\n'))
+}
+
+/** Templates leave empty documents before and after the real one. Their markers become blank lines, which keeps line numbers. */
+function withoutEmptyDocuments(text: string): string {
+  const lines = text.split('\n')
+  const hasContent = (line: string): boolean => !/^[ \t]*(#|$)/.test(line) && !DOCUMENT_MARKER.test(line)
+  const [first, last] = [lines.findIndex(hasContent), lines.findLastIndex(hasContent)]
+  return lines
+    .map((line, i) => ((i < first || i > last) && DOCUMENT_MARKER.test(line) ? '' : line))
+    .join('\n')
 }
 
 /** Estimates the number of YAML keys and list items without parsing. */

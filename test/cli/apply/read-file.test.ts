@@ -37,9 +37,26 @@ describe('reading an apply file', () => {
     ['CR', Buffer.from(FILE.replaceAll('\n', '\r'))],
     ['UTF-16LE', Buffer.from(`\ufeff${FILE}`, 'utf16le')],
     ['UTF-16BE', Buffer.from(FILE, 'utf16le').swap16()],
+    ['an empty last document', Buffer.from(`${FILE}...\n--- # b.yaml\n# none\n---\n`)],
     ['a blank section', Buffer.from(`${FILE}quotas:\n`)],
   ])('%s -> the same state', (_, bytes) => {
     expect(desiredOf(bytes)).toEqual(desiredOf(FILE))
+  })
+
+  it('empty documents first -> skipped, and lines keep their numbers', () => {
+    expect(desiredOf(`---\n# Source: a.yaml\n---\n${TOPIC}`).topics).toMatchObject([{ name: 'a', line: 5 }])
+  })
+
+  it.each([
+    `${TOPIC}    partitions: N`,
+    `${TOPIC}    configs: { retention.ms: N }`,
+    'brokerSettings: { log.retention.hours: N }',
+    'quotas: [{ user: 1e2, producer_byte_rate: N }]',
+  ])('%j with a generated number -> read if it is whole and has one meaning', (file) => {
+    for (const number of ['1.2e+02', '12E1', '120.0', '"1.2e+02"'])
+      expect(desiredOf(file.replace('N', number))).toEqual(desiredOf(file.replace('N', '120')))
+    for (const number of ['120.5', '1.25e1', '120.000', '1e999'])
+      expect(problemsOf(file.replace('N', number)), number).toHaveLength(1)
   })
 
   it('anchors and merge keys -> shared values, which own keys override', () => {
