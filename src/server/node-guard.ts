@@ -8,6 +8,7 @@ import { QuotaManager } from '../guard/quotas/quota-manager.ts'
 import { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { budgetBytes } from '../model/memory-budgets.ts'
 import { describeQuorum } from '../protocol/quorum-admin.ts'
+import { cleartextListeners } from './cleartext-listeners.ts'
 import type { NodeConfig } from './config.ts'
 import type { Environment } from './node-environment.ts'
 import { createJwtCheck } from './security/jwt-check.ts'
@@ -37,6 +38,7 @@ function makeAuthenticator(
   return new Authenticator({
     ...settings,
     ...shared,
+    cleartextListeners: cleartextListeners(config, settings, environment.log),
     environment,
     secret,
     checkJwt: provider === null ? null : createJwtCheck(provider, environment),

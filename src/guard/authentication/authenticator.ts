@@ -30,12 +30,20 @@ export interface AuthenticatorOptions extends Omit<TokensOptions, 'environment' 
   }
   readonly mode: LoginMode
   readonly mechanisms: readonly string[]
+  /** The names of the Kafka listeners that offer PLAIN without TLS; null is the unnamed one. */
+  readonly cleartextListeners?: readonly (string | null)[]
   readonly audit: AuditLog
   readonly fetchCommitOffset: FetchCommitOffset
 }
 
-export interface LoginAttempt extends AuditEvent {
+/** What decides the mechanisms of a connection. */
+export interface LoginChannel {
   readonly tls: TlsInfo | null
+  /** Absent for the native protocol and HTTP. */
+  readonly kafkaListener?: string | null | undefined
+}
+
+export interface LoginAttempt extends AuditEvent, LoginChannel {
   readonly mechanism: string
   user: string | null
 }
@@ -61,30 +69,32 @@ export class Authenticator {
     this.expiryMonitor = new LoginExpiryMonitor(environment.clock, metadata)
   }
 
-  /** PLAIN is offered only over TLS, because it sends the password in clear text. */
-  mechanisms(tls: TlsInfo | null): readonly string[] {
+  /** PLAIN sends the password in clear text, so it needs TLS unless the operator has decided otherwise. */
+  mechanisms({ tls, kafkaListener }: LoginChannel): readonly string[] {
+    const offersPlain =
+      tls !== null || this.#options.cleartextListeners?.some((name) => name === kafkaListener)
     return this.mode === 'off'
       ? []
-      : this.#options.mechanisms.filter((name) => name !== 'PLAIN' || tls !== null)
+      : this.#options.mechanisms.filter((name) => name !== 'PLAIN' || offersPlain)
   }
 
   /** Returns null if the connection can use the mechanism. */
-  mechanismRejectionReason(mechanism: string, tls: TlsInfo | null): string | null {
-    const offered = this.mechanisms(tls)
+  mechanismRejectionReason(mechanism: string, channel: LoginChannel): string | null {
+    const offered = this.mechanisms(channel)
     if (offered.includes(mechanism)) return null
     if (this.mode === 'off')
       return 'This node has login=off. Connect without a login, or set login to optional or required.'
     const cause = this.#options.mechanisms.includes(mechanism)
-      ? 'PLAIN needs TLS'
+      ? `PLAIN needs TLS${channel.kafkaListener === undefined ? '' : ', or a SASL_PLAINTEXT listener and an explicit sasl.enabled.mechanisms'}`
       : 'The mechanism is not in sasl.enabled.mechanisms'
     return `${cause}. This connection can use ${offered.join(', ') || 'none'}.`
   }
 
   /** Handles the first SASL message. Throws SASL_AUTHENTICATION_FAILED or a retriable error. */
   async beginSaslExchange(attempt: LoginAttempt, message: string): Promise<SaslStepResult> {
-    const { mechanism, tls } = attempt
+    const { mechanism } = attempt
     const bearer = mechanism === 'OAUTHBEARER' ? readOAuthBearerMessage(message) : null
-    const problem = this.mechanismRejectionReason(mechanism, tls)
+    const problem = this.mechanismRejectionReason(mechanism, attempt)
     if (problem !== null && !(bearer !== null && this.tokens.isOperatorToken(bearer.token)))
       throw authenticationFailed(problem)
     if (bearer !== null) {

@@ -14,6 +14,7 @@ import type { LoginLifetime } from './login-expiry-monitor.ts'
 export interface LoginSessionOptions {
   readonly protocol: 'native' | 'kafka'
   readonly remoteAddress: string
+  readonly kafkaListener?: string | null
   readonly connection: {
     login: Login
     readonly tls: TlsInfo | null
@@ -127,8 +128,8 @@ export class LoginSession {
   }
 
   #newAttempt(mechanism: string): LoginAttempt {
-    const { protocol, remoteAddress, connection } = this.#options
-    return { protocol, remoteAddress, tls: connection.tls, mechanism, user: null }
+    const { protocol, remoteAddress, kafkaListener, connection } = this.#options
+    return { protocol, remoteAddress, kafkaListener, tls: connection.tls, mechanism, user: null }
   }
 
   /** Returns the login's remaining lifetime in ms; null if unlimited. */

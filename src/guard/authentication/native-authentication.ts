@@ -67,7 +67,7 @@ export class NativeAuthentication implements ClientAdmission {
   }
 
   #createToken({ connection, body }: Call<typeof createToken>): ResponseOf<typeof createToken> {
-    if (!this.#authenticator.mechanisms(connection.tls).includes('OAUTHBEARER')) {
+    if (!this.#authenticator.mechanisms(connection).includes('OAUTHBEARER')) {
       const detail =
         'This node takes no tokens. Set login to optional or required, and keep OAUTHBEARER in sasl.enabled.mechanisms.'
       throw new VltavaError('INVALID_REQUEST', detail)

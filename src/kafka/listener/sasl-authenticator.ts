@@ -41,6 +41,7 @@ export class SaslAuthenticator {
     this.#session = new LoginSession(authenticator, {
       protocol: 'kafka',
       remoteAddress: connection.host,
+      kafkaListener: connection.listener.name,
       connection,
       closeConnection,
     })
@@ -88,11 +89,11 @@ export class SaslAuthenticator {
 
   #handshake(mechanism: string, version: number): ResponseOf<typeof saslHandshakeApi> {
     const { authenticator } = this.#broker.guard
-    const { tls } = this.#connection
-    const mechanisms = authenticator.mechanisms(tls)
+    const channel = { tls: this.#connection.tls, kafkaListener: this.#connection.listener.name }
+    const mechanisms = authenticator.mechanisms(channel)
     const isExpected = this.#exchange === null && (!this.#isAdmitted || this.#session.grant !== null)
     const problem = isExpected
-      ? authenticator.mechanismRejectionReason(mechanism, tls)
+      ? authenticator.mechanismRejectionReason(mechanism, channel)
       : 'SaslHandshake came within a login, or after anonymous requests.'
     if (problem === null) {
       this.#exchange = { mechanism, isRaw: version === 0 }

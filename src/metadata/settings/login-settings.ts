@@ -29,7 +29,7 @@ export const LOGIN_SETTINGS = {
       regex: /^((SCRAM-SHA-256|SCRAM-SHA-512|PLAIN|OAUTHBEARER)(,|$))+$/,
       meaning: 'some of SCRAM-SHA-256, SCRAM-SHA-512, PLAIN and OAUTHBEARER, with commas',
     },
-    doc: 'The SASL mechanisms that clients can use. PLAIN is offered only over TLS. Tokens need OAUTHBEARER.',
+    doc: 'The SASL mechanisms that clients can use. By default, PLAIN is offered only over TLS. If you list it yourself, Kafka listeners with SASL_PLAINTEXT offer it too. Tokens need OAUTHBEARER.',
   },
   'sasl.oauthbearer.jwks.endpoint.url': {
     ...TEXT_SETTING_BASE,

@@ -104,6 +104,31 @@ describe('SASL at the Kafka listener', () => {
     },
   )
 
+  const BOTH = { 'sasl.enabled.mechanisms': 'PLAIN,SCRAM-SHA-256' }
+  it.each([
+    ['SASL_PLAINTEXT', BOTH, true],
+    ['SASL_PLAINTEXT', {}, false],
+    ['PLAINTEXT', BOTH, false],
+    ['PLAINTEXT', { 'sasl.enabled.mechanisms': 'PLAIN' }, true],
+  ])('PLAIN on a %s listener with %o -> logs in: %s', async (name, settings, isAllowed) => {
+    const server = await nodes.start({
+      login: 'required',
+      'kafka.listener.port': '',
+      'kafka.listeners': `${name}://127.0.0.1:0`,
+      ...settings,
+    })
+    const client = createClient({ bootstrap: server.url, auth: { token: ofOperator } })
+    await client.admin.users.create({ name: 'ada', password: USER.password })
+    await client.close()
+    const logIn = async (password: string): Promise<number> => {
+      const socket = await KafkaSocket.open(server.kafka!)
+      const { errorCode } = await socket.call(saslHandshakeApi, 1, { mechanism: 'PLAIN' })
+      const authBytes = Buffer.from(`\0ada\0${password}`)
+      return errorCode || (await socket.call(saslAuthenticateApi, 2, { authBytes })).errorCode
+    }
+    expect([await logIn(USER.password), await logIn('wrong')]).toEqual(isAllowed ? [0, 58] : [33, 33])
+  })
+
   it('SEC-17: a request before a login, within one, or behind a refused one -> no answer', async () => {
     for (const steps of [0, 1, 2]) {
       const socket = await KafkaSocket.open(address)
