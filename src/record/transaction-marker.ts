@@ -1,6 +1,8 @@
 // The control batch that ends a transaction in one partition. Its one record has the key (version int16, type int16) and the
 // value (version int16, coordinator epoch int32).
+
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
+import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import type { TransactionMarker } from '../model/transactions/transaction.ts'
 import { BatchBuilder } from './batch-builder.ts'
 import {
@@ -12,6 +14,7 @@ import {
   recordsCountOf,
   updateCrc,
   writeAttributes,
+  writeBaseOffsetAndEpoch,
 } from './batch-format.ts'
 
 export const MARKER_BYTES = 78
@@ -43,6 +46,24 @@ export function buildMarker(
   const batch = builder.build({ producerId, producerEpoch })
   writeAttributes(batch, 0, MARKER_ATTRIBUTES)
   return updateCrc(batch, cpu)
+}
+
+/**
+ * A marker that ends no transaction, for an offset without a record. Unlike an empty batch, it moves every Kafka client forward.
+ * No producer has its id, because the blocks of ids are numbered from 1.
+ */
+export function neutralMarker(
+  position: { readonly baseOffset: Offset; readonly leaderEpoch: LeaderEpoch },
+  timestampMs: number,
+  cpu: ChecksumsAndCodecs,
+): Uint8Array {
+  const marker = buildMarker(
+    { producerId: 0, producerEpoch: 0, coordinatorEpoch: 0, commit: true },
+    timestampMs,
+    cpu,
+  )
+  writeBaseOffsetAndEpoch(marker, 0, position)
+  return marker
 }
 
 /** Returns null unless the batch is a marker as `buildMarker` writes it. The whole batch must be in `bytes`. */

@@ -45,7 +45,7 @@ import {
   ZERO_REPLICA_BOUNDS,
 } from './partition-data.ts'
 import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
-import { readSkippingEmptyBatches } from './skip-empty-batches.ts'
+import { readSkippingEmptyBatches, resultOfEmptyBatches } from './skip-empty-batches.ts'
 import { WaitingFetches } from './waiting-fetches.ts'
 
 type Request = RequestOf<typeof fetch> & Pick<FetchRequest, 'reportsAllPartitions' | 'reportsLogStartMoves'>
@@ -184,6 +184,11 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     read: ReadResult,
   ): PartitionData | Promise<PartitionData> {
     const { batches, bounds, aborted, isRemote } = read
+    const emptyResult =
+      position.isUnfiltered === true
+        ? resultOfEmptyBatches(read, consumerBound(position.isolation), this.#environment.cpu)
+        : null
+    if (emptyResult !== null) return emptyResult
     const mayHaveTransactions = isRemote === true || replica.log.transactions.isUsed
     if (position.isUnfiltered === true || batches.length === 0 || !mayHaveTransactions)
       return aborted === undefined ? dataResult(read) : { ...dataResult(read), aborted }

@@ -1,12 +1,15 @@
 // Where Kafka's compaction leaves a gap, ours leaves an empty batch, and a read can end with those: at the end of a segment, or
 // before a batch that does not fit. kafkajs advances by records alone, so it would repeat that fetch for ever. Kafka's clients
 // therefore get the batches after the empty ones, which looks like a gap to them.
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
-import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
+import { batchSizeOf, HEADER_BYTES, leaderEpochOf, nextOffsetOf } from '../../record/batch-format.ts'
 import { isEmptyBatch } from '../../record/empty-batch.ts'
+import { neutralMarker } from '../../record/transaction-marker.ts'
 import { READ_MIN_BYTES } from '../../storage/segment/segment-reader.ts'
 import { HIDDEN_SCAN_MAX_BYTES } from '../partition/hidden-offsets.ts'
 import { type ReadRequest, type ReadResult, type Replica, requireSameLog } from '../partition/replica-read.ts'
+import { dataResult, type PartitionData } from './partition-data.ts'
 
 type Request = Omit<ReadRequest, 'endOffset'>
 
@@ -43,6 +46,27 @@ async function readAfterEmptyBatches(
   }
   // If no record follows, the last empty batch takes the position of other clients to the end of the log (TX-21).
   return replica.read({ ...request, offset: Math.min(offset, lastOffset) })
+}
+
+/**
+ * The response to a read of nothing but empty batches; null for any other read. A marker at their last offset moves kafkajs on,
+ * but only a read_committed client is known to hide markers: kafka-python 2.0 would deliver it as a record. Other clients get the
+ * last empty batch, which does not count for `minBytes` at the end of the log, so that a repeated fetch waits.
+ */
+export function resultOfEmptyBatches(
+  read: ReadResult,
+  isolation: Request['isolation'],
+  cpu: ChecksumsAndCodecs,
+): PartitionData | null {
+  const { endOffset, isWholeRead } = leadingEmptyBatches(read, 0)
+  if (!isWholeRead) return null
+  const last = read.batches.findLast(({ length }) => length > 0)!.subarray(-HEADER_BYTES)
+  if (isolation === 'lastStableOffset') {
+    const position = { baseOffset: endOffset - 1, leaderEpoch: leaderEpochOf(last, 0) }
+    return dataResult({ ...read, batches: [neutralMarker(position, 0, cpu)] })
+  }
+  const result = dataResult({ ...read, batches: [last] })
+  return endOffset < read.bounds[isolation] ? result : { ...result, storedBytes: 0, mustCompleteNow: false }
 }
 
 function leadingEmptyBatches(

@@ -65,7 +65,7 @@ describe('a Kafka fetch that begins in empty batches', () => {
       const { topic } = await topicWith(batchesOf(layout), segmentBytes)
       for (let fetchOffset = 0; fetchOffset < layout.length; fetchOffset++)
         for (const partitionMaxBytes of [1, 250, 2 ** 20]) {
-          const fetched = await fetch(kafka, topic, { fetchOffset, partitionMaxBytes })
+          const fetched = await fetch(kafka, topic, { fetchOffset, partitionMaxBytes }, { maxWaitMs: 0 })
           const offsets = offsetsIn(fetched)
           const next = layout.toLowerCase().indexOf('r', fetchOffset)
           expect(offsets[0] ?? -1, `${partitionMaxBytes} bytes from ${fetchOffset}`).toBe(next)
@@ -80,6 +80,15 @@ describe('a Kafka fetch that begins in empty batches', () => {
     const read = vi.spyOn(log, 'read')
     expect(offsetsIn(await fetch(kafka, topic, { partitionMaxBytes: 1 }))).toEqual([1_000])
     expect(read.mock.calls.length).toBeLessThan(10)
+  })
+
+  it('read_uncommitted, and no record follows -> the fetch waits for the next record', async () => {
+    const { topic, leader, log } = await topicWith(batchesOf('r..'))
+    const read = vi.spyOn(log, 'read')
+    const fetching = fetch(kafka, topic, { fetchOffset: 1 }, { maxWaitMs: FOR_EVER_MS })
+    await vi.waitUntil(() => read.mock.settledResults[0]?.type === 'fulfilled', FOR_EVER_MS)
+    await log.appendAsLeader(keyed('k'), leader.leaderEpoch).written
+    expect(offsetsIn(await fetching)).toEqual([3])
   })
 
   it('in a session -> the next record', async () => {
@@ -144,4 +153,23 @@ it('kafkajs with its default fetch size: compaction has removed the end of a seg
   await consumer.run({ eachMessage: async ({ message }) => void offsets.push(Number(message.offset)) })
   await vi.waitUntil(() => offsets.includes(6), FOR_EVER_MS)
   expect(offsets).toEqual([0, 4, 5, 6])
+})
+
+it('kafkajs: the log ends in empty batches -> it commits the end offset, and gets no record for them', async () => {
+  const { topic } = await topicWith(batchesOf('r....'), 200)
+  const js = new kafkajs.Kafka({ brokers: [server.kafka!], logLevel: kafkajs.logLevel.NOTHING })
+  const consumer = js.consumer({ groupId: topic, maxWaitTimeInMs: 50 })
+  onTestFinished(() => consumer.disconnect())
+  await consumer.subscribe({ topic, fromBeginning: true })
+  const offsets: string[] = []
+  let committed = ''
+  consumer.on(consumer.events.COMMIT_OFFSETS, ({ payload }) => {
+    committed = payload.topics[0]!.partitions[0]!.offset
+  })
+  await consumer.run({
+    autoCommitThreshold: 1,
+    eachMessage: async ({ message }) => void offsets.push(message.offset),
+  })
+  await vi.waitUntil(() => committed === '5', FOR_EVER_MS)
+  expect(offsets).toEqual(['0'])
 })

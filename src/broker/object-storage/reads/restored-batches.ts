@@ -13,20 +13,14 @@ import {
   maxTimestampOf,
   nextOffsetOf,
   producerIdOf,
-  writeBaseOffsetAndEpoch,
 } from '../../../record/batch-format.ts'
 import { withProducer } from '../../../record/batch-rewrite.ts'
 import { emptyBatch } from '../../../record/empty-batch.ts'
-import { buildMarker } from '../../../record/transaction-marker.ts'
+import { neutralMarker } from '../../../record/transaction-marker.ts'
 import type { PartitionObjects } from '../../../remote/log/partition-objects.ts'
 import type { RemoteLogReader } from '../../../remote/log/remote-log-reader.ts'
 
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false } as const
-/**
- * Replaces each marker. An empty batch would count as consumer lag, and kafkajs does not advance over one at the end of a log.
- * No producer has this id, because the blocks of ids are numbered from 1.
- */
-const NEUTRAL_MARKER = { producerId: 0, producerEpoch: 0, coordinatorEpoch: 0, commit: true } as const
 
 export interface RestoredBatchesOptions {
   readonly reader: Pick<RemoteLogReader, 'scan'>
@@ -66,11 +60,8 @@ function resolveBatch(
   { cpu, withoutMarkers }: Pick<RestoredBatchesOptions, 'cpu' | 'withoutMarkers'>,
 ): Uint8Array {
   const position = { baseOffset: baseOffsetOf(batch, 0), leaderEpoch: leaderEpochOf(batch, 0) }
-  if (isControl(batch, 0) && !withoutMarkers) {
-    const marker = buildMarker(NEUTRAL_MARKER, maxTimestampOf(batch, 0), cpu)
-    writeBaseOffsetAndEpoch(marker, 0, position)
-    return marker
-  }
+  // An empty batch in place of a marker would count as consumer lag.
+  if (isControl(batch, 0) && !withoutMarkers) return neutralMarker(position, maxTimestampOf(batch, 0), cpu)
   if (aborted.isHidden(batch, 0)) return emptyBatch({ ...position, nextOffset: nextOffsetOf(batch, 0) }, cpu)
   return producerIdOf(batch, 0) < 0 ? batch : withProducer(batch, { ...NO_PRODUCER, cpu })
 }
