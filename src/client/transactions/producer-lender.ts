@@ -17,6 +17,8 @@ export class ProducerLender {
   readonly #all = new Set<TransactionalProducer>()
   /** Most recently used last. */
   #idle: TransactionalProducer[] = []
+  /** Automatic ids that may be blocked. They are not in `#all`, so that new ids can take their places. */
+  readonly #recovering = new Set<TransactionalProducer>()
   readonly #waiters = new Set<Waiter>()
   #lastReturnAtMs = Number.NEGATIVE_INFINITY
 
@@ -31,20 +33,20 @@ export class ProducerLender {
     this.dropStale()
     const setUp = this.#idle.findLastIndex((producer) => producer.isSetUpFor(options))
     if (setUp >= 0) return Promise.resolve(this.#idle.splice(setUp, 1)[0]!)
-    // An id without an epoch may have left a transaction open, which its next one aborts.
     const unused = this.#idle.findLastIndex(({ hasEpoch }) => !hasEpoch)
     if (unused >= 0) return Promise.resolve(this.#idle.splice(unused, 1)[0]!)
     if (this.#all.size >= (this.#explicitId === null ? AUTOMATIC_TRANSACTIONAL_IDS_MAX : 1))
       return this.#idle.length > 0 ? Promise.resolve(this.#idle.shift()!) : this.#wait(options)
-    const created = this.#create()
-    this.#all.add(created)
-    return Promise.resolve(created)
+    return Promise.resolve(this.#add())
   }
 
   giveBack(producer: TransactionalProducer): void {
     const [next] = this.#waiters
     this.#lastReturnAtMs = this.#context.environment.clock.monotonicMs()
-    if (next === undefined) this.#idle.push(producer)
+    if (this.#explicitId === null && producer.mayBeBlocked) {
+      this.#setAside(producer)
+      next?.(this.#add())
+    } else if (next === undefined) this.#idle.push(producer)
     else next(producer)
   }
 
@@ -64,7 +66,33 @@ export class ProducerLender {
   }
 
   close(): void {
-    for (const producer of this.#all) producer.close()
+    for (const producer of [...this.#all, ...this.#recovering]) producer.close()
+  }
+
+  #add(): TransactionalProducer {
+    const created = this.#create()
+    this.#all.add(created)
+    return created
+  }
+
+  /** Dropping an id is safe: its coordinator completes or times out its transaction, and then expires it. */
+  #setAside(producer: TransactionalProducer): void {
+    const mayRecover = producer.wasInitialized && this.#recovering.size < AUTOMATIC_TRANSACTIONAL_IDS_MAX
+    this.#all.delete(producer)
+    this.#recovering.add(producer)
+    const finish = (isUsable: boolean): void => {
+      this.#recovering.delete(producer)
+      if (isUsable && this.#all.size < AUTOMATIC_TRANSACTIONAL_IDS_MAX) {
+        this.#all.add(producer)
+        this.giveBack(producer)
+      } else producer.suspend()
+    }
+    if (mayRecover)
+      producer.recover().then(
+        () => finish(true),
+        () => finish(false),
+      )
+    else finish(false)
   }
 
   /** A long queue is fine while it moves. One that stands still may be a transaction that waits for the one around it. */

@@ -21,8 +21,11 @@ import type { ResolvedTransactionOptions } from './transaction-options.ts'
 /** After this long without a transaction, an automatic id is dropped and an explicit one is initialized again. */
 const IDLE_MAX_MS = AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS / 3
 
-/** How long an abort is retried. Failing that, the id's next transaction or the coordinator's timeout carries it out. */
+/** How long an abort is retried. Failing that, the id's next initialization or the coordinator's timeout carries it out. */
 const ABORT_TIMEOUT_MS = 5_000
+
+/** A coordinator stops waiting for the markers after 2 s, and its response does not say whether they were written. */
+const SLOW_END_MS = 1_500
 
 /** The coordinator's responses to an epoch that is no longer current. */
 const EPOCH_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
@@ -51,6 +54,7 @@ export class TransactionalProducer implements TransactionalEpochs {
   #onAssigned: (() => void) | null = null
   #assignedAtMs: number
   #timeoutMs = 0
+  #mayBeBlocked = false
   #fencedError: VltavaError | null = null
 
   constructor(context: ClientContext, options: TransactionalProducerOptions) {
@@ -69,8 +73,17 @@ export class TransactionalProducer implements TransactionalEpochs {
     return this.#fencedError
   }
 
+  get wasInitialized(): boolean {
+    return this.#lastAssigned !== null
+  }
+
   get hasEpoch(): boolean {
     return this.#writableEpoch !== null
+  }
+
+  /** Whether its coordinator, or a partition of its last transaction, may be unavailable. The next transaction would wait for that. */
+  get mayBeBlocked(): boolean {
+    return this.#mayBeBlocked
   }
 
   get isStale(): boolean {
@@ -164,6 +177,12 @@ export class TransactionalProducer implements TransactionalEpochs {
       })
   }
 
+  /** Aborts a transaction that was left open, and waits for all markers. */
+  async recover(): Promise<void> {
+    const timeoutMs = Math.max(this.#timeoutMs, this.#context.settings.requestTimeoutMs)
+    await this.#initialize(new Call(this.#context, timeoutMs))
+  }
+
   /** No batch of an aborted transaction may stay queued, or it would be sent with the epoch of the next. */
   failUnsentRecords(error: VltavaError): void {
     if (this.#producer !== null && !Producer.isEmpty(this.#producer.instance)) this.#discardProducer(error)
@@ -199,6 +218,8 @@ export class TransactionalProducer implements TransactionalEpochs {
     const body = { transactionalId, transactionTimeoutMs: this.#timeoutMs, current, automatic }
     try {
       await this.#requestEpoch(call, ({ send }) => send(initTransactions, body))
+      // However long it took, an id initializes only after its markers.
+      this.#mayBeBlocked = false
     } catch (thrown) {
       const error = toVltavaError(thrown)
       if (error.code === 'PRODUCER_FENCED' && !automatic)
@@ -212,6 +233,8 @@ export class TransactionalProducer implements TransactionalEpochs {
   /** Sends a request that ends the current epoch, and adopts the one in its response. */
   async #requestEpoch(call: Call, request: (attempt: Attempt) => Promise<ProducerIdAndEpoch>): Promise<void> {
     const { transactionCoordinators, environment } = this.#context
+    const startedAtMs = environment.clock.monotonicMs()
+    this.#mayBeBlocked = true
     this.#writableEpoch = null
     transactionCoordinators.add(this.#coordinator)
     const { producerId, producerEpoch } = await call.exchange(this.#coordinator, request)
@@ -224,6 +247,7 @@ export class TransactionalProducer implements TransactionalEpochs {
       validForMs: Number.POSITIVE_INFINITY,
     }
     this.#assignedAtMs = environment.clock.monotonicMs()
+    this.#mayBeBlocked = this.#assignedAtMs - startedAtMs >= SLOW_END_MS
     this.#onAssigned?.()
     this.#onAssigned = null
   }
