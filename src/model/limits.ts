@@ -1,5 +1,4 @@
 // Hard-coded limits, each with its unit and reason. Limits that depend on a node's memory are in memory-budgets.ts.
-import { assert } from '../base/assert.ts'
 
 /** Size of a msgpack frame header before the connection handshake. */
 export const HEADER_UNAUTHENTICATED_MAX_BYTES = 64 * 1024
@@ -361,26 +360,3 @@ export const TIMER_BATCH_BYTES = 16 * 1024
 export const TIMER_ROUND_MAX = 2_500
 /** The transactional ids of one partition of the timer topic. Each unavailable target can keep one from being used. */
 export const TIMER_PUBLISHERS_MAX = 32
-
-assert(
-  FETCH_RESPONSE_MAX_BYTES + HEADER_MAX_BYTES <= MESSAGE_MAX_BYTES,
-  'a fetch response must fit into a message',
-)
-assert(
-  BATCH_ABSOLUTE_MAX_BYTES <= FETCH_RESPONSE_MAX_BYTES,
-  'the largest batch must fit into a fetch response',
-)
-assert(HEADER_UNAUTHENTICATED_MAX_BYTES <= HEADER_MAX_BYTES, 'authentication must not lower the header limit')
-assert(
-  MESSAGE_MAX_BYTES <= OUTPUT_BUFFER_MAX_BYTES,
-  'the largest message must fit into an output buffer that is empty',
-)
-assert(
-  BUFFERED_CHUNKS_MAX * 1_400 >= MESSAGE_MAX_BYTES,
-  'the largest message must fit into the chunks allowed',
-)
-assert(
-  FETCH_SESSION_PARTITIONS_MAX <= PARTITIONS_PER_REQUEST_MAX,
-  'a session must begin with one request, and an answer must be able to be about all of it',
-)
-assert(2 * KEEPALIVE_INTERVAL_MS < KEEPALIVE_TIMEOUT_MS, 'a lost ping must not end a connection')

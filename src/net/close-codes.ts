@@ -10,61 +10,69 @@ export interface CloseCode {
   readonly retriable: boolean
 }
 
-const defineCode = (code: number, retriable: boolean, meaning: string): CloseCode => ({
-  code,
-  meaning,
-  retriable,
-})
+// A page needs only these numbers, so its bundle can leave out the table.
+export const NORMAL_CLOSE_CODE = 1000
+const ABNORMAL_CLOSE_CODE = 1006
+export const PROTOCOL_VIOLATION_CLOSE_CODE = 4001
+export const MESSAGE_TOO_LARGE_CLOSE_CODE = 4005
 
 export const CLOSE_CODES = {
-  NORMAL: defineCode(1000, true, 'The side that closed has no further use for the connection.'),
+  NORMAL: {
+    code: NORMAL_CLOSE_CODE,
+    retriable: true,
+    meaning: 'The side that closed has no further use for the connection.',
+  },
   /** This close code is never sent: it is reported locally when no close frame arrived. */
-  ABNORMAL: defineCode(
-    1006,
-    true,
-    'The socket closed without a close frame: a crash, a broken network, or an abort.',
-  ),
-  SHUTTING_DOWN: defineCode(4000, true, 'The node is stopping.'),
-  PROTOCOL_VIOLATION: defineCode(
-    4001,
-    false,
-    'A message was no valid frame, or the protocol does not allow it there.',
-  ),
-  HELLO_EXPECTED: defineCode(
-    4002,
-    false,
-    'The first request was not hello, or a request came before the login or proof.',
-  ),
-  HELLO_TIMEOUT: defineCode(
-    4003,
-    true,
-    'The hello, the login, or the proof of a node that claimed to be a peer, did not come in time.',
-  ),
-  REFUSED: defineCode(
-    4004,
-    false,
-    'The hello, the login or the proof was refused; the error response before the close says why.',
-  ),
-  MESSAGE_TOO_LARGE: defineCode(
-    4005,
-    false,
-    'A message exceeded what is allowed at this stage of the connection.',
-  ),
-  OUTPUT_OVERFLOW: defineCode(4006, true, 'The other side does not read what it asked for.'),
+  ABNORMAL: {
+    code: ABNORMAL_CLOSE_CODE,
+    retriable: true,
+    meaning: 'The socket closed without a close frame: a crash, a broken network, or an abort.',
+  },
+  SHUTTING_DOWN: { code: 4000, retriable: true, meaning: 'The node is stopping.' },
+  PROTOCOL_VIOLATION: {
+    code: PROTOCOL_VIOLATION_CLOSE_CODE,
+    retriable: false,
+    meaning: 'A message was no valid frame, or the protocol does not allow it there.',
+  },
+  HELLO_EXPECTED: {
+    code: 4002,
+    retriable: false,
+    meaning: 'The first request was not hello, or a request came before the login or proof.',
+  },
+  HELLO_TIMEOUT: {
+    code: 4003,
+    retriable: true,
+    meaning: 'The hello, the login, or the proof of a node that claimed to be a peer, did not come in time.',
+  },
+  REFUSED: {
+    code: 4004,
+    retriable: false,
+    meaning: 'The hello, the login or the proof was refused; the error response before the close says why.',
+  },
+  MESSAGE_TOO_LARGE: {
+    code: MESSAGE_TOO_LARGE_CLOSE_CODE,
+    retriable: false,
+    meaning: 'A message exceeded what is allowed at this stage of the connection.',
+  },
+  OUTPUT_OVERFLOW: {
+    code: 4006,
+    retriable: true,
+    meaning: 'The other side does not read what it asked for.',
+  },
   /** This close code is never sent: the remote end sees an aborted socket. */
-  KEEPALIVE_TIMEOUT: defineCode(
-    4007,
-    true,
-    'The other side gave no sign of life, or a message stopped half way.',
-  ),
-  LOGIN_ENDED: defineCode(
-    4008,
-    true,
-    'The login has expired, or its user was deleted or has a new password.',
-  ),
+  KEEPALIVE_TIMEOUT: {
+    code: 4007,
+    retriable: true,
+    meaning: 'The other side gave no sign of life, or a message stopped half way.',
+  },
+  LOGIN_ENDED: {
+    code: 4008,
+    retriable: true,
+    meaning: 'The login has expired, or its user was deleted or has a new password.',
+  },
 } as const satisfies Record<string, CloseCode>
 
-export const ABNORMAL_CLOSE: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
+export const ABNORMAL_CLOSE: CloseReason = { code: ABNORMAL_CLOSE_CODE, reason: '' }
 
 export type CloseCodeName = keyof typeof CLOSE_CODES
 export type SentCloseCodeName = Exclude<CloseCodeName, 'ABNORMAL'>

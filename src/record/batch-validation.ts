@@ -11,6 +11,7 @@ import {
   baseOffsetOf,
   baseSequenceOf,
   baseTimestampOf,
+  batchSizeOf,
   compressionOf,
   crcOf,
   hasDeleteHorizon,
@@ -66,10 +67,35 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
         : `has ${sizeBytes} bytes; Vltava stores at most ${maxBytes}, however high max.message.bytes is. Send smaller batches`,
     )
   }
+  checkIntegrity(bytes, position, cpu)
+  checkHeaderFields(bytes, position, origin)
+  if (origin === 'producer') checkLeaderFieldsUnset(bytes, position)
+  else checkLeaderFields(bytes, position)
+  return sizeBytes
+}
+
+/** `validateBatch` for a batch from a log. A page that only reads then needs no code for the checks of producers. */
+export function validateFetchedBatch(bytes: Uint8Array, position: number, cpu: ChecksumsAndCodecs): number {
+  const sizeBytes = checkFraming(bytes, position)
+  if (sizeBytes > BATCH_ABSOLUTE_MAX_BYTES)
+    throw batchError(
+      'MESSAGE_TOO_LARGE',
+      position,
+      `has ${sizeBytes} bytes; at most ${BATCH_ABSOLUTE_MAX_BYTES} are allowed`,
+    )
+  checkIntegrity(bytes, position, cpu)
+  checkHeaderFields(bytes, position, 'log')
+  checkLeaderFields(bytes, position)
+  return sizeBytes
+}
+
+function checkIntegrity(bytes: Uint8Array, position: number, cpu: ChecksumsAndCodecs): void {
   const magic = magicOf(bytes, position)
   if (magic !== MAGIC)
     throw batchError('CORRUPT_MESSAGE', position, `has magic ${magic}; only ${MAGIC} is known`)
-  const crc = cpu.crc32c(bytes.subarray(position + ATTRIBUTES_POSITION, position + sizeBytes))
+  const crc = cpu.crc32c(
+    bytes.subarray(position + ATTRIBUTES_POSITION, position + batchSizeOf(bytes, position)),
+  )
   if (crc !== crcOf(bytes, position)) {
     throw batchError(
       'CORRUPT_MESSAGE',
@@ -77,13 +103,13 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
       `has the CRC-32C ${hex(crcOf(bytes, position))} in its header, but its bytes give ${hex(crc)}`,
     )
   }
+}
+
+function checkHeaderFields(bytes: Uint8Array, position: number, origin: BatchOrigin): void {
   checkAttributes(bytes, position)
   checkRecordCounts(bytes, position, origin)
   checkTimestamps(bytes, position, origin)
   checkProducerFields(bytes, position, origin)
-  if (origin === 'producer') checkLeaderFieldsUnset(bytes, position)
-  else checkLeaderFields(bytes, position)
-  return sizeBytes
 }
 
 /**

@@ -3,9 +3,8 @@
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { baseOffsetOf, isControl, leaderEpochOf, nextOffsetOf } from '../../record/batch-format.ts'
-import { validateBatch } from '../../record/batch-validation.ts'
+import { validateFetchedBatch } from '../../record/batch-validation.ts'
 import { isEmptyBatch } from '../../record/empty-batch.ts'
 
 /** Reference-counts the memory of a fetch response, which is held until its last batch is released. */
@@ -67,11 +66,7 @@ export function readFetchedBatches(
   const batches: FetchedBatch[] = []
   let expectedOffset = fetchOffset
   for (let position = 0; position < bytes.length; ) {
-    const sizeBytes = validateBatch(bytes, position, {
-      cpu,
-      maxBytes: BATCH_ABSOLUTE_MAX_BYTES,
-      origin: 'log',
-    })
+    const sizeBytes = validateFetchedBatch(bytes, position, cpu)
     const baseOffset = baseOffsetOf(bytes, position)
     const nextOffset = nextOffsetOf(bytes, position)
     const isContiguous =

@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { errorNameForCode } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { HEADER_MAX_BYTES, KEEPALIVE_INTERVAL_MS } from '../../model/limits.ts'
-import { CLOSE_CODES, describeClose } from '../../net/close-codes.ts'
+import { describeClose, NORMAL_CLOSE_CODE, PROTOCOL_VIOLATION_CLOSE_CODE } from '../../net/close-codes.ts'
 import type { ReceivedMessage, RequestChannel } from '../../net/connection.ts'
 import type { Channel, CloseReason } from '../../net/transport.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts'
@@ -47,7 +47,7 @@ export class ReaderConnection implements RequestChannel {
         } catch (thrown) {
           if (!(thrown instanceof VltavaError)) throw thrown
           this.#failAll(thrown)
-          channel.close(CLOSE_CODES.PROTOCOL_VIOLATION.code, thrown.message)
+          channel.close(PROTOCOL_VIOLATION_CLOSE_CODE, thrown.message)
         }
       },
       onClose: (reason) => {
@@ -91,7 +91,7 @@ export class ReaderConnection implements RequestChannel {
 
   close(): void {
     this.#failAll(new VltavaError('CLOSED'))
-    this.#channel.close(CLOSE_CODES.NORMAL.code, '')
+    this.#channel.close(NORMAL_CLOSE_CODE, '')
   }
 
   #send(apiKey: number, apiVersion: number, body: Wire): number {

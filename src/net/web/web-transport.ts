@@ -5,7 +5,12 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { isArrayBuffer } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
-import { ABNORMAL_CLOSE, CLOSE_CODES, sanitizeCloseReason } from '../close-codes.ts'
+import {
+  ABNORMAL_CLOSE,
+  MESSAGE_TOO_LARGE_CLOSE_CODE,
+  PROTOCOL_VIOLATION_CLOSE_CODE,
+  sanitizeCloseReason,
+} from '../close-codes.ts'
 import { parseServerUrl } from '../server-address.ts'
 import {
   type Channel,
@@ -159,7 +164,7 @@ class WebChannel implements Channel {
   #onMessage(data: unknown): void {
     if (this.#state !== 'open') return
     if (!isArrayBuffer(data)) {
-      this.close(CLOSE_CODES.PROTOCOL_VIOLATION.code, 'text messages are not part of the protocol')
+      this.close(PROTOCOL_VIOLATION_CLOSE_CODE, 'text messages are not part of the protocol')
       return
     }
     const message = new Uint8Array(data)
@@ -171,7 +176,7 @@ class WebChannel implements Channel {
   #deliver(message: Uint8Array): void {
     if (this.#state !== 'open') return
     if (message.length <= this.#messageMaxBytes) this.#handlers?.onMessage(message)
-    else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${message.length} bytes`)
+    else this.close(MESSAGE_TOO_LARGE_CLOSE_CODE, `a message of ${message.length} bytes`)
   }
 
   #onClosed(reason: CloseReason): void {
