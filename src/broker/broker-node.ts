@@ -273,7 +273,7 @@ export class BrokerNode {
       blockBase: () => newestImage().producerIdBase,
     })
     const verifier = new TransactionVerifier(peers)
-    const listOffsets = new ListOffsetsHandler({ registry })
+    const listOffsets = new ListOffsetsHandler({ clock, registry })
     const { clockCheck, voterClockReader } = this.#maintenance
     const context = (): BrokerContext => ({
       nodeId,

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { printable } from '../base/printable.ts'
+import { printable, printableLine } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
 import type { StartPosition as ClientPosition } from '../client/cluster/start-position.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
@@ -7,6 +7,7 @@ import { ISOLATION_LEVELS, type IsolationLevel } from '../model/transactions/tra
 import { QueueReader, type QueueReaderOptions } from './queues/queue-reader.ts'
 import type { OffsetsByPartition } from './records/consume-limit.ts'
 import { GroupReader, type GroupReaderOptions } from './records/group-reader.ts'
+import { findIncompleteTopics, type TransactionWaitOptions } from './records/open-transactions.ts'
 import {
   noEscaping,
   PLACEHOLDER_HELP,
@@ -32,6 +33,7 @@ import {
 } from './terminal/terminal.ts'
 import {
   parseDelimiter,
+  parseDuration,
   parseFrom,
   parseId,
   parseOptionalInteger,
@@ -50,6 +52,8 @@ interface ConsumeOptions extends CommonOptions {
   readonly after?: string
   readonly causal?: boolean
   readonly exitAtEnd?: boolean
+  readonly transactionWait?: string
+  readonly failIfIncomplete?: boolean
   readonly maxRecords?: string
   readonly num?: string
   readonly delimiter: string
@@ -95,6 +99,11 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
       '-e, --exit-at-end',
       'stop at the end offsets that the partitions have when the command starts; with --queue, when no record is waiting',
     )
+    .option(
+      '--transaction-wait <time>',
+      'with -e, wait this long for open transactions; then stop at them with a warning (default: 5s)',
+    )
+    .option('--fail-if-incomplete', 'with -e, fail without printing if a transaction stays open')
     .option('-c, --max-records <count>', 'stop after this many records')
     .option('-n, --num <count>', 'an alias of --max-records')
     .option(
@@ -129,9 +138,7 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
   })
 }
 
-interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'> {
-  readonly partition: number | null
-}
+interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'>, TransactionWaitOptions {}
 
 function toClientPosition(start: StartPosition): ClientPosition {
   return typeof start === 'object' && 'offset' in start ? start.offset : start
@@ -144,13 +151,16 @@ function parseIsolation(text = 'read_committed'): IsolationLevel {
 }
 
 function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): ParsedOptions {
-  const { from, fromBeginning, partition, maxRecords, num } = options
+  const { from, fromBeginning, partition, maxRecords, num, transactionWait } = options
   if (from !== undefined && fromBeginning === true)
     throw new UsageError('--from and --from-beginning both say where to start; use one of them')
   if (maxRecords !== undefined && num !== undefined)
     throw new UsageError('--max-records and --num mean the same; use one of them')
   if (options.group !== undefined && partition !== undefined)
     throw new UsageError('a group assigns the partitions; leave out --partition or --group')
+  if ((transactionWait !== undefined || options.failIfIncomplete === true) && options.exitAtEnd !== true)
+    throw new UsageError('--transaction-wait and --fail-if-incomplete need --exit-at-end')
+  const waitSpec = { option: '--transaction-wait', minMs: 0, maxMs: 3_600_000 }
   const maxRecordsSpec = { option: '--max-records', min: 1, max: Number.MAX_SAFE_INTEGER }
   return {
     from: toClientPosition(parseFrom(from ?? 'beginning', wallMs())),
@@ -160,6 +170,7 @@ function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): Parse
     after: parseTokenOption(options.after, '--after'),
     causal: options.causal === true,
     exitAtEnd: options.exitAtEnd === true,
+    transactionWaitMs: transactionWait === undefined ? undefined : parseDuration(transactionWait, waitSpec),
     maxRecords: parseOptionalInteger(maxRecords ?? num, maxRecordsSpec) ?? Infinity,
     render: createRenderer(options, { isTty: isOutputTty(terminal) }),
   }
@@ -172,6 +183,8 @@ const NOT_FOR_QUEUES = [
   ['isolation', '--isolation', 'the level is part of its policy, and applies to all its workers'],
   ['after', '--after', 'only leaders serve a queue, and they have every record'],
   ['causal', '--causal', 'a queue delivers in no particular order'],
+  ['transactionWait', '--transaction-wait', 'it waits until open transactions have ended'],
+  ['failIfIncomplete', '--fail-if-incomplete', 'it waits until open transactions have ended'],
 ] as const
 
 function parseQueueStart(
@@ -209,26 +222,46 @@ async function consume(
       await Promise.all(
         topics.map((topic) => whenTokenOffsetsCommitted(client, { topic, after, partition, isolation })),
       )
-    const { group } = options
-    if (group !== undefined) {
-      const isCommitted = await new GroupReader(client, { ...parsed, group, topics }, terminal).run()
-      return isCommitted || terminal.interrupted.aborted ? exitCodeOf(terminal) : EXIT.failed
-    }
-    const consumers = [...new Set(topics)].map((topic) => openConsumer(client, { topic, parsed }, terminal))
-    try {
-      await readTopics(consumers, {
-        from: parsed.from,
-        exitAtEnd: parsed.exitAtEnd,
-        remainingRecords: { left: parsed.maxRecords },
-        highWatermarks: (topic) => highWatermarksOf(client, topic),
-        print: (records) => write(terminal.stdout, parsed.render(records)),
-        isOutputClosed: () => terminal.isOutputClosed(),
-      })
-    } finally {
-      await Promise.all(consumers.map((consumer) => consumer.close()))
-    }
-    return exitCodeOf(terminal)
+    const incomplete = parsed.exitAtEnd ? await findIncompleteTopics(client, topics, parsed) : []
+    if (incomplete[0] !== undefined && options.failIfIncomplete === true) throw incomplete[0]
+    const exitCode = await printRecords(client, { topics, group: options.group, parsed }, terminal)
+    // The warnings come last, where a long output cannot scroll them away.
+    for (const { message } of incomplete) printToStderr(terminal, `vltava: ${printableLine(message)}`)
+    return exitCode
   })
+}
+
+async function printRecords(
+  client: Client,
+  {
+    topics,
+    group,
+    parsed,
+  }: {
+    readonly topics: readonly string[]
+    readonly group: string | undefined
+    readonly parsed: ParsedOptions
+  },
+  terminal: Terminal,
+): Promise<number> {
+  if (group !== undefined) {
+    const isCommitted = await new GroupReader(client, { ...parsed, group, topics }, terminal).run()
+    return isCommitted || terminal.interrupted.aborted ? exitCodeOf(terminal) : EXIT.failed
+  }
+  const consumers = [...new Set(topics)].map((topic) => openConsumer(client, { topic, parsed }, terminal))
+  try {
+    await readTopics(consumers, {
+      from: parsed.from,
+      exitAtEnd: parsed.exitAtEnd,
+      remainingRecords: { left: parsed.maxRecords },
+      highWatermarks: (topic) => highWatermarksOf(client, topic),
+      print: (records) => write(terminal.stdout, parsed.render(records)),
+      isOutputClosed: () => terminal.isOutputClosed(),
+    })
+  } finally {
+    await Promise.all(consumers.map((consumer) => consumer.close()))
+  }
+  return exitCodeOf(terminal)
 }
 
 async function highWatermarksOf(client: Client, topic: string): Promise<OffsetsByPartition> {

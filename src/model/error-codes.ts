@@ -283,6 +283,7 @@ export const ERRORS = {
     false,
     'The commit was not confirmed; the transaction took effect entirely or not at all.',
   ),
+  TRANSACTION_STILL_OPEN: row(1152, true, true, 'The read is incomplete: a transaction is still open.'),
   TLS_FAILED: row(
     1200,
     false,

@@ -9,7 +9,7 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
 import { integer, list, nullable, optional, struct, union } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
-import { isolationSchema } from './fetch.ts'
+import { isolationSchema, openTransactionSchema } from './fetch.ts'
 
 /** The log start offset, the high watermark, or the first record at or after a time. */
 export const offsetSpecSchema = union({
@@ -56,6 +56,8 @@ export const listOffsets = defineApi({
         logEndOffset: offsetSchema,
         /** Every transaction with a record below it has ended. Sent only if it is below `highWatermark`. */
         lastStableOffset: optional(offsetSchema),
+        /** With `lastStableOffset`: the transaction that holds it back. */
+        openTransaction: optional(openTransactionSchema),
       }),
       PARTITIONS_PER_REQUEST_MAX,
     ),

@@ -1,3 +1,4 @@
+import type { Clock } from '../../base/clock.ts'
 import type { EpochEnd } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type LeaderEpoch, type Offset, partitionKey } from '../../model/ids.ts'
@@ -16,7 +17,7 @@ import {
 } from '../partition/hidden-offsets.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
+import { blockingTransaction, type ConsumerBound, consumerBound } from '../partition/replica-read.ts'
 import {
   findMaxTimestamp,
   findTimestamp,
@@ -42,9 +43,11 @@ const REQUEST_SCAN_MAX_BYTES = 4 * HIDDEN_SCAN_MAX_BYTES
 /** Looks up the earliest or latest offset, or the offset for a timestamp, in partitions that this broker leads. */
 export class ListOffsetsHandler {
   readonly #registry: PartitionRegistry
+  readonly #clock: Clock
   readonly #scans = new ScanQueue()
 
-  constructor(options: { readonly registry: PartitionRegistry }) {
+  constructor(options: { readonly registry: PartitionRegistry; readonly clock: Clock }) {
+    this.#clock = options.clock
     this.#registry = options.registry
   }
 
@@ -125,7 +128,9 @@ export class ListOffsetsHandler {
       // Without a match, a consumer starts at the high watermark, so it must not be beyond the records that were searched.
       const highWatermark = offset === null ? Math.max(searchedEndOffset, logStartOffset) : bounds[bound]
       const response = { error: null, offset, leaderEpoch, logStartOffset, highWatermark, logEndOffset }
-      return lastStableOffset < highWatermark ? { ...response, lastStableOffset } : response
+      if (lastStableOffset >= highWatermark) return response
+      const openTransaction = blockingTransaction(role.log, bounds, this.#clock.wallMs())
+      return { ...response, lastStableOffset, openTransaction }
     } catch (thrown) {
       const error = toPartitionError(toConsumerError(thrown))
       return { error, offset: null, leaderEpoch: 0, logStartOffset: 0, highWatermark: 0, logEndOffset: 0 }

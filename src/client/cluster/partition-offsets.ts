@@ -4,6 +4,7 @@ import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
+import type { BlockingTransaction } from '../common/blocking-transaction.ts'
 import type { Call } from './call.ts'
 import { type BrokerView, leaderOf, noLeaderError, type TopicView } from './cluster-view.ts'
 import { ATTEMPT_TIMEOUT_MS, fetchTopic, type TopicSnapshot, toBroker } from './routes.ts'
@@ -17,6 +18,8 @@ export interface PartitionOffsets extends LogBounds {
   readonly leaderEpoch: LeaderEpoch
   /** The offset after the leader's last record, committed or not. */
   readonly logEndOffset: Offset
+  /** With read_uncommitted: the transaction that holds `lastStableOffset` back, if there is one. */
+  readonly openTransaction?: Omit<BlockingTransaction, 'transactionalId'> | undefined
 }
 
 export type OffsetQueries = ReadonlyMap<PartitionIndex, OffsetSpec>

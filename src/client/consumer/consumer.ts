@@ -2,16 +2,23 @@
 // subscription-state.ts buffers the batch, and reader.ts delivers the record.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
-import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
+import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { IsolationLevel } from '../../model/transactions/transaction.ts'
 import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { fetchOffsets } from '../cluster/partition-offsets.ts'
+import { fetchOffsets, type PartitionOffsets } from '../cluster/partition-offsets.ts'
 import { parseSeekTarget, startingPositions } from '../cluster/start-position.ts'
 import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
-import { closedError, showValue } from '../common/options.ts'
+import { closedError, resolveOptions, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import { TokenPositions } from '../reads/token-positions.ts'
+import { type BlockedPartition, findBlockedPartitions } from '../reads/transaction-wait.ts'
+import {
+  WAIT_FOR_TRANSACTIONS_OPTIONS,
+  type WaitForTransactionsOptions,
+  withTransactionalIds,
+} from './blocked-partitions.ts'
 import { ChangeNotifier } from './change-notifier.ts'
 import type { ConsumerBatch } from './consumer-batch.ts'
 import { type ConsumerHealth, consumerHealth } from './consumer-health.ts'
@@ -170,25 +177,46 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   /**
    * Each partition's current high watermark, or with read_committed its last stable offset. A loop that reaches these offsets has
    * read every record that was readable at the time of the call. The loop may also receive records of partitions added later.
+   * An open transaction holds back acknowledged records too. To get them all, call `waitForTransactions` first.
    * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; after `requestTimeoutMs`, LEADER_NOT_AVAILABLE or another leader error;
    * ABORTED, CLOSED
    */
   async endOffsets(options?: AbortOptions): Promise<ReadonlyMap<PartitionIndex, Offset>> {
     if (this.#isClosed) throw closedError('consumer')
-    const { metadata } = this.#context
-    const { topic, from, partitions: chosen, requestTimeoutMs, isolation } = this.#options
-    const call = new Call(this.#context, requestTimeoutMs, this.#callAbort(options, 'endOffsets'))
-    const offsets = await fetchOffsets(call, topic, {
-      isolation,
-      queriesFor: (found) => {
-        metadata.refreshIfPartitionsAdded(found)
-        const { name, partitions } = found
-        const positions = startingPositions(from, { name, partitionsCount: partitions.length, chosen })
-        return new Map([...positions.keys()].map((partition) => [partition, { type: 'latest' }]))
-      },
-    })
+    const offsets = await this.#lookUpEnds(this.#callAbort(options, 'endOffsets'), this.#options.isolation)
     const ends = [...offsets].map(([partition, { highWatermark }]) => [partition, highWatermark] as const)
     return new Map(ends.toSorted(compareByPartition))
+  }
+
+  /**
+   * Waits until the transactions that are open now in the consumer's partitions have ended. With read_uncommitted it never waits.
+   * @returns the partitions that are still blocked after `timeoutMs`, ascending. If there are none, `endOffsets()` covers every
+   * record that was acknowledged with `acks: 'all'` before this call.
+   * @throws VltavaError as `endOffsets` does; INVALID_ARGUMENT
+   */
+  async waitForTransactions(options: WaitForTransactionsOptions = {}): Promise<readonly BlockedPartition[]> {
+    const { timeoutMs, signal } = resolveOptions(
+      WAIT_FOR_TRANSACTIONS_OPTIONS,
+      options,
+      'waitForTransactions',
+    )
+    const abort = this.#callAbort({ signal }, 'waitForTransactions')
+    const { topic, isolation, requestTimeoutMs } = this.#options
+    if (isolation === 'read_uncommitted') return []
+    let topicId: TopicId | undefined
+    const blocked = await findBlockedPartitions({
+      topic,
+      timeoutMs,
+      clock: this.#context.environment.clock,
+      lookUp: () => {
+        if (this.#isClosed) throw closedError('consumer')
+        return this.#lookUpEnds(abort, 'read_uncommitted', (found) => {
+          topicId = found
+        })
+      },
+      sleep: (delayMs) => abort.step(() => this.#notifier.until(() => this.#isClosed, delayMs)),
+    })
+    return await withTransactionalIds(new Call(this.#context, requestTimeoutMs, abort), topicId!, blocked)
   }
 
   /**
@@ -263,6 +291,24 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
 
   #callAbort(options: AbortOptions | undefined, call: string): CallAbort {
     return new CallAbort(this.#context.abortListeners, resolveSignal(options, call), call)
+  }
+
+  #lookUpEnds(
+    abort: CallAbort,
+    isolation: IsolationLevel,
+    onTopic?: (topicId: TopicId) => void,
+  ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
+    const { topic, from, partitions: chosen, requestTimeoutMs } = this.#options
+    return fetchOffsets(new Call(this.#context, requestTimeoutMs, abort), topic, {
+      isolation,
+      queriesFor: (found) => {
+        this.#context.metadata.refreshIfPartitionsAdded(found)
+        const { name, topicId, partitions } = found
+        onTopic?.(topicId)
+        const positions = startingPositions(from, { name, partitionsCount: partitions.length, chosen })
+        return new Map([...positions.keys()].map((partition) => [partition, { type: 'latest' }]))
+      },
+    })
   }
 
   async #awaitStartOffsets(): Promise<readonly PartitionState[]> {

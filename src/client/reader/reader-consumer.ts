@@ -8,6 +8,7 @@ import { closedError } from '../common/options.ts'
 import { BatchCursor } from '../consumer/batch-cursor.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import { withPartitionContext } from '../consumer/partition-error-handler.ts'
+import { type BlockedPartition, findBlockedPartitions, type PartitionEnd } from '../reads/transaction-wait.ts'
 import type { BatchSource, SourceBatch } from '../typed/record-stream.ts'
 import type { ReaderContext } from './reader-context.ts'
 import { type BufferedBatch, ReaderFetcher, type ReaderPartition } from './reader-fetcher.ts'
@@ -79,10 +80,31 @@ export class ReaderConsumer implements BatchSource {
 
   async endOffsets(): Promise<ReadonlyMap<PartitionIndex, Offset>> {
     const partitions = [...(await this.positions()).keys()]
+    const ends = await this.#lookUpEnds({ partitions })
+    return new Map([...ends].map(([partition, { highWatermark }]) => [partition, highWatermark]))
+  }
+
+  /** It leaves the transactional ids unknown: their lookup does not fit the reader's size budget. */
+  async waitForTransactions({ timeoutMs }: { readonly timeoutMs: number }): Promise<BlockedPartition[]> {
+    const { topic, isolation } = this.#options
+    if (isolation === 'read_uncommitted') return []
+    return await findBlockedPartitions({
+      topic,
+      timeoutMs,
+      clock: this.#context.environment.clock,
+      lookUp: () => this.#lookUpEnds({ isolation: 'read_uncommitted' }),
+      sleep: (delayMs) => this.#notifier.until(() => this.isClosed, delayMs),
+    })
+  }
+
+  async #lookUpEnds(
+    options: Partial<ResolvedReaderConsumerOptions>,
+  ): Promise<ReadonlyMap<PartitionIndex, PartitionEnd>> {
     if (this.isClosed) throw closedError('consumer')
-    this.#endLookup = new ReaderConsumer(this.#context, { ...this.#options, partitions, from: 'end' })
+    this.#endLookup = new ReaderConsumer(this.#context, { ...this.#options, ...options, isEndLookup: true })
     try {
-      return await this.#endLookup.positions()
+      await this.#endLookup.positions()
+      return this.#endLookup.#fetcher!.ends
     } finally {
       this.#endLookup.stop()
     }

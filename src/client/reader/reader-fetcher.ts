@@ -30,6 +30,7 @@ import {
 } from '../consumer/partition-error-handler.ts'
 import { PartitionPosition } from '../consumer/partition-state.ts'
 import { recreatedTopicError } from '../consumer/topic-discovery.ts'
+import type { PartitionEnd } from '../reads/transaction-wait.ts'
 import type { ReaderContext } from './reader-context.ts'
 import type { ResolvedReaderConsumerOptions } from './reader-options.ts'
 import { TopicMetadata } from './topic-metadata.ts'
@@ -70,6 +71,8 @@ export class ReaderFetcher {
   /** In fetch order: a partition that receives records moves to the end, so that it cannot starve the others. */
   readonly partitions = new Map<PartitionIndex, ReaderPartition>()
   readonly batches: BufferedBatch[] = []
+  /** What the last offset lookup of each partition reported. */
+  readonly ends = new Map<PartitionIndex, PartitionEnd>()
   /** Ends the consumer once the buffered batches are delivered. */
   failure: VltavaError | null = null
   readonly #context: ReaderContext
@@ -162,7 +165,7 @@ export class ReaderFetcher {
   #addPartitions({ name, topicId, partitions }: TopicView): void {
     const { from, partitions: chosen } = this.#options
     const add = (partition: PartitionIndex, start: StartPosition): void => {
-      const position = new PartitionPosition(start)
+      const position = new PartitionPosition(this.#options.isEndLookup ? 'end' : start)
       this.partitions.set(partition, {
         partition,
         position,
@@ -200,6 +203,7 @@ export class ReaderFetcher {
       const { position } = request.state
       if (!isValid(request)) continue
       if (result.error === null) {
+        this.ends.set(request.state.partition, result)
         position.moveTo({
           offset: resolveStartOffset(position.pendingStartPosition!, result),
           leaderEpoch: -1,

@@ -70,6 +70,8 @@ type ConsumerInput = OptionsInput<typeof READER_CONSUMER_OPTIONS>
 export type ReaderConsumerOptions = Omit<ConsumerInput, 'from' | 'partitions' | 'signal'>
 export type ResolvedReaderConsumerOptions = ResolvedOptions<typeof READER_CONSUMER_OPTIONS> & {
   readonly topic: string
+  /** Starts each partition at its end, so that `from` only chooses the partitions. */
+  readonly isEndLookup?: true
 }
 
 export function resolveReaderConsumerOptions({

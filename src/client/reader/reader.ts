@@ -71,10 +71,15 @@ export class Reader {
     return {
       name,
       records: (recordsOptions = {}) =>
-        new RecordStream(format, recordsOptions, (consumerOptions) => {
-          if (this.#closing !== null) throw closedError('reader')
-          return new ReaderConsumer(this.#context, resolveReaderConsumerOptions(consumerOptions))
-        }),
+        new RecordStream(
+          format,
+          recordsOptions,
+          (consumerOptions) => {
+            if (this.#closing !== null) throw closedError('reader')
+            return new ReaderConsumer(this.#context, resolveReaderConsumerOptions(consumerOptions))
+          },
+          this.#context.environment.log,
+        ),
     }
   }
 

@@ -1,5 +1,6 @@
 // Reads a typed topic without a group. It imports no producer, group or admin code, so that pages that only read stay small.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
+import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { type AbortOptions, abortedError, SIGNAL_OPTION } from '../common/abort.ts'
@@ -17,6 +18,11 @@ import type { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import type { ConsumerOptions } from '../consumer/consumer-options.ts'
 import { ConsumerIterator } from '../consumer/reader.ts'
+import {
+  type BlockedPartition,
+  incompleteReadError,
+  TRANSACTION_WAIT_OPTION,
+} from '../reads/transaction-wait.ts'
 import { isPromiseLike } from './maybe-async.ts'
 import { RecordDecoder, type TypedRecord } from './record-decoder.ts'
 import type { TopicFormat } from './topic-codecs.ts'
@@ -33,6 +39,13 @@ const RECORDS_OPTIONS = {
    * defaults to `'beginning'`. Default true.
    */
   follow: booleanOption(true),
+  /**
+   * With `follow: false`: milliseconds to wait for the transactions that are open when the loop begins. If one stays open, the
+   * loop ends at its first record, and the client logs the warning `read-incomplete`. 0 to 3,600,000, default 5,000.
+   */
+  transactionWaitMs: TRANSACTION_WAIT_OPTION,
+  /** Makes the loop throw TRANSACTION_STILL_OPEN instead of that warning, before its first record. Default false. */
+  failIfIncomplete: booleanOption(false),
   /** Called for a record that cannot be decoded, which is then skipped. Default: none, so the loop throws DECODE_FAILED. */
   onDecodeError: callbackOption<(error: VltavaError, record: ConsumerRecord) => unknown>(),
   /** Aborting it ends the loop. With `follow: false` the loop throws ABORTED, because the read is incomplete. Default: none. */
@@ -50,6 +63,9 @@ export type SourceBatch = Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'curs
 export interface BatchSource
   extends Pick<Consumer, 'isClosed' | 'ready' | 'positions' | 'endOffsets' | 'close'> {
   batches(): AsyncIterator<SourceBatch>
+  waitForTransactions(
+    options: AbortOptions & { readonly timeoutMs: number },
+  ): Promise<readonly BlockedPartition[]>
   pause(partitions: readonly PartitionIndex[]): void
 }
 
@@ -71,6 +87,7 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   readonly #options: ResolvedOptions<typeof RECORDS_OPTIONS>
   readonly #consumer: BatchSource
   readonly #decoder: RecordDecoder
+  readonly #log: Log
   #batches: AsyncIterator<SourceBatch> | null = null
   #cursor: BatchCursor | null = null
   /** The offset at which to stop in the cursor's partition. */
@@ -89,7 +106,9 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     format: TopicFormat,
     given: RecordsOptions,
     createConsumer: (options: ConsumerOptions) => BatchSource,
+    log: Log,
   ) {
+    this.#log = log
     this.#options = resolveOptions(RECORDS_OPTIONS, given, 'records')
     const { partitions, follow, signal, consumer } = this.#options
     const from = given.from ?? (follow ? 'end' : 'beginning')
@@ -99,7 +118,8 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
 
   /**
    * Reads record by record, in order within each partition.
-   * @throws VltavaError (from the loop) DECODE_FAILED, which names topic, partition and offset; or as a Consumer's loop does
+   * @throws VltavaError (from the loop) DECODE_FAILED, which names topic, partition and offset; TRANSACTION_STILL_OPEN; or as a
+   * Consumer's loop does
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<TypedRecord<Value, Key>> {
     if (this.#hasStarted)
@@ -184,13 +204,10 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   async #advance(): Promise<void> {
     const consumer = this.#consumer
     if (!this.#options.follow && this.#unreadEnds === null) {
-      const starts = await consumer.positions()
-      const ends = await new Promise<ReadonlyMap<PartitionIndex, Offset>>((resolve, reject) => {
+      this.#unreadEnds = await new Promise<Map<PartitionIndex, Offset>>((resolve, reject) => {
         this.#cancelEndLookup = reject
-        consumer.endOffsets({ signal: this.#options.signal }).then(resolve, reject)
+        this.#findUnreadEnds().then(resolve, reject)
       })
-      // A start beyond the end counts as unread, so that the consumer reports it as out of range.
-      this.#unreadEnds = new Map([...ends].filter(([partition, end]) => (starts.get(partition) ?? 0) !== end))
       return
     }
     this.#batches ??= consumer.batches()
@@ -203,6 +220,28 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
     if (nextOffset < this.#cursorEnd) return
     this.#unreadEnds.delete(partition)
     consumer.pause([partition])
+  }
+
+  async #findUnreadEnds(): Promise<Map<PartitionIndex, Offset>> {
+    const consumer = this.#consumer
+    const { signal, transactionWaitMs: timeoutMs, failIfIncomplete } = this.#options
+    // This comes first, because a start such as `{ last: n }` depends on the last stable offset too.
+    const blocked = await consumer.waitForTransactions({ timeoutMs, signal })
+    if (blocked.length > 0) {
+      const error = incompleteReadError(blocked)
+      if (failIfIncomplete) throw error
+      this.#log.warn('read-incomplete', { detail: error.message })
+    }
+    const starts = await consumer.positions()
+    const ends = await consumer.endOffsets({ signal })
+    const highWatermarks = new Map(blocked.map(({ partition, highWatermark }) => [partition, highWatermark]))
+    return new Map(
+      [...ends].filter(([partition, end]) => {
+        const start = starts.get(partition) ?? 0
+        // A start beyond the log counts as unread, so that the consumer reports it as out of range.
+        return start < end || start > Math.max(end, highWatermarks.get(partition) ?? 0)
+      }),
+    )
   }
 
   /** A read up to the end that was cut short must not look complete. */

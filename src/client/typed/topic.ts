@@ -274,6 +274,11 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * @throws VltavaError INVALID_ARGUMENT, CLOSED
    */
   records(options: RecordsOptions = {}): RecordStream<Value, Key> {
-    return new RecordStream(this.#format, options, this.#client.createConsumer)
+    return new RecordStream(
+      this.#format,
+      options,
+      this.#client.createConsumer,
+      this.#client.context.environment.log,
+    )
   }
 }

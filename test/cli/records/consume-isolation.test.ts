@@ -9,10 +9,16 @@ import { createReader } from '../../../src/client/reader.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
 import { ISOLATION_LEVELS } from '../../../src/model/transactions/transaction.ts'
 import { ScriptedLog } from '../../broker/scripted-log.ts'
+import { logOfWarnings } from '../../client/group/stage.ts'
 import { Nodes } from '../../kafka/nodes.ts'
 import { capture } from '../capture.ts'
 
+const INCOMPLETE =
+  'The read is incomplete: t/0 is blocked by a transaction of producer 1000067, .* at offset 7.*'
+
 const nodes = new Nodes()
+const warnings: unknown[] = []
+const warningLog = logOfWarnings((event, { detail }) => event === 'read-incomplete' && warnings.push(detail))
 let bootstrap: string
 let client: Client
 let log: ScriptedLog
@@ -20,7 +26,7 @@ let log: ScriptedLog
 beforeAll(async () => {
   const server = await nodes.start({ 'offsets.topic.num.partitions': 1 })
   bootstrap = server.url
-  client = createClient({ bootstrap })
+  client = createClient({ bootstrap, log: warningLog })
   await client.admin.createTopic({ name: 't', partitions: 1 })
   await client.admin.listOffsets({ topic: 't' })
   log = ScriptedLog.of([server], 't', 2_000)
@@ -33,7 +39,10 @@ afterAll(async () => {
 
 const consume = (options: string): ReturnType<typeof capture> =>
   capture((terminal) =>
-    runCommand(`consume t -e -f %o -b ${bootstrap} ${options}`.trim().split(' '), terminal),
+    runCommand(
+      `consume t -e --transaction-wait 20ms -f %o -b ${bootstrap} ${options}`.trim().split(' '),
+      terminal,
+    ),
   )
 
 describe('consume --exit-at-end, with an abort and an open transaction at the end', () => {
@@ -47,11 +56,17 @@ describe('consume --exit-at-end, with an abort and an open transaction at the en
     ['--group a', '013'],
     ['--group b --from 4', ''],
     ['--group c --from -3 --isolation read_uncommitted', '578'],
-  ])('%j -> prints the offsets %j', async (options, offsets) => {
-    expect(await consume(options)).toEqual({ code: EXIT.done, text: offsets })
+  ])('%j -> prints the offsets %j, and warns unless they are all', async (options, offsets) => {
+    const warning = options.includes('read_uncommitted') ? '' : `vltava: ${INCOMPLETE}\n`
+    expect(await consume(options)).toEqual({
+      code: EXIT.done,
+      text: expect.stringMatching(`^${offsets}${warning}$`),
+    })
   })
 
   it.each([
+    ['--fail-if-incomplete', 'The read is incomplete'],
+    ['--fail-if-incomplete --group d', 'The read is incomplete'],
     ['--from 10', 'ends at offset 9'],
     ['--isolation serializable', 'must be read_committed or read_uncommitted, got "serializable"'],
   ])('%s -> an error', async (options, message) => {
@@ -61,10 +76,10 @@ describe('consume --exit-at-end, with an abort and an open transaction at the en
 })
 
 it.each(ISOLATION_LEVELS)(
-  'records({ follow: false }) with %s, one batch per fetch -> client and reader end',
+  'records({ follow: false }) with %s, one batch per fetch -> client and reader end, and warn of the rest',
   async (isolation) => {
     vi.stubGlobal('WebSocket', WebSocket)
-    const reader = createReader({ bootstrap })
+    const reader = createReader({ bootstrap, log: warningLog })
     onTestFinished(async () => {
       await reader.close()
       vi.unstubAllGlobals()
@@ -73,9 +88,17 @@ it.each(ISOLATION_LEVELS)(
     for (const topic of [client.topic('t', codecs), reader.topic('t', codecs)])
       for (const last of [2, 99]) {
         const offsets: number[] = []
-        const options = { from: { last }, follow: false, consumer: { isolation, maxBytes: 1_024 } }
+        const options = {
+          from: { last },
+          follow: false,
+          transactionWaitMs: 20,
+          consumer: { isolation, maxBytes: 1_024 },
+        }
         for await (const { offset } of topic.records(options)) offsets.push(offset)
         expect(offsets).toEqual(log.expected(0, isolation).slice(-last))
+        expect(warnings.splice(0)).toEqual(
+          isolation === 'read_committed' ? [expect.stringMatching(INCOMPLETE)] : [],
+        )
       }
   },
 )

@@ -253,6 +253,7 @@ const PAGE_BY_NAME: Readonly<Record<string, string>> = {
   ValidationError: 'errors.md',
   SchemaIssue: 'errors.md',
   ConsumerRecord: 'consumer.md',
+  BlockedPartition: 'consumer.md',
   BlockingTransaction: 'consumer.md',
   IsolationLevel: 'consumer.md',
   TransactionState: 'admin-transactions.md',

@@ -1,0 +1,81 @@
+// `records({ follow: false })` beside open transactions: it is complete, or it says that it is not.
+import { expect, it } from 'vitest'
+import type { RecordsOptions } from '../../../src/index.ts'
+import { holdTransaction } from '../admin/held-transaction.ts'
+import { errorOf, logOfWarnings, type Stage } from '../group/stage.ts'
+import { toArray } from '../typed/stage.ts'
+import { refund, textTopic, withTransactions } from './stage.ts'
+
+/** Partition 1 gets `old`, `open` in a transaction, and `new`. */
+async function openTransaction({ sim, client, producer }: Stage) {
+  await producer.send(refund('old', 1))
+  const commit = await holdTransaction(client, 'held', [refund('open', 1)])
+  await producer.send(refund('new', 1))
+  const warnings: unknown[] = []
+  const log = logOfWarnings((event, { detail }) => event === 'read-incomplete' && warnings.push(detail))
+  const topic = textTopic(sim.client({ log }), 'refunds')
+  const read = async (options: RecordsOptions = {}): Promise<string> =>
+    (await toArray(topic.records({ follow: false, ...options }))).map(({ value }) => value).join(' ')
+  return { commit, warnings, topic, read }
+}
+
+const NAMED = expect.stringMatching(/refunds\/1 is blocked by transaction "held", open for \d+ s at offset 1/)
+
+it.each<[string, RecordsOptions, string, unknown[]]>([
+  ['commits', {}, 'old open new', []],
+  ['commits', { from: { last: 1 } }, 'new', []],
+  ['commits', { from: { 1: 2 }, failIfIncomplete: true }, 'new', []],
+  ['commits', { transactionWaitMs: 0 }, 'old', [NAMED]],
+  ['aborts', {}, 'old new', []],
+  ['stays open', {}, 'old', [NAMED]],
+  ['stays open', { from: { 1: 2 } }, '', [NAMED]],
+  ['stays open', { partitions: [0] }, '', []],
+  ['stays open', { consumer: { isolation: 'read_uncommitted' } }, 'old open new', []],
+])('a snapshot: a transaction %s, with %j -> reads %j', (outcome, options, values, warned) =>
+  withTransactions({ partitions: 2 }, async (stage) => {
+    const { commit, warnings, read } = await openTransaction(stage)
+    const reading = read(options)
+    await stage.sim.sleep(2_000)
+    if (outcome === 'commits') await commit()
+    if (outcome === 'aborts') await stage.client.admin.transactions.abort('held')
+    expect([await reading, warnings]).toEqual([values, warned])
+    await commit()
+  })(),
+)
+
+it(
+  'a snapshot: a transaction that begins during the wait -> is not waited for',
+  withTransactions({ partitions: 2 }, async (stage) => {
+    const { commit, read } = await openTransaction(stage)
+    const reading = read({ failIfIncomplete: true })
+    await stage.sim.sleep(1_000)
+    const commitLater = await holdTransaction(stage.sim.client(), 'later', [refund('a', 0), refund('b', 1)])
+    await commit()
+    expect(await reading).toBe('old open new')
+    await commitLater()
+  }),
+)
+
+it(
+  'a snapshot: failIfIncomplete, an abort or a close during the wait -> no record and no warning',
+  withTransactions({ partitions: 2 }, async (stage) => {
+    const { commit, warnings, topic, read } = await openTransaction(stage)
+    const abort = new AbortController()
+    const stream = topic.records({ follow: false })
+    const outcomes = Promise.all([
+      errorOf(read({ failIfIncomplete: true })),
+      errorOf(read({ signal: abort.signal })),
+      toArray(stream),
+    ])
+    await stage.sim.sleep(1_000)
+    abort.abort()
+    await stream.close()
+    expect(await outcomes).toMatchObject([
+      { code: 'TRANSACTION_STILL_OPEN', retriable: true, message: NAMED },
+      { code: 'ABORTED' },
+      [],
+    ])
+    expect(warnings).toEqual([])
+    await commit()
+  }),
+)
