@@ -1,7 +1,7 @@
 // The records that persist a group. Only the last value of each key matters, in any key order, so compaction is safe.
 import type { AssignorName } from '../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, PartitionKey, TopicId, TopicName } from '../model/ids.ts'
-import type { ShareRecord } from './share/share-records.ts'
+import type { RetryProgressRecord, ShareRecord } from './share/share-records.ts'
 
 export interface NamedPartition {
   readonly topic: TopicName
@@ -74,7 +74,7 @@ export interface ClassicGeneration {
   readonly members: readonly GenerationMember[]
 }
 
-export type GroupRecord = ConsumerGroupRecord | ShareRecord
+export type GroupRecord = ConsumerGroupRecord | ShareRecord | RetryProgressRecord
 
 /** A null value is a tombstone. */
 export type ConsumerGroupRecord = { readonly groupId: string } & (

@@ -1,10 +1,13 @@
 // A group's members and committed offsets. All members use one protocol, classic or consumer. An empty group switches to the
 // protocol of the next member that joins, and keeps its offsets. A name can belong to a share group instead, until that is deleted.
+
 import type { ErrorName } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type GroupKind, isProgressGroup } from '../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionKey, TopicName, TopicPartition } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../model/limits.ts'
+import { isRetryTopicOf } from '../model/queues/dead-letter-format.ts'
+import { shareStateAt } from '../model/queues/share-state.ts'
 import { ClassicGroup, unknownMemberError } from './classic-group.ts'
 import type { JoinRequest, MemberIdentity, RemovalResults, RequestId } from './classic-requests.ts'
 import { CommittedOffsets } from './committed-offsets.ts'
@@ -13,6 +16,7 @@ import { type CommittedOffset, isKafkaMember, type NamedPartition } from './grou
 import type { GroupView } from './group-view.ts'
 import { type Heartbeat, type HeartbeatResult, Membership } from './membership.ts'
 import { committedOffsetBytes, HEAP_BYTES_PER_GROUP } from './memory-sizes.ts'
+import { RetryProgress } from './retry-progress.ts'
 import { StoredShareGroup } from './share/stored-share-group.ts'
 import { ShareGroup } from './share-group.ts'
 import type { ShareMembership } from './share-membership.ts'
@@ -61,6 +65,8 @@ type MayCommitPredicate = (topic: TopicInfo, key: PartitionKey) => boolean
 export class Group {
   readonly groupId: string
   readonly offsets: CommittedOffsets
+  /** Outlives the group, and does not count for `exists`. */
+  readonly retryProgress: RetryProgress
   #consumerMembership: Membership
   #classicGroup: ClassicGroup | null
   #shareGroup: ShareGroup | null
@@ -68,6 +74,8 @@ export class Group {
   /** The group takes ownership of `stored`, the replayed state, and mutates it. */
   constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.groupId = groupId
+    this.retryProgress = new RetryProgress(groupId, stored.retryProgress)
+    this.retryProgress.dropDeletedTopics(ctx)
     this.#consumerMembership = new Membership(groupId, stored, ctx)
     this.#classicGroup = stored.classicGeneration && new ClassicGroup(groupId, stored.classicGeneration, ctx)
     // The log can hold both classic and consumer-protocol records of a group, if a tombstone was compacted away before this
@@ -78,7 +86,7 @@ export class Group {
     const isShareNewer = stored.isShareGroup
     this.offsets = new CommittedOffsets(groupId, stored)
     this.offsets.markDeletedTopics(ctx)
-    this.#shareGroup = stored.share && new ShareGroup(groupId, stored.share, ctx)
+    this.#shareGroup = stored.share && new ShareGroup(groupId, stored.share, this.retryProgress, ctx)
     // Likewise for a name that was deleted, and then used for a group of the other kind.
     if (isShareNewer) this.#dropConsumerGroup(ctx)
     else this.#dropShareGroup(ctx)
@@ -119,7 +127,12 @@ export class Group {
   }
 
   get memoryBytes(): number {
-    return HEAP_BYTES_PER_GROUP + this.offsets.memoryBytes + (this.#shareGroup?.memoryBytes ?? 0)
+    return (
+      HEAP_BYTES_PER_GROUP +
+      this.offsets.memoryBytes +
+      this.retryProgress.memoryBytes +
+      (this.#shareGroup?.memoryBytes ?? 0)
+    )
   }
 
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
@@ -189,7 +202,8 @@ export class Group {
     operation: (share: ShareGroup) => T,
   ): T {
     this.requireNotConsumer(code)
-    const share = this.#shareGroup ?? new ShareGroup(this.groupId, new StoredShareGroup(), ctx)
+    const share =
+      this.#shareGroup ?? new ShareGroup(this.groupId, new StoredShareGroup(), this.retryProgress, ctx)
     const outcome = operation(share)
     this.#shareGroup = share
     return outcome
@@ -234,8 +248,10 @@ export class Group {
       if (each === null) return null
       const { topic, entry } = each
       const error = each.error ?? failed.get(topic) ?? null
-      if (error === null) this.#putOffset(topic, entry, producerId, ctx)
-      return error
+      if (error !== null) return error
+      if (initial && producerId === undefined) this.#putStartingOffset(topic, entry, ctx)
+      else this.#putOffset(topic, entry, producerId, ctx)
+      return null
     })
   }
 
@@ -251,6 +267,7 @@ export class Group {
 
   topicsChanged(ctx: CoordinatorContext): void {
     this.offsets.markDeletedTopics(ctx)
+    this.retryProgress.dropDeletedTopics(ctx)
     this.members.topicsChanged(ctx)
     this.#shareGroup?.topicsChanged(ctx)
   }
@@ -268,13 +285,15 @@ export class Group {
       (isProgressGroup(this.groupId) && ctx.catalog.byName(topic) !== null)
     // Keep offsets after a recent membership change, which may have removed a topic's last subscriber.
     if (members.changedAtMs <= beforeMs)
-      offsets.dropTopics((topic, committedAtMs) => !isInUse(topic) && committedAtMs <= beforeMs, ctx)
+      this.#dropOffsets((topic, committedAtMs) => !isInUse(topic) && committedAtMs <= beforeMs, ctx)
     if (members.size === 0 && offsets.size + offsets.unstableCount === 0) this.delete(ctx)
   }
 
   delete(ctx: CoordinatorContext): void {
     this.#requireEmpty('delete it')
     this.#shareGroup?.requireEmpty('delete it')
+    this.#shareGroup?.keepRetryProgress(this.#shareGroup.topicNames, ctx)
+    this.#dropOffsets(() => true, ctx)
     this.#dropConsumerGroup(ctx)
     this.#dropShareGroup(ctx)
   }
@@ -320,6 +339,30 @@ export class Group {
     const value = { topicId, offset, leaderEpoch, metadata, committedAtMs: ctx.wallMs }
     if (producerId === undefined) this.offsets.put({ topic, partition }, value, ctx)
     else this.offsets.putPending({ topic, partition, producerId, value }, ctx)
+  }
+
+  /** Deletes the committed offsets of whole topics, but keeps those of retry topics for a successor. */
+  #dropOffsets(
+    isDropped: (topic: TopicName, committedAtMs: number) => boolean,
+    ctx: CoordinatorContext,
+  ): void {
+    const { byTopic } = this.offsets
+    const topics = [...byTopic.keys()]
+    this.offsets.dropTopics((topic, committedAtMs) => {
+      if (!isDropped(topic, committedAtMs)) return false
+      if (isRetryTopicOf(topic, this.groupId, topics))
+        for (const [partition, { topicId, offset }] of byTopic.get(topic) ?? [])
+          if (ctx.catalog.byId(topicId) !== null)
+            this.retryProgress.put({ topicId, partition }, shareStateAt(Math.max(0, offset)), ctx)
+      return true
+    }, ctx)
+  }
+
+  /** A worker starts its retry topic at the log start, which wins if retention has passed the predecessor's offset. */
+  #putStartingOffset(topic: TopicName, entry: OffsetToCommit, ctx: CoordinatorContext): void {
+    const offset = Math.max(entry.offset, this.retryProgress.get(entry)?.startOffset ?? entry.offset)
+    this.#putOffset(topic, { ...entry, offset }, undefined, ctx)
+    this.retryProgress.put(entry, null, ctx)
   }
 
   #dropConsumerGroup(ctx: CoordinatorContext): void {

@@ -106,7 +106,8 @@ export interface RecordBytes {
 }
 
 export function encodeRecord(record: GroupRecord): RecordBytes {
-  if (isShareRecord(record)) return { key: encodeShareKey(record), value: encodeShareValue(record) }
+  if (isShareRecord(record) || record.type === 'retry-progress')
+    return { key: encodeShareKey(record), value: encodeShareValue(record) }
   const key = new Encoder(ON_HEAP_BUFFER_MAX_BYTES).write(INT16, KEY_TYPES[record.type], 0, false)
   key.write(STRING, record.groupId, 0, false)
   if (record.type === 'offset')

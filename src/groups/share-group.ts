@@ -1,13 +1,17 @@
 // A share group (KIP-932): its members, its topics, and the stored states of its share partitions. It never expires, because a
 // group that began anew would repeat or skip jobs.
+
+import { operand } from '../base/printable.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { TopicId, TopicName, TopicPartition } from '../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../model/limits.ts'
+import { isRetryTopicOf } from '../model/queues/dead-letter-format.ts'
 import { type QueueConfig, resolveQueuePolicy } from '../model/queues/queue-config.ts'
 import type { QueueOptions, QueuePolicy, QueueStart } from '../model/queues/queue-policy.ts'
 import type { ShareState } from '../model/queues/share-state.ts'
 import { checkTopicName, topicNameValidationError } from '../model/topic-name.ts'
 import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
+import type { RetryProgress } from './retry-progress.ts'
 import type { ShareMemberMetadata, ShareTopic } from './share/share-records.ts'
 import type { ShareGroupView, ShareTopicView } from './share/share-views.ts'
 import type { StoredShareGroup } from './share/stored-share-group.ts'
@@ -53,10 +57,17 @@ export class ShareGroup {
   readonly members: ShareMembership
   readonly #topics: ShareTopics
   readonly #states: ShareStates
+  readonly #retryProgress: RetryProgress
 
   /** The group takes ownership of `stored`, and mutates it. */
-  constructor(groupId: string, stored: StoredShareGroup, ctx: CoordinatorContext) {
+  constructor(
+    groupId: string,
+    stored: StoredShareGroup,
+    retryProgress: RetryProgress,
+    ctx: CoordinatorContext,
+  ) {
     this.groupId = groupId
+    this.#retryProgress = retryProgress
     this.members = new ShareMembership(groupId, stored, ctx)
     this.#topics = new ShareTopics(groupId, stored.topics)
     this.#states = new ShareStates(groupId, stored.partitions)
@@ -126,9 +137,13 @@ export class ShareGroup {
         'GROUP_ID_NOT_FOUND',
         `Group ${this.groupId} has not subscribed to ${name}. A member must join the group with that topic before it fetches.`,
       )
-    const { stateEpoch, state } = this.#states.load(request, newStateEpoch, ctx)
+    const start = startOf(topic, request)
+    const resumes = topic.protocol === 'native' && start.type === 'beginning'
+    const initialState = resumes ? this.#retryProgress.get(request) : null
+    const { stateEpoch, state } = this.#states.load({ ...request, initialState }, newStateEpoch, ctx)
+    this.#retryProgress.put(request, null, ctx)
     const policy = resolveQueuePolicy(name, topic, config)
-    return { stateEpoch, state, start: startOf(topic, request), policy }
+    return { stateEpoch, state, start, policy }
   }
 
   /** Returns the current policy of the partition's topic. */
@@ -179,9 +194,22 @@ export class ShareGroup {
   deleteTopics(names: readonly TopicName[], ctx: CoordinatorContext): ReadonlySet<TopicName> {
     this.requireEmpty('delete its state')
     const deleted = new Set(names.filter((name) => this.#topics.all.has(name)))
+    this.keepRetryProgress([...deleted], ctx)
     this.#states.dropTopics((topicId) => deleted.has(ctx.catalog.byId(topicId)?.name ?? ''), ctx)
     this.#topics.apply(new Map(Array.from(deleted, (name) => [name, null])), ctx)
     return deleted
+  }
+
+  /** Call before the state of these topics is deleted. */
+  keepRetryProgress(names: readonly TopicName[], ctx: CoordinatorContext): void {
+    for (const name of names) {
+      const info = ctx.catalog.byName(name)
+      if (info === null || !isRetryTopicOf(name, this.groupId, this.topicNames)) continue
+      for (const [partition, { key }] of info.partitions.entries()) {
+        const state = this.#states.get(key)?.state
+        if (state) this.#retryProgress.put({ topicId: info.topicId, partition }, state, ctx)
+      }
+    }
   }
 
   /** Writes the tombstones of all records. The group must not be used afterwards. */
@@ -269,7 +297,7 @@ function addedTopics(known: ShareMemberMetadata | undefined, topics: readonly To
 /** The error is retriable, because a topic that the worker has just created may not be in this broker's metadata yet. */
 function requireDeadLetterTopic(name: TopicName, catalog: TopicCatalog): void {
   if (catalog.byName(checkTopicName(name)) !== null) return
-  const detail = `The dead-letter topic ${name} does not exist. Create it: vltava topic create ${name}`
+  const detail = `The dead-letter topic ${name} does not exist. Create it: vltava topic create ${operand(name)}`
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
 }
 

@@ -19,6 +19,8 @@ import { setOrDelete } from './share/stored-share-group.ts'
 export interface ShareStateLoad extends TopicPartition {
   readonly leaderEpoch: LeaderEpoch
   readonly sequence: number
+  /** For a partition that has no state yet. */
+  readonly initialState?: ShareState | null
 }
 
 export interface ShareStateWrite extends TopicPartition {
@@ -69,7 +71,7 @@ export class ShareStates {
       )
     this.requireSpaceFor([request], ctx)
     const epochs = { stateEpoch: newStateEpoch(), leaderEpoch, loadSequence: sequence, writeSequence: -1 }
-    const loaded = { ...epochs, state: before.state }
+    const loaded = { ...epochs, state: before.state ?? request.initialState ?? null }
     this.#put(request, loaded, ctx)
     return loaded
   }

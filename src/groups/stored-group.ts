@@ -1,4 +1,5 @@
-import type { PartitionIndex, TopicName } from '../model/ids.ts'
+import { type PartitionIndex, type PartitionKey, partitionKey, type TopicName } from '../model/ids.ts'
+import type { ShareState } from '../model/queues/share-state.ts'
 import type {
   ClassicGeneration,
   CommittedOffset,
@@ -22,12 +23,14 @@ export class StoredGroup {
   readonly offsets = new Map<TopicName, Map<PartitionIndex, CommittedOffset>>()
   pendingOffsets: PendingOffsets | null = null
   share: StoredShareGroup | null = null
+  retryProgress: Map<PartitionKey, ShareState> | null = null
 
   get isDeleted(): boolean {
     const entries =
       this.members.size +
       this.assignments.size +
       this.offsets.size +
+      (this.retryProgress?.size ?? 0) +
       (this.pendingOffsets?.partitionCount ?? 0)
     return this.epoch === null && this.classicGeneration === null && entries === 0 && this.share === null
   }
@@ -58,6 +61,9 @@ export class StoredGroup {
       this.share ??= new StoredShareGroup()
       this.share.replay(record, timestampMs)
       if (this.share.isDeleted) this.share = null
+    } else if (record.type === 'retry-progress') {
+      this.retryProgress ??= new Map()
+      setOrDelete(this.retryProgress, partitionKey(record.topicId, record.partition), record.value)
     } else if (record.type === 'offset') {
       this.pendingOffsets?.supersede(record)
       this.#setOffset(record, record.value)

@@ -159,6 +159,10 @@ export class GroupCoordinator {
     return this.#shards.forKey(groupId).find(groupId)?.members.find(memberId)
   }
 
+  hasRetryProgress(groupId: string): boolean {
+    return this.#shards.forKey(groupId).find(groupId)?.retryProgress.isEmpty === false
+  }
+
   isMemberReconciled(groupId: string, memberId: string): boolean {
     return this.#shards.find(groupId)?.find(groupId)?.members.isReconciled(memberId) ?? false
   }

@@ -76,6 +76,8 @@ export class GroupShard {
   readonly shareGroups: ShareGroupShard
   readonly #options: GroupShardOptions
   readonly #groups = new Map<string, Group>()
+  /** The groups of which only the progress in retry topics is left. Clients do not see them. */
+  readonly #deletedGroups = new Map<string, Group>()
   readonly #writer: ShardWriter<GroupRecord>
   readonly #memberConnections = new MemberConnectionTracker((groupId, memberId) =>
     this.#onMemberDisconnected(groupId, memberId),
@@ -240,8 +242,9 @@ export class GroupShard {
   }
 
   forEachGroup(operation: Operation<void>): void {
-    if (!this.#options.loader.hasEnded)
-      for (const groupId of this.#groups.keys()) this.#applyNow(groupId, operation)
+    if (this.#options.loader.hasEnded) return
+    for (const groups of [this.#deletedGroups, this.#groups])
+      for (const groupId of groups.keys()) this.#applyNow(groupId, operation)
   }
 
   stop(): void {
@@ -249,7 +252,7 @@ export class GroupShard {
     this.#stabilityWaiters.stop()
     this.#memberConnections.detachAll()
     this.#waitingRequests.rejectAll()
-    for (const group of this.#groups.values()) this.#options.memory.release(group)
+    for (const group of [...this.groups, ...this.#deletedGroups.values()]) this.#options.memory.release(group)
   }
 
   #admitMember(groupId: string, member: MemberIdentity): void {
@@ -318,7 +321,10 @@ export class GroupShard {
 
   #applyNow<T>(groupId: string, operation: Operation<T>): T {
     const ctx = this.#newContext(groupId)
-    const group = this.#groups.get(groupId) ?? new Group(groupId, new StoredGroup(), ctx)
+    const group =
+      this.#groups.get(groupId) ??
+      this.#deletedGroups.get(groupId) ??
+      new Group(groupId, new StoredGroup(), ctx)
     const generation = group.classic?.epoch ?? 0
     const { unstableCount } = group.offsets
     const outcome = operation(group, ctx)
@@ -336,9 +342,12 @@ export class GroupShard {
       this.transactions.onGroupDeleted(groupId)
       environment.log.info('group-deleted', { groupId })
     }
+    const isRemembered = !group.exists && !group.retryProgress.isEmpty
+    if (isRemembered) this.#deletedGroups.set(groupId, group)
+    else this.#deletedGroups.delete(groupId)
     const haveMembersChanged = records.some(({ type }) => type !== 'offset' && type !== 'share-partition')
     // `stop` has already released the memory of a stopped shard.
-    if (group.exists && !loader.tasks.isStopped) memory.update(group, haveMembersChanged)
+    if ((group.exists || isRemembered) && !loader.tasks.isStopped) memory.update(group, haveMembersChanged)
     else memory.release(group)
     this.#writer.write(groupId, records)
     this.#scheduleMemberExpiry(group.members.assignorRunDueMs)

@@ -45,7 +45,10 @@ export function addGroupHandlers(
   })
   router.handle(fetchPositions, async ({ body }) => {
     groups.refuseShareGroup(body.groupId)
-    return { body: { positions: await groups.fetchOffsets(body.groupId, body.topics, body.requireStable) } }
+    // Read first: another member's initial commit may turn that progress into offsets.
+    const hasRetryProgress = groups.hasRetryProgress(body.groupId)
+    const positions = await groups.fetchOffsets(body.groupId, body.topics, body.requireStable)
+    return { body: { positions, hasRetryProgress } }
   })
   router.handle(listGroups, async ({ body }) => ({ body: { groups: await groups.list(body.partition) } }))
   router.handle(describeGroup, async ({ body }) => {

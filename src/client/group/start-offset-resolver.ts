@@ -52,6 +52,8 @@ export class StartOffsetResolver {
    * may succeed although its response is lost.
    */
   readonly #pendingSkipWarnings = new Map<PartitionKey, PartitionStart>()
+  /** Whether the coordinator would move an initial commit past the replays that an earlier group of this name finished. */
+  #hasRetryProgress = false
 
   constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
     this.#context = context
@@ -68,7 +70,8 @@ export class StartOffsetResolver {
     requireStable: boolean,
   ): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
     const committed = await this.#fetchCommittedOffsets(partitions, requireStable)
-    if (this.#context.options.from === 'beginning') return committed
+    const { from, topicsFromBeginning: retryTopics } = this.#context.options
+    if (from === 'beginning' && !(this.#hasRetryProgress && retryTopics.length > 0)) return committed
     const unstarted = new Map(partitions.map(({ topicId, topic }) => [topicId, topic]))
     for (const one of partitions) if (committed.has(partitionKeyOf(one))) unstarted.delete(one.topicId)
     // The matches go first, because a named topic's initial commit would make the group look as if it had started before.
@@ -115,6 +118,7 @@ export class StartOffsetResolver {
     const { body } = await this.#membership.coordinator.sendOnce((connection, timeoutMs) =>
       connection.request(fetchPositions, request, { timeoutMs }),
     )
+    this.#hasRetryProgress ||= body.hasRetryProgress
     return new Map(
       body.positions.map((one) => [
         partitionKeyOf(one),

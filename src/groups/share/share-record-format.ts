@@ -1,5 +1,6 @@
 // The records of share groups in __consumer_offsets (docs/reference/storage-format.md). They are framed like Kafka's, with key
 // types far above those that Kafka has assigned, so that its tools skip them.
+
 import type { Decoder } from '../../kafka-wire/codec/decode.ts'
 import { Encoder, ON_HEAP_BUFFER_MAX_BYTES } from '../../kafka-wire/codec/encode.ts'
 import {
@@ -17,14 +18,22 @@ import {
   uuid,
 } from '../../kafka-wire/codec/types.ts'
 import type { QueueStart } from '../../model/queues/queue-policy.ts'
+import type { ShareState } from '../../model/queues/share-state.ts'
 import type { IsolationLevel } from '../../model/transactions/transaction.ts'
-import type { ShareMemberMetadata, ShareRecord, ShareTopic, StoredSharePartition } from './share-records.ts'
+import type {
+  RetryProgressRecord,
+  ShareMemberMetadata,
+  ShareRecord,
+  ShareTopic,
+  StoredSharePartition,
+} from './share-records.ts'
 
 const KEY_TYPES = {
   'share-group': 1000,
   'share-member': 1001,
   'share-topic': 1002,
   'share-partition': 1003,
+  'retry-progress': 1004,
 } as const
 export const SHARE_VALUE_VERSION = 0
 /** As in Kafka's ListOffsets. */
@@ -59,34 +68,33 @@ const TOPIC_VALUE = struct({
   isolation: int8(),
   startRule: nullable(struct({ topicId: UUID, partitionCount: INT32, timestampMs: INT64 })),
 })
+const STATE = struct({
+  startOffset: INT64,
+  endOffset: INT64,
+  availableCount: INT64,
+  backoffCount: INT64,
+  archivingCount: INT64,
+  snapshot: bytes(),
+})
 const PARTITION_VALUE = struct({
   stateEpoch: INT64,
   leaderEpoch: INT32,
   loadSequence: INT64,
   writeSequence: INT64,
-  state: nullable(
-    struct({
-      startOffset: INT64,
-      endOffset: INT64,
-      availableCount: INT64,
-      backoffCount: INT64,
-      archivingCount: INT64,
-      snapshot: bytes(),
-    }),
-  ),
+  state: nullable(STATE),
 })
 
-export function encodeShareKey(record: ShareRecord): Uint8Array {
+export function encodeShareKey(record: ShareRecord | RetryProgressRecord): Uint8Array {
   const key = new Encoder(ON_HEAP_BUFFER_MAX_BYTES).write(INT16, KEY_TYPES[record.type], 0, false)
   key.write(STRING, record.groupId, 0, false)
   if (record.type === 'share-member') key.write(STRING, record.memberId, 0, false)
   else if (record.type === 'share-topic') key.write(STRING, record.topic, 0, false)
-  else if (record.type === 'share-partition')
+  else if ('topicId' in record)
     key.write(UUID, record.topicId, 0, false).write(INT32, record.partition, 0, false)
   return key.toBytes()
 }
 
-export function encodeShareValue({ type, value }: ShareRecord): Uint8Array | null {
+export function encodeShareValue({ type, value }: ShareRecord | RetryProgressRecord): Uint8Array | null {
   if (value === null) return null
   const version = SHARE_VALUE_VERSION
   const snapshotBytes = type === 'share-partition' ? (value.state?.snapshot.length ?? 0) : 0
@@ -100,6 +108,8 @@ export function encodeShareValue({ type, value }: ShareRecord): Uint8Array | nul
         .toBytes()
     case 'share-topic':
       return writeTopic(encoder, value).toBytes()
+    case 'retry-progress':
+      return encoder.write(STATE, value, version, true).toBytes()
     case 'share-partition':
       return encoder.write(PARTITION_VALUE, value, version, true).toBytes()
   }
@@ -132,7 +142,7 @@ export function decodeShareRecord(
   keyType: number,
   key: Pick<Decoder, 'read'>,
   decodeValue: <T>(read: (body: Decoder) => T) => T | null,
-): ShareRecord | null {
+): ShareRecord | RetryProgressRecord | null {
   switch (keyType) {
     case KEY_TYPES['share-group']:
       return {
@@ -161,6 +171,14 @@ export function decodeShareRecord(
         topicId: key.read(UUID),
         partition: key.read(INT32),
         value: decodeValue(readPartition),
+      }
+    case KEY_TYPES['retry-progress']:
+      return {
+        type: 'retry-progress',
+        groupId: key.read(STRING),
+        topicId: key.read(UUID),
+        partition: key.read(INT32),
+        value: decodeValue((body) => toState(body.read(STATE))),
       }
     default:
       return null
@@ -195,11 +213,12 @@ function readTopic(body: Decoder): ShareTopic {
 
 function readPartition(body: Decoder): StoredSharePartition {
   const { state, ...epochs } = body.read(PARTITION_VALUE)
-  // Copy the snapshot, so that it does not pin the whole buffer read from the log.
-  return {
-    ...epochs,
-    state: state && { ...state, acquiredCount: 0, snapshot: new Uint8Array(state.snapshot) },
-  }
+  return { ...epochs, state: state && toState(state) }
+}
+
+/** Copies the snapshot, so that it does not pin the whole buffer read from the log. */
+function toState(stored: Omit<ShareState, 'acquiredCount'>): ShareState {
+  return { ...stored, acquiredCount: 0, snapshot: new Uint8Array(stored.snapshot) }
 }
 
 function toTimestamp(start: QueueStart): number {

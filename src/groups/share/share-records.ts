@@ -48,6 +48,13 @@ export type ShareRecord = { readonly groupId: string } & (
   | ({ readonly type: 'share-partition'; readonly value: StoredSharePartition | null } & TopicPartition)
 )
 
+/** The progress that a group of either kind has left in a retry topic. A committed offset is stored as a state that starts there. */
+export interface RetryProgressRecord extends TopicPartition {
+  readonly type: 'retry-progress'
+  readonly groupId: string
+  readonly value: ShareState | null
+}
+
 export function isShareRecord(record: { readonly type: string }): record is ShareRecord {
   return record.type.startsWith('share-')
 }

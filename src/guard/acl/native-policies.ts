@@ -156,11 +156,11 @@ const GROUP_POLICIES: readonly Policy[] = [
   }),
   policy(fetchPositions, ACTIONS.fetchOffsets, async ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))
-    const { positions } = (await serve()).body
+    const { positions, ...rest } = (await serve()).body
     // Fail instead of filtering: a member would treat a hidden offset as missing, and reset it.
     if (body.topics !== null)
       for (const { topicId } of positions) throwIfDenied(permissions.checkById('describe', topicId))
-    return { body: { positions: positions.filter(({ topic }) => permissions.mayDescribe(topic)) } }
+    return { body: { ...rest, positions: positions.filter(({ topic }) => permissions.mayDescribe(topic)) } }
   }),
   policy(listGroups, ACTIONS.anyone, async ({ permissions, serve }) => ({
     body: { groups: (await serve()).body.groups.filter(({ groupId }) => permissions.mayListGroup(groupId)) },

@@ -120,6 +120,8 @@ export const fetchPositions = defineApi({
   response: struct({
     /** Only partitions with a committed offset. Unknown groups and deleted topics have none. */
     positions: committedOffsetsSchema,
+    /** Whether an earlier group of this name left progress in a retry topic. An initial commit for that topic takes it over. */
+    hasRetryProgress: withOmittedFallback(boolean(), false),
   }),
   errors: [...COORDINATOR_ERRORS, 'UNSTABLE_OFFSET_COMMIT'],
 })
