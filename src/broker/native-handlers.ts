@@ -5,7 +5,7 @@ import { type NodeId, partitionKey } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
 import type { AnyApi } from '../protocol/api.ts'
 import { clusterMetadata } from '../protocol/cluster-metadata.ts'
-import { alterConfigs, describeConfigs } from '../protocol/configs.ts'
+import { alterConfigs, describeConfigs, listGroupConfigs } from '../protocol/configs.ts'
 import { deleteRecords } from '../protocol/delete-records.ts'
 import { describeReplicas } from '../protocol/describe-replicas.ts'
 import { fetch, read } from '../protocol/fetch.ts'
@@ -34,6 +34,7 @@ import type { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
 import { checkDeadLetterConfig } from './groups/dead-letter-config.ts'
 import { ClientAddresses } from './requests/client-addresses.ts'
 import { describeCluster } from './requests/describe-cluster.ts'
+import { groupConfigsPage } from './requests/describe-configs.ts'
 import { handleDescribeLogEnds } from './requests/describe-log-ends.ts'
 import type { LagMeter } from './requests/lag-meter.ts'
 import type { CompactionPeers } from './upkeep/compaction-peers.ts'
@@ -90,6 +91,10 @@ function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOpt
     return { body: addressesFor(connection).inMetadata(metadata) }
   })
   router.handle(describePermissions, permissionsHandler(services.guard.authorizer))
+  router.handle(listGroupConfigs, ({ body }) => {
+    options.requireMetadata()
+    return { body: groupConfigsPage(services.image, body.after) }
+  })
   router.handle(describeConfigs, ({ body }) => ({ body: services.describeConfigs(body) }))
 }
 

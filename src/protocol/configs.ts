@@ -100,3 +100,34 @@ export const describeConfigs = defineApi({
   }),
   errors: ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_GROUP_ID', 'INVALID_REQUEST', 'BROKER_FENCED'],
 })
+
+/** About 2 MB at most. */
+export const GROUP_CONFIGS_PAGE_MAX = 1_000
+
+export const listGroupConfigs = defineApi({
+  key: 39,
+  name: 'list-group-configs',
+  effect: 'read',
+  version: 0,
+  caller: 'client',
+  servedBy: 'broker',
+  oneWay: false,
+  doc: 'Lists the configs that are set for groups and queues, without defaults. A page that is not full is the last.',
+  request: struct({
+    /** The last group id of the previous page; empty for the first. */
+    after: text(1_000),
+  }),
+  response: struct({
+    metadataOffset: metadataOffsetSchema,
+    /** Sorted by group id. */
+    groups: list(
+      struct({
+        groupId: text(1_000),
+        /** The names and values. */
+        configs: list(struct({ name: text(200), value: text(1_000) }), 200),
+      }),
+      GROUP_CONFIGS_PAGE_MAX,
+    ),
+  }),
+  errors: ['BROKER_FENCED'],
+})

@@ -312,6 +312,7 @@ describe('router', () => {
         'list-partition-reassignments': client,
         'alter-replication-factor': client,
         'describe-replication-factor': client,
+        'list-group-configs': client,
         'create-partitions': client,
         'describe-quorum': client,
         'add-voter': client,

@@ -16,7 +16,7 @@ import {
   parseBoundedInteger,
 } from '../../metadata/settings/node-settings.ts'
 import { allowedValues, type TopicSetting } from '../../metadata/settings/topic-config-values.ts'
-import { TOPIC_SETTINGS, type TopicSettingName } from '../../metadata/settings/topic-configs.ts'
+import { TOPIC_SETTINGS, type TopicSettingName, toConfigList } from '../../metadata/settings/topic-configs.ts'
 import {
   builtInReplicationFactor,
   isTopicDefault,
@@ -35,7 +35,11 @@ import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { describeConfigs } from '../../protocol/configs.ts'
+import {
+  type describeConfigs,
+  GROUP_CONFIGS_PAGE_MAX,
+  type listGroupConfigs,
+} from '../../protocol/configs.ts'
 
 type Request = RequestOf<typeof describeConfigs>
 type Response = ResponseOf<typeof describeConfigs>
@@ -93,6 +97,18 @@ export function topicConfigEntries(
       hasEffect: row.inert === undefined,
     }
   })
+}
+
+export function groupConfigsPage(
+  { metadataOffset, groupConfigs }: ClusterImage,
+  after: string,
+): ResponseOf<typeof listGroupConfigs> {
+  const groups = [...groupConfigs.keys()]
+    .filter((groupId) => groupId > after)
+    .sort()
+    .slice(0, GROUP_CONFIGS_PAGE_MAX)
+    .map((groupId) => ({ groupId, configs: toConfigList(groupConfigs.get(groupId)!) }))
+  return { metadataOffset, groups }
 }
 
 /** Any group can be described, because its configs may be set before it exists. */

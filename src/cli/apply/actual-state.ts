@@ -28,6 +28,7 @@ export interface ActualTopic {
 /** A section that the caller may not read, or that the broker's release lacks. */
 export interface Unreadable {
   readonly reason: string
+  readonly isUnsupported?: true
 }
 
 export interface ActualState {
@@ -40,11 +41,13 @@ export interface ActualState {
   readonly brokerSettings: Configs | Unreadable
   /** The topic defaults that apply where `brokerSettings` has none or is unreadable, by their broker names. */
   readonly fallbackTopicDefaults: Configs
+  /** The groups and queues that have configs, by name. */
+  readonly groups: ReadonlyMap<string, Configs> | Unreadable
   readonly acls: readonly Acl[] | Unreadable
   readonly quotas: readonly Quota[] | Unreadable
   /** The names of the SCRAM users, whose quotas are never taken for those of a certificate subject. */
   readonly users: ReadonlySet<string>
-  /** If they are enforced, they cover the topics of the cluster and of the file. */
+  /** If they are enforced, they cover the topics and groups of the cluster and of the file. */
   readonly permissions: Permissions
 }
 

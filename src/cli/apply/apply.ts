@@ -72,7 +72,10 @@ export function addApplyCommand(command: Command, terminal: Terminal, run: RunAc
       "delete this topic, even if it is a worker's dead-letter or retry topic; may be repeated",
       collectRepeatedOption,
     )
-    .option('--allow-mass-delete', 'let --prune delete more than half of the topics, ACLs or quotas')
+    .option(
+      '--allow-mass-delete',
+      'let --prune delete more than half of the topics, group configs, ACLs or quotas',
+    )
     .option('--allow-fewer-replicas', 'let the file lower the replication factor of topics')
     .option('--yes', 'confirm that pruning deletes records permanently; required without a terminal')
     .option('--json', 'print one JSON object')
@@ -104,7 +107,11 @@ async function apply(options: ApplyOptions, terminal: Terminal): Promise<number>
   }
   return await withClient(options, terminal, async ({ admin }) => {
     const makePlan = async (): Promise<Plan> => {
-      const actual = await fetchState(admin, desired.topics?.map(({ name }) => name) ?? [])
+      const actual = await fetchState(
+        admin,
+        desired.topics?.map(({ name }) => name) ?? [],
+        desired.groups?.map(({ name }) => name),
+      )
       const plan = planChanges(desired, actual, planOptions)
       return {
         ...plan,

@@ -4,7 +4,14 @@ import type { QuotaEntity } from '../../model/quotas.ts'
 import type { Problem } from './desired-state.ts'
 
 /** What `--prune` can delete. `configs` are the overrides of the topics that the file lists. */
-export const PRUNE_KINDS = ['topics', 'configs', 'acls', 'quotas', 'broker-settings'] as const
+export const PRUNE_KINDS = [
+  'topics',
+  'configs',
+  'group-configs',
+  'acls',
+  'quotas',
+  'broker-settings',
+] as const
 export type PruneKind = (typeof PRUNE_KINDS)[number]
 
 export interface PlanOptions {
@@ -56,6 +63,11 @@ export type Change = { readonly warnings: readonly string[] } & (
       readonly from: number
       readonly to: number
     }
+  | {
+      readonly action: 'alter-group-configs'
+      readonly group: string
+      readonly configs: readonly ValueChange[]
+    }
   | { readonly action: 'delete-topic'; readonly topic: string }
   | {
       readonly action: 'alter-quotas'
@@ -74,6 +86,7 @@ export type Change = { readonly warnings: readonly string[] } & (
 export type Extra =
   | { readonly kind: 'topics'; readonly topic: string; readonly isProtected: boolean }
   | { readonly kind: 'configs'; readonly topic: string; readonly name: string; readonly value: string }
+  | { readonly kind: 'group-configs'; readonly group: string; readonly name: string; readonly value: string }
   | { readonly kind: 'acls'; readonly acl: Acl }
   | { readonly kind: 'quotas'; readonly entity: QuotaEntity; readonly name: string; readonly value: number }
   | { readonly kind: 'broker-settings'; readonly name: string; readonly value: string }

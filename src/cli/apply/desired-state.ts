@@ -3,7 +3,7 @@ import type { Acl } from '../../model/acls.ts'
 import type { Quota } from '../../model/quotas.ts'
 
 /** The top-level keys of the file. */
-export const SECTIONS = ['brokerSettings', 'topics', 'acls', 'quotas'] as const
+export const SECTIONS = ['brokerSettings', 'topics', 'groups', 'acls', 'quotas'] as const
 export type Section = (typeof SECTIONS)[number]
 
 export interface Located<Value> {
@@ -23,10 +23,18 @@ export interface DesiredTopic {
   readonly configs: DesiredConfigs
 }
 
+/** A consumer group or a queue. */
+export interface DesiredGroup {
+  readonly name: string
+  readonly line: number
+  readonly configs: DesiredConfigs
+}
+
 /** A section is null if the file omits it or leaves it blank. */
 export interface DesiredState {
   readonly brokerSettings: DesiredConfigs | null
   readonly topics: readonly DesiredTopic[] | null
+  readonly groups: readonly DesiredGroup[] | null
   readonly acls: readonly Located<Acl>[] | null
   readonly quotas: readonly Located<Quota>[] | null
 }

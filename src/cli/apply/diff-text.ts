@@ -60,6 +60,8 @@ export function changeLines(change: Change): readonly string[] {
           valueLine(config, topicConfigText, defaultText(config.name, change.defaults?.[config.name])),
         ),
       ]
+    case 'alter-group-configs':
+      return [`~ group ${change.group}`, ...change.configs.map((config) => valueLine(config, configText))]
     case 'delete-topic':
       return [`- topic ${change.topic}`]
     case 'alter-quotas':
@@ -96,6 +98,8 @@ function extraText(extra: Extra): string {
       return `topic ${extra.topic}${extra.isProtected ? " (a worker's topic, which only --prune-topic deletes)" : ''}`
     case 'configs':
       return `topic ${extra.topic}, ${extra.name}: ${configText(extra.name, extra.value)}`
+    case 'group-configs':
+      return `group ${extra.group}, ${extra.name}: ${configText(extra.name, extra.value)}`
     case 'acls':
       return aclText(extra.acl)
     case 'quotas':

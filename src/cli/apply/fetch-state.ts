@@ -23,8 +23,12 @@ import {
 
 type Placement = Pick<PartitionView, 'replicas' | 'observers'>
 
-/** @param listedTopics topics that may not exist, but whose permissions are needed */
-export async function fetchState(admin: Admin, listedTopics: readonly string[]): Promise<ActualState> {
+/** The listed topics and groups may not exist, but their permissions are needed. */
+export async function fetchState(
+  admin: Admin,
+  listedTopics: readonly string[],
+  listedGroups?: readonly string[],
+): Promise<ActualState> {
   const metadata = await admin.surveys.metadata()
   if (metadata.controllerId === null)
     throw new VltavaError(
@@ -35,31 +39,20 @@ export async function fetchState(admin: Admin, listedTopics: readonly string[]):
   const permissions = await fetchPermissions(admin, [
     ...new Set([...visible.map(({ name }) => name), ...listedTopics]),
   ])
-  const readIfAllowed = async <Content>(
-    operation: AclOperation,
-    read: () => Promise<Content>,
-  ): Promise<Content | Unreadable> => {
-    if (!permissions.cluster.includes(operation))
-      return {
-        reason: `${permissions.principal} lacks the permission "${operation}" on the cluster. Ask an administrator for it, or skip the section with --only.`,
-      }
-    try {
-      return await read()
-    } catch (error) {
-      if (!(error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION')) throw error
-      return {
-        reason:
-          'A node runs a release that lacks this feature. Finish the upgrade, or skip the section with --only.',
-      }
-    }
-  }
-  const [settings, acls, quotas, users, reassignments] = await Promise.all([
-    readIfAllowed('describe-configs', () => admin.brokers.describeConfigs(null)),
-    readIfAllowed('describe', () => admin.acls.list()),
-    readIfAllowed('describe-configs', () => admin.quotas.describe()),
-    readIfAllowed('describe', () => admin.users.list()),
-    readIfAllowed('describe', () => admin.listReassignments()),
+  const [settings, groups, acls, quotas, users, reassignments] = await Promise.all([
+    readIfAllowed(permissions, 'describe-configs', () => admin.brokers.describeConfigs(null)),
+    readIfAllowed(permissions, 'describe', () =>
+      readIfAllowed(permissions, 'describe-configs', () => admin.groups.listConfigs()),
+    ),
+    readIfAllowed(permissions, 'describe', () => admin.acls.list()),
+    readIfAllowed(permissions, 'describe-configs', () => admin.quotas.describe()),
+    readIfAllowed(permissions, 'describe', () => admin.users.list()),
+    readIfAllowed(permissions, 'describe', () => admin.listReassignments()),
   ])
+  const groupPermissions =
+    listedGroups === undefined || isUnreadable(groups) || !permissions.isEnforced
+      ? []
+      : await permissionsInParts(admin, 'groups', [...new Set([...groups.keys(), ...listedGroups])])
   const settle = isUnreadable(reassignments)
     ? (_topic: string, partition: PartitionView): Placement => partition
     : settledPlacements(reassignments, await admin.surveys.metadata())
@@ -85,10 +78,32 @@ export async function fetchState(admin: Admin, listedTopics: readonly string[]):
           visible.find(({ name }) => mayOnTopic(permissions, 'describe-configs', name))?.name,
         )
       : staticDefaults(settings),
+    groups,
     acls,
     quotas,
     users: new Set(isUnreadable(users) ? [] : users.map(({ name }) => name)),
-    permissions,
+    permissions: { ...permissions, groups: new Map(groupPermissions.flatMap((part) => [...part.groups])) },
+  }
+}
+
+async function readIfAllowed<Content>(
+  permissions: Permissions,
+  operation: AclOperation,
+  read: () => Promise<Content>,
+): Promise<Content | Unreadable> {
+  if (!permissions.cluster.includes(operation))
+    return {
+      reason: `${permissions.principal} lacks the permission "${operation}" on the cluster. Ask an administrator for it, or skip the section with --only.`,
+    }
+  try {
+    return await read()
+  } catch (error) {
+    if (!(error instanceof VltavaError && error.code === 'UNSUPPORTED_VERSION')) throw error
+    return {
+      isUnsupported: true,
+      reason:
+        'A node runs a release that lacks this feature. Finish the upgrade, or skip the section with --only.',
+    }
   }
 }
 
@@ -139,14 +154,23 @@ function settledPlacements(
 
 async function fetchPermissions(admin: Admin, names: readonly string[]): Promise<Permissions> {
   const general = await admin.permissions()
-  const parts: Permissions[] = []
-  for (let i = 0; general.isEnforced && i < names.length; i += PERMISSION_QUERY_RESOURCES_MAX)
-    parts.push(await admin.permissions({ topics: names.slice(i, i + PERMISSION_QUERY_RESOURCES_MAX) }))
+  const parts = general.isEnforced ? await permissionsInParts(admin, 'topics', names) : []
   return {
     ...general,
     topics: new Map(parts.flatMap(({ topics }) => [...topics])),
     deletableThroughCluster: parts.flatMap((part) => part.deletableThroughCluster ?? []),
   }
+}
+
+async function permissionsInParts(
+  admin: Admin,
+  kind: 'topics' | 'groups',
+  names: readonly string[],
+): Promise<readonly Permissions[]> {
+  const parts: Permissions[] = []
+  for (let i = 0; i < names.length; i += PERMISSION_QUERY_RESOURCES_MAX)
+    parts.push(await admin.permissions({ [kind]: names.slice(i, i + PERMISSION_QUERY_RESOURCES_MAX) }))
+  return parts
 }
 
 function distinctReplicaCounts(

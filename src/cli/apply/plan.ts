@@ -11,12 +11,14 @@ import { type Change, diffValues, type Plan, type PlanOptions, type PruneKind } 
 import { type DesiredConfigs, type DesiredState, plainConfigs, type Section } from './desired-state.ts'
 import { planAcls } from './plan-acls.ts'
 import { checkNewDefaults } from './plan-defaults.ts'
+import { planGroups } from './plan-groups.ts'
 import { planQuotas } from './plan-quotas.ts'
 import { isWorkerTopic, planTopics } from './plan-topics.ts'
 
 export const SECTION_BY_PRUNE_KIND: Readonly<Record<PruneKind, Section>> = {
   topics: 'topics',
   configs: 'topics',
+  'group-configs': 'groups',
   acls: 'acls',
   quotas: 'quotas',
   'broker-settings': 'brokerSettings',
@@ -46,7 +48,7 @@ export function planChanges(desired: DesiredState, actual: ActualState, options:
       refuse(`The section ${section} cannot be compared with the cluster: ${content.reason}`)
     return false
   }
-  const { brokerSettings, acls, quotas, permissions } = actual
+  const { brokerSettings, groups, acls, quotas, permissions } = actual
   if (isReadable('brokerSettings', brokerSettings))
     planBrokerSettings(
       plan,
@@ -56,6 +58,8 @@ export function planChanges(desired: DesiredState, actual: ActualState, options:
     )
   planTopics(plan, desired.topics ?? [], actual, { ...options, prune })
   checkNewDefaults(plan, actual)
+  if (isReadable('groups', groups))
+    planGroups(plan, desired.groups ?? [], { groups, permissions }, prune.includes('group-configs'))
   if (isReadable('quotas', quotas))
     planQuotas(plan, desired.quotas ?? [], { quotas, users: actual.users }, prune.includes('quotas'))
   if (isReadable('acls', acls))
@@ -101,6 +105,16 @@ function massDeletions(
       listed: desired.topics?.length,
       existing: actual.topics.filter(({ name }) => !isWorkerTopic(name)).length,
       deleted: count((change) => change.action === 'delete-topic' && !pruneTopics.includes(change.topic)),
+    },
+    {
+      noun: 'group configs',
+      listed: desired.groups?.length,
+      existing: isUnreadable(actual.groups)
+        ? 0
+        : [...actual.groups.values()].reduce((sum, { size }) => sum + size, 0),
+      deleted: changes
+        .flatMap((change) => (change.action === 'alter-group-configs' ? change.configs : []))
+        .filter(({ to }) => to === null).length,
     },
     {
       noun: 'ACLs',

@@ -1,6 +1,7 @@
 // Reads an apply file, and finds every problem that can be found without a cluster.
 
 import { withPlainNumbers } from '../../client/common/config-units.ts'
+import { checkGroupConfigValue, GROUP_CONFIGS } from '../../metadata/settings/group-configs.ts'
 import {
   checkedDynamicName,
   checkedDynamicValue,
@@ -13,12 +14,14 @@ import {
   TOPIC_SETTINGS,
 } from '../../metadata/settings/topic-configs.ts'
 import { TOPIC_DEFAULT_NAMES } from '../../metadata/settings/topic-default-settings.ts'
+import { checkGroupId } from '../../model/group-names.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX } from '../../model/limits.ts'
 import { topicNameValidationError } from '../../model/topic-name.ts'
 import { decodeYaml, REPLACEMENT_CHARACTER } from '../../server/yaml/yaml-syntax.ts'
 import { parseInteger } from '../terminal/text-options.ts'
 import {
   type DesiredConfigs,
+  type DesiredGroup,
   type DesiredState,
   type DesiredTopic,
   EXPORT_FOOTER,
@@ -51,6 +54,14 @@ const TOPIC_CONFIG_RULES: ConfigRules = {
   names: Object.keys(TOPIC_SETTINGS),
   isKnown: isTopicSetting,
   canonicalValue: checkTopicConfigValue,
+}
+
+const GROUP_CONFIG_RULES: ConfigRules = {
+  key: 'configs',
+  example: 'share.delivery.count.limit: 10',
+  names: Object.keys(GROUP_CONFIGS),
+  isKnown: (name) => Object.hasOwn(GROUP_CONFIGS, name),
+  canonicalValue: (name, value) => checkGroupConfigValue(name, value, null),
 }
 
 const BROKER_SETTING_RULES: ConfigRules = {
@@ -105,7 +116,8 @@ function readSections(root: YamlValue, reader: ValueReader): DesiredState | null
   ): Result | null => (value === undefined || value.kind === 'null' ? null : readSection(value, reader))
   const desired = {
     brokerSettings: read(fields.brokerSettings, (value) => readConfigs(value, BROKER_SETTING_RULES, reader)),
-    topics: read(fields.topics, readTopics),
+    topics: read(fields.topics, (value) => readNamedItems(value, 'Topic', readTopic, reader)),
+    groups: read(fields.groups, (value) => readNamedItems(value, 'Group', readGroup, reader)),
     acls: read(fields.acls, readAcls),
     quotas: read(fields.quotas, readQuotas),
   }
@@ -113,16 +125,34 @@ function readSections(root: YamlValue, reader: ValueReader): DesiredState | null
   return isEmpty ? reader.report(null, EMPTY_FILE_MESSAGE) : desired
 }
 
-function readTopics(section: YamlValue, reader: ValueReader): readonly DesiredTopic[] {
-  const topics = new Map<string, DesiredTopic>()
-  for (const item of reader.items(section, 'topics', 'name: orders')) {
-    const topic = readTopic(item, reader)
-    if (topic === null) continue
-    const first = topics.get(topic.name)
-    if (first === undefined) topics.set(topic.name, topic)
-    else reader.report(topic.line, `Topic ${topic.name} is in line ${first.line} already. List it once.`)
+function readNamedItems<Item extends DesiredTopic | DesiredGroup>(
+  section: YamlValue,
+  noun: 'Topic' | 'Group',
+  readItem: (item: YamlValue, reader: ValueReader) => Item | null,
+  reader: ValueReader,
+): readonly Item[] {
+  const items = new Map<string, Item>()
+  for (const value of reader.items(section, `${noun.toLowerCase()}s`, 'name: orders')) {
+    const item = readItem(value, reader)
+    if (item === null) continue
+    const first = items.get(item.name)
+    if (first === undefined) items.set(item.name, item)
+    else reader.report(item.line, `${noun} ${item.name} is in line ${first.line} already. List it once.`)
   }
-  return [...topics.values()]
+  return [...items.values()]
+}
+
+function readGroup(item: YamlValue, reader: ValueReader): DesiredGroup | null {
+  const entries = reader.entries(item, 'A group', 'name: billing')
+  if (entries === null) return null
+  const fields = reader.fields(entries, ['name', 'configs'], (key) =>
+    GROUP_CONFIG_RULES.isKnown(key) ? 'Indent it below "configs:".' : undefined,
+  )
+  const configs = readConfigs(fields.configs, GROUP_CONFIG_RULES, reader)
+  if (fields.name === undefined)
+    return reader.report(item.line, 'This group has no name. Add one, such as "name: billing".')
+  const name = reader.text(fields.name, 'name')
+  return name && reader.check(name.line, () => ({ name: checkGroupId(name.value), line: name.line, configs }))
 }
 
 function readTopic(item: YamlValue, reader: ValueReader): DesiredTopic | null {

@@ -18,6 +18,8 @@ const PHASES: readonly { readonly actions: readonly Change['action'][]; readonly
   // A lower factor may need the new min.insync.replicas.
   { actions: ['alter-replication-factor'], concurrency: REQUESTS_AT_ONCE },
   { actions: ['delete-topic'], concurrency: REQUESTS_AT_ONCE },
+  // A group's dead-letter topic must exist by now.
+  { actions: ['alter-group-configs'], concurrency: REQUESTS_AT_ONCE },
   { actions: ['alter-quotas'], concurrency: REQUESTS_AT_ONCE },
   { actions: ['add-acl', 'remove-acl'], concurrency: 1 },
 ]
@@ -90,6 +92,8 @@ function send(admin: Admin, request: readonly Change[]): Promise<unknown> {
       return admin.alterReplicationFactor({ topic: change.topic, replicationFactor: change.to })
     case 'alter-configs':
       return admin.alterConfigs({ topic: change.topic, ...toAlteration(change.configs) })
+    case 'alter-group-configs':
+      return admin.groups.alterConfigs({ group: change.group, ...toAlteration(change.configs) })
     case 'delete-topic':
       return admin.deleteTopic(change.topic)
     case 'alter-quotas':

@@ -47,7 +47,9 @@ export function writeApplyFile(
     write: (content: Content) => unknown,
   ): unknown => {
     if (!isUnreadable(content)) return write(content)
-    omissions.push(`The section ${section} is missing: ${content.reason}`)
+    // Scripts export clusters of a release that cannot list group configs, and must not fail there.
+    const notes = section === 'groups' && content.isUnsupported ? warnings : omissions
+    notes.push(`The section ${section} is missing: ${content.reason}`)
     return undefined
   }
   const writers: Readonly<Record<Section, () => unknown>> = {
@@ -56,6 +58,7 @@ export function writeApplyFile(
         configEntries(new Map([...settings].filter(([name]) => !THROTTLE_SETTINGS.includes(name)))),
       ),
     topics: () => topicEntries(actual, { omissions, warnings }),
+    groups: () => readable('groups', actual.groups, groupEntries),
     acls: () => readable('acls', actual.acls, aclEntries),
     quotas: () => readable('quotas', actual.quotas, quotaEntries),
   }
@@ -144,6 +147,13 @@ function topicEntry(
     ...(observers > 0 && { observers }),
     ...(configs.size > 0 && { configs: configEntries(configs) }),
   }
+}
+
+function groupEntries(groups: ReadonlyMap<string, Configs>): readonly object[] {
+  return sortedBy([...groups], ([name]) => name).map(([name, configs]) => ({
+    name,
+    configs: configEntries(configs),
+  }))
 }
 
 function configEntries(configs: Configs): object {

@@ -2,7 +2,12 @@ import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
-import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
+import {
+  alterConfigs,
+  describeConfigs,
+  GROUP_CONFIGS_PAGE_MAX,
+  listGroupConfigs,
+} from '../../protocol/configs.ts'
 import type { Call, RequestBody, Route } from '../cluster/call.ts'
 import { ANY_BROKER, CONTROLLER } from '../cluster/routes.ts'
 import { withPlainNumbers } from '../common/config-units.ts'
@@ -127,6 +132,24 @@ export function fetchConfigs(
     call.view.rejectStaleMetadata(response)
     return response.configs
   })
+}
+
+export async function fetchGroupConfigs(
+  call: Call,
+): Promise<ReadonlyMap<string, ReadonlyMap<string, string>>> {
+  const all = new Map<string, ReadonlyMap<string, string>>()
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const request: RequestOf<typeof listGroupConfigs> = { after }
+    const groups = await call.exchange(ANY_BROKER, async ({ send }) => {
+      const response = await send(listGroupConfigs, request)
+      call.view.rejectStaleMetadata(response)
+      return response.groups
+    })
+    for (const { groupId, configs } of groups)
+      all.set(groupId, new Map(configs.map(({ name, value }) => [name, value])))
+    after = groups[GROUP_CONFIGS_PAGE_MAX - 1]?.groupId
+  }
+  return all
 }
 
 export async function changeConfigs(

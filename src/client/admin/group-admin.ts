@@ -18,6 +18,7 @@ import {
   type ConfigDescription,
   changeConfigs,
   fetchConfigs,
+  fetchGroupConfigs,
   requireGroupId,
   resolveAlterGroupConfigs,
 } from './config-calls.ts'
@@ -146,6 +147,15 @@ export class GroupAdmin {
     const name = requireGroupId(group, 'groups.describeConfigs')
     const call = startCall(this.#context, options, 'groups.describeConfigs')
     return fetchConfigs(call, { resource: 'group', name })
+  }
+
+  /**
+   * Lists the configs that are set for any group or queue, by group name and without defaults.
+   * @throws VltavaError CLUSTER_AUTHORIZATION_FAILED without `describe` and `describe-configs` on the cluster; UNSUPPORTED_VERSION
+   * if the broker's release cannot list them
+   */
+  async listConfigs(options: TimeoutOptions = {}): Promise<ReadonlyMap<string, ReadonlyMap<string, string>>> {
+    return await fetchGroupConfigs(startCall(this.#context, options, 'groups.listConfigs'))
   }
 
   /**

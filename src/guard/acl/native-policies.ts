@@ -4,7 +4,7 @@ import { concatBytes } from '../../base/bytes.ts'
 import type { AnyApi } from '../../protocol/api.ts'
 import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts'
 import { clusterMetadata, PRODUCER_CONFIGS } from '../../protocol/cluster-metadata.ts'
-import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
+import { alterConfigs, describeConfigs, listGroupConfigs } from '../../protocol/configs.ts'
 import { deleteRecords } from '../../protocol/delete-records.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
@@ -219,7 +219,7 @@ const CLUSTER_POLICIES: readonly Policy[] = [
   ]),
   ...policiesWithoutTarget(ACTIONS.describeQuotas, [describeQuotas]),
   ...policiesWithoutTarget(ACTIONS.alterQuotas, [alterQuotas]),
-  ...policiesWithoutTarget(ACTIONS.readMetadataLog, [readMetadataLog]),
+  ...policiesWithoutTarget(ACTIONS.readMetadataLog, [readMetadataLog, listGroupConfigs]),
 ]
 
 const STATS_POLICIES: readonly Policy[] = [

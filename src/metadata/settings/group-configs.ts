@@ -86,15 +86,18 @@ export function nodeSettingOfGroupConfig(name: string): `group.${OverridingConfi
   return isOverridingConfig(name) ? `group.${name}` : null
 }
 
-/** @throws VltavaError INVALID_CONFIG for an unknown name */
-export function groupConfigSpec(name: string, bounds: GroupConfigBounds): GroupConfigSpec {
+/**
+ * @param bounds null where the controllers' settings are not known
+ * @throws VltavaError INVALID_CONFIG for an unknown name
+ */
+export function groupConfigSpec(name: string, bounds: GroupConfigBounds | null): GroupConfigSpec {
   const spec = Object.hasOwn(GROUP_CONFIGS, name) ? GROUP_CONFIGS[name] : undefined
   if (spec === undefined)
     throw new VltavaError(
       'INVALID_CONFIG',
       `Unknown group config ${JSON.stringify(name.slice(0, 200))}. Consumer groups have ${OVERRIDING_CONFIG_NAMES.filter((known) => known.startsWith('consumer.')).join(', ')}. To list all, run: vltava config describe --group NAME`,
     )
-  if (spec.type !== 'integer' || !isOverridingConfig(name)) return spec
+  if (bounds === null || spec.type !== 'integer' || !isOverridingConfig(name)) return spec
   const [min, max] = OVERRIDING_CONFIGS[name].bounds
   return { ...spec, min: bounds[min], max: bounds[max] }
 }
@@ -108,7 +111,7 @@ export function allowedGroupConfigValues(spec: GroupConfigSpec): string {
  * Validates one value and returns its canonical form.
  * @throws VltavaError INVALID_CONFIG for an unknown name, or a value that is not allowed
  */
-export function checkGroupConfigValue(name: string, given: string, bounds: GroupConfigBounds): string {
+export function checkGroupConfigValue(name: string, given: string, bounds: GroupConfigBounds | null): string {
   const spec = groupConfigSpec(name, bounds)
   const value = given.trim()
   const checked = spec.type === 'text' ? spec.pattern.regex.exec(value)?.[0] : canonicalValue(spec, value)

@@ -11,7 +11,7 @@ import type { GroupConfigSpec } from './inert-group-configs.ts'
 import type { ComponentSettings } from './node-settings.ts'
 import type { ConfigMap } from './topic-configs.ts'
 
-const DEAD_LETTER_TOPIC_CONFIG = 'errors.deadletterqueue.topic.name'
+export const DEAD_LETTER_TOPIC_CONFIG = 'errors.deadletterqueue.topic.name'
 const DEAD_LETTER_COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 
 const ENABLED = { type: 'choice', values: ['false', 'true'], default: 'true' } as const

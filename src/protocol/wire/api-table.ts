@@ -5,7 +5,7 @@ import type { AnyApi } from '../api.ts'
 import { brokerHeartbeat, fetchMetadata, fetchSnapshot, registerBroker } from '../broker-lifecycle.ts'
 import { cordonBroker, unregisterBroker } from '../broker-removal.ts'
 import { clusterMetadata, metadataChanged } from '../cluster-metadata.ts'
-import { alterConfigs, describeConfigs } from '../configs.ts'
+import { alterConfigs, describeConfigs, listGroupConfigs } from '../configs.ts'
 import { deleteRecords } from '../delete-records.ts'
 import { describeReplicas } from '../describe-replicas.ts'
 import { electLeaders } from '../elect-leaders.ts'
@@ -89,6 +89,7 @@ export const APIS: readonly AnyApi[] = [
   describePermissions,
   readMetadataLog,
   describeReplicas,
+  listGroupConfigs,
   changeReplicaRole,
   describeReplicationFactor,
   alterPartitionReassignments,

@@ -53,8 +53,10 @@ const ends = (code: number, text: RegExp): object => ({ code, text: expect.strin
 const topicNames = async (): Promise<string> => (await vltava('topic list')).text.trim().replaceAll('\n', ' ')
 
 async function emptyCluster(): Promise<void> {
-  const file = 'brokerSettings: {}\ntopics: []\nacls: []\nquotas: []'
-  expect(await apply(file, `${PRUNE_ALL} --prune-topic dlq.a.b --allow-mass-delete --yes`)).toMatchObject({
+  const file = 'brokerSettings: {}\ntopics: []\ngroups: []\nacls: []\nquotas: []'
+  expect(
+    await apply(file, `${PRUNE_ALL},group-configs --prune-topic dlq.a.b --allow-mass-delete --yes`),
+  ).toMatchObject({
     code: 0,
   })
 }
@@ -260,5 +262,49 @@ describe('vltava export', () => {
     expect([lstatSync(link).isSymbolicLink(), statSync(target).mode & 0o777]).toEqual([true, 0o640])
     expect(readdirSync(directory).filter((name) => name.startsWith('.'))).toEqual([])
     expect(await vltava(`export -o ${directory}`)).toEqual(ends(1, /cannot be written/))
+  })
+})
+
+describe('group configs', () => {
+  const GROUPS = `
+topics: [{ name: 1e-3, configs: { errors.deadletterqueue.group.enable: true } }]
+groups:
+  - { name: 1.10, configs: { consumer.session.timeout.ms: 50s } }
+  - { name: senders, configs: { share.delivery.count.limit: 7, errors.deadletterqueue.topic.name: 1e-3 } }
+`
+  const stored = async () =>
+    [...(await cluster.client().admin.groups.listConfigs())].map(([name, configs]) => [
+      name,
+      Object.fromEntries(configs),
+    ])
+
+  it('exported, and applied to an empty cluster -> the same, with the dead-letter topic first', async () => {
+    expect(await apply(GROUPS)).toEqual(
+      ends(0, /~ group 1.10\n +consumer.session.timeout.ms: \(not set\) -> 50s/),
+    )
+    const { text } = await vltava('export')
+    expect(await apply(text, '--check --prune group-configs')).toEqual(ends(0, /Nothing to change/))
+    await emptyCluster()
+    expect(await stored()).toEqual([])
+    await apply(text)
+    expect(await stored()).toEqual([
+      ['1.10', { 'consumer.session.timeout.ms': '50000' }],
+      ['senders', { 'share.delivery.count.limit': '7', 'errors.deadletterqueue.topic.name': '1e-3' }],
+    ])
+  })
+
+  it('the file lacks them -> kept, unless they are pruned on purpose', async () => {
+    await apply(GROUPS)
+    expect(await apply('groups: []')).toEqual(ends(0, /kept \(see --prune group-configs\)/))
+    expect(await apply('groups: []', '--prune group-configs')).toEqual(ends(2, /3 of the 3 group configs/))
+    expect(await stored()).toHaveLength(2)
+  })
+
+  it('without the permissions -> no export, and no change', async () => {
+    expect(await vltava('export --only groups', as('team'))).toEqual(ends(1, /The section groups is missing/))
+    await apply('acls: [{ allow: team, operation: [describe, describe-configs], cluster: true }]')
+    expect(await apply(GROUPS, '--only groups', as('team'))).toEqual(
+      ends(2, /"alter-configs" on group senders/),
+    )
   })
 })

@@ -30,6 +30,7 @@ export const EMPTY_CLUSTER: ActualState = {
   mayHideTopics: false,
   brokerSettings: new Map(),
   fallbackTopicDefaults: new Map(),
+  groups: new Map(),
   acls: [],
   quotas: [],
   users: new Set(),

@@ -42,6 +42,7 @@ describe('writing an apply file', () => {
           configs:
             retention.ms: 1d
             segment.bytes: 64MiB
+      groups: []
       acls:
         - deny: "*"
           host: 10.0.0.7

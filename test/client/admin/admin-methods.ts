@@ -31,6 +31,7 @@ export const READS: Readonly<Record<string, Call>> = {
   'cluster.health': ({ cluster }, options) => cluster.health(options),
   'cluster.planBalance': ({ cluster }, options) => cluster.planBalance(options),
   'groups.describe': ({ groups }, options) => groups.describe('g', options),
+  'groups.listConfigs': ({ groups }, options) => groups.listConfigs(options),
   'groups.describeConfigs': ({ groups }, options) => groups.describeConfigs('g', options),
   'groups.list': ({ groups }, options) => groups.list(options),
   'queues.describe': ({ queues }, options) => queues.describe('q', options),

@@ -46,7 +46,7 @@ export async function problemsOfYaml(sample: Sample): Promise<readonly string[]>
   const error = documents.flatMap(({ errors }) => errors)[0]
   if (error !== undefined) return [problemAt(sample, lineAt(error.pos[0]), error.message)]
   if (isNodeConfig(documents[0]?.toJS())) return await problemsOfNodeConfig(sample)
-  if (/^(?:brokerSettings|topics|acls|quotas):$/m.test(sample.text)) {
+  if (/^(?:brokerSettings|topics|acls|quotas):$|^groups:\n.*\n +configs:/m.test(sample.text)) {
     const read = readApplyFile(Buffer.from(sample.text))
     return 'problems' in read
       ? read.problems.map(({ line, message }) => problemAt(sample, (line ?? 1) - 1, message))

@@ -205,6 +205,7 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['describe-replication-factor', ['describe cluster'], { topic: 'missing', replicationFactor: 1 }],
   ['list-partition-reassignments', ['describe cluster'], {}],
   ['read-metadata-log', ['describe cluster', 'describe-configs cluster'], { fromOffset: 0, maxBytes: 1 }],
+  ['list-group-configs', ['describe cluster', 'describe-configs cluster'], { after: '' }],
   ['survey-broker', ['describe cluster'], {}],
   ['survey-problems', ['describe cluster'], { waitMs: 0, isRelayed: false }],
   ['survey-topics', [], { knownOffset: null }],

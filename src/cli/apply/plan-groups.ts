@@ -1,0 +1,37 @@
+import type { Permissions } from '../../client/admin/permissions.ts'
+import { DEAD_LETTER_TOPIC_CONFIG } from '../../metadata/settings/share-group-configs.ts'
+import type { Configs } from './actual-state.ts'
+import { diffValues, type Plan } from './changes.ts'
+import { type DesiredGroup, plainConfigs } from './desired-state.ts'
+
+/** Plans only configs. The groups themselves, with their offsets, are neither created nor deleted. */
+export function planGroups(
+  plan: Plan,
+  desired: readonly DesiredGroup[],
+  {
+    groups,
+    permissions,
+  }: { readonly groups: ReadonlyMap<string, Configs>; readonly permissions: Permissions },
+  prunes: boolean,
+): void {
+  const listed = new Map(desired.map((group) => [group.name, group]))
+  for (const group of new Set([...listed.keys(), ...groups.keys()])) {
+    const wanted = listed.get(group)
+    const { changed, kept } = diffValues(
+      plainConfigs(wanted?.configs ?? new Map()),
+      groups.get(group) ?? new Map<string, string>(),
+      prunes,
+    )
+    for (const config of kept) plan.extras.push({ kind: 'group-configs', group, ...config })
+    if (changed.length === 0) continue
+    if (permissions.isEnforced && !permissions.groups.get(group)?.includes('alter-configs'))
+      plan.problems.push({
+        line: wanted?.line ?? null,
+        message: `${permissions.principal} lacks the permission "alter-configs" on group ${group}. Ask an administrator for it, or skip the section with --only.`,
+      })
+    const warnings = changed.some(({ name, to }) => name === DEAD_LETTER_TOPIC_CONFIG && !to)
+      ? ['Records that fail for good may be discarded instead of becoming dead letters.']
+      : []
+    plan.changes.push({ action: 'alter-group-configs', group, configs: changed, warnings })
+  }
+}
