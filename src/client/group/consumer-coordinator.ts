@@ -9,7 +9,7 @@ import { closedError } from '../common/options.ts'
 import type { OpenTransaction } from '../transactions/open-transaction.ts'
 import type { Assignment } from './assignment.ts'
 import { ExactlyOnceCommitter } from './exactly-once-committer.ts'
-import type { GroupContext } from './group-context.ts'
+import type { GroupContext, RetryState } from './group-context.ts'
 import { type GroupConsumerHealth, groupHealth } from './group-health.ts'
 import { isFenced, Membership } from './membership.ts'
 import { notOwnedError, OffsetCommitter } from './offset-committer.ts'
@@ -18,6 +18,7 @@ import { Rebalancer, rebalanceMaxMs } from './rebalancer.ts'
 import { StartOffsetResolver } from './start-offset-resolver.ts'
 import { TopicWatcher } from './topic-watcher.ts'
 import { TransactionalOffsets } from './transactional-offsets.ts'
+import { isOutage, prepareWorker } from './worker-startup.ts'
 
 export class ConsumerCoordinator {
   readonly #context: GroupContext
@@ -30,6 +31,8 @@ export class ConsumerCoordinator {
   readonly #transactionalOffsets: TransactionalOffsets | null
   readonly #startOffsetResolver: StartOffsetResolver | null
   readonly #onClosed: () => void
+  /** Set while a worker creates its topics. The consumer starts only afterwards. */
+  #preparation: { retryState: RetryState | null } | null = null
   #isStarted = false
   #isMembershipStarted = false
   #hasJoined = false
@@ -98,6 +101,25 @@ export class ConsumerCoordinator {
     if (this.#hasClosed) throw this.#fatalError ?? closedError('consumer')
   }
 
+  /** Call before any other use. The signal must abort when the consumer has closed. Throws the consumer's fatal error. */
+  async prepare(step: (signal: AbortSignal) => Promise<void>, signal: AbortSignal): Promise<void> {
+    if (this.isClosing) return
+    this.#preparation = { retryState: null }
+    this.#scheduleStallCheck()
+    const onRetry = (retryState: RetryState): void => {
+      this.#preparation = { retryState }
+    }
+    try {
+      await prepareWorker(this.#context.client, step, { signal, onRetry })
+    } catch (thrown) {
+      if (this.isClosing) return
+      this.fail(thrown)
+      throw thrown
+    } finally {
+      this.#preparation = null
+    }
+  }
+
   beginReading(): void {
     if (this.#isReading) {
       const detail =
@@ -117,11 +139,12 @@ export class ConsumerCoordinator {
   hasConsumptionEnded(): boolean {
     if (this.#hasClosed && this.#fatalError !== null) throw this.#fatalError
     if (this.isClosing) return this.#hasClosed
-    const { options, clock } = this.#context
+    const { client, options, clock } = this.#context
     const { missingTopicError } = this.#topicWatcher
     if (missingTopicError !== null && !options.waitForTopics) throw missingTopicError
-    // Retry forever after the first join; before it, lasting errors suggest a misconfiguration.
+    // Retry forever after the first join; before it, lasting errors suggest a misconfiguration. A worker has no caller to retry.
     const retry = this.#hasJoined ? null : (this.#membership?.retryState ?? null)
+    if (retry !== null && options.isWorker && isOutage(client, retry.error)) return false
     if (retry !== null && clock.monotonicMs() - retry.firstFailureAtMs >= options.requestTimeoutMs)
       throw retry.error
     return false
@@ -224,7 +247,7 @@ export class ConsumerCoordinator {
   }
 
   health(): GroupConsumerHealth {
-    const [retryState = null] = [this.#membership, this.#committer, this.#rebalancer]
+    const [retryState = null] = [this.#preparation, this.#membership, this.#committer, this.#rebalancer]
       .flatMap((component) => component?.retryState ?? [])
       .toSorted((a, b) => a.firstFailureAtMs - b.firstFailureAtMs)
     return groupHealth(this.#context, this.#assignment, {
@@ -268,7 +291,7 @@ export class ConsumerCoordinator {
   }
 
   #start(): void {
-    if (this.#isStarted || this.isClosing) return
+    if (this.#isStarted || this.#preparation !== null || this.isClosing) return
     this.#isStarted = true
     this.#notConsumingSinceMs = this.#context.clock.monotonicMs()
     this.#scheduleStallCheck()
@@ -286,6 +309,7 @@ export class ConsumerCoordinator {
 
   #scheduleStallCheck(): void {
     const { options, clock, log } = this.#context
+    this.#stallCheckTimer?.cancel()
     this.#stallCheckTimer = clock.setTimer(options.problemAfterMs, () => {
       this.#scheduleStallCheck()
       const { stalled } = this.health()

@@ -81,6 +81,15 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       this.#removeAbortListener = client.abortListeners.add(signal, () => this.#coordinator.beginClosing())
   }
 
+  /** Internal. Runs a worker's first step, whose retries then count for the consumer's health. */
+  static prepare(
+    consumer: GroupConsumer,
+    step: (signal: AbortSignal) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    return consumer.#coordinator.prepare(step, signal)
+  }
+
   /** The group id; null for a consumer without a group. */
   get group(): string | null {
     return this.#context.options.group

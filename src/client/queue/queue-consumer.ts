@@ -7,12 +7,11 @@ import { deferred } from '../../base/async/deferred.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { retryDelayMs } from '../cluster/retry.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
-import { CallAbort } from '../common/abort.ts'
 import { closedError } from '../common/options.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
-import { nextRetryState, type RetryState } from '../group/group-context.ts'
+import type { RetryState } from '../group/group-context.ts'
+import { prepareWorker } from '../group/worker-startup.ts'
 import { HandlerPool } from './handler-pool.ts'
 import type { LastAttemptGate } from './last-attempt-gate.ts'
 import type { QueueConsumerOptions, QueueContext } from './queue-context.ts'
@@ -163,27 +162,14 @@ export class QueueConsumer {
   }
 
   async #start(): Promise<void> {
-    const { client, clock, options } = this.#context
-    const { signal } = this.#closing
-    const abort = new CallAbort(client.abortListeners, signal, 'work')
-    while (!this.isClosing) {
-      try {
-        await abort.step(() => options.prepare(signal))
-        break
-      } catch (thrown) {
-        const error = toVltavaError(thrown)
-        // An outage is waited out, but a cluster that was never reached may have a wrong address.
-        if (!error.retriable || client.metadata.view.clusterId === null) throw error
-        this.#prepareRetryState = nextRetryState(this.#prepareRetryState, error, clock.monotonicMs())
+    const { client, options } = this.#context
+    await prepareWorker(client, options.prepare, {
+      signal: this.#closing.signal,
+      onRetry: (state) => {
+        this.#prepareRetryState = state
         this.#loop.wake()
-        const pauseMs = retryDelayMs(
-          this.#prepareRetryState.failures,
-          client.settings,
-          client.environment.random,
-        )
-        await this.#changes.until(() => this.isClosing, pauseMs)
-      }
-    }
+      },
+    })
     if (this.isClosing) return
     this.#isPrepared = true
     this.#prepareRetryState = null

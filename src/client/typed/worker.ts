@@ -1,7 +1,7 @@
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { type AbortOptions, CallAbort, resolveSignal } from '../common/abort.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
-import type { GroupConsumer } from '../group/group-consumer.ts'
+import { GroupConsumer } from '../group/group-consumer.ts'
 import type { GroupConsumerHealth } from '../group/group-health.ts'
 import type { RecordHandler, RunOptions } from '../group/run-options.ts'
 
@@ -39,6 +39,8 @@ export class Worker {
   readonly #consumer: GroupConsumer
   readonly #abortListeners: SharedAbortListeners
   readonly #topicsCreated: Promise<void>
+  /** The latest one. `ready` reports its failure, while the worker tries again. */
+  #creationAttempt: Promise<void> = Promise.resolve()
   /** Like `done`, but for internal use: waiting on `done` itself would mark its rejection as handled. */
   readonly #stopped: Promise<void>
 
@@ -48,11 +50,14 @@ export class Worker {
     const closed = new AbortController()
     this.#abortListeners = abortListeners
     this.#consumer = createConsumer(() => closed.abort())
-    this.#topicsCreated = new CallAbort(abortListeners, closed.signal, 'consume')
-      .step(() => createTopics(closed.signal))
-      .catch((thrown: unknown) => {
-        if (!this.#consumer.isClosed) throw thrown
-      })
+    this.#topicsCreated = GroupConsumer.prepare(
+      this.#consumer,
+      (signal) => {
+        this.#creationAttempt = createTopics(signal)
+        return this.#creationAttempt
+      },
+      closed.signal,
+    )
     this.#stopped = this.#run(parts)
     this.done = this.#stopped.then(() => {})
   }
@@ -64,11 +69,19 @@ export class Worker {
 
   /**
    * Resolves once the worker has joined its group and its start offsets are fixed. From then on, `from: 'end'` misses no record.
-   * @throws VltavaError the error that stopped the worker, which `done` reports too; CLOSED, ABORTED
+   * @throws VltavaError the error that stopped the worker, which `done` reports too; after `requestTimeoutMs`, the error of an
+   * outage that the worker is still waiting out; CLOSED, ABORTED
    */
   async ready(options?: AbortOptions): Promise<void> {
     const abort = new CallAbort(this.#abortListeners, resolveSignal(options, 'ready'), 'ready')
-    await abort.step(() => this.#topicsCreated)
+    await abort.step(() =>
+      Promise.race([
+        this.#topicsCreated,
+        this.#creationAttempt.catch((thrown: unknown) => {
+          if (!this.isClosed) throw thrown
+        }),
+      ]),
+    )
     await this.#consumer.ready(options)
   }
 

@@ -93,12 +93,12 @@ it(
     await abandon(stage, ['L', 'L', 'L', 'L'])
     await stage.fill(400, { topic: 'refunds' })
     let events = ''
-    for (const topic of TOPICS)
-      work(stage.client, topic, async ({ value }) => {
+    for (const topic of TOPICS.toReversed())
+      await work(stage.client, topic, async ({ value }) => {
         events += value
         await sim.sleep(200)
         events += value
-      })
+      }).ready()
     await sim.until(() => events.length === 2 * 404)
     expect(events).toMatch(/^v*(LLv+){4}$/)
   }),
