@@ -6,17 +6,14 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { deadLetterHeaders, describeThrown } from './failure-reason.ts'
 import { FittingProducer } from './fitting-producer.ts'
 import type { GroupContext } from './group-context.ts'
-import type { OutputQueue } from './output-queue.ts'
-import type { HandlerJob } from './read-ahead-limiter.ts'
+import type { LetterWriter } from './output-queue.ts'
 
 export class DeadLetterProducer {
   readonly topic: string
   readonly #context: GroupContext
   readonly #producer: FittingProducer
-  readonly #outputs: OutputQueue | null
 
-  constructor(context: GroupContext, topic: string, outputs: OutputQueue | null) {
-    this.#outputs = outputs
+  constructor(context: GroupContext, topic: string) {
     this.#context = context
     this.topic = topic
     this.#producer = new FittingProducer(context.client)
@@ -38,18 +35,20 @@ export class DeadLetterProducer {
     }
   }
 
-  /** Resolves when the dead letter is acknowledged, or with `exactlyOnce` is the record's output. Throws as `Producer.send` does. */
-  async send(job: HandlerJob, record: ConsumerRecord, thrown: unknown): Promise<void> {
+  /** Resolves when the dead letter is acknowledged, or `write` has made it the record's output. Throws as `Producer.send` does. */
+  async send(
+    record: ConsumerRecord,
+    attempt: number,
+    thrown: unknown,
+    write: LetterWriter | null,
+  ): Promise<void> {
     const { options, log } = this.#context
-    const { attempt } = job
     const { group } = options
     const { topic, partition, offset, key, value } = record
     const headers = deadLetterHeaders(record, { group, attempts: attempt, thrown })
     // The dead letter gets a new timestamp; with the original one, retention could delete it at once.
     const letter = { topic: this.topic, key, value, headers }
-    await (this.#outputs === null
-      ? this.#producer.send(letter)
-      : this.#outputs.collectDeadLetter(job, letter))
+    await (write === null ? this.#producer.send(letter) : write(letter))
     const error = describeThrown(thrown)
     log.warn('dead-letter-sent', {
       group,

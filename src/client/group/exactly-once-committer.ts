@@ -3,16 +3,17 @@
 //
 // - Aborted: the output is still queued, and is written again.
 // - Unknown outcome, or refused offsets: the worker drops its output, and reads on from the offsets that the group has.
-// - Output that the cluster refuses: the worker stops.
+// - Output that is refused for a fault of its own: its record's dead letter takes its place.
+// - Any other refusal: smaller transactions commit what they can, and then the worker stops.
 import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { OpenTransaction } from '../transactions/open-transaction.ts'
 import type { TransactionOptions } from '../transactions/transaction-options.ts'
 import { TransactionPool } from '../transactions/transaction-pool.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import { FINAL_COMMIT_TIMEOUT_MS } from './offset-committer.ts'
-import { OutputQueue, type QueuedOutput } from './output-queue.ts'
+import { OutputQueue } from './output-queue.ts'
+import { OutputWriter } from './output-writer.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import { TransactionalOffsets, type TransactionalOffsetsOptions } from './transactional-offsets.ts'
 
@@ -31,9 +32,6 @@ const RELOAD_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
 const TRANSACTION_GROWTH_FACTOR = 1.25
 
 const isRefusal = ({ retriable, code }: VltavaError): boolean => !retriable && !RELOAD_ERRORS.has(code)
-
-/** A transaction tracks the outcomes of its records itself. */
-const ignoreOutcome = (): void => {}
 
 export class ExactlyOnceCommitter {
   readonly outputs: OutputQueue
@@ -116,18 +114,19 @@ export class ExactlyOnceCommitter {
     await this.prepare()
     while (this.#isCommitDue && !this.#isStopped) {
       this.#isCommitDue = false
+      const writer = new OutputWriter()
       try {
-        await this.#commitOnce()
+        await this.#commitOnce(writer)
         this.#retryState = null
       } catch (thrown) {
-        if (!this.#isStopped) await this.#handleFailure(toVltavaError(thrown))
+        if (!this.#isStopped) await this.#handleFailure(toVltavaError(thrown), writer)
       }
       this.#context.changeNotifier.notify()
     }
     this.#isRunning = false
   }
 
-  async #commitOnce(): Promise<void> {
+  async #commitOnce(writer: OutputWriter): Promise<void> {
     const { maxBufferedBytes } = this.#context.options
     const maxBytes = this.#transactionMaxBytes
     const committedCount = await this.#pool.run(async (tx) => {
@@ -135,26 +134,38 @@ export class ExactlyOnceCommitter {
       const positions = this.#offsets.uncommittedPositions()
       const { outputs, bytes } = this.outputs.peek(maxBytes, positions)
       if (bytes < this.outputs.bytes) this.#isCommitDue = true
-      // Stays in force only if this transaction fails.
-      if (bytes > 0) this.#transactionMaxBytes = bytes / 2
-      await Promise.all([this.#offsets.add(tx, positions, 'keep'), writeOutputs(tx, outputs)])
+      // Stays in force only if this transaction fails. The next one has fewer outputs, even if the last is most of this one.
+      if (bytes > 0) this.#transactionMaxBytes = Math.min(bytes / 2, bytes - outputs.at(-1)!.bytes || bytes)
+      await Promise.all([this.#offsets.add(tx, positions, 'keep'), writer.write(tx, outputs)])
       return outputs.length
     }, this.#transactionOptions)
     this.outputs.remove(committedCount)
     this.#transactionMaxBytes = Math.min(TRANSACTION_GROWTH_FACTOR * maxBytes, maxBufferedBytes)
   }
 
-  async #handleFailure(error: VltavaError): Promise<void> {
+  async #handleFailure(error: VltavaError, { refused, outputCount }: OutputWriter): Promise<void> {
     const { options, clock, log } = this.#context
     const { code, message: detail } = error
-    // One refusal may come from stale metadata, which the producer has refreshed by the next try.
+    // One refusal may come from stale metadata, which the producer has refreshed by the next try. Timestamps are checked only
+    // by the leader.
     const isRefusedAgain = isRefusal(error) && this.#retryState !== null && isRefusal(this.#retryState.error)
     this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
     this.#isCommitDue = true
     log.warn('transaction-failed', { group: options.group, code, detail })
     if (RELOAD_ERRORS.has(code)) this.#options.reloadPartitions()
-    else if (isRefusedAgain) return this.#stop(error)
+    else if (refused.size > 0 && (isRefusedAgain || code === 'INVALID_TIMESTAMP'))
+      return this.#deadLetter(refused)
+    else if (isRefusedAgain && outputCount <= 1) return this.#stop(error)
     await this.#options.membership.coordinator.backOff(this.#retryState.failures)
+  }
+
+  async #deadLetter(refused: OutputWriter['refused']): Promise<void> {
+    try {
+      for (const [output, error] of refused) await this.outputs.replaceByDeadLetter(output, error)
+      this.#retryState = null
+    } catch (thrown) {
+      this.#stop(toVltavaError(thrown))
+    }
   }
 
   #stop(cause: VltavaError): void {
@@ -165,9 +176,4 @@ export class ExactlyOnceCommitter {
     // Nothing that the handlers still finish can be committed.
     this.#options.reloadPartitions()
   }
-}
-
-async function writeOutputs(tx: OpenTransaction, outputs: readonly QueuedOutput[]): Promise<void> {
-  for (const { records } of outputs)
-    for (const record of records) while (!tx.enqueue(record, ignoreOutcome)) await tx.writable()
 }

@@ -6,7 +6,7 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { DeadLetterProducer } from './dead-letter-producer.ts'
 import { describeThrown } from './failure-reason.ts'
 import type { GroupContext } from './group-context.ts'
-import type { OutputQueue } from './output-queue.ts'
+import type { OutputFallback, OutputQueue } from './output-queue.ts'
 import {
   deliverySignal,
   describePartition,
@@ -51,7 +51,7 @@ export class HandlerInvoker {
     this.#deadLetterProducer =
       retryOptions.deadLetterTopic === null
         ? null
-        : new DeadLetterProducer(context, retryOptions.deadLetterTopic, outputs)
+        : new DeadLetterProducer(context, retryOptions.deadLetterTopic)
   }
 
   async checkDeadLetterTopic(): Promise<void> {
@@ -68,7 +68,14 @@ export class HandlerInvoker {
         return deliverySignal(job)
       },
     }
-    if (outputs !== null) context.collectOutput = (attempt) => outputs.collect(job, attempt)
+    if (outputs !== null) {
+      const fallback = this.#deadLetterProducer && {
+        input: record,
+        attempt: job.attempt,
+        deadLetter: this.#deadLetterRefused,
+      }
+      context.collectOutput = (attempt) => outputs.collect(job, attempt, fallback)
+    }
     try {
       await handler(record, context)
       return 'processed'
@@ -115,6 +122,20 @@ export class HandlerInvoker {
     await this.#deadLetterProducer?.close()
   }
 
+  /** There is no retry, because later records of the same key may have been handled. */
+  readonly #deadLetterRefused: OutputFallback['deadLetter'] = async ({ input, attempt }, error, write) => {
+    const { signal } = new AbortController()
+    const context: WorkerHandlerContext = {
+      attempt,
+      signal,
+      isFinal: true,
+      collectOutput: () => Promise.reject(error),
+    }
+    // The call fails before it reaches the application's handler, and so reports the error to `onError` and to the trace.
+    await Promise.allSettled([this.#handler(input, context)])
+    await this.#deadLetterProducer!.send(input, attempt, error, write)
+  }
+
   async #handleFailure(job: HandlerJob, record: ConsumerRecord, cause: unknown): Promise<HandlerOutcome> {
     const { owned: ownedPartition, pending: pendingOffset, attempt } = job
     const { options, log } = this.#context
@@ -130,16 +151,26 @@ export class HandlerInvoker {
     if (isRetried(cause, attempt, this.#retryOptions.attempts)) return 'retry'
     if (this.#deadLetterProducer === null)
       return { ownedPartition, pendingOffset, attempt, cause, deadLetterError: null }
-    if (this.#isStopped) return 'unfinished'
-    try {
-      await this.#deadLetterProducer.send(job, record, cause)
-      return 'processed'
-    } catch (thrown) {
-      const deadLetterError = toVltavaError(thrown)
-      const deadLetterTopic = this.#deadLetterProducer.topic
-      log.warn('dead-letter-failed', { ...fields, deadLetterTopic, error: deadLetterError.message })
-      return { ownedPartition, pendingOffset, attempt, cause, deadLetterError }
+    const outputs = this.#outputs
+    while (!this.#isStopped && pendingOffset.status === 'open') {
+      try {
+        await this.#deadLetterProducer.send(
+          record,
+          attempt,
+          cause,
+          outputs && ((letter) => outputs.collectDeadLetter(job, letter)),
+        )
+        return 'processed'
+      } catch (thrown) {
+        const deadLetterError = toVltavaError(thrown)
+        const deadLetterTopic = this.#deadLetterProducer.topic
+        log.warn('dead-letter-failed', { ...fields, deadLetterTopic, error: deadLetterError.message })
+        // A worker waits out an outage of the dead-letter topic. The timeout has spaced the sends.
+        if (options.isWorker && deadLetterError.code === 'DELIVERY_TIMEOUT') continue
+        return { ownedPartition, pendingOffset, attempt, cause, deadLetterError }
+      }
     }
+    return 'unfinished'
   }
 }
 

@@ -1,9 +1,9 @@
 // The output of an exactlyOnce worker that awaits its commit. A record's output joins the queue in the same step in which the
 // partition's processed position passes the record. So the queue holds exactly the output between the committed and the processed
 // positions, in the order of each partition.
-import type { EpochPosition } from '../../model/errors.ts'
+import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import type { ProducerRecord } from '../common/records.ts'
+import type { ConsumerRecord, ProducerRecord } from '../common/records.ts'
 import { codecsToFit } from '../producer/fitting-codec.ts'
 import { UnknownFieldWarner } from '../producer/unknown-field-warner.ts'
 import { AttemptOutput, type AttemptOutputOptions } from '../transactions/attempt-output.ts'
@@ -11,16 +11,29 @@ import { OutputChecker } from '../transactions/output-checker.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
 import type { GroupContext } from './group-context.ts'
 import type { OwnedPartition, RecordDelivery } from './owned-partition.ts'
+import { copyRecord, recordMemoryBytes } from './read-ahead-limiter.ts'
 import type { Positions } from './transactional-offsets.ts'
 
 /** An attempt may send this much however small `maxBuffered` is, so that any record fits. */
 const ATTEMPT_LIMIT_MIN_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
+
+/** What it takes to make a dead letter of a record whose output is refused at the commit. */
+export interface OutputFallback {
+  readonly input: ConsumerRecord
+  readonly attempt: number
+  /** Reports the failure, and passes the dead letter to `write`. */
+  readonly deadLetter: (failed: OutputFallback, error: VltavaError, write: LetterWriter) => Promise<void>
+}
+
+export type LetterWriter = (letter: ProducerRecord) => Promise<unknown>
 
 /** The output of the record at this position. */
 export interface QueuedOutput extends EpochPosition {
   readonly owned: OwnedPartition
   readonly records: readonly ProducerRecord[]
   readonly bytes: number
+  /** null without a dead-letter topic, and for a dead letter. */
+  readonly fallback: OutputFallback | null
 }
 
 export class OutputQueue {
@@ -50,15 +63,27 @@ export class OutputQueue {
   }
 
   /** Runs one attempt of a handler. If it succeeds, its sends become the record's output. */
-  collect(delivery: RecordDelivery, attempt: (tx: WorkerTransaction) => unknown): Promise<void> {
-    return this.#collect(delivery, attempt, this.#attemptOptions)
+  collect(
+    delivery: RecordDelivery,
+    attempt: (tx: WorkerTransaction) => unknown,
+    fallback: OutputFallback | null,
+  ): Promise<void> {
+    return this.#collect(delivery, attempt, this.#attemptOptions, fallback)
   }
 
-  /** A record that was stored compressed may need compression again as a dead letter. */
   collectDeadLetter(delivery: RecordDelivery, letter: ProducerRecord): Promise<void> {
-    const { codecs, context } = this.#attemptOptions
-    const options = { ...this.#attemptOptions, codecs: codecsToFit(codecs[0]!, context.environment.cpu) }
-    return this.#collect(delivery, (tx) => tx.send(letter), options)
+    return this.#collect(delivery, (tx) => tx.send(letter), this.#letterOptions, null)
+  }
+
+  /** Replaces a refused output of the last `peek`, so that no handler has to run again. */
+  async replaceByDeadLetter(output: QueuedOutput, error: VltavaError): Promise<void> {
+    const { owned, fallback } = output
+    if (owned.phase === 'released') return
+    await fallback?.deadLetter(fallback, error, async (letter) => {
+      const collected = await new AttemptOutput(this.#letterOptions).collect((tx) => tx.send(letter))
+      this.#outputs[this.#outputs.indexOf(output)] = { ...output, ...collected, fallback: null }
+      this.#bytes += collected.bytes - output.bytes
+    })
   }
 
   /**
@@ -88,6 +113,12 @@ export class OutputQueue {
     this.#keep(this.#outputs.slice(count))
   }
 
+  /** A record that was stored compressed may need compression again as a dead letter. */
+  get #letterOptions(): AttemptOutputOptions {
+    const { codecs, context } = this.#attemptOptions
+    return { ...this.#attemptOptions, codecs: codecsToFit(codecs[0]!, context.environment.cpu) }
+  }
+
   #keep(outputs: QueuedOutput[]): void {
     this.#outputs = outputs
     this.#bytes = outputs.reduce((sum, { bytes }) => sum + bytes, 0)
@@ -97,11 +128,16 @@ export class OutputQueue {
     { owned, pending }: RecordDelivery,
     attempt: (tx: WorkerTransaction) => unknown,
     options: AttemptOutputOptions,
+    given: OutputFallback | null,
   ): Promise<void> {
-    const { records, bytes } = await new AttemptOutput(options).collect(attempt)
+    const { records, bytes: outputBytes } = await new AttemptOutput(options).collect(attempt)
+    // Without a copy, the input would keep its whole fetch response in memory.
+    const fallback =
+      given === null || records.length === 0 ? null : { ...given, input: copyRecord(given.input) }
+    const bytes = outputBytes + (fallback === null ? 0 : recordMemoryBytes(fallback.input))
     const { offset, leaderEpoch } = pending
     const enqueue = (): void => {
-      this.#outputs.push({ owned, offset, leaderEpoch, records, bytes })
+      this.#outputs.push({ owned, offset, leaderEpoch, records, bytes, fallback })
       this.#bytes += bytes
     }
     owned.setOutput(pending, records.length === 0 ? null : { bytes, enqueue })

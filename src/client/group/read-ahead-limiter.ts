@@ -172,14 +172,14 @@ export class ReadAheadLimiter {
 }
 
 /** Copies the bytes, so that a slow record does not keep its whole fetch response in memory. */
-function copyRecord(record: ConsumerRecord): ConsumerRecord {
+export function copyRecord(record: ConsumerRecord): ConsumerRecord {
   const headers = record.headers.map(({ key, value }) => ({ key, value: copyNullable(value) }))
   return { ...record, key: copyNullable(record.key), value: copyNullable(record.value), headers }
 }
 
 const copyNullable = (bytes: Uint8Array | null): Uint8Array | null => bytes && copyBytes(bytes)
 
-function recordMemoryBytes({ key, value, headers }: ConsumerRecord): number {
+export function recordMemoryBytes({ key, value, headers }: ConsumerRecord): number {
   const headersBytes = headers.reduce(
     (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
     0,

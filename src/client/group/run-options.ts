@@ -22,6 +22,8 @@ export interface HandlerContext {
 export interface WorkerHandlerContext extends HandlerContext {
   /** Runs the attempt, and makes its sends the record's output. Rejects if one of them fails. */
   collectOutput?: (attempt: (tx: WorkerTransaction) => unknown) => Promise<void>
+  /** Whether no retry follows if this call fails. */
+  readonly isFinal?: boolean
 }
 
 /** Processes one record. The record counts as processed when the handler returns or its promise resolves. */

@@ -137,10 +137,10 @@ export function originalRecord(raw: ConsumerRecord, workerTopic: string): Consum
 
 function actionAfter(
   thrown: unknown,
-  { attempt, signal }: HandlerContext,
+  { attempt, signal, isFinal = false }: WorkerHandlerContext,
   { attempts, failureTopics }: ResolvedWorkerOptions,
 ): FailedAttempt['action'] {
-  if (signal.aborted || isRetried(thrown, attempt, attempts)) return 'retry'
+  if (signal.aborted || (!isFinal && isRetried(thrown, attempt, attempts))) return 'retry'
   return failureTopics === null ? 'stop' : 'dead-letter'
 }
 
