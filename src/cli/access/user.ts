@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { shellQuote } from '../../base/printable.ts'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
@@ -114,7 +115,7 @@ async function remove(name: string, options: UserOptions, terminal: Terminal): P
   if (aclCount > 0)
     printToStderr(
       terminal,
-      `A new user of this name would get its ${plural(aclCount, 'rule')}; see "vltava acl remove --principal ${name}".`,
+      `A new user of this name would get its ${plural(aclCount, 'rule')}; see "vltava acl remove --principal ${shellQuote(name)}".`,
     )
   return EXIT.done
 }

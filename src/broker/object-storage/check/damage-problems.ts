@@ -1,5 +1,5 @@
 // The health problems of tiered history and of backups. They follow from the metadata, so every broker reports them.
-import { shellQuote } from '../../../base/printable.ts'
+import { operand, shellQuote, withOptions } from '../../../base/printable.ts'
 import { type ClusterImage, isBrokerActive, type PartitionImage } from '../../../metadata/cluster-image.ts'
 import type { NodeFinding } from '../../../model/problems.ts'
 import { describeAffected } from '../../../model/tiering/backup-damage.ts'
@@ -36,7 +36,7 @@ function* partitionProblems(
       message: `The objects of offsets ${describeRanges(pending)} ${subject} are missing or corrupt. ${sentence(problem)}`,
       advice:
         'Wait while the leader uploads them again, and replace no disk meanwhile. Find out what deletes or changes objects, such as a lifecycle rule.',
-      command: `topic describe ${shellQuote(topic)}`,
+      command: `topic describe ${operand(shellQuote(topic))}`,
     }
   if (lost.length === 0) return
   const message = `Offsets ${describeRanges(lost)} ${subject} cannot be read from the object store, and no available replica has them all. ${sentence(problem)}`
@@ -58,7 +58,7 @@ function* partitionProblems(
       advice:
         `Put ${putBack}, and run \`vltava backup check-store\`. ` +
         `If there is none, you can give up offsets ${deleted}, including the intact records among them, so that consumers and backups go on: ` +
-        `\`vltava topic delete-records ${shellQuote(topic)} --partition ${partition} --before ${resumeOffset}\`.`,
+        `\`vltava ${withOptions(`topic delete-records ${operand(shellQuote(topic))}`, ` --partition ${partition} --before ${resumeOffset}`)}\`.`,
     }
 }
 
