@@ -2,7 +2,11 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
 import type { DeadLetter, DeadLetterList, DeadLetterTopicDescription } from '../../src/client/browser.ts'
-import { describeExpired, describeReplay } from '../../src/client/dead-letters/replay-result.ts'
+import {
+  describeExpired,
+  describeHeldBack,
+  describeReplay,
+} from '../../src/client/dead-letters/replay-result.ts'
 import { usePoll } from '../app/poll.ts'
 import { useTimeZone } from '../app/preferences.ts'
 import { href, setQuery, useRoute } from '../app/route.ts'
@@ -30,7 +34,7 @@ export function DeadLettersView({ topic }: { readonly topic: string }): VNode {
     const counts = await deadLetters.describe({ deadLetterTopic: topic })
     // Read the letters again only when the counts have changed.
     if (last?.pending === counts.pending && last.total === counts.total && last.expired === counts.expired)
-      return last
+      return { ...counts, letters: last.letters, hasMore: last.hasMore }
     return {
       ...counts,
       ...(await deadLetters.list({ deadLetterTopic: topic, all, limit: LISTED_LETTERS_MAX })),
@@ -61,17 +65,19 @@ export function DeadLettersView({ topic }: { readonly topic: string }): VNode {
 }
 
 function Letters({ snapshot, all }: { readonly snapshot: Snapshot; readonly all: boolean }): VNode {
-  const { pending, total, expired, letters, hasMore } = snapshot
+  const { pending, total, expired, letters, hasMore, heldBackAt, isUpperBound } = snapshot
+  const figure = (value: number): string => `${isUpperBound && value > 0 ? '≤ ' : ''}${count(value)}`
   const timeZone = useTimeZone()
   const columns = useMemo(() => letterColumns(timeZone), [timeZone])
   return (
     <>
       <dl class="stats">
         <Stat label="Pending" tone={pending > 0 ? 'warn' : 'plain'}>
-          {count(pending)}
+          {figure(pending)}
         </Stat>
-        <Stat label="Total">{count(total)}</Stat>
+        <Stat label="Total">{figure(total)}</Stat>
       </dl>
+      {heldBackAt && <div class="notice warn">{describeHeldBack(heldBackAt)}</div>}
       {expired > 0 && <div class="notice warn">{describeExpired(expired)}</div>}
       <div class="heading">
         <div class="segments">
@@ -92,7 +98,9 @@ function Letters({ snapshot, all }: { readonly snapshot: Snapshot; readonly all:
         </button>
       </div>
       {letters.length === 0 ? (
-        <Empty title={all ? 'No dead letters' : 'No pending letters'}>
+        <Empty
+          title={`No ${all ? 'dead' : 'pending'} letters${heldBackAt ? ' before the open transaction' : ''}`}
+        >
           A record appears here when its last attempt has failed.
         </Empty>
       ) : (

@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { DeadLetterPosition, ReplayResult } from '../../src/client/browser.ts'
 import { FormDialog } from '../ui/dialog.tsx'
-import { SelectField } from '../ui/inputs.tsx'
+import { SelectField, TextField } from '../ui/inputs.tsx'
 import { useDeadLetters } from './use-dead-letters.ts'
 
 const DESTINATIONS = { group: 'The group that failed', source: 'The source topic, for every group' }
@@ -18,6 +18,10 @@ interface ReplayDialogProps {
 export function ReplayDialog({ topic, letter, onReplayed, onClose }: ReplayDialogProps): VNode {
   const deadLetters = useDeadLetters()
   const [destination, setDestination] = useState<keyof typeof DESTINATIONS>('group')
+  // Not filled in from a letter, because naming a source confirms it.
+  const [sourceTopic, setSourceTopic] = useState('')
+  const [group, setGroup] = useState('')
+  const source = { topic: sourceTopic.trim() || null, group: group || null }
   // A replay whose dialog is gone could not report its outcome, so it stops.
   const controller = useMemo(() => new AbortController(), [])
   useEffect(() => () => controller.abort(), [controller])
@@ -34,11 +38,18 @@ export function ReplayDialog({ topic, letter, onReplayed, onClose }: ReplayDialo
       onClose={onClose}
       onSubmit={() =>
         deadLetters
-          .replay({ deadLetterTopic: topic, letter, toSource, signal: controller.signal })
+          .replay({ deadLetterTopic: topic, ...source, letter, toSource, signal: controller.signal })
           .then(onReplayed)
       }
     >
       <SelectField label="Deliver to" choices={DESTINATIONS} value={destination} onChange={setDestination} />
+      <TextField
+        label="Only from topic"
+        placeholder="optional"
+        value={sourceTopic}
+        onChange={setSourceTopic}
+      />
+      <TextField label="Only of group" placeholder="optional" value={group} onChange={setGroup} />
       <p>
         {toSource
           ? 'Every group that reads the source topic gets the records again, including groups that have already processed them.'

@@ -27,6 +27,8 @@ interface Evaluation extends OperationMasks {
   readonly host: string
   /** The CIDR ranges in ACLs that contain `host`. */
   readonly ranges: readonly string[]
+  /** Shorter prefixes grant nothing. */
+  readonly prefixMinLength: number
 }
 
 type OperationsByHost = Map<string, OperationMasks>
@@ -64,10 +66,16 @@ export class AclIndex {
     }
   }
 
-  allows({ principal, host }: Requester, operation: Operation, resource: AclResource, name: string): boolean {
+  /** With `prefixMinLength`, ACLs with a shorter prefix can only deny. */
+  allows(
+    { principal, host, prefixMinLength }: Requester & { readonly prefixMinLength?: number },
+    operation: Operation,
+    resource: AclResource,
+    name: string,
+  ): boolean {
     if (this.#isOpenToEveryone(resource, name))
       return (patternGrantableOperationBits(resource, name) & OPERATION_BITS[operation]) !== 0
-    const masks = this.#startEvaluation(host)
+    const masks = this.#startEvaluation(host, prefixMinLength)
     if (!principal.includes('=')) this.#aclsFor(principal, resource)?.evaluate(name, masks)
     else
       for (const one of this.#matchingPrincipals(principal))
@@ -101,8 +109,8 @@ export class AclIndex {
     return (masks.denied & OPERATION_BITS[operation]) !== 0
   }
 
-  #startEvaluation(host: string): Evaluation {
-    return { allowed: 0, denied: 0, host, ranges: this.#hostRanges.rangesContaining(host) }
+  #startEvaluation(host: string, prefixMinLength = 0): Evaluation {
+    return { allowed: 0, denied: 0, host, ranges: this.#hostRanges.rangesContaining(host), prefixMinLength }
   }
 
   #isOpenToEveryone(resource: AclResource, name: string): boolean {
@@ -176,7 +184,11 @@ class ResourceAcls {
     addAclOperations(masks, this.#aclsByLiteralName.get(name), OPERATION_BITS.all)
     addAclOperations(masks, this.#aclsByLiteralName.get(ACL_WILDCARD), grantableBits)
     for (let prefix = this.#longestPrefixOf(name); prefix !== null; prefix = prefix.parent)
-      addAclOperations(masks, prefix.operationsByHost, grantableBits)
+      addAclOperations(
+        masks,
+        prefix.operationsByHost,
+        prefix.prefix.length < masks.prefixMinLength ? 0 : grantableBits,
+      )
   }
 
   /** Finds the longest ACL prefix of `name`: binary search for the last prefix at or before it, then follow `parent`. */

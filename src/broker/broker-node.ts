@@ -293,7 +293,9 @@ export class BrokerNode {
 
     // Features are started, notified and stopped in this order.
     this.#add(this.#maintenance)
-    const { groups, lagTrends } = this.#add(groupsFeature(context(), { verifier, lagMeter: this.lagMeter }))
+    const { groups, lagTrends } = this.#add(
+      groupsFeature(context(), { verifier, lagMeter: this.lagMeter, authorizer: guard.authorizer }),
+    )
     const onAppended: MarkerWriterOptions['onAppended'] = (...marker) => timers.onMarker(...marker)
     const { transactions, markers, abortHangingTransaction } = this.#add(
       transactionsFeature(context(), { producerIds, groups, onAppended }),

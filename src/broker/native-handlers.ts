@@ -1,5 +1,6 @@
 // Registers the broker's handler for each API of the native protocol that belongs to no feature.
 
+import { isTrustedLetter } from '../guard/acl/dead-letter-trust.ts'
 import { type AuthorizingRouter, permissionsHandler } from '../guard/acl/native-authorization.ts'
 import { type NodeId, partitionKey } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
@@ -20,6 +21,7 @@ import {
   replicaFetch,
 } from '../protocol/replica-fetch.ts'
 import { replicaRead } from '../protocol/replica-read.ts'
+import { checkReplay } from '../protocol/security/check-replay.ts'
 import { describePermissions } from '../protocol/security/permissions.ts'
 import { describeLogEnds } from '../protocol/unclean-elections.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
@@ -95,6 +97,9 @@ function addClusterHandlers(router: AuthorizingRouter, options: NativeHandlerOpt
     options.requireMetadata()
     return { body: groupConfigsPage(services.image, body.after) }
   })
+  router.handle(checkReplay, ({ body }) => ({
+    body: { isTrusted: isTrustedLetter(services.guard.authorizer, body) },
+  }))
   router.handle(describeConfigs, ({ body }) => ({ body: services.describeConfigs(body) }))
 }
 

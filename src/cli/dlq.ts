@@ -3,9 +3,10 @@ import { printableLine } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
 import { hasDeadLetterPrefix } from '../client/dead-letters/dead-letter-names.ts'
 import type { DeadLetterPosition } from '../client/dead-letters/dead-letter-options.ts'
+import type { DeadLetterTopicListing } from '../client/dead-letters/dead-letters.ts'
 import type { DeadLetter } from '../client/dead-letters/letter-scan.ts'
-import { describeExpired, describeReplay } from '../client/dead-letters/replay-result.ts'
-import { deadLetterTopicName } from '../model/queues/dead-letter-format.ts'
+import { describeExpired, describeHeldBack, describeReplay } from '../client/dead-letters/replay-result.ts'
+import { type DeadLetterInfo, deadLetterTopicName } from '../model/queues/dead-letter-format.ts'
 import { encodeBytes, recordToJson } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { formatCount, jsonLine, plural, table } from './terminal/output.ts'
@@ -16,6 +17,7 @@ import { parseOptionalInteger } from './terminal/text-options.ts'
 const ROWS_PER_TABLE = 1_000
 const DEFAULT_TABLE_LIMIT = 100
 const ERROR_MAX_CHARACTERS = 100
+const CAUSE_MAX_CHARACTERS = 200
 const KEY_MAX_CHARACTERS = 40
 
 interface SelectionOptions extends CommonOptions {
@@ -45,7 +47,8 @@ const ADDRESS_HELP = `
 Name the dead-letter topic, or the source topic and the group that failed. These are the same:
   vltava dlq COMMAND dlq.orders.billing
   vltava dlq COMMAND --topic orders --group billing
-After the name of a shared dead-letter topic, --topic and --group select among its letters.`
+After the name of a shared dead-letter topic, --topic and --group select among its letters.
+They also confirm a source that replay does not trust.`
 
 export function addDlqCommands(dlq: Command, terminal: Terminal, run: RunAction): void {
   const subcommand = (name: string, description: string): Command =>
@@ -126,19 +129,37 @@ async function list(name: string | undefined, options: ListOptions, terminal: Te
   const address = requireAddress(name, options)
   await withClient(options, terminal, async (client) => {
     const selection = await select(client, address, options)
-    const letters = client.deadLetters.stream({ ...selection, all: options.all })
+    const hidden: DeadLetterPosition[] = []
+    const letters = client.deadLetters.stream({
+      ...selection,
+      all: options.all,
+      onHeldBack: (positions) => hidden.push(...positions),
+    })
     const hasMore = await printLetters(letters, { ...options, limit }, terminal)
-    const { pending, total, expired } = await client.deadLetters.describe(selection)
+    const {
+      pending,
+      total,
+      expired,
+      isUpperBound,
+      heldBackAt = hidden,
+    } = await client.deadLetters.describe(selection)
+    const bound = isUpperBound ? 'up to ' : ''
     if (hasMore)
       printToStderr(terminal, `Stopped after ${plural(limit!, 'letter')}; raise --limit to see more.`)
-    printToStderr(terminal, `${address} holds ${plural(total, 'letter')}, ${formatCount(pending)} pending.`)
+    printToStderr(
+      terminal,
+      `${address} holds ${bound}${plural(total, 'letter')}, ${pending > 0 ? bound : ''}${formatCount(pending)} pending.`,
+    )
+    if (heldBackAt.length > 0) printToStderr(terminal, describeHeldBack(heldBackAt))
     if (expired > 0) printToStderr(terminal, describeExpired(expired))
   })
   return EXIT.done
 }
 
 async function listTopics(options: CommonOptions, terminal: Terminal): Promise<number> {
-  const topics = await withClient(options, terminal, ({ deadLetters }) => deadLetters.topics())
+  const [topics, { isEnforced }] = await withClient(options, terminal, ({ deadLetters, admin }) =>
+    Promise.all([deadLetters.topics(), admin.permissions()]),
+  )
   const rows = topics.map((one) =>
     one.error === null ? [one.name, one.pending, one.total, one.expired] : [one.name, null, null, null],
   )
@@ -147,11 +168,20 @@ async function listTopics(options: CommonOptions, terminal: Terminal): Promise<n
   else
     printToStderr(
       terminal,
-      'There is no topic named dlq.*. To list another dead-letter topic, give its name.',
+      `${isEnforced ? 'You can see' : 'There is'} no topic named dlq.*. To list another dead-letter topic, give its name.`,
     )
-  for (const { name, error } of topics)
-    if (error !== null) printToStderr(terminal, `${name}: ${error.message}`)
+  if (isEnforced) printToStderr(terminal, 'Topics that you may not describe are left out.')
+  for (const one of topics)
+    for (const note of topicNotes(one)) printToStderr(terminal, `${one.name}: ${note}`)
   return topics.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done
+}
+
+function* topicNotes(listing: DeadLetterTopicListing): Iterable<string> {
+  if (listing.error !== null) yield listing.error.message
+  else {
+    if (listing.isUpperBound) yield 'The counts are upper bounds, because not every letter was read.'
+    if (listing.heldBackAt) yield describeHeldBack(listing.heldBackAt)
+  }
 }
 
 /** @returns whether the limit ended the listing */
@@ -181,7 +211,6 @@ function letterRow(letter: DeadLetter, showsState: boolean): (string | number | 
   const { partition, offset, timestampMs, key, source, isPending } = letter
   const time = new Date(timestampMs)
   const { text: keyText, encoding } = encodeBytes(key)
-  const error = source && [source.error.name, source.error.message].filter(Boolean).join(': ')
   return [
     `${partition}/${offset}`,
     ...(showsState ? [isPending ? 'pending' : 'done'] : []),
@@ -190,8 +219,16 @@ function letterRow(letter: DeadLetter, showsState: boolean): (string | number | 
     source?.group ?? null,
     source?.attempts ?? null,
     keyText && shorten(encoding === 'base64' ? `base64:${keyText}` : keyText, KEY_MAX_CHARACTERS),
-    shorten(error ?? '(not a dead letter)', ERROR_MAX_CHARACTERS),
+    source === null ? '(not a dead letter)' : describeFailure(source),
   ]
+}
+
+/** Each part has its own limit, so that a long message cannot hide the cause. */
+function describeFailure({ error: { name, message, cause }, omitted }: DeadLetterInfo): string {
+  const parts = [shorten([name, message].filter(Boolean).join(': '), ERROR_MAX_CHARACTERS)]
+  if (cause !== null) parts.push(`caused by ${shorten(cause, CAUSE_MAX_CHARACTERS)}`)
+  if (omitted !== undefined) parts.push('the letter lacks its record')
+  return parts.join('; ')
 }
 
 function shorten(text: string, maxCharacters: number): string {

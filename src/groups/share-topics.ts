@@ -21,8 +21,12 @@ import { checkSubscription } from './subscriptions.ts'
 export interface ShareCaller {
   readonly protocol: QueueProtocol
   readonly config: QueueConfig
-  /** Throws unless the caller may read the topic and write to the dead-letter topic. */
-  readonly authorizeDeadLetters: (topic: TopicName, deadLetterTopic: TopicName) => void
+  /** Throws unless the caller may read the topic and write to the dead-letter topic. Someone else may have set a config. */
+  readonly authorizeDeadLetters: (
+    topic: TopicName,
+    deadLetterTopic: TopicName,
+    chosenBy: 'option' | 'config',
+  ) => void
 }
 
 export interface TopicSubscription {
@@ -137,7 +141,7 @@ export class ShareTopics {
       throw deadLetterCycleError(this.#groupId, topic)
     if (target === null || (before !== undefined && deadLetterTopicOf(before.options, config) === target))
       return
-    authorizeDeadLetters(topic, target)
+    authorizeDeadLetters(topic, target, options.deadLetterTopic === null ? 'config' : 'option')
     if (after.has(target)) throw deadLetterCycleError(this.#groupId, target)
   }
 }

@@ -38,7 +38,7 @@ describe('dlq', () => {
     expect(await lines('list')).toEqual(['TOPIC PENDING TOTAL EXPIRED', `${DLQ} 5 5 0`])
     expect(await lines('list --topic orders --group billing --limit 2')).toEqual([
       'LETTER TIME SOURCE GROUP ATTEMPTS KEY ERROR',
-      `0/0 ${time} orders/0@7 billing 3 k\\u000a Error: \\u001b[2Jno`,
+      `0/0 ${time} orders/0@7 billing 3 k\\u000a Error: \\u001b[2Jno; caused by Error: why`,
       `0/1 ${time} - - - - (not a dead letter)`,
       'Stopped after 2 letters; raise --limit to see more.',
       `${DLQ} holds 5 letters, 5 pending.`,
@@ -87,6 +87,16 @@ describe('dlq', () => {
     await lines('replay failed')
     expect(valuesOf(await recordsOf(client, 'retry.orders.mail'))).toEqual(values)
     expect(await lines('list')).toContain('failed 0 1200 0')
+    expect(await lines('list failed')).toEqual(['failed holds up to 1,200 letters, 0 pending.'])
+  })
+
+  it('a letter behind an open transaction -> the overview and the listing say so', async () => {
+    await client.admin.createTopic({ name: 'dlq.held' })
+    await client.transaction(async (tx) => {
+      await tx.send(letter('open', { deadLetterTopic: 'dlq.held' }))
+      for (const line of ['list', 'list dlq.held'])
+        expect((await lines(line)).join()).toContain('hides the letters from partition/offset 0/0')
+    })
   })
 
   it.each([

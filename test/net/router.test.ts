@@ -343,6 +343,7 @@ describe('router', () => {
         'survey-traffic': client,
         'survey-problems': client,
         'describe-permissions': client,
+        'check-replay': client,
         'list-groups': client,
         'describe-group': client,
         'delete-group': client,

@@ -18,6 +18,7 @@ import type { NamedPartition } from '../../groups/group-records.ts'
 import type { GroupView, OffsetView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
+import type { Authorizer } from '../../guard/acl/authorizer.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
 import { withGroupConfigs } from '../../metadata/settings/group-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -49,6 +50,7 @@ const STABLE_OFFSETS_WAIT_MS = 500
 
 export interface GroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
   readonly settings: GroupSettings
+  readonly authorizer: Authorizer
   readonly verifier: TransactionVerification
   readonly lagMeter: Pick<LagMeter, 'measure'>
 }

@@ -5,7 +5,7 @@ import { addGroupHandlers } from './native-groups.ts'
 
 export function groupsFeature(
   context: BrokerContext,
-  parts: Pick<GroupCoordinatorOptions, 'verifier' | 'lagMeter'>,
+  parts: Pick<GroupCoordinatorOptions, 'verifier' | 'lagMeter' | 'authorizer'>,
 ): BrokerFeature & { readonly groups: GroupCoordinator; readonly lagTrends: LagTrends } {
   const options = { ...context, ...parts, settings: context.settings.groups }
   const groups = new GroupCoordinator(options)

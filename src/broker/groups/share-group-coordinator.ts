@@ -8,9 +8,12 @@ import type { LoadedShareState, QueueHeartbeat, ShareHeartbeat } from '../../gro
 import type { ShareHeartbeatResult } from '../../groups/share-membership.ts'
 import type { ShareReset, ShareStateLoad, ShareStateWrite } from '../../groups/share-states.ts'
 import type { ShareCaller } from '../../groups/share-topics.ts'
+import type { Authorizer } from '../../guard/acl/authorizer.ts'
+import { configExposesTopic } from '../../guard/acl/dead-letter-trust.ts'
 import { throwIfDenied } from '../../guard/acl/native-policy.ts'
 import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { queueConfigOf } from '../../metadata/settings/share-group-configs.ts'
+import { VltavaError } from '../../model/errors.ts'
 import type { TopicId, TopicName } from '../../model/ids.ts'
 import type { QueueConfig, QueueProtocol } from '../../model/queues/queue-config.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
@@ -35,6 +38,7 @@ const LOAD_WAIT_MS = 3_000
 
 export interface ShareGroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
   readonly lagMeter: ShareProgressOptions['lagMeter']
+  readonly authorizer: Authorizer
   readonly shards: CoordinatorShards<GroupShard>
   readonly catalog: () => TopicCatalog
   readonly settingsFor: (groupId: string) => GroupSettings
@@ -174,10 +178,18 @@ export class ShareGroupCoordinator {
     return {
       protocol,
       config: this.#configOf(groupId),
-      authorizeDeadLetters(topic, deadLetterTopic) {
+      authorizeDeadLetters: (topic, deadLetterTopic, chosenBy) => {
         const denial =
           permissions.check('read', 'topic', topic) ?? permissions.check('write', 'topic', deadLetterTopic)
         throwIfDenied(denial)
+        if (
+          chosenBy === 'config' &&
+          configExposesTopic(this.#options.authorizer, { groupId, topic, deadLetterTopic })
+        )
+          throw new VltavaError(
+            'INVALID_CONFIG',
+            `Group ${groupId} cannot read ${topic}: its config sends dead letters to ${deadLetterTopic}, and a principal that may set this config may read that topic, but not ${topic}. Delete errors.deadletterqueue.topic.name of the group. If it is right, set it again after the group has subscribed.`,
+          )
       },
     }
   }

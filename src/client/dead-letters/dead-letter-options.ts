@@ -45,14 +45,24 @@ export const SELECTION_OPTIONS = {
   signal: SIGNAL_OPTION,
 } as const
 
-export const STREAM_OPTIONS = {
+const READ_OPTIONS = {
   ...SELECTION_OPTIONS,
   /** Includes the letters that were already replayed or skipped. Default false. */
   all: booleanOption(false),
 } as const
 
+export const STREAM_OPTIONS = {
+  ...READ_OPTIONS,
+  /** Called before the first letter if open transactions hide the letters after these positions. Default: only a warning in the log. */
+  onHeldBack: customOption<((positions: readonly DeadLetterPosition[]) => void) | null>({
+    fallback: null,
+    allowed: 'a function or null',
+    check: (value) => value === null || typeof value === 'function',
+  }),
+} as const
+
 export const LIST_OPTIONS = {
-  ...STREAM_OPTIONS,
+  ...READ_OPTIONS,
   /** Maximum number of letters. 1 to 100,000, default 100. */
   limit: integerOption({ min: 1, max: 100_000, fallback: 100 }),
 } as const

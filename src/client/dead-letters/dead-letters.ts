@@ -2,6 +2,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { isProgressGroup } from '../../model/group-names.ts'
 import { DEAD_LETTER_LIST_MAX_BYTES } from '../../model/limits.ts'
 import { deadLetterTopicName } from '../../model/queues/dead-letter-format.ts'
+import { topicProgressGroup } from '../../model/queues/progress-groups.ts'
 import { recordSizeBytes } from '../../record/batch-builder.ts'
 import type { PendingLettersQuery } from '../admin/queues/outside-counts.ts'
 import type { CountsByTopic } from '../admin/queues/queue-description.ts'
@@ -30,14 +31,16 @@ import {
   type DeadLetterHost,
   findTopic,
   isSelected,
+  type LetterScan,
+  type MaybeHeldBack,
   startScan,
+  TRANSACTION_WAIT_MS,
 } from './letter-scan.ts'
-import { topicProgressGroup } from './progress-groups.ts'
-import type { ReplayResult } from './replay-result.ts'
+import { describeHeldBack, type ReplayResult } from './replay-result.ts'
 import { type ReplayPlan, ReplayRun } from './replay-run.ts'
 
-/** The counts of a whole dead-letter topic. In a large topic with transactions or compaction, they are upper bounds. */
-export interface DeadLetterTopicDescription {
+/** The counts of a whole dead-letter topic. */
+export interface DeadLetterTopicDescription extends MaybeHeldBack {
   /** The name of the dead-letter topic. */
   readonly name: string
   /** The letters that are yet to be replayed or skipped. */
@@ -46,6 +49,8 @@ export interface DeadLetterTopicDescription {
   readonly total: number
   /** How many letters were deleted while pending. The next replay reports them too, and resets this count. */
   readonly expired: number
+  /** Present if part of a large topic was counted by offsets, which include transaction markers and aborted letters. */
+  readonly isUpperBound?: true
 }
 
 /** A row of `deadLetters.topics()`: the counts, or the reason that they could not be read. */
@@ -54,7 +59,7 @@ export type DeadLetterTopicListing =
   | { readonly name: string; readonly error: VltavaError }
 
 /** The result of `deadLetters.list()`. */
-export interface DeadLetterList {
+export interface DeadLetterList extends MaybeHeldBack {
   /** Sorted by partition and offset. */
   readonly letters: readonly DeadLetter[]
   /** Whether there are more letters than `limit`, or than fit into 64 MiB. */
@@ -84,7 +89,7 @@ export class DeadLetters {
     this.#host = host
   }
 
-  /** Lists the topics whose name begins with `dlq.`, and any others that were replayed, with their counts. Sorted by name. */
+  /** Lists the topics whose name begins with `dlq.`, and any others that were replayed, with their counts. Sorted by name. ACLs can hide topics. */
   async topics(options: AbortOptions = {}): Promise<readonly DeadLetterTopicListing[]> {
     const { signal } = resolveOptions({ signal: SIGNAL_OPTION }, options, 'deadLetters.topics')
     const call = this.#startCall(signal, 'deadLetters.topics')
@@ -119,22 +124,25 @@ export class DeadLetters {
     const selection = resolveSelection(LIST_OPTIONS, options, 'deadLetters.list')
     const letters: DeadLetter[] = []
     let bytes = 0
-    for await (const letter of streamLetters(
-      this.#startCall(selection.signal, 'deadLetters.list'),
-      selection,
-    )) {
+    const call = this.#startCall(selection.signal, 'deadLetters.list')
+    const scan = await startListing(call, selection)
+    for await (const letter of streamLetters(call, scan, selection)) {
       bytes += recordSizeBytes(letter)
       if (letters.length === selection.limit || bytes > DEAD_LETTER_LIST_MAX_BYTES)
-        return { letters, hasMore: true }
+        return { letters, hasMore: true, ...scan.heldBack }
       letters.push(withOwnBytes(letter))
     }
-    return { letters, hasMore: false }
+    return { letters, hasMore: false, ...scan.heldBack }
   }
 
   /** Like `list`, but reads any number of letters page by page, up to the end of the topic as it was at the start. */
   async *stream(options: StreamDeadLettersOptions): AsyncIterableIterator<DeadLetter> {
     const selection = resolveSelection(STREAM_OPTIONS, options, 'deadLetters.stream')
-    yield* streamLetters(this.#startCall(selection.signal, 'deadLetters.stream'), selection)
+    const call = this.#startCall(selection.signal, 'deadLetters.stream')
+    const scan = await startListing(call, selection)
+    const { heldBackAt } = scan.heldBack
+    if (heldBackAt) selection.onHeldBack?.(heldBackAt)
+    yield* streamLetters(call, scan, selection)
   }
 
   /**
@@ -146,6 +154,7 @@ export class DeadLetters {
    * has no retry topic; OFFSET_OUT_OF_RANGE if `letter` does not exist; TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED,
    * TRANSACTIONAL_ID_AUTHORIZATION_FAILED; UNSUPPORTED_VERSION until every node supports transactions; TRANSACTION_ABORTED,
    * TRANSACTION_OUTCOME_UNKNOWN, ABORTED; or the error of a send.
+   * POLICY_VIOLATION if a letter may be forged, unless `topic` and `group` name its source.
    * The message names the letter that failed, and says what was done until then.
    */
   async replay(options: ReplayDeadLettersOptions): Promise<ReplayResult> {
@@ -184,6 +193,8 @@ export async function countPendingLetters(
   const counts = new Map(topics.map((topic) => [topic, 0]))
   try {
     const scan = await startScan(call, await findTopic(call, deadLetterTopic))
+    const { heldBackAt } = scan.heldBack
+    if (heldBackAt) throw new VltavaError('TRANSACTION_STILL_OPEN', describeHeldBack(heldBackAt))
     const [only] = topics
     if (topics.length === 1 && deadLetterTopic === deadLetterTopicName(only!, group))
       return counts.set(only!, await countPending(scan))
@@ -219,6 +230,7 @@ async function describeTopic(
   const sourcePrefix = `${topicProgressGroup(name)}/`
   const hasSourceProgress = progressGroups.some((group) => group.startsWith(sourcePrefix))
   const counts = { pending: 0, total: 0, expired: 0 }
+  let isExact = true
   for (const scanned of scan.partitions) {
     const { logStartOffset, committedOffset, endOffset } = scanned
     const from = Math.max(logStartOffset, committedOffset)
@@ -228,19 +240,31 @@ async function describeTopic(
       readsAll: false,
     })
     const rest = await countLetters(scan, scanned, { from, to: endOffset, readsAll: hasSourceProgress })
+    isExact &&= done.isExact && rest.isExact
     counts.total += done.total + rest.total
     counts.expired += from - committedOffset
     counts.pending += rest.total - rest.done
   }
-  return { name, ...counts }
+  return { name, ...counts, ...scan.heldBack, ...(!isExact && { isUpperBound: true }) }
+}
+
+async function startListing(call: DeadLetterCall, { deadLetterTopic }: Selection): Promise<LetterScan> {
+  const scan = await startScan(call, await findDeadLetterTopic(call, deadLetterTopic), TRANSACTION_WAIT_MS)
+  const { heldBackAt } = scan.heldBack
+  if (heldBackAt)
+    call.context.environment.log.warn('dead-letters-held-back', {
+      deadLetterTopic,
+      detail: describeHeldBack(heldBackAt),
+    })
+  return scan
 }
 
 async function* streamLetters(
   call: DeadLetterCall,
+  scan: LetterScan,
   selection: Selection & { readonly all: boolean },
 ): AsyncGenerator<DeadLetter> {
   const { deadLetterTopic, all } = selection
-  const scan = await startScan(call, await findDeadLetterTopic(call, deadLetterTopic))
   for (const scanned of scan.partitions) {
     const { partition, committedOffset, endOffset } = scanned
     for await (const { letters, expired } of scan.pages(scanned, {

@@ -1,4 +1,5 @@
 // Decides where the copy of a dead letter goes, and what it holds.
+
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import {
   type DeadLetterInfo,
@@ -10,7 +11,9 @@ import { checkTopicName } from '../../model/topic-name.ts'
 import { unlessCallEnded } from '../admin/admin-call.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import type { ProducerRecord } from '../common/records.ts'
+import type { Selection } from './dead-letter-options.ts'
 import { type DeadLetter, type DeadLetterCall, findTopic } from './letter-scan.ts'
+import { SourceCheck } from './source-check.ts'
 
 const TO_SOURCE_ADVICE =
   'Replay with --to-source (toSource: true) to write it to its source topic, for every group.'
@@ -18,23 +21,27 @@ const TO_SOURCE_ADVICE =
 export class LetterCopier {
   readonly #call: DeadLetterCall
   readonly #toSource: boolean
+  readonly #sourceCheck: SourceCheck
   /** At most one for each source that the scan has accepted. */
   readonly #destinations = new Map<string, TopicView>()
 
-  constructor(call: DeadLetterCall, toSource: boolean) {
+  constructor(call: DeadLetterCall, selection: Selection, toSource: boolean) {
     this.#call = call
     this.#toSource = toSource
+    this.#sourceCheck = new SourceCheck(call, selection, toSource)
   }
 
   /**
    * The copy gets a new timestamp, or retention could delete it at once. It keeps `vltava-depends-on`: the record still depends on
    * the same records, which a causal consumer that lags may not have seen yet.
-   * @throws VltavaError if the destination does not exist, or the letter's record is lost
+   * @throws VltavaError if the destination does not exist or is not trusted, or the letter's record is lost
    */
   async copyOf(letter: DeadLetter, source: DeadLetterInfo): Promise<ProducerRecord> {
+    const retryTopic = this.#toSource ? null : await this.#retryTopic(source)
+    await this.#sourceCheck.requireTrusted(source)
     const { key, value, headers } =
       source.omitted === undefined ? letter : await this.#restore(letter, source)
-    if (!this.#toSource) return { topic: await this.#retryTopic(source), key, value, headers }
+    if (retryTopic !== null) return { topic: retryTopic, key, value, headers }
     const { name: topic, partitions } = await this.#destination(source.topic)
     // Without a key, the partition is all that relates a record to others.
     const hasPartition = source.partition >= 0 && source.partition < partitions.length

@@ -16,7 +16,7 @@ export async function countLetters(
   scan: LetterScan,
   scanned: ScannedPartition,
   range: { readonly from: Offset; readonly to: Offset; readonly readsAll: boolean },
-): Promise<{ readonly total: number; readonly done: number }> {
+): Promise<{ readonly total: number; readonly done: number; readonly isExact: boolean }> {
   let [offset, total, done, pages] = [range.from, 0, 0, 0]
   for await (const { letters, nextOffset } of scan.pages(scanned, range)) {
     const hasGaps = letters.length < nextOffset - offset
@@ -25,7 +25,7 @@ export async function countLetters(
     done += letters.filter(({ isPending }) => !isPending).length
     if (!range.readsAll && (!hasGaps || ++pages === COUNTED_PAGES_MAX)) break
   }
-  return { total: total + Math.max(0, range.to - offset), done }
+  return { total: total + Math.max(0, range.to - offset), done, isExact: offset >= range.to }
 }
 
 /** Counts the pending letters of a topic with a single source, which has no progress of its own. */

@@ -1,8 +1,11 @@
 // Reads a dead-letter topic up to the end offsets that it had when the scan began, and tells which letters are pending.
+
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { DEAD_LETTER_SOURCES_MAX } from '../../model/limits.ts'
 import { type DeadLetterInfo, parseDeadLetter } from '../../model/queues/dead-letter-format.ts'
+import { sourceProgressGroup, topicProgressGroup } from '../../model/queues/progress-groups.ts'
 import { fetchPositions } from '../../protocol/groups/positions.ts'
 import type { Admin } from '../admin/admin.ts'
 import { Call } from '../cluster/call.ts'
@@ -13,13 +16,15 @@ import { fetchOffsets, type PartitionOffsets } from '../cluster/partition-offset
 import { fetchTopic } from '../cluster/routes.ts'
 import type { CallAbort } from '../common/abort.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import { findBlockedPartitions, TRANSACTION_WAIT_OPTION } from '../reads/transaction-wait.ts'
 import type { ReadResult } from '../session/one-shot-reader.ts'
 import type { ReadOptions } from '../session/read-options.ts'
-import type { Selection } from './dead-letter-options.ts'
-import { sourceProgressGroup, topicProgressGroup } from './progress-groups.ts'
+import type { DeadLetterPosition, Selection } from './dead-letter-options.ts'
 
 /** A replay commits one transaction for each page. */
 const PAGE_RECORDS = 500
+/** How long a listing or a replay waits for transactions that hold back letters. Most end within milliseconds. */
+export const TRANSACTION_WAIT_MS = TRANSACTION_WAIT_OPTION.fallback!.value
 
 /** A record of a dead-letter topic. Its `topic`, `partition`, `offset` and `timestampMs` are those in that topic. */
 export interface DeadLetter extends ConsumerRecord {
@@ -45,7 +50,16 @@ export interface ScannedPartition {
   readonly logStartOffset: Offset
   /** The committed offset of the topic's progress group; 0 if it has none. */
   readonly committedOffset: Offset
+  /** The last stable offset. */
   readonly endOffset: Offset
+  /** Whether an open transaction hides records that were stored before the scan began. */
+  readonly isHeldBack: boolean
+}
+
+/** Part of the results of dead-letter calls. */
+export interface MaybeHeldBack {
+  /** Where open transactions begin in the dead-letter topic. The letters after these positions are left out. Absent if there are none. */
+  readonly heldBackAt?: readonly DeadLetterPosition[]
 }
 
 export interface LetterPage {
@@ -78,6 +92,13 @@ export class LetterScan {
     this.#call = call
     this.#topic = topic
     this.partitions = partitions
+  }
+
+  get heldBack(): MaybeHeldBack {
+    const heldBackAt = this.partitions
+      .filter(({ isHeldBack }) => isHeldBack)
+      .map(({ partition, endOffset }) => ({ partition, offset: endOffset }))
+    return heldBackAt.length === 0 ? {} : { heldBackAt }
   }
 
   /** Reads from `from` up to `to`. Offsets that were deleted, before the scan or during it, give a page without letters. */
@@ -154,14 +175,27 @@ export class LetterScan {
  * Fetches the progress before the end offsets, so that a concurrent replay cannot appear to be beyond the end. A replay needs no
  * stable offsets: fencing its predecessor has completed that one's transaction in every partition.
  */
-export async function startScan(call: DeadLetterCall, topic: TopicView): Promise<LetterScan> {
+export async function startScan(call: DeadLetterCall, topic: TopicView, waitMs = 0): Promise<LetterScan> {
   const group = topicProgressGroup(topic.name)
   const committed = await fetchCommittedOffsets(call, topic, group)
-  const logs = await fetchLogOffsets(call, topic)
+  const { clock } = call.context.environment
+  let logs: ReadonlyMap<PartitionIndex, PartitionOffsets> = new Map()
+  const blocked = await findBlockedPartitions({
+    topic: topic.name,
+    timeoutMs: waitMs,
+    clock,
+    async lookUp() {
+      logs = await fetchLogOffsets(call, topic)
+      return logs
+    },
+    sleep: (delayMs) => call.abort.step(() => new InterruptibleSleep(clock).sleep(delayMs)),
+  })
+  const heldBack = new Set(blocked.map(({ partition }) => partition))
   const partitions = topic.partitions.map(({ partition }): ScannedPartition => {
-    const { logStartOffset, highWatermark: endOffset, logEndOffset } = logs.get(partition)!
+    const { logStartOffset, lastStableOffset: endOffset, logEndOffset } = logs.get(partition)!
     const committedOffset = committed.get(partition) ?? 0
-    if (committedOffset <= logEndOffset) return { partition, logStartOffset, committedOffset, endOffset }
+    if (committedOffset <= logEndOffset)
+      return { partition, logStartOffset, committedOffset, endOffset, isHeldBack: heldBack.has(partition) }
     const detail = `Replay has reached offset ${committedOffset} in partition ${partition} of "${topic.name}", but the log lost records and ends at ${logEndOffset}. Choose where to continue: vltava group reset ${group} --topic ${topic.name}/${partition} --to beginning`
     throw new VltavaError('LOG_TRUNCATED', detail)
   })
@@ -173,7 +207,10 @@ function fetchLogOffsets(
   { name, partitions }: TopicView,
 ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
   const queries = new Map(partitions.map(({ partition }) => [partition, { type: 'latest' } as const]))
-  return fetchOffsets(new Call(context, undefined, abort), name, { queriesFor: () => queries })
+  return fetchOffsets(new Call(context, undefined, abort), name, {
+    queriesFor: () => queries,
+    isolation: 'read_uncommitted',
+  })
 }
 
 async function fetchCommittedOffsets(

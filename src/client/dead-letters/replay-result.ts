@@ -1,8 +1,9 @@
 import { plural } from '../../base/number-text.ts'
 import type { DeadLetterPosition } from './dead-letter-options.ts'
+import type { MaybeHeldBack } from './letter-scan.ts'
 
 /** What `deadLetters.replay()` or `deadLetters.skip()` did, or would do in a dry run. */
-export interface ReplayResult {
+export interface ReplayResult extends MaybeHeldBack {
   /** The topic that the letters were read from. */
   readonly deadLetterTopic: string
   /** Whether this was a dry run, which changed nothing. */
@@ -32,6 +33,14 @@ function firstItems(items: readonly string[]): string {
   return items.slice(0, NAMED_ITEMS_MAX).join(', ') + (items.length > NAMED_ITEMS_MAX ? ' and more' : '')
 }
 
+function listPositions(positions: readonly DeadLetterPosition[]): string {
+  return firstItems(positions.map(({ partition, offset }) => `${partition}/${offset}`))
+}
+
+export function describeHeldBack(heldBackAt: readonly DeadLetterPosition[]): string {
+  return `An open transaction hides the letters from partition/offset ${listPositions(heldBackAt)} on. Try again when it has ended; "vltava transaction list" shows it.`
+}
+
 export function describeExpired(expired: number): string {
   return `Retention or a deletion removed up to ${plural(expired, 'letter')} that had not been replayed.`
 }
@@ -47,9 +56,10 @@ export function describeReplay(result: ReplayResult, action: 'replay' | 'skip'):
   if (hasMore) lines.push('More letters are pending.')
   if (staysPending && action === 'replay')
     lines.push('It stays pending, because earlier letters of its group are. A later replay sends it again.')
+  if (result.heldBackAt) lines.push(describeHeldBack(result.heldBackAt))
   if (expired > 0) lines.push(describeExpired(expired))
   if (unrecognized > 0) {
-    const places = firstItems(unrecognizedAt.map(({ partition, offset }) => `${partition}/${offset}`))
+    const places = listPositions(unrecognizedAt)
     lines.push(
       `${dryRun ? 'Would pass' : 'Passed'} over ${plural(unrecognized, 'record')} without dead-letter headers, at partition/offset ${places}.`,
     )

@@ -5,6 +5,7 @@ import { operand, withOptions } from '../../base/printable.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { REPLAY_REPORTED_RECORDS_MAX } from '../../model/limits.ts'
+import { sourceProgressGroup, topicProgressGroup } from '../../model/queues/progress-groups.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
 import type { ProducerRecord } from '../common/records.ts'
@@ -15,12 +16,13 @@ import {
   type DeadLetterCall,
   isSelected,
   type LetterScan,
+  type MaybeHeldBack,
   type ScannedPartition,
   startScan,
+  TRANSACTION_WAIT_MS,
 } from './letter-scan.ts'
 import { PartitionProgress } from './partition-progress.ts'
-import { sourceProgressGroup, topicProgressGroup } from './progress-groups.ts'
-import { describeReplay, type ReplayResult } from './replay-result.ts'
+import { describeHeldBack, describeReplay, type ReplayResult } from './replay-result.ts'
 import { ReplayWriter } from './replay-writer.ts'
 
 export interface ReplayPlan extends Selection {
@@ -48,6 +50,7 @@ export class ReplayRun {
   /** The committed progress in the partition that is being scanned. */
   #progress = new PartitionProgress(0)
   #started = 0
+  #heldBack: MaybeHeldBack = {}
   readonly #destinations = new Map<string, number>()
   readonly #result = { count: 0, hasMore: false, staysPending: false, expired: 0, unrecognized: 0 }
   readonly #unrecognizedAt: DeadLetterPosition[] = []
@@ -56,7 +59,7 @@ export class ReplayRun {
     this.#call = call
     this.#plan = plan
     this.#topic = topic
-    this.#copier = new LetterCopier(call, plan.action === 'to-source')
+    this.#copier = new LetterCopier(call, plan, plan.action === 'to-source')
     this.#writer = plan.dryRun ? null : new ReplayWriter(call, topic)
   }
 
@@ -69,6 +72,7 @@ export class ReplayRun {
       deadLetterTopic,
       dryRun,
       ...this.#result,
+      ...this.#heldBack,
       destinations,
       unrecognizedAt: this.#unrecognizedAt,
     }
@@ -95,11 +99,12 @@ export class ReplayRun {
     if (letter !== null)
       requirePartitionExists(this.#topic.name, letter.partition, this.#topic.partitions.length)
     await this.#writer?.open()
-    const scan = await startScan(this.#call, this.#topic)
+    const scan = await startScan(this.#call, this.#topic, TRANSACTION_WAIT_MS)
     // Committing every partition restarts the retention of the offsets, and gives each partition a lag metric.
     const offsets = new Map(scan.partitions.map((one) => [one.partition, one.committedOffset]))
     await this.#writer?.commit([], new Map([[topicProgressGroup(this.#topic.name), offsets]]))
     if (letter !== null) return await this.#runOneLetter(scan, letter)
+    this.#heldBack = scan.heldBack
     for (const scanned of scan.partitions)
       if (!this.#result.hasMore)
         await this.#runPartition(scan, scanned, scanned.committedOffset, scanned.endOffset)
@@ -109,6 +114,8 @@ export class ReplayRun {
   async #runOneLetter(scan: LetterScan, { partition, offset }: DeadLetterPosition): Promise<void> {
     const scanned = scan.partitions[partition]!
     const { logStartOffset, committedOffset, endOffset } = scanned
+    if (scanned.isHeldBack && offset >= endOffset)
+      throw new VltavaError('OFFSET_OUT_OF_RANGE', describeHeldBack([{ partition, offset: endOffset }]))
     if (offset >= logStartOffset && offset < endOffset)
       await this.#runPartition(scan, scanned, Math.min(committedOffset, offset), offset + 1)
     const place = `offset ${offset} of partition ${partition} in "${this.#topic.name}"`

@@ -4,12 +4,12 @@ import { deferred } from '../../base/async/deferred.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import { topicProgressGroup } from '../../model/queues/progress-groups.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import type { ProducerRecord } from '../common/records.ts'
 import type { TransactionOptions } from '../transactions/transaction-options.ts'
 import { TransactionPool } from '../transactions/transaction-pool.ts'
 import type { DeadLetterCall } from './letter-scan.ts'
-import { topicProgressGroup } from './progress-groups.ts'
 import { ReplayLock } from './replay-lock.ts'
 
 /** After a crash, consumers of the destinations wait this long, unless the next replay starts sooner. */

@@ -1,4 +1,5 @@
 import { AclIndex } from '../../access/acl-index.ts'
+import { AclPrincipals, type PrincipalPredicate } from '../../access/acl-principals.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { AuthorizerSettings } from '../../metadata/settings/authorizer-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -22,6 +23,7 @@ export class Authorizer implements AclSource {
   readonly #superUserCache = new Map<string, boolean>()
   readonly #hostByCaller = new WeakMap<Caller, string>()
   #aclCache: { readonly acls: ClusterImage['acls']; readonly index: AclIndex } | null = null
+  #principalsCache: { readonly acls: ClusterImage['acls']; readonly principals: AclPrincipals } | null = null
 
   constructor(options: AuthorizerSettings & { readonly metadata: MetadataCache; readonly audit: AuditLog }) {
     this.isOn = options.isOn
@@ -53,6 +55,20 @@ export class Authorizer implements AclSource {
         index: new AclIndex(acls.values(), { allowsEveryoneIfNoAcl: this.#allowsEveryoneIfNoAcl }),
       }
     return this.#aclCache.index
+  }
+
+  /** Whether the permissions of any principal that is subject to ACLs pass the test. */
+  somePrincipal(test: PrincipalPredicate): boolean {
+    if (!this.isOn) return false
+    const { acls } = this.image
+    if (this.#principalsCache?.acls !== acls) {
+      const principals = new AclPrincipals([...acls.values()], {
+        allowsEveryoneIfNoAcl: this.#allowsEveryoneIfNoAcl,
+        isRestricted: (principal) => this.#isSubjectToAcls(principal),
+      })
+      this.#principalsCache = { acls, principals }
+    }
+    return this.#principalsCache.principals.some(test)
   }
 
   permissionsFor(caller: Caller, protocol: AuditEvent['protocol'], api: string): Permissions {

@@ -7,10 +7,11 @@ import {
 } from '../../access/operations.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import { type Acl, type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/acls.ts'
-import { OFFSETS_TOPIC } from '../../model/group-names.ts'
+import { isProgressGroup, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { ANONYMOUS_PRINCIPAL, type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
+import { topicOfProgressGroup } from '../../model/queues/progress-groups.ts'
 import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
 import { isCoordinatorTopic, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { type WireError, wireError } from '../../protocol/error-schema.ts'
@@ -22,6 +23,10 @@ const ERROR_BY_RESOURCE = {
   cluster: 'CLUSTER_AUTHORIZATION_FAILED',
   'transactional-id': 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
 } as const
+
+/** The ids of replays share their start with those that clients generate by default. Only a longer prefix singles them out. */
+const REPLAY_PREFIX_MIN_LENGTH = 'vltava-'.length + 1
+const GENERATED_ID_SUFFIX = /-[\w-]{16}$/
 
 export interface AclSource {
   readonly image: ClusterImage
@@ -65,6 +70,10 @@ export class Permissions {
       return this.#isUnrestricted
     if (!this.#isAllowedByTokenScopes(operation, resource, name)) return false
     const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
+    if (resource === 'transactional-id' && this.#isForeignReplay(operation, name)) {
+      const requester = { ...client, prefixMinLength: REPLAY_PREFIX_MIN_LENGTH }
+      return this.#source.aclsFor(client.principal)?.allows(requester, operation, resource, name) ?? true
+    }
     if (this.#source.aclsFor(client.principal)?.allows(client, operation, resource, name) ?? true) return true
     return resource === 'topic' && operation === 'create' && this.#isAllowedByClusterAcl('create', name)
   }
@@ -166,6 +175,16 @@ export class Permissions {
     if (scopes?.every(({ name }) => !this.#isAllowedByTokenScopes(operation, resource, name))) return false
     const client = { principal, host: this.#request.host }
     return this.#source.aclsFor(principal)?.allowsAnyResource(client, operation, resource) ?? true
+  }
+
+  /** Whether this is the id of a replay whose letters or progress are closed to the caller. */
+  #isForeignReplay(operation: Operation, id: string): boolean {
+    if (!isProgressGroup(id) || this.#isUnrestricted) return false
+    const topic = topicOfProgressGroup(id, this.#source.image.topicIds)
+    // The exactly-once workers of a group named "replay.x" generate such ids too.
+    if (topic === null) return !GENERATED_ID_SUFFIX.test(id)
+    const needed = operation === 'describe' ? 'describe' : 'read'
+    return !this.may(needed, 'topic', topic) || !this.may(needed, 'group', id)
   }
 
   /** As in Kafka, `create` and `delete` on the cluster cover all topics. Unlike Kafka, a deny ACL on the topic still wins. */

@@ -1,5 +1,6 @@
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../protocol/queues/queue-admin.ts'
 import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
+import { checkReplay } from '../../protocol/security/check-replay.ts'
 import { ACTIONS } from './actions.ts'
 import { authorizeRequest, type Policy, policy, throwIfDenied } from './native-policy.ts'
 
@@ -13,6 +14,7 @@ export const QUEUE_POLICIES: readonly Policy[] = [
     return serve()
   }),
   authorizeRequest(leaveQueue, ACTIONS.consumeInGroup, ({ groupId }) => groupId),
+  authorizeRequest(checkReplay, ACTIONS.readTopic, ({ deadLetterTopic }) => deadLetterTopic),
   policy(listQueues, ACTIONS.anyone, async ({ permissions, serve }) => ({
     body: { queues: (await serve()).body.queues.filter(({ groupId }) => permissions.mayListGroup(groupId)) },
   })),

@@ -50,6 +50,7 @@ import {
   describeQuotas,
   describeUsers,
 } from '../security/access-admin.ts'
+import { checkReplay } from '../security/check-replay.ts'
 import { createToken } from '../security/create-token.ts'
 import { logIn } from '../security/login.ts'
 import { describePermissions } from '../security/permissions.ts'
@@ -87,6 +88,7 @@ export const APIS: readonly AnyApi[] = [
   alterConfigs,
   describeConfigs,
   describePermissions,
+  checkReplay,
   readMetadataLog,
   describeReplicas,
   listGroupConfigs,

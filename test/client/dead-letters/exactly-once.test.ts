@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { topicProgressGroup } from '../../../src/client/dead-letters/progress-groups.ts'
 import type { Client } from '../../../src/index.ts'
+import { topicProgressGroup } from '../../../src/model/queues/progress-groups.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 import { holdTransaction } from '../admin/held-transaction.ts'
 import { errorOf } from '../group/stage.ts'
@@ -125,6 +125,19 @@ describe('deadLetters.replay in transactions', () => {
       await commit()
       expect(await deadLetters.replay(BILLING)).toMatchObject({ count: 1, expired: 0, unrecognized: 0 })
       expect(await copiesIn(client)).toEqual(['a', 'b', 'open'])
+    }))
+
+  it('an acknowledged letter behind an open transaction -> every call reports the gap, or waits until it closes', () =>
+    scenario(1, async (client, sim) => {
+      const { deadLetters } = client
+      const commit = await holdTransaction(client, 'worker', [letter('open')])
+      await sendAll(client, [letter('hidden')])
+      const heldBackAt = [{ partition: 0, offset: 0 }]
+      for (const method of ['describe', 'list', 'replay', 'skip'] as const)
+        expect(await deadLetters[method](BILLING), method).toMatchObject({ heldBackAt })
+      expect(await deadLetters.topics()).toMatchObject([{ heldBackAt }])
+      const [result] = await Promise.all([deadLetters.replay(BILLING), sim.sleep(2_000).then(commit)])
+      expect([result.count, result.heldBackAt]).toEqual([2, undefined])
     }))
 
   it('the broker refuses one copy among many -> those before it commit, and the error names it', () =>

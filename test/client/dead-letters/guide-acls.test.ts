@@ -81,7 +81,7 @@ async function run(rows: readonly (typeof ROWS)[number][]): Promise<readonly str
 }
 
 it('the listed ACLs -> a failed record returns through the retry topic, another through the source', async () => {
-  expect(ROWS).toHaveLength(11)
+  expect(ROWS).toHaveLength(12)
   expect(
     await run([
       ...ROWS,

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { topicProgressGroup } from '../../../src/client/dead-letters/progress-groups.ts'
 import type { Client, ProducerRecord } from '../../../src/index.ts'
 import { parseReplayedRecord } from '../../../src/model/queues/dead-letter-format.ts'
+import { topicProgressGroup } from '../../../src/model/queues/progress-groups.ts'
 import { type Simulation, simulate } from '../../../src/testing/index.ts'
 import { errorOf, logOfWarnings } from '../group/stage.ts'
 import { BILLING, DLQ, letter, RETRY, recordsOf, sendAll, valuesOf } from './letters.ts'
@@ -194,7 +194,7 @@ describe('deadLetters.replay', () => {
       const producer = client.producer({ compression: 'lz4' })
       for (const value of ['x'.repeat(3_000_000), 'y'])
         await producer.send(letter(value, { key: 'k', source: { topic: 'small' } }))
-      await client.deadLetters.replay({ deadLetterTopic: DLQ, toSource: true })
+      await client.deadLetters.replay({ deadLetterTopic: DLQ, topic: 'small', toSource: true })
       expect((await valuesIn(client, 'small')).map(({ length }) => length)).toEqual([3_000_000, 1])
     }),
   )

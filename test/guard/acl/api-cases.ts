@@ -119,6 +119,11 @@ const NATIVE_BY_NAME: readonly Case[] = [
   ['init-producer-id', ['write topic'], {}],
   ['cluster-metadata', [], { topics: null }],
   ['cluster-metadata', ['describe topic'], { topics: [missing] }],
+  [
+    'check-replay',
+    ['read topic'],
+    { deadLetterTopic: name, topic, group: null, toSource: true, readsSource: false },
+  ],
   ['describe-permissions', [], { topics: [name], groups: [groupId] }],
   [
     'create-topic',

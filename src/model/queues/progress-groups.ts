@@ -3,10 +3,12 @@
 // - A source's group, for one source topic and failed group: its letters before the offsets are done. It is used only when a
 //   replay leaves an earlier letter pending, as one that selects a single group of a shared topic does.
 // A letter is pending unless one of the two has passed it.
+
 import { crc32c } from '../../base/crc32c.ts'
-import { PROGRESS_GROUP_PREFIX } from '../../model/group-names.ts'
-import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
-import type { DeadLetterInfo } from '../../model/queues/dead-letter-format.ts'
+import { PROGRESS_GROUP_PREFIX } from '../group-names.ts'
+import type { TopicName } from '../ids.ts'
+import { GROUP_NAME_MAX_CHARACTERS } from '../limits.ts'
+import type { DeadLetterInfo } from './dead-letter-format.ts'
 
 const CHECKSUM_CHARACTERS = 9
 /** Leaves room for a slash and a checksum, so that the names of the sources' groups can begin with the topic's group. */
@@ -14,6 +16,19 @@ const TOPIC_GROUP_MAX_CHARACTERS = GROUP_NAME_MAX_CHARACTERS - 1 - CHECKSUM_CHAR
 
 export function topicProgressGroup(deadLetterTopic: string): string {
   return safeName(PROGRESS_GROUP_PREFIX + deadLetterTopic, TOPIC_GROUP_MAX_CHARACTERS)
+}
+
+/** The existing topic whose progress group has this name, which is also the transactional id of its replays. */
+export function topicOfProgressGroup(
+  group: string,
+  topics: ReadonlyMap<TopicName, unknown>,
+): TopicName | null {
+  const name = group.slice(PROGRESS_GROUP_PREFIX.length)
+  if (group.length < TOPIC_GROUP_MAX_CHARACTERS) return topics.has(name) ? name : null
+  const start = name.slice(0, -CHECKSUM_CHARACTERS)
+  return (
+    [...topics.keys()].find((topic) => topic.startsWith(start) && topicProgressGroup(topic) === group) ?? null
+  )
 }
 
 export function sourceProgressGroup(deadLetterTopic: string, { topic, group }: DeadLetterInfo): string {

@@ -1,0 +1,82 @@
+// Whoever may write to a dead-letter topic chooses the headers of its letters, and a replay follows them with its own permissions.
+// So the caller must name a letter's source, unless the topic's name or its ACLs vouch for it.
+import { VltavaError } from '../../model/errors.ts'
+import { checkGroupId } from '../../model/group-names.ts'
+import {
+  type DeadLetterInfo,
+  deadLetterTopicName,
+  sourcesInName,
+} from '../../model/queues/dead-letter-format.ts'
+import { checkTopicName } from '../../model/topic-name.ts'
+import { checkReplay } from '../../protocol/security/check-replay.ts'
+import { Call } from '../cluster/call.ts'
+import { ANY_BROKER, fetchMetadata } from '../cluster/routes.ts'
+import type { Selection } from './dead-letter-options.ts'
+import type { DeadLetterCall } from './letter-scan.ts'
+
+export class SourceCheck {
+  readonly #call: DeadLetterCall
+  readonly #selection: Selection
+  readonly #toSource: boolean
+  /** At most two for each source that the scan has accepted. */
+  readonly #trusted = new Set<string>()
+  #topics: ReadonlySet<string> | null = null
+
+  constructor(call: DeadLetterCall, selection: Selection, toSource: boolean) {
+    this.#call = call
+    this.#selection = selection
+    this.#toSource = toSource
+  }
+
+  /** @param source that of a letter in the selection */
+  async requireTrusted(source: DeadLetterInfo): Promise<void> {
+    const { topic, group } = this.#selection
+    if (topic !== null && (this.#toSource || group !== null)) return
+    const readsSource = source.omitted !== undefined
+    const key = JSON.stringify([source.topic, source.group, readsSource])
+    if (this.#trusted.has(key)) return
+    checkTopicName(source.topic)
+    if (source.group !== null) checkGroupId(source.group)
+    if (await this.#contradictsName(source))
+      throw untrustedError(source, 'the dead-letter topic is named after others')
+    const reachesOnlyNamedGroup = group !== null && !this.#toSource && !readsSource
+    if (!reachesOnlyNamedGroup && !(await this.#isTrustedByBroker(source, readsSource)))
+      throw untrustedError(source, 'a principal without access to them may write to the dead-letter topic')
+    this.#trusted.add(key)
+  }
+
+  async #contradictsName({ topic, group }: DeadLetterInfo): Promise<boolean> {
+    const { deadLetterTopic } = this.#selection
+    if (group !== null && deadLetterTopicName(topic, group) === deadLetterTopic) return false
+    this.#topics ??= new Set((await fetchMetadata(this.#newCall(), null)).topics.map(({ name }) => name))
+    const sources = sourcesInName(deadLetterTopic, this.#topics)
+    // Without a retry topic, the end of a name such as dlq.orders.v2 need not be a group.
+    const allowsAnyGroup = this.#toSource || this.#selection.group !== null
+    return (
+      sources.length > 0 &&
+      !sources.some((one) => one.topic === topic && (allowsAnyGroup || !one.hasRetryTopic))
+    )
+  }
+
+  #isTrustedByBroker({ topic, group }: DeadLetterInfo, readsSource: boolean): Promise<boolean> {
+    const { deadLetterTopic } = this.#selection
+    const request = { deadLetterTopic, topic, group, toSource: this.#toSource, readsSource }
+    // An older broker cannot tell, and replays must go on during an upgrade.
+    return this.#newCall().exchange(
+      ANY_BROKER,
+      async ({ connection, send }) =>
+        !connection.supports(checkReplay) || (await send(checkReplay, request)).isTrusted,
+    )
+  }
+
+  #newCall(): Call {
+    return new Call(this.#call.context, undefined, this.#call.abort)
+  }
+}
+
+/** Offers no command to paste, because that would follow the headers after all. */
+function untrustedError({ topic, group }: DeadLetterInfo, reason: string): VltavaError {
+  const names = `the topic "${topic}" and ${group === null ? 'no group' : `the group ${JSON.stringify(group)}`}`
+  const detail = `Its headers name ${names}, but ${reason}, so it may be forged. Name the source whose letters you trust, with --topic and --group (the options topic and group).`
+  return new VltavaError('POLICY_VIOLATION', detail)
+}
