@@ -21,11 +21,7 @@ import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
 import type { Entry, Snapshot, VoterKey } from '../raft/types.ts'
 import { BrokerSessions } from './broker-sessions.ts'
 import { CommittedLog } from './committed-log.ts'
-import {
-  COMMAND_TIMEOUT_MS,
-  type ControllerEnvironment,
-  type ControllerSettings,
-} from './controller-environment.ts'
+import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
 import { LeaderBalancer } from './leader-balancer.ts'
 import { decodeSnapshot, voterKeysOf } from './metadata-snapshot.ts'
 import { PendingCommands } from './pending-commands.ts'
@@ -175,7 +171,7 @@ export class Controller implements StateMachine {
    * committed. Errors and read-only results also wait, because the uncommitted records behind them could be lost. Throws
    * NOT_CONTROLLER on a standby, or when leadership is lost (outcome unknown if records were proposed).
    */
-  async run<Response>(decide: DecideCommand<Response>, timeoutMs = COMMAND_TIMEOUT_MS): Promise<Response> {
+  async run<Response>(decide: DecideCommand<Response>, timeoutMs?: number): Promise<Response> {
     const active = this.#activeTermState
     if (active === null) throw this.notControllerError()
     const { speculativeImage, pendingCommands } = active

@@ -1,6 +1,8 @@
 // Runs RaftNode against real I/O: feeds it messages, time and write completions, and processes each Ready. Writes run
 // asynchronously, one at a time and in order. Messages that depend on durable state, such as votes, wait for their write
 // (RAFT-01).
+
+import { AdaptiveTimeout } from '../base/async/adaptive-timeout.ts'
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../base/async/wake-timer.ts'
 import type { Timer } from '../base/clock.ts'
@@ -55,7 +57,7 @@ export interface RaftDriverOptions extends Pick<ControllerEnvironment, 'clock' |
   readonly store: RaftStore
   readonly peers: Pick<RaftPeers, 'send' | 'setVoters'>
   readonly stateMachine: StateMachine
-  /** A leader steps down when one write to its own disk takes this long. */
+  /** A leader steps down when one write to its own disk takes this long, and much longer than its recent ones. */
   readonly diskStallMs: number
 }
 
@@ -69,6 +71,8 @@ export class RaftDriver {
   /** Null while there is no Raft state to write. */
   #writeLoop: Promise<void> | null = null
   #writeStartedAtMs = 0
+  /** If all disks are slow, a fixed limit would depose each leader before its first commit. */
+  readonly #stallTimeout: AdaptiveTimeout
   #isWriteFailing = false
   readonly #writeRetrySleeper: InterruptibleSleep
   readonly #pendingReads: PendingReads
@@ -82,6 +86,7 @@ export class RaftDriver {
   constructor(options: RaftDriverOptions) {
     this.#options = options
     this.#node = options.node
+    this.#stallTimeout = new AdaptiveTimeout(options.clock)
     this.#writeRetrySleeper = new InterruptibleSleep(options.clock)
     this.#pendingReads = new PendingReads(options.clock)
     // After a local stall, the leader's heartbeats are queued in the socket. Process them before checking the election timeout.
@@ -238,7 +243,8 @@ export class RaftDriver {
   #tick(): void {
     this.#deferredTickTimer = null
     this.#runAndFlush(() => {
-      if (this.#writeLoop !== null && this.#nowMs() - this.#writeStartedAtMs >= this.#options.diskStallMs) {
+      const stallMs = this.#stallTimeout.atLeast(this.#options.diskStallMs)
+      if (this.#writeLoop !== null && this.#nowMs() - this.#writeStartedAtMs >= stallMs) {
         this.#resignOnDiskStall()
       }
       this.#node.tick(this.#nowMs())
@@ -295,6 +301,7 @@ export class RaftDriver {
         continue
       }
       if (this.#stopped) return
+      this.#stallTimeout.recordSince(this.#writeStartedAtMs)
       this.#isWriteFailing = false
       this.#onPersisted(readys)
       if (mustCompact && !(await this.#compactStore())) return

@@ -39,7 +39,13 @@ interface LeaderTransfer {
 
 export type RoleState =
   | { readonly role: 'follower' }
-  | { readonly role: 'pre-candidate' | 'candidate'; readonly votes: Map<number, boolean> }
+  | {
+      readonly role: 'pre-candidate'
+      readonly votes: Map<number, boolean>
+      /** The votes of this node's election in the current term, if that timed out undecided. */
+      readonly electionVotes: Map<number, boolean> | null
+    }
+  | { readonly role: 'candidate'; readonly votes: Map<number, boolean> }
   | Leadership
 
 export interface IncomingSnapshot {

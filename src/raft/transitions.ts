@@ -26,7 +26,10 @@ export function becomeFollower(raft: RaftState, next: { term: number; leader: nu
 /** A pre-vote changes neither term nor vote, so that a partitioned node cannot depose a healthy leader with a higher term. */
 export function startPreVote(raft: RaftState): void {
   assert(raft.mayCampaign, 'raft: only a voter whose log is on its disk campaigns')
-  raft.roleState = { role: 'pre-candidate', votes: new Map() }
+  const before = raft.roleState
+  const electionVotes =
+    before.role === 'candidate' ? before.votes : before.role === 'pre-candidate' ? before.electionVotes : null
+  raft.roleState = { role: 'pre-candidate', votes: new Map(), electionVotes }
   raft.leader = null
   raft.resetElectionTimer()
   const { id: from, term, log } = raft
@@ -67,6 +70,17 @@ export function recordVote(raft: RaftState, vote: { voter: number; granted: bool
   }
   if (outcome === 'lost') becomeFollower(raft, { term: raft.term, leader: null })
   else if (!vote.granted) raft.scheduleFastElectionRetry()
+}
+
+/**
+ * A vote is sent only after an fsync, which may take longer than every election timeout. It still counts during the next pre-vote,
+ * because that changes neither the term nor the own vote.
+ */
+export function recordLateVote(raft: RaftState, vote: { voter: number; granted: boolean }): void {
+  const votes = raft.roleState.role === 'pre-candidate' ? raft.roleState.electionVotes : null
+  if (votes === null || votes.has(vote.voter)) return
+  votes.set(vote.voter, vote.granted)
+  if (voteOutcome(raft.voters, votes) === 'won') becomeLeader(raft)
 }
 
 function becomeLeader(raft: RaftState): void {

@@ -2,7 +2,7 @@
 import { addLearner } from './followers.ts'
 import type { MessageOf, ReceivedMessageOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'
-import { becomeFollower, recordVote } from './transitions.ts'
+import { becomeFollower, recordLateVote, recordVote } from './transitions.ts'
 
 /** Responds whether this node would vote for the sender, without changing term, vote or timer. */
 export function handlePreVote(raft: RaftState, message: ReceivedMessageOf<'pre-vote'>): void {
@@ -53,7 +53,7 @@ function clearStaleLeaderLease(raft: RaftState, campaign: { candidate: number; t
   if (campaign.candidate === raft.leader && campaign.term > raft.term) raft.leader = null
 }
 
-/** Counts a vote response, unless it belongs to an earlier campaign or comes from a non-voter. */
+/** Counts a vote response, unless it belongs to an earlier term or pre-vote, or comes from a non-voter. */
 export function stepCandidate(
   raft: RaftState,
   message: ReceivedMessageOf<'pre-vote-response' | 'vote-response'>,
@@ -63,6 +63,8 @@ export function stepCandidate(
     message.type === 'vote-response'
       ? role === 'candidate'
       : role === 'pre-candidate' && message.campaignTerm === raft.term + 1
-  if (isCurrent && raft.isFromVoter(message))
-    recordVote(raft, { voter: message.from, granted: message.granted })
+  if (!raft.isFromVoter(message)) return
+  const vote = { voter: message.from, granted: message.granted }
+  if (isCurrent) recordVote(raft, vote)
+  else if (message.type === 'vote-response') recordLateVote(raft, vote)
 }
