@@ -72,12 +72,15 @@ export interface OpenedConnection {
 export async function openConnection(options: OpenOptions): Promise<OpenedConnection> {
   const { transport, url, router, clock, log, asPeer, timeoutMs, signal } = options
   if (asPeer !== null) checkClusterSecret(asPeer.secret)
-  const deadlineMs = clock.monotonicMs() + timeoutMs
+  const startedAtMs = clock.monotonicMs()
   const channel = await transport.connect(url, {
     timeoutMs,
     isPeer: asPeer !== null,
     ...(signal === undefined ? {} : { signal }),
   })
+  // A peer's handshake takes as many round trips again as connecting did, and no setting raises its timeout.
+  const slowLinkMs = asPeer === null ? 0 : 3 * (clock.monotonicMs() - startedAtMs)
+  const deadlineMs = startedAtMs + Math.max(timeoutMs, slowLinkMs)
   const connection = new Connection({ channel, router, clock, log, side: 'dialed' })
   const onAbort = (): void => connection.abort('NORMAL', 'the caller gave up')
   signal?.addEventListener('abort', onAbort)

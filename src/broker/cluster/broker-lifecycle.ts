@@ -160,7 +160,7 @@ export class BrokerLifecycle {
             rack: identity.rack,
             metadataVersion: METADATA_VERSION,
           },
-          { timeoutMs: settings.controllerRequestTimeoutMs },
+          { timeoutMs: settings.controllerRequestTimeoutMs, isAdaptive: true },
         )
         // The new broker epoch must be durable before the broker can be unfenced in it.
         await directory.setBrokerEpoch(brokerEpoch)

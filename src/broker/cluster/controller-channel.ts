@@ -1,3 +1,4 @@
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
@@ -44,6 +45,13 @@ export interface ControllerChannelOptions {
   readonly knownControllers: () => readonly ControllerAddress[]
 }
 
+interface ControllerRequestOptions {
+  readonly timeoutMs: number
+  readonly limitMs?: number
+  /** For a change that this broker repeats until it has a response: the wait for that grows while commits are slow. */
+  readonly isAdaptive?: boolean
+}
+
 export interface ControllerAddress {
   readonly nodeId: NodeId
   /** The controller's URL; if null, `connectPeer` uses the configured address. */
@@ -81,11 +89,16 @@ export class ControllerChannel {
   #removeCloseListener: () => void = () => {}
   #majorityRespondedAtMs = Number.NEGATIVE_INFINITY
   readonly #sleeper: InterruptibleSleep
-  readonly #routeByAbortCallback = new Map<(reason: string) => void, ControllerRoute>()
+  readonly #routeByAbortCallback = new Map<
+    (reason: string) => void,
+    { readonly route: ControllerRoute; readonly endsWithController: boolean }
+  >()
+  readonly #commitTimeout: AdaptiveTimeout
   readonly #voterErrors = new Map<NodeId, string>()
 
   constructor(options: ControllerChannelOptions) {
     this.#environment = options.environment
+    this.#commitTimeout = new AdaptiveTimeout(options.environment.clock)
     this.#connectPeer = options.connectPeer
     this.#knownControllers = options.knownControllers
     this.#sleeper = new InterruptibleSleep(options.environment.clock)
@@ -118,7 +131,7 @@ export class ControllerChannel {
   async request<Request, Response>(
     api: Api<Request, Response>,
     body: Request,
-    options: { readonly timeoutMs: number; readonly limitMs?: number },
+    options: ControllerRequestOptions,
   ): Promise<Response> {
     const deadlineMs = this.#environment.clock.monotonicMs() + options.timeoutMs
     let lastError: VltavaError | null = null
@@ -130,12 +143,13 @@ export class ControllerChannel {
         await this.#sleeper.sleep(DISCOVERY_PAUSE_MS)
         continue
       }
+      const send = (timeoutMs: number): Promise<{ readonly body: Response }> => {
+        const request = active.connection.request(api, body, { ...options, timeoutMs })
+        return this.#rejectOnCloseOrReroute(request, active, timeoutMs > options.timeoutMs)
+      }
       try {
-        const request = active.connection.request(api, body, {
-          ...options,
-          timeoutMs: Math.max(1, remainingMs),
-        })
-        return (await this.#rejectOnCloseOrReroute(request, active)).body
+        const minMs = Math.max(1, remainingMs)
+        return (await (options.isAdaptive ? this.#commitTimeout.run(minMs, send) : send(minMs))).body
       } catch (thrown) {
         lastError = toVltavaError(thrown)
         if (isSlowNetworkTimeout(lastError)) throw lastError
@@ -174,13 +188,17 @@ export class ControllerChannel {
     for (const abort of [...this.#routeByAbortCallback.keys()]) abort('The broker is stopping')
   }
 
-  /** Rejects with CONNECTION_LOST on `close` or a switch to a relayed connection, so that a long poll does not hang. */
-  #rejectOnCloseOrReroute<T>(promise: Promise<T>, route: ControllerRoute): Promise<T> {
+  /** Rejects with CONNECTION_LOST on `close` or a switch to a relay or another controller, so that a long wait does not hang. */
+  #rejectOnCloseOrReroute<T>(
+    promise: Promise<T>,
+    route: ControllerRoute,
+    endsWithController: boolean,
+  ): Promise<T> {
     return new Promise((resolve, reject) => {
       // SHUTTING_DOWN would be the wrong error: it means that the request had no effect, but the controller may already have it.
       const abort = (reason: string): void =>
         reject(new VltavaError('CONNECTION_LOST', `${reason}; the controller may still carry this out.`))
-      this.#routeByAbortCallback.set(abort, route)
+      this.#routeByAbortCallback.set(abort, { route, endsWithController })
       promise.then(resolve, reject).finally(() => this.#routeByAbortCallback.delete(abort))
     })
   }
@@ -201,9 +219,10 @@ export class ControllerChannel {
     this.#activeRoute = route
     this.#removeCloseListener()
     this.#removeCloseListener = connection.onClose(() => this.#deactivateRoute(route))
-    if (viaNodeId === null) return route
-    for (const [abort, old] of [...this.#routeByAbortCallback])
-      if (old.controllerId === controllerId && old.connection !== connection)
+    for (const [abort, { route: old, endsWithController }] of [...this.#routeByAbortCallback])
+      if (old.controllerId !== controllerId) {
+        if (endsWithController) abort(`Node ${controllerId} has become the controller`)
+      } else if (viaNodeId !== null && old.connection !== connection)
         abort(`The link to controller ${controllerId} is silent`)
     return route
   }

@@ -1,5 +1,7 @@
 // The way to send a request to a broker, which may be this one. Each call makes one attempt. The caller decides whether to retry,
 // because markers and share states carry epochs and sequence numbers that a retry must renew.
+
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -23,6 +25,11 @@ export interface PeersOptions {
   readonly newestImage: () => ClusterImage
 }
 
+export interface PeerRequestOptions extends RequestOptions {
+  /** For a request that waits for a write: the timeout grows while that broker is slow to respond to this API. */
+  readonly isAdaptive?: boolean
+}
+
 export interface PeerWrite extends TopicPartition {
   readonly batch: Uint8Array
 }
@@ -32,6 +39,8 @@ type Received<A extends AnyApi> = Promise<ReceivedMessage<ResponseOf<A>>>
 export class Peers {
   readonly #options: PeersOptions
   readonly #inFlight = new Set<(error: unknown) => void>()
+  /** By broker and API. */
+  readonly #timeouts = new Map<string, AdaptiveTimeout>()
   #isClosed = false
 
   constructor(options: PeersOptions) {
@@ -47,10 +56,18 @@ export class Peers {
     brokerId: NodeId,
     api: A,
     body: RequestOf<A>,
-    options: RequestOptions,
+    options: PeerRequestOptions,
   ): Received<A> {
     if (this.#isClosed) return Promise.reject(new VltavaError('SHUTTING_DOWN', 'The broker is stopping.'))
     const { clock } = this.#options
+    if (options.isAdaptive) {
+      const key = `${brokerId}/${api.key}`
+      const timeout = this.#timeouts.get(key) ?? new AdaptiveTimeout(clock)
+      this.#timeouts.set(key, timeout)
+      return timeout.run(options.timeoutMs, (grownMs) =>
+        this.toBroker(brokerId, api, body, { ...options, timeoutMs: grownMs, isAdaptive: false }),
+      )
+    }
     const { timeoutMs, limitMs = Number.POSITIVE_INFINITY } = options
     const startedAtMs = clock.monotonicMs()
     return new Promise((resolve, reject) => {
@@ -89,7 +106,7 @@ export class Peers {
     target: TopicPartition,
     api: A,
     body: RequestOf<A>,
-    options: RequestOptions,
+    options: PeerRequestOptions,
   ): Received<A> {
     const leader = this.#leaderOf(target)
     if (leader === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
@@ -100,7 +117,7 @@ export class Peers {
     { topic, key }: { readonly topic: CoordinatorTopic; readonly key: string },
     api: A,
     body: RequestOf<A>,
-    options: RequestOptions,
+    options: PeerRequestOptions,
   ): Received<A> {
     return await this.toBroker(this.coordinatorOf(topic, key).brokerId, api, body, options)
   }

@@ -1,6 +1,8 @@
 // Appends a shard's records to its partition, in one leader epoch. In-memory state runs ahead of the log and is never rolled back: a
 // leader never truncates, and rejected appends are retried in order. Responses wait for `whenStored`, so no client sees state
 // that a failover could lose.
+
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -40,6 +42,7 @@ interface BufferedWrite<R> {
   batchedRecordCount: number
   /** The plain records that follow `appends`. */
   readonly records: R[]
+  readonly createdAtMs: number
   readonly deadlineMs: number
   /** Rejects at the deadline, unlike `committed`. */
   readonly stored: Deferred<void>
@@ -49,6 +52,7 @@ interface BufferedWrite<R> {
 export interface ShardWriterOptions<R> extends Pick<BrokerContext, 'environment' | 'tasks'> {
   readonly topic: CoordinatorTopic
   readonly role: LeaderRole
+  /** Extended while commits are slow, or every request would fail although its records are stored. */
   readonly commitTimeoutMs: number
   /** Called as late as the append, so a record must not change after it was written. */
   readonly encode: (record: R) => EncodedRecord
@@ -58,6 +62,7 @@ export class ShardWriter<R> {
   readonly #options: ShardWriterOptions<R>
   readonly #writeTimeoutTimer: WakeTimer
   readonly #lazyWriteTimer: WakeTimer
+  readonly #commitTimeout: AdaptiveTimeout
   /** For each key with uncommitted records, the last write that includes some. */
   readonly #lastWriteByKey = new Map<WriteKey, BufferedWrite<R>>()
   /** Empty while there is a pending write. */
@@ -69,6 +74,7 @@ export class ShardWriter<R> {
 
   constructor(options: ShardWriterOptions<R>) {
     this.#options = options
+    this.#commitTimeout = new AdaptiveTimeout(options.environment.clock)
     this.#writeTimeoutTimer = new WakeTimer(options.environment.clock, () => this.#failOverdueWrites())
     this.#lazyWriteTimer = new WakeTimer(options.environment.clock, () => this.#newBufferedWrite())
     options.tasks.own({ cancel: () => this.stop() })
@@ -181,11 +187,13 @@ export class ShardWriter<R> {
 
   #newBufferedWrite(): BufferedWrite<R> {
     const { environment, commitTimeoutMs } = this.#options
-    const deadlineMs = environment.clock.monotonicMs() + commitTimeoutMs
+    const createdAtMs = environment.clock.monotonicMs()
+    const deadlineMs = createdAtMs + this.#commitTimeout.atLeast(commitTimeoutMs)
     const write: BufferedWrite<R> = {
       appends: [],
       batchedRecordCount: 0,
       records: this.#lazyRecords,
+      createdAtMs,
       deadlineMs,
       stored: deferred(),
       committed: deferred(),
@@ -218,6 +226,7 @@ export class ShardWriter<R> {
     this.#batchPlainRecords(write)
     const endOffset = await this.#appendAll(write.appends)
     if (endOffset === null || !(await whenOffsetCommitted(role, endOffset))) return this.stop()
+    this.#commitTimeout.recordSince(write.createdAtMs)
     this.#inFlightWrite = null
     this.#writesBlockedReason = null
     for (const [key, last] of this.#lastWriteByKey) if (last === write) this.#lastWriteByKey.delete(key)

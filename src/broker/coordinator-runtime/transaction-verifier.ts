@@ -17,7 +17,7 @@ import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { TransactionVerification } from '../partition/verification-guards.ts'
 
-/** Longer than the coordinator holds a request. A retry waits for the same write, so a slow disk still makes progress. */
+/** Longer than the coordinator holds a request. It grows, because a publication of timers starts over after a timeout. */
 const VERIFY_TIMEOUT_MS = 3_000
 
 /** The responses that are about the transaction. Any other error means that the coordinator could not decide. */
@@ -36,7 +36,7 @@ export class TransactionVerifier implements TransactionVerification {
   readonly #batcher: PeerRequestBatcher<VerifyRequest, WireError | null>
 
   constructor(peers: Peers) {
-    const timeout = { timeoutMs: VERIFY_TIMEOUT_MS }
+    const timeout = { timeoutMs: VERIFY_TIMEOUT_MS, isAdaptive: true }
     this.#peers = peers
     this.#batcher = new PeerRequestBatcher({
       send: async (brokerId, partitions) =>

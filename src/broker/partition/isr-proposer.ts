@@ -105,7 +105,7 @@ export class IsrProposer {
       const response = await controllerChannel.request(
         alterPartition,
         { brokerEpoch: epoch, partitions, sequence: ++this.#requestSequence },
-        { timeoutMs: REQUEST_TIMEOUT_MS },
+        { timeoutMs: REQUEST_TIMEOUT_MS, isAdaptive: true },
       )
       return sent.map((_, i): IsrResponse => {
         const result = response.partitions[i]

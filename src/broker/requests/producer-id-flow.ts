@@ -47,7 +47,7 @@ export class ProducerIdAllocator {
     const { block: currentBlockNumber } = await controllerChannel.request(
       allocateProducerIds,
       {},
-      { timeoutMs: settings.controllerRequestTimeoutMs },
+      { timeoutMs: settings.controllerRequestTimeoutMs, isAdaptive: true },
     )
     this.#currentBlockNumber = currentBlockNumber
     this.#usedIdCountInBlock = 0

@@ -3,13 +3,12 @@ import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, TopicPartition } from '../../model/ids.ts'
 import { HEADER_MAX_BYTES } from '../../model/limits.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
-import type { RequestOptions } from '../../net/connection.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { loadShareState, writeShareState } from '../../protocol/queues/share-peer-apis.ts'
 import { GROUP_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import { PeerRequestBatcher } from '../cluster/peer-request-batcher.ts'
-import type { Peers } from '../cluster/peers.ts'
+import type { PeerRequestOptions, Peers } from '../cluster/peers.ts'
 
 /** Beyond the coordinator's own timeout, so that its error, which names the cause, arrives first. */
 const TIMEOUT_MARGIN_MS = 1_000
@@ -24,13 +23,13 @@ type WriteResult = ResponseOf<typeof writeShareState>['results'][number]
 
 export class ShareStateClient {
   readonly #peers: Peers
-  readonly #timeout: RequestOptions
+  readonly #timeout: PeerRequestOptions
   readonly #writes: PeerRequestBatcher<ShareStateWrite, WriteResult>
   #loadCount = 0
 
   constructor(peers: Peers, commitTimeoutMs: number) {
     this.#peers = peers
-    this.#timeout = { timeoutMs: commitTimeoutMs + TIMEOUT_MARGIN_MS }
+    this.#timeout = { timeoutMs: commitTimeoutMs + TIMEOUT_MARGIN_MS, isAdaptive: true }
     this.#writes = new PeerRequestBatcher({
       send: async (brokerId, writes) =>
         (await peers.toBroker(brokerId, writeShareState, { writes }, this.#timeout)).body.results,

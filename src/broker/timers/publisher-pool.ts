@@ -134,7 +134,7 @@ export class PublisherPool {
     body: RequestOf<A> & { readonly transactionalId: string },
   ): Promise<ResponseOf<A>> {
     const target = { topic: TRANSACTION_COORDINATOR_TOPIC, key: body.transactionalId }
-    return (await this.#options.peers.toCoordinator(target, api, body, { timeoutMs: REQUEST_TIMEOUT_MS }))
-      .body
+    const timeout = { timeoutMs: REQUEST_TIMEOUT_MS, isAdaptive: true }
+    return (await this.#options.peers.toCoordinator(target, api, body, timeout)).body
   }
 }

@@ -1,5 +1,7 @@
 // Publishes due timers in one transaction. Their tombstones are committed in the timer topic before any target is written, which
 // proves that this broker still leads it. The marker then ends the timers, or releases them: the index needs no other outcome.
+
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import { fillBatch, type PartitionWrite } from '../../timers/publication.ts'
 import { buildTombstones } from '../../timers/stored-timer.ts'
@@ -33,7 +35,7 @@ export async function writeTransaction(
   log: TimerLog,
   { publisher, writes, timeoutMs, timestampMs: readTime }: Publication,
 ): Promise<readonly WriteResult[]> {
-  const { cpu } = options.environment
+  const { cpu, clock } = options.environment
   const { transactionalId, producerId, producerEpoch } = publisher
   // Adding all partitions at once costs the coordinator one write, instead of one for each leader.
   const guard = log.role.verificationGuards.acquire(publisher, async () => {
@@ -52,7 +54,12 @@ export async function writeTransaction(
   })
   if (built.length === 0) return []
   const storedKeys = built.flatMap(({ timers }) => timers.map(({ timer }) => timer.storedKey))
-  await log.commit([buildTombstones(storedKeys, timestampMs, cpu, publisher)])
-  const errors = await options.peers.produce(built, { transactionalId, timeoutMs })
+  // If the timer topic is slow, the targets probably are too, and a timeout would waste the whole transaction.
+  const timeout = new AdaptiveTimeout(clock)
+  await timeout.run(0, () => log.commit([buildTombstones(storedKeys, timestampMs, cpu, publisher)]))
+  const errors = await options.peers.produce(built, {
+    transactionalId,
+    timeoutMs: timeout.atLeast(timeoutMs),
+  })
   return built.map((write, i) => ({ ...write, error: errors[i]! }))
 }

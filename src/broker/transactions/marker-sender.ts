@@ -1,4 +1,6 @@
 // Carries out stored decisions: sends a marker to each partition's current leader until that has committed it.
+
+import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import type { Task, TaskScope } from '../../base/async/task-scope.ts'
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
@@ -19,7 +21,7 @@ const TASK: Task<VltavaError> = {
   onError: { retry: VltavaError, backoff: { baseMs: 10, maxMs: 1_000 } },
 }
 /** Short, so that a hung leader is left soon. It doubles after each timeout, or a slow partition would never be fast enough. */
-const TIMEOUT: Backoff = { baseMs: 1_000, maxMs: 16_000 }
+const TIMEOUT: Backoff = { baseMs: 1_000, maxMs: ADAPTIVE_TIMEOUT_MAX_MS }
 /** Longer than an ordinary failover. */
 const WARN_AFTER_MS = 10_000
 
@@ -38,6 +40,8 @@ export class MarkerSender {
   })
   readonly #tasks: TaskScope
   readonly #warnings: RateLimitedLog
+  /** By leader, from the markers that it has stored. Without it, each transaction would start with attempts that must time out. */
+  readonly #timeouts = new Map<NodeId, AdaptiveTimeout>()
   #nextSequence = 0
 
   constructor(options: MarkerSenderOptions) {
@@ -78,6 +82,9 @@ export class MarkerSender {
       const { leader, leaderEpoch } = current
       try {
         if (leader === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
+        const timeout = this.#timeouts.get(leader) ?? new AdaptiveTimeout(environment.clock)
+        this.#timeouts.set(leader, timeout)
+        const startedAtMs = environment.clock.monotonicMs()
         const error = await this.#batcher.send(leader, {
           topicId,
           partition,
@@ -88,9 +95,10 @@ export class MarkerSender {
           version,
           coordinatorPartition,
           coordinatorEpoch,
-          timeoutMs: backoffDelayMs(TIMEOUT, timeoutCount + 1),
+          timeoutMs: timeout.atLeast(backoffDelayMs(TIMEOUT, timeoutCount + 1)),
         })
         if (error !== null) throw fromWireError(error)
+        timeout.recordSince(startedAtMs)
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
         // The partition is already in a later transaction of this producer, so this one has ended there.

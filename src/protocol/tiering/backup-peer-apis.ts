@@ -13,12 +13,24 @@ import {
   backupIdSchema,
 } from '../../model/tiering/backup-state.ts'
 import { remoteRangeSchema } from '../../model/tiering/remote-log.ts'
-import { boolean, type Infer, integer, list, nullable, struct, text, union } from '../../schema/schema.ts'
+import {
+  boolean,
+  type Infer,
+  integer,
+  list,
+  nullable,
+  struct,
+  text,
+  union,
+  withFallback,
+} from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { backupTokenSchema } from './backup-apis.ts'
 
-/** The longest time for which a backup can delay the end of a transaction. */
+/** The longest lease that every release accepts. */
 export const MARKER_LEASE_MAX_MS = 8_000
+/** The longest time for which a backup can delay the end of a transaction. It covers a decision and its markers on slow disks. */
+export const MARKER_LONG_LEASE_MAX_MS = 64_000
 
 const leadership = {
   topicId: topicIdSchema,
@@ -65,6 +77,8 @@ export const holdMarkers = defineApi({
     leaseMs: integer(1, MARKER_LEASE_MAX_MS),
     /** The partitions of `__transaction_state` that the broker must have loaded. */
     partitions: leaderships,
+    /** Replaces `leaseMs` if it is longer. */
+    longLeaseMs: withFallback(integer(0, MARKER_LONG_LEASE_MAX_MS), 0),
   }),
   response: struct({}),
   errors: ['CONCURRENT_TRANSACTIONS', 'COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR', 'SERVER_BUSY'],

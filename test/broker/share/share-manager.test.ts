@@ -232,6 +232,7 @@ describe('parked fetches', () => {
         maxRecords: 9,
         maxBytes: 1e6,
         maxWaitMs: 5_000,
+        extraWaitMs: 0,
         mode: 'cut',
       },
       null,

@@ -13,7 +13,7 @@ import type { DamageReporter } from '../damage/damage-reporter.ts'
 import type { ObjectStores } from '../reads/object-stores.ts'
 import type { StoreProbe } from '../tiering/store-probe.ts'
 
-/** No request waits longer at its broker than a hold lasts. */
+/** No request waits longer at its broker than an ordinary hold lasts. */
 export const PEER_TIMEOUT: RequestOptions = { timeoutMs: MARKER_LEASE_MAX_MS + 1_000 }
 
 export interface BackupContext extends BrokerContext {
@@ -39,7 +39,11 @@ export async function commitBackupChange(
   change: BackupChange,
 ): Promise<string> {
   const timeoutMs = context.settings.controllerRequestTimeoutMs
-  const response = await context.controllerChannel.request(changeBackup, { backupId, change }, { timeoutMs })
+  const response = await context.controllerChannel.request(
+    changeBackup,
+    { backupId, change },
+    { timeoutMs, isAdaptive: true },
+  )
   await requireApplied(context, response.metadataOffset)
   return response.backupId
 }

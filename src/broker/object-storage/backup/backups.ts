@@ -101,7 +101,11 @@ export class Backups {
     const context = this.#options
     const uploads = new PolledCalls<UploadStep>(context, 'backup-upload', UPLOADS_MAX)
     router.handle(holdMarkers, async ({ body }) => {
-      await context.transactions.holdMarkers(body.holdId, body.leaseMs, body.partitions)
+      await context.transactions.holdMarkers(
+        body.holdId,
+        Math.max(body.leaseMs, body.longLeaseMs),
+        body.partitions,
+      )
       return { body: {} }
     })
     router.handle(releaseMarkers, ({ body }) => ({

@@ -19,6 +19,7 @@ import {
   cutPartitions,
   holdMarkers,
   MARKER_LEASE_MAX_MS,
+  MARKER_LONG_LEASE_MAX_MS,
   releaseMarkers,
 } from '../../../protocol/tiering/backup-peer-apis.ts'
 import { type BackupContext, PEER_TIMEOUT } from './backup-context.ts'
@@ -96,8 +97,10 @@ export class ClusterCutter {
     const holdId = newBackupToken(random)
     const leaseMs = this.#leaseMs
     const startedMs = clock.monotonicMs()
+    const lease = { holdId, leaseMs: Math.min(leaseMs, MARKER_LEASE_MAX_MS), longLeaseMs: leaseMs }
+    const timeoutMs = PEER_TIMEOUT.timeoutMs + leaseMs - lease.leaseMs
     const holds = brokers.map(([brokerId, partitions]) =>
-      context.peers.toBroker(brokerId, holdMarkers, { holdId, leaseMs, partitions }, PEER_TIMEOUT),
+      context.peers.toBroker(brokerId, holdMarkers, { ...lease, partitions }, { timeoutMs }),
     )
     const [outcome] = await Promise.allSettled([Promise.all(holds).then(work)])
     const releases = await Promise.allSettled(
@@ -105,7 +108,7 @@ export class ClusterCutter {
     )
     const heldMs = brokers.length === 0 ? 0 : Math.min(leaseMs, clock.monotonicMs() - startedMs)
     this.#nextHoldAtMs = clock.monotonicMs() + PAUSE_PER_HOLD * heldMs
-    if (heldMs === leaseMs) this.#leaseMs = Math.min(2 * leaseMs, MARKER_LEASE_MAX_MS)
+    if (heldMs === leaseMs) this.#leaseMs = Math.min(2 * leaseMs, MARKER_LONG_LEASE_MAX_MS)
     if (outcome.status === 'rejected') throw outcome.reason
     for (const release of releases) {
       if (release.status === 'rejected') throw release.reason

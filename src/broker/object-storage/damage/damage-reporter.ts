@@ -88,7 +88,11 @@ export class DamageReporter {
   async report(report: DamageReport): Promise<void> {
     const { controllerChannel, settings, whenApplied } = this.#options
     const timeoutMs = settings.controllerRequestTimeoutMs
-    const { metadataOffset } = await controllerChannel.request(reportDamage, { report }, { timeoutMs })
+    const { metadataOffset } = await controllerChannel.request(
+      reportDamage,
+      { report },
+      { timeoutMs, isAdaptive: true },
+    )
     await whenApplied(metadataOffset, timeoutMs)
   }
 

@@ -15,7 +15,7 @@ export type RemoteLogCommitter = (commit: RemoteLogCommit) => Promise<CommitResu
 /** At most two commits of each partition wait: one of its uploads or retention, and one of DeleteRecords. */
 export function createRemoteLogCommitter(context: BrokerContext): RemoteLogCommitter {
   const { controllerChannel, whenApplied } = context
-  const timeout = { timeoutMs: TIMEOUT_MS }
+  const timeout = { timeoutMs: TIMEOUT_MS, isAdaptive: true }
   const batcher = new PeerRequestBatcher<RemoteLogCommit, CommitResult, 'controller'>({
     inFlightMax: 1,
     itemsMax: REMOTE_LOG_COMMITS_MAX,
