@@ -4,6 +4,7 @@ import type { ClientEnvironment, ResolvedClientSettings } from '../common/client
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import type { AnyBrokerSender } from './any-broker.ts'
 import type { MetadataChange } from './cluster-view.ts'
+import type { CommitTimes } from './commit-times.ts'
 import type { Connections } from './connections.ts'
 import type { MetadataCache } from './metadata-cache.ts'
 
@@ -14,6 +15,7 @@ export interface ClientContext {
   readonly environment: ClientEnvironment
   readonly settings: ResolvedClientSettings
   readonly connections: ConnectionPool
+  readonly commitTimes: CommitTimes
   readonly anyBroker: AnyBrokerSender
   readonly metadata: MetadataCache
   /** For the waits of all calls. It stops when the client closes. */

@@ -15,7 +15,7 @@ import type { MetadataChange } from './cluster-view.ts'
 import { retryDelayMs } from './retry.ts'
 import { dial, fetchMetadata } from './routes.ts'
 
-/** Timeout per attempt before the coordinator is rediscovered. */
+/** Timeout per attempt before the coordinator is rediscovered. It grows while responses are slow. */
 export const COORDINATOR_TIMEOUT_MS = 5_000
 
 /** The backoff stops growing at this attempt (200 ms by default), because a coordinator soon removes a disconnected member. */
@@ -61,9 +61,11 @@ export class Coordinator implements Route {
   ): Promise<T | VltavaError> {
     if (call.view.clusterId === null) await fetchMetadata(call, [])
     const timeoutMs = Math.min(COORDINATOR_TIMEOUT_MS, call.remainingMs)
-    return this.sendOnce((connection) => use(connection, timeoutMs, null), timeoutMs, call).catch(
-      toVltavaError,
-    )
+    return this.sendOnce(
+      (connection, grownMs) => use(connection, Math.min(grownMs, call.remainingMs), null),
+      timeoutMs,
+      call,
+    ).catch(toVltavaError)
   }
 
   /** One attempt, for the loops of a member, which have no deadline. */
@@ -80,7 +82,9 @@ export class Coordinator implements Route {
       return await new Promise<T>((resolve, reject) => {
         this.#inFlightRejectCallbacks.add(reject)
         this.#dial(call.renewed(timeoutMs), found.brokerId)
-          .then((connection) => request(connection, timeoutMs))
+          .then((connection) =>
+            this.#context.commitTimes.attempt(timeoutMs, (grownMs) => request(connection, grownMs)),
+          )
           .finally(() => this.#inFlightRejectCallbacks.delete(reject))
           .then(resolve, reject)
       })

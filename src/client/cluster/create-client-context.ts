@@ -6,6 +6,7 @@ import { AnyBrokerSender } from './any-broker.ts'
 import { type ClientContext, type ConnectionPool, FetchSessionIds } from './client-context.ts'
 import { CLIENT_SOFTWARE, type ClientInit, resolveBootstrap } from './client-init.ts'
 import { ClusterView } from './cluster-view.ts'
+import { CommitTimes } from './commit-times.ts'
 import { Connections } from './connections.ts'
 import { MetadataCache } from './metadata-cache.ts'
 
@@ -38,6 +39,7 @@ export function createClientContext(init: ClientInit, pool?: ConnectionPool): Cl
     anyBroker,
     metadata,
     backoffSleeper: new InterruptibleSleep(clock),
+    commitTimes: new CommitTimes(clock),
     fetchSessionIds: new FetchSessionIds(),
     abortListeners: new SharedAbortListeners(),
     groupMemberListeners: new Map(),

@@ -15,10 +15,10 @@ import { Coordinator } from './coordinator.ts'
 export const LEAVE_TIMEOUT_MS = 2_000
 
 export interface HeartbeatSender<Response> {
-  /** The timeout for finding the coordinator. */
+  /** The timeout for finding the coordinator, and the least one for a heartbeat. */
   readonly timeoutMs: () => number
   readonly hasJoined: () => boolean
-  readonly heartbeat: (connection: Connection) => Promise<Response>
+  readonly heartbeat: (connection: Connection, timeoutMs: number) => Promise<Response>
   readonly leave: (attempt: Attempt) => Promise<unknown>
   readonly onResponse: (response: Response) => void
   /** Returns the number of consecutive failures. Throws if retrying cannot help, which ends the loop. */
@@ -85,7 +85,7 @@ export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: numb
       this.#isDue = false
       try {
         const response = await this.coordinator.sendOnce(
-          (connection) => this.#heartbeat(connection),
+          (connection, timeoutMs) => this.#heartbeat(connection, timeoutMs),
           this.#sender.timeoutMs(),
         )
         if (response === null || this.#sleeper.isStopped) return
@@ -97,13 +97,13 @@ export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: numb
     }
   }
 
-  #heartbeat(connection: Connection): Promise<Response | null> {
+  #heartbeat(connection: Connection, timeoutMs: number): Promise<Response | null> {
     if (this.#sleeper.isStopped) return Promise.resolve(null)
     if (this.#watched?.connection !== connection) {
       this.#watched?.stop()
       this.#watched = { connection, stop: connection.onClose(() => this.heartbeatNow()) }
     }
-    return this.#sender.heartbeat(connection)
+    return this.#sender.heartbeat(connection, timeoutMs)
   }
 
   async #handleFailure(error: VltavaError): Promise<void> {

@@ -46,7 +46,15 @@ export const ANY_BROKER: Route = {
 }
 
 /** Every broker forwards the controller's APIs to the active controller. */
-export const CONTROLLER: Route = ANY_BROKER
+export const CONTROLLER: Route = {
+  ...ANY_BROKER,
+  attempt: (call, use) =>
+    ANY_BROKER.attempt(call, (connection, minMs) =>
+      call.context.commitTimes.attempt(minMs, (timeoutMs) =>
+        use(connection, Math.min(timeoutMs, call.remainingMs), null),
+      ),
+    ),
+}
 
 /**
  * One attempt, since no other broker can take its place.

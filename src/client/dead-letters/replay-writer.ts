@@ -41,7 +41,7 @@ export class ReplayWriter {
     this.#call = call
     this.#topic = topic
     this.#lock = new ReplayLock(call.context, topic, this.#lockLost.reject)
-    this.#pool = new TransactionPool(call.context, { compressToFit: true })
+    this.#pool = new TransactionPool(call.context, { compressToFit: true, onlyWrites: true })
     this.#options = { transactionalId: topicProgressGroup(topic.name), timeoutMs: TRANSACTION_TIMEOUT_MS }
   }
 

@@ -58,6 +58,7 @@ export class ExactlyOnceCommitter {
     this.#pool = new TransactionPool(context.client, {
       label: options.membership.groupId,
       compressToFit: true,
+      onlyWrites: true,
     })
     this.#transactionMaxBytes = context.options.maxBufferedBytes
   }

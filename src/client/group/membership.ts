@@ -34,7 +34,7 @@ export class Membership {
   #memberEpoch = 0
   #retryState: RetryState | null = null
   #timeoutMs = COORDINATOR_TIMEOUT_MS
-  /** A slow network extends the heartbeat timeout only up to this limit, so that the next heartbeat is sent in time. */
+  /** A slow network or disk extends the heartbeat timeout only up to this limit, so that the next heartbeat is sent in time. */
   #heartbeatTimeoutCapMs = Number.POSITIVE_INFINITY
 
   constructor(context: GroupContext, groupId: string, listener: MembershipListener) {
@@ -42,7 +42,7 @@ export class Membership {
     this.#heartbeats = new HeartbeatLoop(context.client, groupId, {
       timeoutMs: () => this.#timeoutMs,
       hasJoined: () => this.#memberEpoch !== 0,
-      heartbeat: (connection) => this.#heartbeat(connection),
+      heartbeat: (connection, timeoutMs) => this.#heartbeat(connection, timeoutMs),
       leave: ({ send }) => send(leaveGroup, { groupId, memberId: this.memberId, willReturn }),
       onResponse: (response) => this.#handleResponse(response),
       onFailure: (error) => this.#handleFailure(error),
@@ -76,7 +76,7 @@ export class Membership {
     this.#memberEpoch = 0
   }
 
-  async #heartbeat(connection: Connection): Promise<ResponseOf<typeof groupHeartbeat>> {
+  async #heartbeat(connection: Connection, timeoutMs: number): Promise<ResponseOf<typeof groupHeartbeat>> {
     const { client, options } = this.#context
     const { instanceId, assignor } = options
     const request = {
@@ -91,7 +91,8 @@ export class Membership {
       rebalanceTimeoutMs: this.#listener.rebalanceTimeoutMs,
       owned: groupByTopic(this.#listener.ownedPartitions()),
     }
-    const times = { timeoutMs: this.#timeoutMs, limitMs: this.#heartbeatTimeoutCapMs }
+    const limitMs = this.#heartbeatTimeoutCapMs
+    const times = { timeoutMs: Math.min(timeoutMs, limitMs), limitMs }
     return (await connection.request(groupHeartbeat, request, times)).body
   }
 

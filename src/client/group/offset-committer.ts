@@ -121,7 +121,9 @@ export class OffsetCommitter {
       const sequence = this.#lastRequestedCommitNumber
       try {
         this.#applyCommitResults(
-          await membership.coordinator.sendOnce((connection) => this.#send(connection)),
+          await membership.coordinator.sendOnce((connection, timeoutMs) =>
+            this.#send(connection, Math.max(timeoutMs, COMMIT_TIMEOUT_MS)),
+          ),
         )
         this.#retryState = null
         this.#lastCompletedCommitNumber = sequence
@@ -137,7 +139,7 @@ export class OffsetCommitter {
   }
 
   /** Sends the latest offsets with the current member epoch. Throws only retriable errors. */
-  async #send(connection: Connection): Promise<readonly CommitResult[]> {
+  async #send(connection: Connection, timeoutMs: number): Promise<readonly CommitResult[]> {
     const { groupId, memberId, memberEpoch } = this.#membership
     const due = this.#assignment
       .partitions()
@@ -156,7 +158,7 @@ export class OffsetCommitter {
         positions,
         transaction: null,
       }
-      const { body } = await connection.request(commitPositions, request, { timeoutMs: COMMIT_TIMEOUT_MS })
+      const { body } = await connection.request(commitPositions, request, { timeoutMs })
       if (body.positions.length !== due.length) {
         const detail = `The answer is about ${body.positions.length} positions, not ${due.length}.`
         throw new VltavaError('PROTOCOL_VIOLATION', detail, { definite: false })

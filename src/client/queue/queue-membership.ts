@@ -26,7 +26,7 @@ export class QueueMembership {
     this.#heartbeats = new HeartbeatLoop(client, options.group, {
       timeoutMs: () => COORDINATOR_TIMEOUT_MS,
       hasJoined: () => this.#hasJoined,
-      heartbeat: (connection) => this.#heartbeat(connection),
+      heartbeat: (connection, timeoutMs) => this.#heartbeat(connection, timeoutMs),
       leave: ({ send }) => send(leaveQueue, this.member),
       onResponse: () => this.#handleResponse(),
       onFailure: (error) => this.#handleFailure(error),
@@ -59,7 +59,7 @@ export class QueueMembership {
     return this.#heartbeats.leave()
   }
 
-  async #heartbeat(connection: Connection): Promise<ResponseOf<typeof queueHeartbeat>> {
+  async #heartbeat(connection: Connection, timeoutMs: number): Promise<ResponseOf<typeof queueHeartbeat>> {
     const { client, options } = this.#context
     if (!connection.supports(queueHeartbeat)) {
       const detail = `The broker at ${connection.remoteAddress} runs a release without queues. Upgrade all nodes first.`
@@ -67,7 +67,7 @@ export class QueueMembership {
     }
     const { topics, groupOptions } = options
     const request = { ...this.member, clientId: client.settings.clientId, topics, options: groupOptions }
-    return (await connection.request(queueHeartbeat, request, { timeoutMs: COORDINATOR_TIMEOUT_MS })).body
+    return (await connection.request(queueHeartbeat, request, { timeoutMs })).body
   }
 
   #handleResponse(): void {

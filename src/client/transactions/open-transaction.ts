@@ -4,7 +4,6 @@ import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { TIMERS_TOPIC } from '../../model/topic-name.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
-import { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { Coordinator } from '../cluster/coordinator.ts'
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
@@ -19,6 +18,7 @@ import {
 } from '../producer/timer-record.ts'
 import { type GroupOffsets, resolveGroupOffsets, sendGroupOffsets } from './group-offsets.ts'
 import { PendingWrites, type TransactionWriter } from './pending-writes.ts'
+import { transactionStep } from './timeout-stretcher.ts'
 import type { OffsetToCommit, Transaction } from './transaction.ts'
 import { notCommittedError, outcomeUnknownError, timedOutError } from './transaction-errors.ts'
 import type { ResolvedTransactionOptions } from './transaction-options.ts'
@@ -252,7 +252,7 @@ export class OpenTransaction implements Transaction, TransactionWriter {
       if (offsets.positions.length === 0) return
       const coordinator = known ?? this.#owner.coordinatorOfGroup(offsets.groupId)
       const transaction = await this.#begin()
-      await new Call(this.#context).exchange(coordinator, (attempt) => {
+      await transactionStep(this.#context).exchange(coordinator, (attempt) => {
         if (this.writes.failure !== null) throw new VltavaError('TRANSACTION_ABORTED')
         return sendGroupOffsets(attempt, { ...offsets, transaction })
       })

@@ -10,6 +10,7 @@ import { closedError, showValue } from '../common/options.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import { OpenTransaction, type TransactionListener } from './open-transaction.ts'
 import { ProducerLender } from './producer-lender.ts'
+import { TimeoutStretcher } from './timeout-stretcher.ts'
 import { notCommittedError } from './transaction-errors.ts'
 import {
   type ResolvedTransactionOptions,
@@ -28,6 +29,8 @@ export interface TransactionPoolOptions {
   readonly label?: string
   /** Whether a record that exceeds its topic's limit gets any codec that makes it fit. */
   readonly compressToFit?: boolean
+  /** Whether its transactions run no application code. Their timeout is then a minimum, as the default one always is. */
+  readonly onlyWrites?: boolean
 }
 
 export class TransactionPool {
@@ -37,6 +40,7 @@ export class TransactionPool {
   readonly #lenders = new Map<string | null, ProducerLender>()
   readonly #running = new Set<OpenTransaction>()
   readonly #changeNotifier: ChangeNotifier
+  readonly #stretcher: TimeoutStretcher
   /** Calls that hold an id or wait for one. */
   #borrowerCount = 0
   #nextSweepAtMs = Number.NEGATIVE_INFINITY
@@ -45,6 +49,7 @@ export class TransactionPool {
   constructor(context: ClientContext, options: TransactionPoolOptions = {}) {
     this.#context = context
     this.#options = options
+    this.#stretcher = new TimeoutStretcher(context, options.onlyWrites ?? false)
     this.#changeNotifier = new ChangeNotifier(context.environment.clock)
   }
 
@@ -80,6 +85,18 @@ export class TransactionPool {
         `transaction: the first argument must be a function, as in transaction(async (tx) => { ... }), got ${showValue(callback)}.`,
       )
     const options = resolveTransactionOptions(given)
+    if (given.timeoutMs !== undefined && !this.#options.onlyWrites)
+      return await this.#run(callback, options, listener)
+    return await this.#stretcher.run(options.timeoutMs, (timeoutMs) =>
+      this.#run(callback, { ...options, timeoutMs }, listener),
+    )
+  }
+
+  async #run<T>(
+    callback: (tx: OpenTransaction) => T | PromiseLike<T>,
+    options: ResolvedTransactionOptions,
+    listener: TransactionListener | undefined,
+  ): Promise<T> {
     const { signal } = options
     const producer = await this.#borrow(options)
     try {

@@ -15,6 +15,7 @@ import { closedError } from '../common/options.ts'
 import type { ProducerIdAndEpoch as BatchEpoch, TransactionalEpochs } from '../producer/partition-sequence.ts'
 import { Producer } from '../producer/producer.ts'
 import type { ResolvedProducerOptions } from '../producer/producer-options.ts'
+import { transactionStep } from './timeout-stretcher.ts'
 import { automaticIdDeniedError, fencedError, outcomeUnknownError } from './transaction-errors.ts'
 import type { ResolvedTransactionOptions } from './transaction-options.ts'
 
@@ -135,7 +136,7 @@ export class TransactionalProducer implements TransactionalEpochs {
   async begin(timeoutMs: number): Promise<TransactionalProducerIdentity> {
     if (!this.#hasEpochFor(timeoutMs)) {
       this.#timeoutMs = timeoutMs
-      await this.#initialize(new Call(this.#context))
+      await this.#initialize(transactionStep(this.#context))
     }
     return { transactionalId: this.transactionalId, ...this.#lastAssigned! }
   }
@@ -144,7 +145,7 @@ export class TransactionalProducer implements TransactionalEpochs {
   async commit(identity: TransactionalProducerIdentity): Promise<void> {
     let sentCount = 0
     try {
-      await this.#requestEpoch(new Call(this.#context), ({ send }) => {
+      await this.#requestEpoch(transactionStep(this.#context), ({ send }) => {
         sentCount++
         return send(endTransaction, { ...identity, commit: true })
       })
