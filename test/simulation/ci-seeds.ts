@@ -10,6 +10,7 @@ const FIXED_SEEDS: Readonly<Record<LoadKind, number>> = {
   queues: 50,
   tiering: 40,
   operations: 25,
+  slow: 5,
 }
 /** Of each kind. They run twice, to check determinism. */
 const FRESH_SEEDS = 5

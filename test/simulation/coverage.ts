@@ -4,6 +4,7 @@ import { FAULT_NAMES } from '../../src/testing/simulation/nemesis.ts'
 import type { RunReport } from './messages.ts'
 import { STORE_FAULTS } from './run/simulation-plan.ts'
 import { LOAD_KINDS, type LoadKind, loadKindOf } from './seed-ranges.ts'
+import { FEATURE_NAMES } from './slow/slow-plan.ts'
 
 const RAREST_SHOWN = 5
 
@@ -204,6 +205,7 @@ export const COVERAGE: Readonly<
   queues: { runs: 200, marks: QUEUE_MARKS },
   tiering: { runs: 300, marks: TIERING_MARKS },
   operations: { runs: 200, marks: OPERATIONS_MARKS },
+  slow: { runs: 100, marks: FEATURE_NAMES.map((name) => `slow ${name}`) },
 }
 
 export function missingMarks(

@@ -25,6 +25,7 @@ const USAGE = `npm run sim -- [options]
   --queues          take fresh seeds that run queues and timers: those from ${FIRST_SEEDS.queues} on
   --tiering         take fresh seeds that run tiered topics, backups and restores: those from ${FIRST_SEEDS.tiering} on
   --operations      take fresh seeds with an operator who follows the health checks: those from ${FIRST_SEEDS.operations} on
+  --slow            take fresh seeds whose disks and links stay slow: those from ${FIRST_SEEDS.slow} on
   --from S          take the seeds from S on instead of fresh ones
   --twice           run every seed in two processes and compare their traces
   --ci              what CI runs: fixed and fresh seeds of each kind, until every required mark is reached
@@ -77,7 +78,7 @@ interface Flags {
   readonly shrink: boolean
 }
 
-const KIND_FLAGS = ['transactions', 'queues', 'tiering', 'operations'] as const
+const KIND_FLAGS = ['transactions', 'queues', 'tiering', 'operations', 'slow'] as const
 const TEXT = { type: 'string' } as const
 const FLAG = { type: 'boolean', default: false } as const
 const OPTIONS = {
@@ -92,6 +93,7 @@ const OPTIONS = {
   queues: FLAG,
   tiering: FLAG,
   operations: FLAG,
+  slow: FLAG,
   ci: FLAG,
   verbose: FLAG,
   'no-invariants': FLAG,

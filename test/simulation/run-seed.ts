@@ -6,10 +6,13 @@ import {
 import type { RunReport } from './messages.ts'
 import { type OperationsResult, runOperations } from './operations/operations-run.ts'
 import { runSimulation, type SimulationOptions } from './run/simulation-run.ts'
-import { loadKindOf } from './seed-ranges.ts'
+import { faultedKindOf, loadKindOf } from './seed-ranges.ts'
+import { runSlow } from './slow/slow-run.ts'
 
 export function runKindOfSeed(options: SimulationOptions): Promise<OperationsResult> {
-  return loadKindOf(options.seed) === 'operations' ? runOperations(options) : runSimulation(options)
+  const kind = loadKindOf(options.seed)
+  if (kind === 'slow' && faultedKindOf(options.seed) === null) return runSlow(options)
+  return kind === 'operations' ? runOperations(options) : runSimulation(options)
 }
 
 export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promise<RunReport> {

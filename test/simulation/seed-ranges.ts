@@ -1,6 +1,6 @@
 // Each kind of load has a range of seeds, so that a seed alone decides a run.
 
-export const LOAD_KINDS = ['plain', 'transactions', 'queues', 'tiering', 'operations'] as const
+export const LOAD_KINDS = ['plain', 'transactions', 'queues', 'tiering', 'operations', 'slow'] as const
 
 export type LoadKind = (typeof LOAD_KINDS)[number]
 
@@ -10,12 +10,19 @@ export const FIRST_SEEDS: Readonly<Record<LoadKind, number>> = {
   queues: 5_000_000_000,
   tiering: 6_000_000_000,
   operations: 7_000_000_000,
+  slow: 8_000_000_000,
 }
 
-export const SEED_MAX = 7_999_999_999
+export const SEED_MAX = 8_999_999_999
 
 export function loadKindOf(seed: number): LoadKind {
   return LOAD_KINDS.findLast((kind) => seed >= FIRST_SEEDS[kind]) ?? 'plain'
+}
+
+/** Every fifth slow seed runs the load and the faults of another kind. null for the others, which check progress. */
+export function faultedKindOf(slowSeed: number): Exclude<LoadKind, 'operations' | 'slow'> | null {
+  const kinds = ['queues', 'transactions', 'tiering', 'plain'] as const
+  return slowSeed % 5 === 4 ? kinds[Math.floor(slowSeed / 5) % kinds.length]! : null
 }
 
 /** Exclusive. */

@@ -5,6 +5,7 @@ import type { Random } from '../../../src/base/random.ts'
 import { FAULT_NAMES, type FaultName } from '../../../src/testing/cluster/faults.ts'
 import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import type { EnvironmentConfig } from '../../../src/testing/simulation/simulation-environment.ts'
+import type { Slowness } from '../slow/slowness.ts'
 
 /** Faults that were added later. They are drawn last. */
 const LATER_FAULTS: readonly FaultName[] = ['dead-flip', 'stop-power-loss', 'foreign-files', 'blackout']
@@ -141,6 +142,8 @@ export interface SimulationPlan extends EnvironmentConfig {
   readonly queues?: QueuesPlan
   /** Absent: the cluster has no object store. */
   readonly tiering?: TieringPlan
+  /** Lasts as long as the faults. */
+  readonly slowness?: Slowness
 }
 
 /**

@@ -22,17 +22,16 @@ import type {
   StopReason,
 } from '../../../src/testing/simulation/simulation-kernel.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
-import { withQueues } from '../queues/queue-plan.ts'
-import { loadKindOf } from '../seed-ranges.ts'
-import { storeSettings, withTiering } from '../tiering/tiering-plan.ts'
-import { withTransactions } from '../transactions/transaction-plan.ts'
+import { planOfSeed } from '../plan-of-seed.ts'
+import { slowDown } from '../slow/slowness.ts'
+import { storeSettings } from '../tiering/tiering-plan.ts'
 import { accessSettings, loginOf } from './access.ts'
 import { BitFlips } from './bit-flips.ts'
 import { ClusterAtRest } from './cluster-at-rest.ts'
 import { ForeignFiles } from './foreign-files.ts'
 import { GrayFailure } from './gray-failure.ts'
 import { KeptCopies } from './kept-copies.ts'
-import { planOf, type SimulationPlan } from './simulation-plan.ts'
+import type { SimulationPlan } from './simulation-plan.ts'
 import { SpareNodes } from './spare-nodes.ts'
 import { recordKeyOf, Workload } from './workload.ts'
 
@@ -94,15 +93,6 @@ export interface SimulationResult {
 /** Runs one seed. It never rejects: the result contains any failure. */
 export function runSimulation(options: SimulationOptions): Promise<SimulationResult> {
   return new SimulationRun(options).run()
-}
-
-function planOfSeed(streams: RandomStreams, { seed, faults }: SimulationOptions): SimulationPlan {
-  const plan = planOf(streams, faults)
-  const kind = loadKindOf(seed)
-  if (kind === 'operations') throw new Error(`Seed ${seed} has an operator, so it needs runOperations.`)
-  if (kind === 'plain') return plan
-  const withLoad = { transactions: withTransactions, queues: withQueues, tiering: withTiering }[kind]
-  return withLoad(plan, streams.stream(kind))
 }
 
 class SimulationRun {
@@ -223,7 +213,12 @@ class SimulationRun {
       if (randomChance(random, 70)) await this.#advance(3_000)
     } else if (randomChance(random, 90)) await this.#whenDone('the set-up', () => this.#workload.ready)
     this.#inTurn(() => this.#world.nemesis.start())
-    await this.#advance(this.#plan.safetyMs)
+    const { slowness, safetyMs } = this.#plan
+    if (slowness !== undefined)
+      this.#inTurn(() =>
+        this.#kernel.schedule(this.#kernel.nowMs + safetyMs, slowDown(this.#world, slowness)),
+      )
+    await this.#advance(safetyMs)
   }
 
   async #livenessPhase(): Promise<void> {

@@ -1,0 +1,32 @@
+// The plan of a seed that runs a load under faults.
+import type { FaultName } from '../../src/testing/cluster/faults.ts'
+import type { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
+import { withQueues } from './queues/queue-plan.ts'
+import { planOf, type SimulationPlan } from './run/simulation-plan.ts'
+import { faultedKindOf, loadKindOf } from './seed-ranges.ts'
+import { randomSlowness } from './slow/slowness.ts'
+import { withTiering } from './tiering/tiering-plan.ts'
+import { withTransactions } from './transactions/transaction-plan.ts'
+
+const WITH_LOAD = { transactions: withTransactions, queues: withQueues, tiering: withTiering }
+/** On slow disks, faults are this much rarer and go on this much longer, so that writes complete between them. */
+const SLOW_TIME_FACTOR = 2
+
+export function planOfSeed(
+  streams: RandomStreams,
+  { seed, faults }: { readonly seed: number; readonly faults?: readonly FaultName[] },
+): SimulationPlan {
+  const range = loadKindOf(seed)
+  const kind = range === 'slow' ? faultedKindOf(seed) : range
+  if (kind === 'operations' || kind === null) throw new Error(`Seed ${seed} needs runKindOfSeed.`)
+  const base = planOf(streams, faults)
+  const plan = kind === 'plain' ? base : WITH_LOAD[kind](base, streams.stream(kind))
+  if (range !== 'slow') return plan
+  return {
+    ...plan,
+    // The faults include slow links.
+    slowness: { ...randomSlowness(streams.stream('slow'), plan.nodes), linkMs: 0 },
+    safetyMs: SLOW_TIME_FACTOR * plan.safetyMs,
+    faultEveryMs: SLOW_TIME_FACTOR * plan.faultEveryMs,
+  }
+}

@@ -1,0 +1,120 @@
+// What applications do on a slow cluster. Each function uses one feature from its first request to its stored result.
+import { PermanentError, text } from '../../../src/client/node.ts'
+import { demand } from '../invariants/violation.ts'
+import { PARTITIONS, type SlowApplication, valuesOf } from './slow-application.ts'
+
+interface Worker {
+  readonly done: Promise<unknown>
+  close(): Promise<unknown>
+}
+
+/** Nothing restarts the worker, so an error that ends it fails the run. */
+async function whileRunning(
+  app: SlowApplication,
+  worker: Worker,
+  steps: () => Promise<unknown>,
+): Promise<void> {
+  const ended = worker.done.catch((cause: unknown) => {
+    throw new Error(`PROGRESS: the worker of ${app.name} has ended`, { cause })
+  })
+  await Promise.race([steps(), ended])
+  // A shutdown waits only briefly for its last commit.
+  await worker.close().catch(() => {})
+}
+
+function untilCommitted(app: SlowApplication, offset: number): Promise<void> {
+  return app.until(`commits offset ${offset}`, async () => {
+    const { partitions } = await app.client.admin.groups.describe(app.name)
+    return partitions.filter(({ position }) => (position ?? 0) >= offset).length >= PARTITIONS
+  })
+}
+
+export async function group(app: SlowApplication): Promise<void> {
+  const { topic, name } = app
+  await whileRunning(
+    app,
+    topic.consume(name, () => {}),
+    async () => {
+      await app.send('first')
+      await untilCommitted(app, 1)
+      let hasRebalanced = false
+      const second = topic.consume(name, () => {
+        hasRebalanced = true
+      })
+      await whileRunning(app, second, async () => {
+        while (!hasRebalanced) await Promise.all([app.send('rebalance'), app.pause()])
+        await untilCommitted(app, 2)
+      })
+    },
+  )
+}
+
+/** Resolves when the worker's acknowledgements of all jobs are confirmed. */
+export async function queue(app: SlowApplication): Promise<void> {
+  const accepted = new Set<string>()
+  const worker = app.topic.work(app.name, () => {}, {
+    deadLetter: false,
+    concurrency: 10,
+    onAcknowledged: ({ partition, offset, outcome }) => {
+      if (outcome === 'confirmed') accepted.add(`${partition}/${offset}`)
+    },
+  })
+  await whileRunning(app, worker, async () => {
+    for (const round of [1, 2]) {
+      await app.send(`job-${round}`)
+      await app.until(`accepts round ${round}`, () => accepted.size >= round * PARTITIONS)
+    }
+  })
+}
+
+export async function replay(app: SlowApplication): Promise<void> {
+  const { topic, name, client } = app
+  const done = new Set<string>()
+  let isFixed = false
+  const worker = topic.work(
+    name,
+    ({ value }) => {
+      if (!isFixed) throw new PermanentError('broken')
+      done.add(value)
+    },
+    { concurrency: 10 },
+  )
+  await whileRunning(app, worker, async () => {
+    await app.read(await app.send('job'), `dlq.${name}.${name}`)
+    isFixed = true
+    await app.retry('replays', () => client.deadLetters.replay({ topic: name, group: name }))
+    await app.until('runs the replayed jobs', () => done.size === PARTITIONS)
+  })
+}
+
+export async function timers(app: SlowApplication): Promise<void> {
+  await app.read(await app.send('timer', { delay: 1_000 }))
+}
+
+export async function transactions(app: SlowApplication): Promise<void> {
+  for (const values of [valuesOf('first'), valuesOf('second')]) {
+    await app.retry(`commits ${values}`, () =>
+      app.client.transaction((tx) =>
+        Promise.all(values.map((value, partition) => app.topic.send(value, { partition, tx }))),
+      ),
+    )
+    await app.read(values)
+  }
+}
+
+export async function exactlyOnce(app: SlowApplication): Promise<void> {
+  const { topic, name, client } = app
+  const output = client.topic('output', { value: text() })
+  await app.createTopic('output')
+  const worker = topic.consume(
+    name,
+    ({ partition, offset, tx }) => output.send(`${offset}-${partition}`, { tx }),
+    { exactlyOnce: true, from: 'beginning' },
+  )
+  await whileRunning(app, worker, async () => {
+    await app.send('first')
+    await app.send('second')
+    const seen = await app.read([...valuesOf('0'), ...valuesOf('1')], 'output')
+    demand(new Set(seen).size === seen.length, 'EXACTLY-ONCE', () => `the output is ${seen}`)
+  })
+}

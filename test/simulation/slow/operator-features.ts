@@ -1,0 +1,78 @@
+// What operators do on a slow cluster.
+import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
+import { queue } from './client-features.ts'
+import type { SlowApplication } from './slow-application.ts'
+
+export async function topics(app: SlowApplication): Promise<void> {
+  const { admin } = app.client
+  const topic = app.name
+  await app.retry('changes a config', () => admin.alterConfigs({ topic, set: { 'retention.ms': '-1' } }))
+  await app.read(await app.send('record'))
+  await app.retry('deletes records', () => admin.deleteRecords({ topic, partition: 0, before: 1 }))
+  await app.createTopic('scratch')
+  await app.retry('deletes a topic', async () => {
+    if ((await admin.listTopics()).some(({ name }) => name === 'scratch')) await admin.deleteTopic('scratch')
+  })
+}
+
+export async function reassignment(app: SlowApplication): Promise<void> {
+  const { client, world, name: topic } = app
+  await app.retry('allows one replica', () =>
+    client.admin.alterConfigs({ topic, set: { 'min.insync.replicas': '1' } }),
+  )
+  const values = await app.send('record')
+  for (const target of [1, world.config.nodes])
+    await app.until(`moves a partition to broker ${target}`, async () => {
+      await client.admin.reassignPartitions([{ topic, partition: 0, replicas: [target] }])
+      const image = activeControllerImage(world.cluster)
+      return String(image?.topics.get(image.topicIds.get(topic)!)?.partitions[0]?.replicas) === String(target)
+    })
+  await app.read(values)
+}
+
+/** The active controller loses power. If the others are a majority, they must go on without it. */
+export async function failover(app: SlowApplication): Promise<void> {
+  const { cluster, config } = app.world
+  const before = await app.send('before')
+  await app.until('waits for full ISRs', () => unhealthyReason(cluster) === null)
+  const node = cluster.nodes.find(({ server }) => server?.controller?.isActive)!
+  node.losePower()
+  if (config.voters >= 3) await app.send('meanwhile')
+  await app.pause()
+  node.start()
+  await app.until('waits for the node to catch up', () => unhealthyReason(cluster) === null)
+  await app.read([...before, ...(await app.send('after'))])
+}
+
+export async function tiering(app: SlowApplication): Promise<void> {
+  const { client, world, name: topic } = app
+  const set = { 'remote.storage.enable': 'true', 'segment.ms': '1000', 'local.retention.bytes': '0' }
+  await app.retry('turns tiering on', () => client.admin.alterConfigs({ topic, set }))
+  const values = await app.send('record')
+  await app.until('frees the disks', () =>
+    world.cluster
+      .runningNodes()
+      .every(({ server: { broker } }) =>
+        [...(broker?.registry.hostedPartitions ?? [])].every(
+          ({ topicId, log }) => topicId !== broker?.image.topicIds.get(topic) || log.firstReadableOffset > 0,
+        ),
+      ),
+  )
+  await queue(app)
+  await app.read(values)
+}
+
+export async function backup(app: SlowApplication): Promise<void> {
+  const { backups, restores } = app.client.admin
+  const values = await app.send('record')
+  const { backupId } = await app.retry('backs up', async () => {
+    const started = (await backups.list()).find(({ status }) => status !== 'failed')
+    return await backups.wait(started?.backupId ?? (await backups.start()))
+  })
+  await app.retry('restores', async () => {
+    const [started] = await restores.list()
+    const options = { backupId, topic: app.name, as: 'restored' }
+    await restores.wait(started?.restoreId ?? (await restores.start(options)))
+  })
+  await app.read(values, 'restored')
+}
