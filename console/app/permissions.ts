@@ -2,7 +2,7 @@
 import { createContext } from 'preact'
 import { useCallback, useContext } from 'preact/hooks'
 import type { Permissions } from '../../src/client/browser.ts'
-import { ACL_OPERATIONS, type AclOperation } from '../../src/model/acls.ts'
+import { ACL_OPERATIONS, type AclOperation, type AclResource } from '../../src/model/acls.ts'
 import { SHORT_TIMEOUT, useClient } from './client.ts'
 import { usePoll } from './poll.ts'
 
@@ -13,6 +13,11 @@ export const PermissionsContext = createContext<Permissions | null>(null)
 /** Returns the current principal and its allowed operations on the cluster. */
 export function usePermissions(): Permissions {
   return useContext(PermissionsContext)!
+}
+
+/** Whether ACLs may hide resources of this type from the user. */
+export function useIsPartlyHidden(resource: AclResource): boolean {
+  return usePermissions().partlyHidden?.includes(resource) === true
 }
 
 /** `delete-topic` is separate because `delete` on the cluster allows deleting a topic, but not its records. */

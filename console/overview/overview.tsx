@@ -17,6 +17,7 @@ import { useClientParts } from '../app/use-client-parts.ts'
 import { TrafficCharts } from '../traffic/traffic-charts.tsx'
 import { Command } from '../ui/copy.tsx'
 import { count } from '../ui/format.ts'
+import { HiddenNote } from '../ui/hidden-note.tsx'
 import { Page, Stat } from '../ui/page.tsx'
 import { Loaded } from '../ui/states.tsx'
 import { brokerStatus, clusterAlerts } from './alerts.ts'
@@ -132,20 +133,23 @@ function ClusterStats({ controllerId, brokers, survey: { topics } }: Cluster): V
   // Without an active controller, dead brokers stay leaders and ISR members, so the counts are unreliable.
   const known = (partitions: number): string => (controllerId === null ? 'Unknown' : count(partitions))
   return (
-    <dl class="stats">
-      <Stat
-        label="Brokers up"
-        {...(up < brokers.length && { tone: 'warn' })}
-      >{`${up} of ${brokers.length}`}</Stat>
-      <Stat label="Controller">{controllerId === null ? 'None' : `Node ${controllerId}`}</Stat>
-      <Stat label="Partitions">{count(sumField(topics, 'partitions'))}</Stat>
-      <Stat label="Offline" {...(offline > 0 && { tone: 'bad' })}>
-        {known(offline)}
-      </Stat>
-      <Stat label="Under-replicated" {...(underReplicated > 0 && { tone: 'warn' })}>
-        {known(underReplicated)}
-      </Stat>
-      <Stat label="At minimum">{known(sumField(topics, 'atMinimum'))}</Stat>
-    </dl>
+    <>
+      <dl class="stats">
+        <Stat
+          label="Brokers up"
+          {...(up < brokers.length && { tone: 'warn' })}
+        >{`${up} of ${brokers.length}`}</Stat>
+        <Stat label="Controller">{controllerId === null ? 'None' : `Node ${controllerId}`}</Stat>
+        <Stat label="Partitions">{count(sumField(topics, 'partitions'))}</Stat>
+        <Stat label="Offline" {...(offline > 0 && { tone: 'bad' })}>
+          {known(offline)}
+        </Stat>
+        <Stat label="Under-replicated" {...(underReplicated > 0 && { tone: 'warn' })}>
+          {known(underReplicated)}
+        </Stat>
+        <Stat label="At minimum">{known(sumField(topics, 'atMinimum'))}</Stat>
+      </dl>
+      <HiddenNote resource="topic" noun="topics" />
+    </>
   )
 }

@@ -11,7 +11,7 @@ export const STATES = [
 
 export type State = (typeof STATES)[number][0]
 
-/** ACLs may hide all topics of a queue, and 0 would then claim that it is empty. */
+/** ACLs may hide topics of a queue, and 0 would then claim that it is empty. */
 export function totalOf(queue: QueueDescription | undefined, state: State): number | null {
-  return queue?.topics.length ? queue[state] : null
+  return queue?.topics.length && !queue.hidesTopics ? queue[state] : null
 }

@@ -3,10 +3,12 @@ import { useCallback } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { QueueAdmin, QueueDescription, QueueListing } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT } from '../app/client.ts'
+import { useIsPartlyHidden } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
 import { href, useRoute } from '../app/route.ts'
 import { Command } from '../ui/copy.tsx'
 import { count } from '../ui/format.ts'
+import { HiddenNote } from '../ui/hidden-note.tsx'
 import { Badge, Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { type Column, SearchBox, Table, useSearch } from '../ui/table.tsx'
@@ -71,6 +73,7 @@ function AllQueues(): VNode {
   return (
     <Page title="Queues" actions={<SearchBox label="Search by queue" />}>
       <Loaded polled={polled}>{(queues) => <QueueTable queues={queues} />}</Loaded>
+      <HiddenNote resource="group" noun="queues" />
     </Page>
   )
 }
@@ -86,6 +89,7 @@ async function describeAll(
 
 function QueueTable({ queues }: { readonly queues: readonly QueueListing[] }): VNode {
   const admin = useQueueAdmin()
+  const isPartlyHidden = useIsPartlyHidden('group')
   const matches = useSearch()
   const found = queues.filter(({ queue }) => matches(queue))
   // As JSON, so that an equal list does not restart the poll.
@@ -96,7 +100,7 @@ function QueueTable({ queues }: { readonly queues: readonly QueueListing[] }): V
   )
   if (queues.length === 0)
     return (
-      <Empty title="No queues yet">
+      <Empty title={isPartlyHidden ? 'No queues that you may see' : 'No queues yet'}>
         A queue appears when its first worker starts.
         <Command text="vltava consume TOPIC --queue NAME" />
       </Empty>

@@ -77,6 +77,7 @@ function Details(description: TransactionDescription): VNode {
         <Stat label="Timeout">{duration(transactionTimeoutMs)}</Stat>
         <Stat label="Coordinator">Broker {coordinator}</Stat>
       </dl>
+      {description.hidesTopics && <div class="notice warn">ACLs hide partitions of this transaction.</div>}
       <Card title="Partitions" actions={<small>{`Producer ${producerId}, epoch ${producerEpoch}`}</small>}>
         {partitions.length === 0 ? (
           <Empty title={ageMs === null ? 'No transaction is open' : 'No partition that you may see'} />

@@ -3,10 +3,12 @@ import { useCallback } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { TransactionList, TransactionListing } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
+import { useIsPartlyHidden } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { href, useRoute } from '../app/route.ts'
 import { Command } from '../ui/copy.tsx'
 import { count, duration } from '../ui/format.ts'
+import { HiddenNote } from '../ui/hidden-note.tsx'
 import { Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { type Column, SearchBox, Table, useSearch } from '../ui/table.tsx'
@@ -50,11 +52,13 @@ function OpenTransactions(): VNode {
     <Page title="Open transactions" actions={<SearchBox label="Search by id or producer id" />}>
       <HangingTransactions />
       <Loaded polled={polled}>{(list) => <TransactionTable {...list} />}</Loaded>
+      <HiddenNote resource="transactional-id" noun="transactions" />
     </Page>
   )
 }
 
 function TransactionTable({ transactions, hasMore }: TransactionList): VNode {
+  const isPartlyHidden = useIsPartlyHidden('transactional-id')
   const matches = useSearch()
   const typed = useRoute().query.get('q')
   const rows = transactions.filter((row) => matches(row.transactionalId) || matches(String(row.producerId)))
@@ -70,7 +74,13 @@ function TransactionTable({ transactions, hasMore }: TransactionList): VNode {
             <a href={href(['transactions', typed])}>Look up the id “{printableLine(typed)}”</a>
           </Empty>
         ) : (
-          <Empty title="No coordinator has an open transaction">
+          <Empty
+            title={
+              isPartlyHidden
+                ? 'No open transaction that you may see'
+                : 'No coordinator has an open transaction'
+            }
+          >
             Most transactions end within a second. To list the ids of all transactional producers:
             <Command text="vltava transaction list --all" />
           </Empty>

@@ -6,7 +6,7 @@ import type { GroupDescription, GroupPartition } from '../client/admin/group-des
 import type { ResetTarget } from '../client/admin/group-reset.ts'
 import { describeBlockingTransaction } from '../client/common/blocking-transaction.ts'
 import { configText } from '../client/common/config-text.ts'
-import { sumOfLags } from '../model/group-lag.ts'
+import { shownVerdict, sumOfLags } from '../model/group-lag.ts'
 import {
   type CommonOptions,
   requireYes,
@@ -14,6 +14,7 @@ import {
   withConnectionOptions,
 } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
+import { confirmNothingHidden } from './terminal/hidden-note.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import { gapsNote, type Survey, surveyWithGaps } from './terminal/survey-gaps.ts'
@@ -96,12 +97,13 @@ export function addGroupCommands(group: Command, terminal: Terminal, run: RunAct
 
 async function list(options: CommonOptions, terminal: Terminal): Promise<number> {
   const showsLag = options.json !== true && isOutputTty(terminal)
-  const { groups, lags } = await withClient(options, terminal, async ({ admin }) => ({
+  const { groups, lags, isComplete } = await withClient(options, terminal, async ({ admin }) => ({
     groups: await admin.groups.list(),
+    isComplete: await confirmNothingHidden(admin, 'groups', terminal),
     lags: showsLag ? await surveyWithGaps(admin.surveys.lags(), terminal) : null,
   }))
   if (options.json === true) terminal.stdout.write(jsonLine(groups))
-  else if (groups.length === 0)
+  else if (groups.length === 0 && isComplete)
     printToStderr(terminal, 'There is no group. "vltava consume <topic> --group <name>" makes one.')
   else if (lags === null) terminal.stdout.write(table(LIST_HEADER, groups.map(listRow)))
   else {
@@ -124,11 +126,12 @@ export function groupLagTable(
   let isComplete = true
   const rows = groups.map((listing) => {
     const found = measured.get(listing.group)
-    const lag = found === undefined ? null : sumOfLags(found.topics.map((topic) => topic.lag))
+    const lag =
+      found === undefined || found.hidesTopics ? null : sumOfLags(found.topics.map((topic) => topic.lag))
     isComplete &&= lag !== null
     // ACLs may hide all topics of a group, and 0 would then claim that it has caught up.
     const hasTopics = found !== undefined && found.topics.length > 0
-    return [...listRow(listing), hasTopics ? lag : null, hasTopics ? found.verdict : null]
+    return [...listRow(listing), hasTopics ? lag : null, hasTopics ? shownVerdict(found) : null]
   })
   const isTruncated = responses.some((response) => response.isTruncated)
   const causes = isTruncated ? [...gaps, 'there are too many committed offsets'] : gaps
@@ -142,6 +145,7 @@ async function describe(name: string, options: CommonOptions, terminal: Terminal
   await withClient(options, terminal, async ({ admin }) => {
     const group = await admin.groups.describe(name)
     terminal.stdout.write(options.json === true ? jsonLine(group) : formatGroupDescription(group))
+    if (group.hidesTopics) printToStderr(terminal, 'ACLs hide topics of this group, so its lag is unknown.')
     if (options.json !== true && isOutputTty(terminal))
       terminal.stdout.write(await configsTable(admin.groups, name))
   })
@@ -159,7 +163,7 @@ async function configsTable(groups: GroupAdmin, name: string): Promise<string> {
 
 function formatGroupDescription(group: GroupDescription): string {
   const lag = group.lag === null ? 'unknown' : plural(group.lag, 'record')
-  const head = `group ${printableLine(group.group)}: ${group.verdict}; lag ${lag}${lagTrendText(group)}, ${plural(group.members.length, group.kind === 'classic' ? 'classic member' : 'member')}, ${group.state}, coordinator ${group.coordinator}\n`
+  const head = `group ${printableLine(group.group)}: ${shownVerdict(group)}; lag ${lag}${lagTrendText(group)}, ${plural(group.members.length, group.kind === 'classic' ? 'classic member' : 'member')}, ${group.state}, coordinator ${group.coordinator}\n`
   const partitions = group.partitions.map((one) => [
     one.topic,
     one.partition,

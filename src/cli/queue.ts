@@ -11,6 +11,7 @@ import {
   withConnectionOptions,
 } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
+import { confirmNothingHidden } from './terminal/hidden-note.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
@@ -102,8 +103,9 @@ async function list(options: CommonOptions, terminal: Terminal): Promise<number>
   const showsCounts = options.json !== true && isOutputTty(terminal)
   await withClient(options, terminal, async ({ admin }) => {
     const queues = await admin.queues.list()
+    const isComplete = await confirmNothingHidden(admin, 'queues', terminal)
     if (options.json === true) terminal.stdout.write(jsonLine(queues))
-    else if (queues.length === 0)
+    else if (queues.length === 0 && isComplete)
       printToStderr(terminal, 'There is no queue. "vltava consume <topic> --queue <name>" makes one.')
     else if (showsCounts && queues.length <= COUNTED_QUEUES_MAX)
       await printCounts(admin.queues, queues, terminal)
@@ -134,8 +136,10 @@ async function printCounts(
   const descriptions: (QueueDescription | null)[] = []
   for (let i = 0; i < queues.length; i += CONCURRENT_COUNTS)
     descriptions.push(...(await Promise.all(queues.slice(i, i + CONCURRENT_COUNTS).map(count))))
-  // ACLs may hide all topics of a queue, and 0 would then claim that it is empty.
-  const totals = descriptions.map((one) => queueTotalsRow(one?.topics.length ? one : null))
+  // ACLs may hide topics of a queue, and 0 would then claim that it is empty.
+  const totals = descriptions.map((one) =>
+    queueTotalsRow(one?.topics.length && !one.hidesTopics ? one : null),
+  )
   const rows = queues.map((listing, i) => [...listRow(listing), ...totals[i]!])
   terminal.stdout.write(table(`QUEUE MEMBERS ${TOTALS_HEADER}`, rows))
   if (totals.flat().includes(null))

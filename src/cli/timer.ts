@@ -8,6 +8,7 @@ import { checkTimerId } from './records/delay-options.ts'
 import { encodeBytes } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
+import { confirmNothingHidden } from './terminal/hidden-note.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, wallMs, write } from './terminal/terminal.ts'
 import { parseOptionalInteger } from './terminal/text-options.ts'
@@ -66,12 +67,19 @@ async function list(topic: string | undefined, options: ListOptions, terminal: T
   })
   if (timerId !== undefined) checkTimerId(timerId)
   await withClient(options, terminal, async ({ admin }) => {
-    if ((topic ?? timerId ?? given) === null) return printCounts(await admin.timers.count(), json, terminal)
+    if ((topic ?? timerId ?? given) === null) {
+      const counts = await admin.timers.count()
+      const isComplete = await confirmNothingHidden(admin, 'topics with timers', terminal)
+      if (counts.length === 0 && isComplete && !json)
+        printToStderr(terminal, 'No timer is pending. "vltava produce <topic> --delay 10m" makes one.')
+      return printCounts(counts, json, terminal)
+    }
     // A misspelled topic would look like one without timers.
     if (topic !== undefined) await admin.describeTopic(topic)
     const limit = given ?? (json ? null : DEFAULT_TABLE_LIMIT)
     await printTimers(admin.timers.stream({ topic, timerId }), { json, limit }, terminal)
     if (topic !== undefined) printBlocked(await admin.timers.count({ topic }), terminal)
+    else await confirmNothingHidden(admin, 'timers', terminal)
   })
   return EXIT.done
 }
@@ -79,8 +87,6 @@ async function list(topic: string | undefined, options: ListOptions, terminal: T
 function printCounts(counts: readonly TimerCount[], json: boolean, terminal: Terminal): void {
   const rows = counts.map((one) => [one.topic, one.pending, one.blocked, ...dueCells(one.nextDueMs)])
   terminal.stdout.write(json ? jsonLine(counts) : table('TOPIC PENDING BLOCKED NEXT-DUE IN', rows))
-  if (counts.length === 0 && !json)
-    printToStderr(terminal, 'No timer is pending. "vltava produce <topic> --delay 10m" makes one.')
   printBlocked(counts, terminal)
 }
 

@@ -90,7 +90,7 @@ function addTopicCommands(topic: Command, terminal: Terminal, run: RunAction): v
   addAlterCommand(topic.command('alter').alias('alter-config'), terminal, run)
   withConnectionOptions(topic.command('list').alias('ls'))
     .description('list the topics; on a terminal, with their partitions, replicas and size')
-    .option('--internal', 'include the internal topic that stores the consumer groups')
+    .option('--internal', 'include the internal topics, which store groups, transactions and timers')
     .option('--json', 'print one JSON array')
     .action((options: ListOptions) => run(() => listTopics(options, terminal)))
   withTopicArgument(topic.command('describe'), 'one')
@@ -342,7 +342,7 @@ async function remove(
   requireYes(
     options,
     terminal,
-    `deleting ${quoted} deletes all ${names.length === 1 ? 'its' : 'their'} records on every broker`,
+    `deleting ${quoted} deletes all ${names.length === 1 ? 'its' : 'their'} records on every broker and in tiered storage, with unfinished jobs and pending timers`,
   )
   const { ifExists = false } = options
   await withClient(options, terminal, ({ admin }) =>
@@ -379,9 +379,18 @@ async function deleteRecords(
     `this deletes the records of partition ${partition} of ${JSON.stringify(topic)} below ` +
       `${before === 'end' ? 'its end' : `offset ${before}`} on every broker`,
   )
-  const { logStartOffset } = await withClient(options, terminal, (client) =>
-    client.admin.deleteRecords({ topic, partition, before }),
-  )
-  printToStderr(terminal, `Partition ${partition} of ${topic} starts at offset ${logStartOffset} now.`)
+  await withClient(options, terminal, async ({ admin }) => {
+    const { logStartOffset } = await admin.deleteRecords({ topic, partition, before })
+    printToStderr(terminal, `Partition ${partition} of ${topic} starts at offset ${logStartOffset} now.`)
+    if (before !== 'end') return
+    const query = { topic, partitions: [partition], isolation: 'read_uncommitted', timeoutMs: 2_000 } as const
+    // The records are deleted, so a failure of this query must not fail the command.
+    const log = (await admin.listOffsets(query).catch(() => null))?.get(partition)
+    if (log !== undefined && log.lastStableOffset < log.highWatermark)
+      printToStderr(
+        terminal,
+        `It is not empty: a transaction is open at offset ${log.lastStableOffset}. Repeat the command when that has ended.`,
+      )
+  })
   return EXIT.done
 }

@@ -10,6 +10,7 @@ import {
   withConnectionOptions,
 } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
+import { confirmNothingHidden } from './terminal/hidden-note.ts'
 import { formatColumns, jsonLine, plural, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
@@ -87,9 +88,11 @@ async function list(options: ListOptions, terminal: Terminal): Promise<number> {
   const limit =
     parseOptionalInteger(options.limit, { option: '--limit', min: 1, max: TRANSACTIONS_PER_RESPONSE_MAX }) ??
     undefined
-  const result = await withClient(options, terminal, ({ admin }) =>
-    admin.transactions.list({ all, prefix, after, limit }),
-  )
+  const result = await withClient(options, terminal, async ({ admin }) => {
+    const listed = await admin.transactions.list({ all, prefix, after, limit })
+    await confirmNothingHidden(admin, 'transactions', terminal)
+    return listed
+  })
   const rows = result.transactions.map(listRow)
   if (options.json === true) terminal.stdout.write(jsonLine(result))
   else if (rows.length > 0)
@@ -117,7 +120,11 @@ function listRow(one: TransactionListing): readonly (string | number | null)[] {
 }
 
 async function listHanging(options: CommonOptions, terminal: Terminal): Promise<number> {
-  const result = await withClient(options, terminal, ({ admin }) => admin.transactions.listHanging())
+  const result = await withClient(options, terminal, async ({ admin }) => {
+    const listed = await admin.transactions.listHanging()
+    await confirmNothingHidden(admin, 'hanging transactions', terminal)
+    return listed
+  })
   const rows = result.transactions.map((one) => [
     `${one.topic}/${one.partition}@${one.firstOffset}`,
     duration(one.ageMs),
@@ -135,6 +142,7 @@ async function listHanging(options: CommonOptions, terminal: Terminal): Promise<
 async function describe(id: string, options: CommonOptions, terminal: Terminal): Promise<number> {
   const description = await withClient(options, terminal, ({ admin }) => admin.transactions.describe(id))
   terminal.stdout.write(options.json === true ? jsonLine(description) : formatDescription(description))
+  if (description.hidesTopics) printToStderr(terminal, 'ACLs hide partitions of this transaction.')
   return EXIT.done
 }
 

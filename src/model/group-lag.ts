@@ -5,6 +5,14 @@ import type { Offset, TopicId, TopicName, TopicPartition } from './ids.ts'
 /** Health states of a consumer group, from best to worst. */
 export const GROUP_HEALTH_STATUSES = ['ok', 'catching up', 'falling behind', 'stalled', 'stopped'] as const
 
+/** The status to show. Hidden topics can only make it worse, so `ok` is then not known. */
+export function shownVerdict<Verdict extends string>(group: {
+  readonly verdict: Verdict
+  readonly hidesTopics?: boolean | undefined
+}): Verdict | 'unknown' {
+  return group.hidesTopics === true && group.verdict === 'ok' ? 'unknown' : group.verdict
+}
+
 export interface GroupOffset extends TopicPartition {
   readonly topic: TopicName
   /** The committed offset; 0 if there is none, since the group then starts at the beginning. */
@@ -86,6 +94,15 @@ export function unsubscribedTopicMatcher(group: {
     members.flatMap(({ topics, assignment }) => [...topics, ...assignment.map(({ topic }) => topic)]),
   )
   return (topic) => !read.has(topic)
+}
+
+/** Whether a topic that counts toward the group's lag is hidden, so that the visible ones do not add up to it. */
+export function readsHiddenTopic(
+  group: Parameters<typeof unsubscribedTopicMatcher>[0] & GroupOffsetsAndMembers,
+  isVisible: (topic: TopicName) => boolean,
+): boolean {
+  const isUnsubscribed = unsubscribedTopicMatcher(group)
+  return [...topicsOfGroup(group).values()].some((topic) => !isVisible(topic) && !isUnsubscribed(topic))
 }
 
 /** Total lag; null if any lag is unknown, because a partial sum would look like progress. */

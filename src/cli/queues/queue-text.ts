@@ -54,7 +54,7 @@ export function formatQueue(queue: QueueDescription): string {
 function headline(queue: QueueDescription): string {
   const counts = TOTALS.map((state) => {
     const [count, label] = [queue[state], state === 'backoff' ? 'in backoff' : state]
-    return count === null ? `${label} unknown` : `${formatCount(count)} ${label}`
+    return count === null || queue.hidesTopics ? `${label} unknown` : `${formatCount(count)} ${label}`
   })
   const records = queue.topics.length === 0 ? 'no topics that this user may describe' : counts.join(', ')
   return `queue ${printableLine(queue.queue)}: ${records}; ${plural(queue.members.length, 'member')}, coordinator ${queue.coordinator}`

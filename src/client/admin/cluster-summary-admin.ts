@@ -128,9 +128,12 @@ export class ClusterSummaryAdmin {
     )
   }
 
-  /** Asks every broker for the lag of the consumer groups that it coordinates. */
-  async lags(options: AbortOptions = {}): Promise<readonly BrokerResult<GroupLagSummary>[]> {
-    const brokers = await this.#queryBrokers(surveyLags, {}, { options, method: 'surveys.lags' })
+  /** Asks every broker for the lag of the consumer groups that it coordinates, and with `withQueues` of its queues. */
+  async lags(
+    options: AbortOptions & { readonly withQueues?: boolean } = {},
+  ): Promise<readonly BrokerResult<GroupLagSummary>[]> {
+    const request = options?.withQueues === true ? { withQueues: true } : {}
+    const brokers = await this.#queryBrokers(surveyLags, request, { options, method: 'surveys.lags' })
     return brokers.map((broker) => ({ ...broker, answer: broker.answer && toGroupLagSummary(broker.answer) }))
   }
 

@@ -29,6 +29,7 @@ import {
   type PartitionLags,
 } from './group-description.ts'
 import {
+  hiddenTopicsError,
   type PlannedOffsetReset,
   type PositionReset,
   planReset,
@@ -70,7 +71,7 @@ export class GroupAdmin {
     this.#context = context
   }
 
-  /** Lists all groups, sorted by name. The list is never partial: this throws if a coordinator fails until `timeoutMs`. */
+  /** Lists the groups that ACLs do not hide, sorted by name. It throws if a coordinator fails until `timeoutMs`. */
   async list(options: TimeoutOptions = {}): Promise<readonly GroupListing[]> {
     return await fetchGroups(startCall(this.#context, options, 'groups.list'))
   }
@@ -105,17 +106,22 @@ export class GroupAdmin {
   async reset(options: ResetGroupOptions): Promise<readonly PositionReset[]> {
     const { group, to, topics, dryRun, ...rest } = resolveReset(options)
     return await startCall(this.#context, rest, 'groups.reset').run(async (call) => {
-      const { members, positions: committedOffsets } = await call
+      const {
+        members,
+        positions: committedOffsets,
+        hidesTopics,
+      } = await call
         .send(describeGroup, { groupId: group }, coordinatorOf(this.#context, group, 'groups.reset'))
         .catch((error: unknown) => {
           if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
-          return { members: [], positions: [] }
+          return { members: [], positions: [], hidesTopics: false }
         })
       if (members.length > 0) {
         const detail = `Group "${group}" has active members (${members.length}), which would overwrite the new positions. Stop them first.`
         throw new VltavaError('NON_EMPTY_GROUP', detail)
       }
       const selectors = topics ?? topicsToReset(group, committedOffsets)
+      if (selectors.length === 0 && hidesTopics) throw hiddenTopicsError(`group "${group}"`)
       if (selectors.length === 0)
         throw new VltavaError(
           'INVALID_ARGUMENT',

@@ -104,7 +104,7 @@ export interface GroupDescription extends MaybeStale {
   readonly groupEpoch: number
   /** `uniform` or `range`; in a classic group, the protocol that its members chose. */
   readonly assignor: string
-  /** The total lag of the topics still subscribed to; null if a partition's lag is unknown. */
+  /** The total lag of the topics still subscribed to; null if a partition's lag is unknown, or ACLs hide a topic. */
   readonly lag: number | null
   /** The highest time lag among the partitions that count toward the group's `lag`. */
   readonly lagSeconds: number | null
@@ -114,6 +114,8 @@ export interface GroupDescription extends MaybeStale {
   readonly members: readonly GroupMember[]
   /** The group's partitions, sorted by topic and index. */
   readonly partitions: readonly GroupPartition[]
+  /** Present if ACLs hide a topic that the group reads. The total lags are then null, and `verdict` covers only the others. */
+  readonly hidesTopics?: true
 }
 
 export type DescribeGroupResponse = ResponseOf<typeof describeGroup>
@@ -153,6 +155,7 @@ export function buildGroupDescription(input: GroupDescriptionInput): GroupDescri
     lagGrowthPerSecond: growth,
     members: members.map(describeMember).toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1)),
     partitions,
+    ...(input.response.hidesTopics && { hidesTopics: true, lag: null, lagSeconds: null }),
   }
 }
 

@@ -1,10 +1,11 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { GroupOffset } from '../../model/group-lag.ts'
 import type { Offset, TopicId } from '../../model/ids.ts'
-import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
+import { PARTITIONS_PER_GROUP_MAX, PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { Call } from '../cluster/call.ts'
 import { fetchOffsets } from '../cluster/partition-offsets.ts'
-import { fetchTopic } from '../cluster/routes.ts'
+import { ANY_BROKER, fetchTopic } from '../cluster/routes.ts'
 import {
   isStartPosition,
   type LogBounds,
@@ -22,6 +23,7 @@ import {
   showValue,
 } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
+import { attemptWithin } from './admin-call.ts'
 import { type OffsetAt, TIMEOUT_OPTIONS } from './admin-options.ts'
 
 /** Where to reset a group's offsets to. An absolute offset must lie within each log; `by` is relative and clamped to the log. */
@@ -92,6 +94,11 @@ export function resolveReset(input: ResetGroupOptions) {
   )
 }
 
+export function hiddenTopicsError(subject: string): VltavaError {
+  const detail = `ACLs hide the topics of ${subject}, so nothing was reset. Ask an administrator for "read" on them.`
+  return new VltavaError('TOPIC_AUTHORIZATION_FAILED', detail)
+}
+
 interface ResetRequest {
   readonly to: ResetTarget
   readonly selectors: readonly TopicOrPartition[]
@@ -108,7 +115,25 @@ export async function planReset(call: Call, reset: ResetRequest): Promise<readon
     const detail = `A group has positions for at most ${PARTITIONS_PER_GROUP_MAX} partitions. Name fewer topics.`
     throw new VltavaError('GROUP_MAX_SIZE_REACHED', detail)
   }
-  return plan
+  return await withMeasuredLags(call, plan)
+}
+
+/**
+ * A difference of offsets counts markers and aborted records, and misses what an open transaction holds back. It stands in only
+ * where the leaders do not measure in time, so that a reset never fails for its report.
+ */
+async function withMeasuredLags(
+  call: Call,
+  plan: readonly PlannedOffsetReset[],
+): Promise<readonly PlannedOffsetReset[]> {
+  const positions = plan
+    .slice(0, PARTITIONS_PER_REQUEST_MAX)
+    .map(({ topicId, partition, position }) => ({ topicId, partition, offset: position }))
+  const measured = await attemptWithin(call, call.remainingMs / 4, (part) =>
+    part.send(measureLag, { relay: true, positions, skipsAges: false }, ANY_BROKER),
+  )
+  if (measured instanceof VltavaError) return plan
+  return plan.map((one, i) => ({ ...one, lag: measured.lags[i]?.lag ?? one.lag }))
 }
 
 async function planTopicOffsetResets(

@@ -1,11 +1,11 @@
 import { OPERATIONS_BY_RESOURCE } from '../../access/operations.ts'
-import type { AclOperation } from '../../model/acls.ts'
+import type { AclOperation, AclResource } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
 import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../model/login.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
-import { describePermissions } from '../../protocol/security/permissions.ts'
+import { describePermissions, LISTED_RESOURCES } from '../../protocol/security/permissions.ts'
 import type { Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { ANY_BROKER } from '../cluster/routes.ts'
@@ -39,6 +39,8 @@ export interface Permissions {
   readonly groups: ReadonlyMap<string, readonly AclOperation[]>
   /** Topics that the client may delete only thanks to a cluster-level ACL, which excludes `deleteRecords`. Absent if none. */
   readonly deletableThroughCluster?: readonly string[]
+  /** The resource types of which this client may not describe every name, so that its lists may be incomplete. Absent if none. */
+  readonly partlyHidden?: readonly AclResource[]
 }
 
 export async function fetchPermissions(
@@ -57,25 +59,30 @@ export async function queryPermissions(
   call: Call,
   names: { readonly topics: readonly string[]; readonly groups: readonly string[] },
 ): Promise<Permissions> {
-  const { deletableThroughCluster, ...response } = await call.exchange(
-    ANY_BROKER,
-    async ({ connection, send }) => {
-      if (connection.supports(describePermissions)) return await send(describePermissions, names)
-      // Brokers without this API have no ACLs.
-      return {
-        principal: ANONYMOUS_PRINCIPAL,
-        isEnforced: false,
-        isAuthorizerOn: false,
-        cluster: [...OPERATIONS_BY_RESOURCE.cluster],
-        mayCreateTopics: true,
-        topics: names.topics.map(() => [...OPERATIONS_BY_RESOURCE.topic]),
-        groups: names.groups.map(() => [...OPERATIONS_BY_RESOURCE.group]),
-        deletableThroughCluster: [],
-      }
-    },
-  )
+  const {
+    deletableThroughCluster,
+    partlyHidden: reported,
+    ...response
+  } = await call.exchange(ANY_BROKER, async ({ connection, send }) => {
+    if (connection.supports(describePermissions)) return await send(describePermissions, names)
+    // Brokers without this API have no ACLs.
+    return {
+      principal: ANONYMOUS_PRINCIPAL,
+      isEnforced: false,
+      isAuthorizerOn: false,
+      cluster: [...OPERATIONS_BY_RESOURCE.cluster],
+      mayCreateTopics: true,
+      topics: names.topics.map(() => [...OPERATIONS_BY_RESOURCE.topic]),
+      groups: names.groups.map(() => [...OPERATIONS_BY_RESOURCE.group]),
+      deletableThroughCluster: [],
+      partlyHidden: [],
+    }
+  })
+  // Older brokers do not report it.
+  const partlyHidden = reported ?? (response.isEnforced ? [...LISTED_RESOURCES] : [])
   return {
     ...response,
+    ...(partlyHidden.length > 0 && { partlyHidden }),
     ...(deletableThroughCluster.length > 0 && { deletableThroughCluster }),
     topics: new Map(names.topics.map((name, i) => [name, response.topics[i] ?? []])),
     groups: new Map(names.groups.map((name, i) => [name, response.groups[i] ?? []])),

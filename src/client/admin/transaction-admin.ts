@@ -99,7 +99,13 @@ export class TransactionAdmin {
     const partitions = body.partitions.toSorted((a, b) =>
       a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
     )
-    return { ...body.transaction, coordinator: coordinator.brokerId!, partitions, mayAbort: body.mayAbort }
+    return {
+      ...body.transaction,
+      coordinator: coordinator.brokerId!,
+      partitions,
+      mayAbort: body.mayAbort,
+      ...(body.hidesTopics && { hidesTopics: true }),
+    }
   }
 
   /**

@@ -56,6 +56,8 @@ export interface TransactionDescription extends TransactionListing {
   readonly partitions: readonly TopicPartition[]
   /** Whether ACLs allow this client to abort the transactions of this id. */
   readonly mayAbort: boolean
+  /** Present if ACLs hide some of the partitions. */
+  readonly hidesTopics?: true
 }
 
 /** A transaction that is open in a partition, but that no coordinator will end. */

@@ -1,6 +1,7 @@
 // The authorization policy of each API of the native (non-Kafka) protocol. An API without a policy is denied (SEC-29).
 
 import { concatBytes } from '../../base/bytes.ts'
+import { readsHiddenTopic } from '../../model/group-lag.ts'
 import type { AnyApi } from '../../protocol/api.ts'
 import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts'
 import { clusterMetadata, PRODUCER_CONFIGS } from '../../protocol/cluster-metadata.ts'
@@ -176,7 +177,8 @@ const GROUP_POLICIES: readonly Policy[] = [
     }))
     const positions = group.positions.filter(({ topic }) => isVisible(topic))
     const lagTrends = group.lagTrends.filter(({ topic }) => isVisible(topic))
-    return { body: { ...group, members, positions, lagTrends } }
+    const hidden = readsHiddenTopic(group, isVisible) && { hidesTopics: true }
+    return { body: { ...group, members, positions, lagTrends, ...hidden } }
   }),
 ]
 

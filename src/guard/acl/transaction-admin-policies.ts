@@ -26,6 +26,7 @@ export const TRANSACTION_ADMIN_POLICIES: readonly Policy[] = [
         transaction,
         partitions: partitions.filter(({ topic }) => permissions.mayDescribe(topic)),
         mayAbort,
+        ...(partitions.some(({ topic }) => !permissions.mayDescribe(topic)) && { hidesTopics: true }),
       },
     }
   }),

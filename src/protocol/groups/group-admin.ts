@@ -17,6 +17,7 @@ import {
   list,
   nullable,
   oneOf,
+  optional,
   struct,
   text,
   withFallback,
@@ -122,6 +123,8 @@ export const describeGroup = defineApi({
       ),
       [],
     ),
+    /** Sent if ACLs hide a topic that the group reads. */
+    hidesTopics: optional(boolean()),
   }),
   errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND'],
 })

@@ -6,7 +6,7 @@ import {
   PARTITIONS_PER_GROUP_MAX,
   TOPICS_PER_GROUP_MAX,
 } from '../../model/limits.ts'
-import { integer, list, nullable, struct, text } from '../../schema/schema.ts'
+import { boolean, integer, list, nullable, optional, struct, text } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import {
   COORDINATOR_ERRORS,
@@ -85,6 +85,8 @@ export const describeQueue = defineApi({
       }),
       TOPICS_PER_GROUP_MAX,
     ),
+    /** Sent if ACLs hide a topic of the group. */
+    hidesTopics: optional(boolean()),
   }),
   errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'INCONSISTENT_GROUP_PROTOCOL'],
 })

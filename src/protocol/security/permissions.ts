@@ -5,8 +5,11 @@ import {
   PRINCIPAL_MAX_CHARACTERS,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { boolean, list, oneOf, struct, text, withFallback } from '../../schema/schema.ts'
+import { boolean, list, oneOf, optional, struct, text, withFallback } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
+
+/** The types of resources that brokers leave out of lists. */
+export const LISTED_RESOURCES = ['topic', 'group', 'transactional-id'] as const
 
 const operationsSchema = list(oneOf(ACL_OPERATIONS), ACL_OPERATIONS.length)
 
@@ -48,6 +51,8 @@ export const describePermissions = defineApi({
       list(text(TOPIC_NAME_MAX_CHARACTERS), PERMISSION_QUERY_RESOURCES_MAX),
       [],
     ),
+    /** The resource types of which the caller may not describe every name, whether or not such a resource exists. */
+    partlyHidden: optional(list(oneOf(LISTED_RESOURCES), LISTED_RESOURCES.length)),
   }),
   errors: ['BROKER_FENCED'],
 })

@@ -178,7 +178,10 @@ export const surveyLags = defineApi({
   servedBy: 'broker',
   oneWay: false,
   doc: 'Reports the lag of the groups that this broker coordinates.',
-  request: struct({}),
+  request: struct({
+    /** Whether to measure the share groups too. */
+    withQueues: optional(boolean()),
+  }),
   response: struct({
     /** The groups, unordered. */
     groups: list(
@@ -222,6 +225,8 @@ export const surveyLags = defineApi({
         ),
         /** Whether the group is behind and its lag grows. `verdict` then says `catching up`, for 0.2.0 clients. */
         isFallingBehind: withOmittedFallback(boolean(), false),
+        /** Sent if ACLs hide a topic that the group reads. */
+        hidesTopics: optional(boolean()),
       }),
       LAG_METRIC_PARTITIONS_MAX,
     ),
@@ -229,6 +234,25 @@ export const surveyLags = defineApi({
     positions: nonNegativeInteger,
     /** Whether groups were omitted because there are too many committed offsets. */
     isTruncated: boolean(),
+    /** Sent if groups may be missing, because a partition of `__consumer_offsets` has no leader or is loading. */
+    hasUnavailableGroups: optional(boolean()),
+    /** With `withQueues`: one row for each topic of each share group, unordered. An older broker omits it. */
+    queues: optional(
+      list(
+        struct({
+          groupId: groupIdSchema,
+          /** The name of the topic. */
+          topic: topicName,
+          /** The number of members that subscribe to the topic. */
+          members: nonNegativeInteger,
+          /** The unfinished records; null if unknown for any partition. */
+          lag: nullable(nonNegativeInteger),
+          /** The age of the oldest unfinished record; null if unknown. */
+          lagMs: nullable(nonNegativeInteger),
+        }),
+        LAG_METRIC_PARTITIONS_MAX,
+      ),
+    ),
   }),
   errors: [],
 })

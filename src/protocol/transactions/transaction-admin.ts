@@ -13,7 +13,17 @@ import {
   TRANSACTIONS_PER_RESPONSE_MAX,
 } from '../../model/limits.ts'
 import { TRANSACTION_STATES } from '../../model/transactions/transaction.ts'
-import { boolean, integer, list, nullable, oneOf, struct, text, union } from '../../schema/schema.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+  union,
+} from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import {
   producerEpochSchema,
@@ -94,6 +104,8 @@ export const describeTransaction = defineApi({
     ),
     /** Whether ACLs allow the caller to abort the transactions of this id. */
     mayAbort: boolean(),
+    /** Sent if ACLs hide a topic of the transaction. */
+    hidesTopics: optional(boolean()),
   }),
   errors: [...TRANSACTION_COORDINATOR_ERRORS, 'INVALID_REQUEST', 'TRANSACTIONAL_ID_NOT_FOUND'],
 })

@@ -4,6 +4,7 @@ import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../../pro
 import type { Call } from '../../cluster/call.ts'
 import type { ClientContext } from '../../cluster/client-context.ts'
 import { Coordinator } from '../../cluster/coordinator.ts'
+import { fetchTopic } from '../../cluster/routes.ts'
 import { booleanOption, customOption, type OptionsInput, resolveOptions } from '../../common/options.ts'
 import { queryGroupCoordinators, startCall } from '../admin-call.ts'
 import { TIMEOUT_OPTIONS, type TimeoutOptions } from '../admin-options.ts'
@@ -78,7 +79,7 @@ export class QueueAdmin {
     this.#countPendingLetters = countPendingLetters
   }
 
-  /** Lists all queues, sorted by name. The list is never partial: this throws if a coordinator fails until `timeoutMs`. */
+  /** Lists the queues that ACLs do not hide, sorted by name. It throws if a coordinator fails until `timeoutMs`. */
   async list(options: TimeoutOptions = {}): Promise<readonly QueueListing[]> {
     return await fetchQueues(startCall(this.#context, options, 'queues.list'))
   }
@@ -144,6 +145,8 @@ export class QueueAdmin {
       // Check that the queue exists first, so that GROUP_ID_NOT_FOUND below means that an earlier attempt deleted it.
       const { response } = await fetchQueue(call, requireGroupId(queue, 'queues.delete'))
       const foreign = topics?.find((name) => !response.topics.some(({ topic }) => topic === name))
+      // The broker refuses a topic that ACLs hide.
+      if (foreign !== undefined && response.hidesTopics) await fetchTopic(call, foreign)
       if (foreign !== undefined) {
         const detail = `Queue "${queue}" does not read the topic ${JSON.stringify(foreign)}. Nothing was deleted; "vltava queue describe" shows its topics.`
         throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)

@@ -78,7 +78,9 @@ export interface QueueDescription extends QueueTotals {
   readonly members: readonly QueueMember[]
   /** The queue's topics, sorted by name. ACLs may hide some. */
   readonly topics: readonly QueueTopic[]
-  /** Why `delayed` or `dead` is unknown, in sentences. */
+  /** Present if ACLs hide a topic. `waiting`, `delayed` and `dead` are then null, and the other totals cover only `topics`. */
+  readonly hidesTopics?: true
+  /** Why a total is unknown, in sentences. */
   readonly warnings: readonly string[]
 }
 
@@ -130,6 +132,13 @@ export function buildQueueDescription(input: QueueDescriptionInput): QueueDescri
     members: response.members.toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1)),
     topics,
     warnings,
+    ...(response.hidesTopics && {
+      hidesTopics: true,
+      waiting: null,
+      delayed: null,
+      dead: null,
+      warnings: [...warnings, 'ACLs hide topics of this queue, so its totals are unknown.'],
+    }),
   }
 }
 

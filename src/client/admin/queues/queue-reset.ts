@@ -5,7 +5,7 @@ import { isStartPosition } from '../../cluster/start-position.ts'
 import { type OptionsInput, requireObject, resolveOptions, showValue } from '../../common/options.ts'
 import type { TopicPartition } from '../../common/topic-partition.ts'
 import type { OffsetAt } from '../admin-options.ts'
-import { type PlannedOffsetReset, planReset, RESET_OPTIONS } from '../group-reset.ts'
+import { hiddenTopicsError, type PlannedOffsetReset, planReset, RESET_OPTIONS } from '../group-reset.ts'
 import { type DescribeQueueResponse, retrySources } from './queue-description.ts'
 
 /** Where a queue continues after a reset. An offset must lie within each log. */
@@ -74,6 +74,7 @@ export async function planQueueReset(
   // Rewinding a retry topic would deliver its records again, besides their originals.
   const retryTopics = retrySources(queue, current)
   const selectors = topics ?? current.topics.map(({ topic }) => topic).filter((one) => !retryTopics.has(one))
+  if (selectors.length === 0 && current.hidesTopics) throw hiddenTopicsError(`queue "${queue}"`)
   if (selectors.length === 0)
     throw new VltavaError('INVALID_ARGUMENT', `Queue "${queue}" has no topics. Name the topics to reset.`)
   const statuses = new Map(

@@ -39,8 +39,8 @@ export class TimerAdmin {
 
   /**
    * Lists the timers that are due first. Needs `read` on their topics.
-   * @throws VltavaError TOPIC_AUTHORIZATION_FAILED for `topic`; INVALID_ARGUMENT, INVALID_TOPIC; the last error if a partition of
-   * the timer topic fails until `timeoutMs`
+   * @throws VltavaError TOPIC_AUTHORIZATION_FAILED for `topic`, or if ACLs hide every topic; INVALID_ARGUMENT, INVALID_TOPIC; the
+   * last error if a partition of the timer topic fails until `timeoutMs`
    */
   async list(options: ListTimersOptions = {}): Promise<TimerList> {
     const name = 'timers.list'
@@ -73,8 +73,7 @@ export class TimerAdmin {
   async count(options: CountTimersOptions = {}): Promise<readonly TimerCount[]> {
     const { topic, ...rest } = resolveOptions(COUNT_TIMERS_OPTIONS, options, 'timers.count')
     if (topic !== null) checkTopicName(topic)
-    const counts = await countPendingTimers(startCall(this.#context, rest, 'timers.count'))
-    return topic === null ? counts : counts.filter((one) => one.topic === topic)
+    return await countPendingTimers(startCall(this.#context, rest, 'timers.count'), topic)
   }
 
   #read(

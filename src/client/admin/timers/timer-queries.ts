@@ -11,12 +11,14 @@ import { toLeader } from '../../cluster/routes.ts'
 import { freshestMetadata } from '../metadata-freshness.ts'
 import type { PendingTimer, TimerCount } from './timer-types.ts'
 
-/** Empty before the first delayed record, and on a release without timers. */
-async function timerPartitions(call: Call): Promise<readonly PartitionIndex[]> {
-  const [topic] = (await freshestMetadata(call, [TIMERS_TOPIC])).topics
-  const error = topic?.error ? fromWireError(topic.error) : null
-  if (error?.retriable === true && error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
-  return topic?.partitions.map(({ partition }) => partition) ?? []
+/** Empty before the first delayed record, and on a release without timers. Throws if ACLs hide them, or the target topic. */
+async function timerPartitions(call: Call, target: string | null): Promise<readonly PartitionIndex[]> {
+  const { topics } = await freshestMetadata(call, target === null ? [TIMERS_TOPIC] : [target, TIMERS_TOPIC])
+  for (const topic of topics) {
+    const error = topic.error && fromWireError(topic.error)
+    if (error?.retriable === true || error?.code === 'TOPIC_AUTHORIZATION_FAILED') throw error
+  }
+  return topics.find(({ name }) => name === TIMERS_TOPIC)?.partitions.map(({ partition }) => partition) ?? []
 }
 
 function askLeader<Request extends { readonly partition: PartitionIndex }, Response>(
@@ -28,13 +30,14 @@ function askLeader<Request extends { readonly partition: PartitionIndex }, Respo
 }
 
 /** The topics with pending timers, sorted by name. */
-export async function countPendingTimers(call: Call): Promise<TimerCount[]> {
-  const partitions = await timerPartitions(call)
+export async function countPendingTimers(call: Call, target: string | null = null): Promise<TimerCount[]> {
+  const partitions = await timerPartitions(call, target)
   const responses = await Promise.all(
     partitions.map((partition) => askLeader(call, countTimers, { partition })),
   )
   const counts = new Map<string, TimerCount>()
   for (const one of responses.flatMap(({ targets }) => targets)) {
+    if (target !== null && one.topic !== target) continue
     const sum = counts.get(one.topic)
     counts.set(one.topic, {
       topic: one.topic,
@@ -58,7 +61,7 @@ export async function* readPendingTimers(
   query: Omit<PageRequest, 'partition'>,
 ): AsyncGenerator<PendingTimer, void> {
   const call = nextCall()
-  const all = await timerPartitions(call)
+  const all = await timerPartitions(call, query.topic)
   const { cpu } = call.context.environment
   const partitions =
     query.id === null || all.length === 0 ? all : [partitionForKey(cpu.encodeUtf8(query.id), all.length)]
