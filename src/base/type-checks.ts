@@ -1,6 +1,6 @@
 // Cross-realm type checks. In test sandboxes (Jest, vmThreads, jsdom), `instanceof` fails for Node's own objects.
 
-function toStringTag(value: unknown): string {
+export function toStringTag(value: unknown): string {
   return Object.prototype.toString.call(value)
 }
 

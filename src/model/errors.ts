@@ -1,3 +1,4 @@
+import { brandErrorClass } from '../base/error-brand.ts'
 import { messageWithCauses } from '../base/error-causes.ts'
 import { isError } from '../base/type-checks.ts'
 import { ERRORS, type ErrorName } from './error-codes.ts'
@@ -39,6 +40,10 @@ export interface VltavaErrorOptions {
  * ```
  */
 export class VltavaError extends Error {
+  static {
+    brandErrorClass(VltavaError, 'vltava.error')
+  }
+
   override readonly name = 'VltavaError'
   /** What went wrong, as a name in the error table, such as `UNKNOWN_TOPIC_OR_PARTITION`. */
   readonly code: ErrorName

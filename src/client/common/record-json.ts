@@ -1,4 +1,5 @@
 // The JSON lines format of records, used by `consume --json`, `produce --input json` and the console.
+import { isWellFormed } from '../../base/unicode.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ConsumerRecord, ProducerHeader } from './records.ts'
 
@@ -126,6 +127,10 @@ function parseBytes(
   if (typeof json !== 'string')
     throw invalidRecordJsonError(
       `${name} must be text or null, got ${JSON.stringify(json).slice(0, 80)}; write JSON as text`,
+    )
+  if (!isWellFormed(json))
+    throw invalidRecordJsonError(
+      `${name} has a lone surrogate, which UTF-8 cannot hold; use base64 for bytes`,
     )
   if (encoding === 'utf8') return codecs.fromText(json)
   const bytes = codecs.fromBase64(json)

@@ -1,8 +1,5 @@
-import { isError } from '../../base/type-checks.ts'
+import { brandErrorClass } from '../../base/error-brand.ts'
 import { VltavaError } from '../../model/errors.ts'
-
-/** A registered symbol, so that the error is recognized even if an application has two copies of the package. */
-const PERMANENT = Symbol.for('vltava.permanent')
 
 /**
  * Throw it from a handler when a retry cannot help. The record goes straight to the dead-letter topic; without one, a consumer
@@ -20,16 +17,19 @@ const PERMANENT = Symbol.for('vltava.permanent')
  * ```
  */
 export class PermanentError extends Error {
+  static {
+    brandErrorClass(PermanentError, 'vltava.permanent')
+  }
+
   override name = 'PermanentError'
 
   constructor(message?: string, options?: { readonly cause?: unknown }) {
     super(message, options)
-    Object.defineProperty(this, PERMANENT, { value: true })
   }
 }
 
 /** Whether a handler's error rules out further attempts. */
 export function isPermanentFailure(thrown: unknown): boolean {
   if (thrown instanceof VltavaError) return thrown.code === 'DECODE_FAILED'
-  return isError(thrown) && PERMANENT in thrown
+  return thrown instanceof PermanentError
 }

@@ -1,20 +1,28 @@
 // `producer.send` with a signal. A record can be withdrawn until it is in a batch, which is encoded and may be in flight.
+
 import type { VltavaError } from '../../model/errors.ts'
 import { abortedError } from '../common/abort.ts'
-import type { OnSettled, Receipt } from '../common/records.ts'
+import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import type { BufferWaiters } from './buffer-waiters.ts'
 import type { OnAwaitingMetadata } from './record-appender.ts'
+import { copyRecord } from './record-input.ts'
 
 export interface AbortableSend {
+  readonly record: ProducerRecord
   readonly signal: AbortSignal
   readonly abortListeners: SharedAbortListeners
   readonly bufferWaiters: BufferWaiters
   /** Returns false if the buffer is full. */
-  readonly append: (onSettled: OnSettled, onAwaitingMetadata: OnAwaitingMetadata) => boolean
+  readonly append: (
+    record: ProducerRecord,
+    onSettled: OnSettled,
+    onAwaitingMetadata: OnAwaitingMetadata,
+  ) => boolean
 }
 
 export function sendAbortably({
+  record,
   signal,
   abortListeners,
   bufferWaiters,
@@ -40,19 +48,20 @@ export function sendAbortably({
       stopListening()
       resolve(receipt!)
     }
-    const attempt = (): boolean => {
+    const attempt = (input: ProducerRecord): boolean => {
       // Another send with the same signal has freed the space, and this one's listener is about to run.
       if (signal.aborted) return true
       const withdrawFromWaiters = withdraw
       withdraw = () => false
-      const isAccepted = append(onSettled, (withdrawFromTopic) => {
+      const isAccepted = append(input, onSettled, (withdrawFromTopic) => {
         withdraw = withdrawFromTopic
       })
       if (!isAccepted) withdraw = withdrawFromWaiters
       return isAccepted
     }
-    if (bufferWaiters.isEmpty && attempt()) return
-    const stopWaiting = bufferWaiters.add(attempt, fail)
+    if (bufferWaiters.isEmpty && attempt(record)) return
+    const copy = copyRecord(record)
+    const stopWaiting = bufferWaiters.add(() => attempt(copy), fail)
     withdraw = () => {
       stopWaiting()
       return true

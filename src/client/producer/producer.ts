@@ -1,5 +1,6 @@
 // The path of a record: producer.ts applies backpressure, record-appender.ts encodes and partitions it, accumulator.ts batches
 // it, and sender.ts sends the batch.
+
 import { deferred } from '../../base/async/deferred.ts'
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
@@ -17,11 +18,14 @@ import { invokeCallback } from './producer-batch.ts'
 import { type ProducerHealth, producerHealth } from './producer-health.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { type OnAwaitingMetadata, RecordAppender } from './record-appender.ts'
+import { copyRecord } from './record-input.ts'
 import { Sender } from './sender.ts'
 import {
   type Delayed,
   type DelayOptions,
   hasDelayOptions,
+  type MaybeDelayed,
+  type NotDelayed,
   resolveSchedule,
   sendDelayed,
   type TimerAddress,
@@ -136,7 +140,7 @@ export class Producer {
   }
 
   /**
-   * Sends one record. While the buffer is full, it waits for up to `maxBlockMs`; do not modify the record's bytes until then.
+   * Sends one record. While the buffer is full, it waits for up to `maxBlockMs`. The record is copied, so it can be reused.
    * Awaiting each call costs a round trip per record: for throughput, call `send` without awaiting, or use `enqueue`.
    * @returns the record's partition and offset, once it is acknowledged according to `acks`
    * @throws VltavaError DELIVERY_TIMEOUT (the message gives the reasons), BUFFER_FULL, BOOTSTRAP_UNREACHABLE,
@@ -159,7 +163,20 @@ export class Producer {
    * error is `definite`. A record that is already in a batch may still be stored.
    * @throws VltavaError ABORTED, and the errors of `send` without options
    */
-  send<_ extends string = string>(record: ProducerRecord, options: AbortOptions | undefined): Promise<Receipt>
+  send<_ extends string = string>(
+    record: ProducerRecord,
+    options: (AbortOptions & NotDelayed) | undefined,
+  ): Promise<Receipt>
+  /** With an optional delay, the result is a timer id or a receipt. */
+  send<TimerId extends string = string>(
+    record: ProducerRecord,
+    options: (AbortOptions & MaybeDelayed) | undefined,
+  ): Promise<Receipt | TimerId>
+  /** The ordinary call again, because `ReturnType` and mocks see only the last overload. */
+  send<_ extends string = string>(
+    record: ProducerRecord,
+    options: (AbortOptions & NotDelayed) | undefined,
+  ): Promise<Receipt>
   // The type parameters let a mock that returns only receipts replace `send`. TypeScript erases `TimerId` when it compares overloads,
   // and infers the mock's parameters only if all overloads have the same type parameters.
   send(record: ProducerRecord, options?: AbortOptions): Promise<Receipt | string> {
@@ -195,10 +212,11 @@ export class Producer {
       if (signal?.aborted) throw abortedError(signal, { call: 'send' })
       if (signal === null || this.#closing !== null) return this.#send(record)
       return sendAbortably({
+        record,
         signal,
         abortListeners: this.#context.abortListeners,
         bufferWaiters: this.#bufferWaiters,
-        append: (onSettled, onAwaitingMetadata) => this.#append(record, onSettled, onAwaitingMetadata),
+        append: (input, onSettled, onAwaitingMetadata) => this.#append(input, onSettled, onAwaitingMetadata),
       })
     } catch (error) {
       return Promise.reject(error)
@@ -212,7 +230,8 @@ export class Producer {
       else reject(error)
     }
     if (!this.enqueue(record, onSettled)) {
-      this.#bufferWaiters.add(() => this.#append(record, onSettled), reject)
+      const copy = copyRecord(record)
+      this.#bufferWaiters.add(() => this.#append(copy, onSettled), reject)
     }
     return promise
   }

@@ -1,6 +1,8 @@
 // Converts the records that an application sends into the bytes that a batch stores.
+
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { isUint8Array } from '../../base/type-checks.ts'
+import { isWellFormed, LONE_SURROGATE } from '../../base/unicode.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { RecordHeader, RecordInput } from '../../record/batch-builder.ts'
 import { isNonNegativeInteger, showValue } from '../common/options.ts'
@@ -14,8 +16,9 @@ export function toRecordInput(input: ProducerRecord, cpu: ChecksumsAndCodecs, wa
     throw invalidFieldError('partition', 'an integer from 0', partition)
   }
   return {
-    key: typeof key === 'string' ? cpu.encodeUtf8(key) : bytesOrNull(key, 'key'),
-    value: typeof value === 'string' ? cpu.encodeUtf8(value) : bytesOrNull(value, 'value'),
+    key: typeof key === 'string' ? cpu.encodeUtf8(wellFormed(key, 'key')) : bytesOrNull(key, 'key'),
+    value:
+      typeof value === 'string' ? cpu.encodeUtf8(wellFormed(value, 'value')) : bytesOrNull(value, 'value'),
     headers: headers === undefined ? undefined : encodeHeaders(headers, cpu),
     timestampMs,
   }
@@ -36,8 +39,19 @@ function encodeHeaders(headers: readonly ProducerHeader[], cpu: ChecksumsAndCode
     if (typeof header?.key !== 'string')
       throw invalidFieldError('headers', 'a list of { key: text, value }', header)
     const { key, value } = header
-    return { key, value: typeof value === 'string' ? cpu.encodeUtf8(value) : bytesOrNull(value, 'headers') }
+    return {
+      key: wellFormed(key, 'headers'),
+      value:
+        typeof value === 'string'
+          ? cpu.encodeUtf8(wellFormed(value, 'headers'))
+          : bytesOrNull(value, 'headers'),
+    }
   })
+}
+
+function wellFormed(text: string, name: string): string {
+  if (isWellFormed(text)) return text
+  throw new VltavaError('INVALID_ARGUMENT', `The ${name} of a record: ${LONE_SURROGATE}.`)
 }
 
 function bytesOrNull(value: unknown, name: string): Uint8Array | null {
@@ -56,14 +70,30 @@ export function invalidFieldError(name: string, allowed: string, value: unknown)
 export function copyCallerBytes(record: RecordInput, input: ProducerRecord): RecordInput {
   const { key, value, headers, timestampMs } = record
   return {
-    key: key === input.key ? copyBytes(key) : key,
-    value: value === input.value ? copyBytes(value) : value,
-    headers: headers?.map((header) => ({ key: header.key, value: copyBytes(header.value) })),
+    key: key === input.key ? copyIfBytes(key) : key,
+    value: value === input.value ? copyIfBytes(value) : value,
+    headers: headers?.map((header) => ({ key: header.key, value: copyIfBytes(header.value) })),
     timestampMs,
   }
 }
 
+/** Copies a record that must wait before it is checked, so that the caller can reuse it. Invalid fields stay as they are. */
+export function copyRecord(record: ProducerRecord): ProducerRecord {
+  if (typeof record !== 'object' || (record as unknown) === null) return record
+  // Each field is named, because a spread misses the getters of a class.
+  const { topic, key, value, headers, partition, timestampMs, dependsOn } = record
+  const copied = { key: copyIfBytes(key), value: copyIfBytes(value), headers: copyHeaders(headers) }
+  return { ...record, topic, partition, timestampMs, dependsOn, ...copied }
+}
+
+function copyHeaders(headers: ProducerRecord['headers']): ProducerRecord['headers'] {
+  if (!Array.isArray(headers)) return headers
+  return headers.map((header: ProducerHeader) =>
+    typeof header?.key === 'string' ? { key: header.key, value: copyIfBytes(header.value) } : header,
+  )
+}
+
 /** Avoids slice(), which returns a view for a Buffer. */
-function copyBytes(bytes: Uint8Array | null): Uint8Array | null {
-  return bytes === null ? null : new Uint8Array(bytes)
+export function copyIfBytes<T>(field: T): T | Uint8Array {
+  return isUint8Array(field) ? new Uint8Array(field) : field
 }

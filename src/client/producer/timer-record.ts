@@ -38,6 +38,17 @@ export type Delayed = DelayOptions &
     | { readonly at: Date | number; readonly delay?: undefined }
   )
 
+/** Rules out a delay. Only a send with such options is known to return a receipt. */
+export interface NotDelayed {
+  /** Absent. */
+  readonly delay?: undefined
+  /** Absent. */
+  readonly at?: undefined
+}
+
+/** Options that may have a delay. `at` and `timerId` pass only in a variable, so that a wrong literal still does not compile. */
+export type MaybeDelayed = Pick<DelayOptions, 'delay'>
+
 /** Names a timer. An id is unique only within its topic. */
 export interface TimerAddress {
   /** The topic that the record is to be published to. */

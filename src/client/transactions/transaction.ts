@@ -63,3 +63,6 @@ export interface WorkerTransaction {
   /** Buffers the cancellation of a timer, which is written only if the attempt succeeds. */
   cancelTimer(timer: TimerAddress): Promise<void>
 }
+
+/** The `tx` of `client.transaction()` or of an `exactlyOnce` handler, for a function that serves both. */
+export type AnyTransaction = Transaction | WorkerTransaction

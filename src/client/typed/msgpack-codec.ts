@@ -1,8 +1,11 @@
 // In a file of its own, so that a bundle which does not use this codec can leave it out.
+
 import { Packr } from 'msgpackr/pack'
 import type { Codec } from './codec.ts'
 import { rejectExtensions } from './msgpack-extensions.ts'
+import { toPackable } from './msgpack-values.ts'
 import { type StandardSchema, withSchema } from './standard-schema.ts'
+import type { ValueCheck } from './value-check.ts'
 
 // Plain MessagePack that any language reads: no record extension, and undefined properties are left out, as in JSON.
 const PACKR_OPTIONS = {
@@ -34,5 +37,9 @@ export function msgpack(schema?: StandardSchema): Codec<unknown> {
     // msgpackr adds a property to the array that it reads, and checks it with `instanceof`, so it gets a view of its own.
     return packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length))
   }
-  return withSchema<Uint8Array>({ name: 'msgpack', serialize: (value) => packr.pack(value), parse }, schema)
+  const serialize = (value: unknown, check: ValueCheck): Uint8Array => {
+    const packable = toPackable(value, check)
+    return packr.pack(check.issue === null ? packable : null)
+  }
+  return withSchema<Uint8Array>({ name: 'msgpack', serialize, parse }, schema)
 }

@@ -46,9 +46,13 @@ export class RecordDecoder {
 
   decodeHeaders({ headers }: ConsumerRecord): TypedRecord<unknown>['headers'] {
     if (headers.length === 0) return NO_HEADERS
-    const decoded: Record<string, string> = {}
-    // Assigning a string to `__proto__` has no effect, so a header of that name is only in `raw`.
-    for (const { key, value } of headers) if (value !== null) decoded[key] = this.#utf8.decode(value)
+    let decoded: Record<string, string> = {}
+    for (const { key, value } of headers) {
+      if (value === null) continue
+      // Assigning a string to `__proto__` has no effect, but a computed key defines it.
+      if (key === '__proto__' && !Object.hasOwn(decoded, key)) decoded = { ...decoded, [key]: '' }
+      decoded[key] = this.#utf8.decode(value)
+    }
     return decoded
   }
 

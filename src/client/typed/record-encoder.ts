@@ -1,11 +1,14 @@
 // Turns typed keys and values into the records that a producer sends.
+
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { isDate, isUint8Array } from '../../base/type-checks.ts'
+import { isWellFormed, LONE_SURROGATE } from '../../base/unicode.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import type { AbortOptions } from '../common/abort.ts'
 import { isNonNegativeInteger, requireObject, showValue, stripPeriod } from '../common/options.ts'
 import type { ProducerHeader, ProducerRecord } from '../common/records.ts'
+import { copyIfBytes } from '../producer/record-input.ts'
 import type { Transaction } from '../transactions/transaction.ts'
 import { isPromiseLike, type MaybeAsync, mayBeUnawaited } from './maybe-async.ts'
 import type { TopicFormat } from './topic-codecs.ts'
@@ -68,12 +71,16 @@ class EncodedRecord implements ProducerRecord {
   }
 }
 
-/** Throws or rejects with INVALID_VALUE or INVALID_ARGUMENT. */
+/**
+ * Throws or rejects with INVALID_VALUE or INVALID_ARGUMENT.
+ * @param mayWait whether the caller may reuse its buffers before the producer has copied the record
+ */
 export function encodeRecord(
   format: TopicFormat,
   value: unknown,
   options: RecordOptions<unknown>,
   index: RecordIndex,
+  mayWait: boolean,
 ): MaybeAsync<ProducerRecord> {
   checkOptionNames(options, index)
   const { key = null, headers, partition, timestamp, dependsOn } = options
@@ -85,8 +92,13 @@ export function encodeRecord(
   if (headers !== undefined) record.headers = toHeaderList(headers, index)
   if (timestamp !== undefined) record.timestampMs = toTimestampMs(timestamp, index)
   // The value comes first: a key is often taken from it, and the value's error names the field.
-  const encodedValue = encodePart(format, 'value', value, index)
-  const encodedKey = encodePart(format, 'key', key, index)
+  let encodedValue = encodePart(format, 'value', value, index)
+  let encodedKey = encodePart(format, 'key', key, index)
+  if (mayWait || isPromiseLike(encodedKey) || isPromiseLike(encodedValue)) {
+    // A codec such as `bytes()` returns the caller's own memory.
+    if (ArrayBuffer.isView(value)) encodedValue = copyIfBytes(encodedValue)
+    if (ArrayBuffer.isView(key)) encodedKey = copyIfBytes(encodedKey)
+  }
   if (isPromiseLike(encodedKey) || isPromiseLike(encodedValue))
     return mayBeUnawaited(withAwaitedParts(record, encodedKey, encodedValue))
   record.key = encodedKey
@@ -136,6 +148,7 @@ function awaitPart(format: TopicFormat, name: string, encoding: PromiseLike<unkn
 
 /** A codec that returns null by mistake would otherwise delete the key. */
 function requireEncoded(encoded: unknown): Uint8Array | string {
+  if (typeof encoded === 'string' && !isWellFormed(encoded)) throw new TypeError(LONE_SURROGATE)
   if (typeof encoded === 'string' || isUint8Array(encoded)) return encoded
   throw new TypeError(`the codec's encode must return a Uint8Array or a string, got ${showValue(encoded)}`)
 }
@@ -163,7 +176,9 @@ function toHeaderList(headers: NonNullable<RecordOptions['headers']>, index: Rec
   const list: ProducerHeader[] = []
   for (const key of Object.keys(headers)) {
     const value = headers[key]
-    if (typeof value === 'string' || isUint8Array(value)) list.push({ key, value })
+    if (!isWellFormed(key) || (typeof value === 'string' && !isWellFormed(value)))
+      throw invalidOptionError(index, `header ${showValue(key)}: ${LONE_SURROGATE}`)
+    if (typeof value === 'string' || isUint8Array(value)) list.push({ key, value: copyIfBytes(value) })
     else if (value !== undefined)
       throw invalidOptionError(
         index,

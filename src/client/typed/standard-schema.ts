@@ -1,7 +1,9 @@
 // Validates values with any library that implements Standard Schema (https://standardschema.dev), such as Zod or Valibot.
+import { brandErrorClass } from '../../base/error-brand.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { showValue } from '../common/options.ts'
 import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
+import type { ValueCheck } from './value-check.ts'
 
 /** How many issues an error message lists. The error's `issues` has all of them. */
 const ISSUES_IN_MESSAGE_MAX = 5
@@ -28,8 +30,12 @@ export interface StandardSchema<Input = unknown, Output = Input> {
   }
 }
 
-/** The `cause` of an INVALID_VALUE or DECODE_FAILED error when a value does not match its schema. */
+/** The `cause` of an INVALID_VALUE or DECODE_FAILED error when a value does not match its schema, or the codec cannot store a field. */
 export class ValidationError extends Error {
+  static {
+    brandErrorClass(ValidationError, 'vltava.validation')
+  }
+
   override readonly name = 'ValidationError'
   /** Every issue that the schema reported. */
   readonly issues: readonly SchemaIssue[]
@@ -47,7 +53,8 @@ export class ValidationError extends Error {
 export interface Format<Encoded> {
   /** The name of the codec's function, for messages. */
   readonly name: string
-  readonly serialize: (value: unknown) => Encoded
+  /** Records in `check` what it converts or cannot store. */
+  readonly serialize: (value: unknown, check: ValueCheck) => Encoded
   readonly parse: (encoded: Encoded | Uint8Array) => unknown
 }
 
@@ -64,24 +71,26 @@ export function withSchema<Encoded>(
   { name, serialize, parse }: Format<Encoded>,
   schema: StandardSchema | undefined,
 ): FormatCodec<Encoded> {
-  if (schema === undefined) return { encode: serialize, decode: parse }
-  const standard = (schema as Partial<StandardSchema> | null)?.['~standard']
-  if (typeof standard?.validate !== 'function') {
+  const standard = (schema as Partial<StandardSchema> | null | undefined)?.['~standard']
+  if (schema !== undefined && typeof standard?.validate !== 'function') {
     const detail = `${name}: needs a Standard Schema, such as one of Zod (3.24 or newer) or Valibot, got ${showValue(schema)}. Write ${name}<Type>() for values that are not checked.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   const conversionNote = ` (checked as a consumer will read it, after conversion by the ${name} codec)`
   return {
     encode: (value) => {
-      const encoded = serialize(value)
-      const isPlain = isPlainData(value)
-      const note = isPlain ? '' : conversionNote
-      const result = standard.validate(isPlain ? value : parse(encoded))
+      const check: ValueCheck = { hasSchema: standard !== undefined, isConverted: false, issue: null }
+      const encoded = serialize(value, check)
+      if (check.issue !== null) throw new ValidationError([check.issue], '')
+      if (standard === undefined) return encoded
+      const note = check.isConverted ? conversionNote : ''
+      const result = standard.validate(check.isConverted ? parse(encoded) : value)
       if (isPromiseLike(result)) return result.then((one) => outputOf(one, note)).then(() => encoded)
       outputOf(result, note)
       return encoded
     },
     decode: (bytes) => {
+      if (standard === undefined) return parse(bytes)
       const result = standard.validate(parse(bytes))
       return isPromiseLike(result) ? result.then((one) => outputOf(one, '')) : outputOf(result, '')
     },
@@ -91,19 +100,6 @@ export function withSchema<Encoded>(
 function outputOf(result: ValidationResult<unknown>, note: string): unknown {
   if (result.issues !== undefined) throw new ValidationError(result.issues, note)
   return result.value
-}
-
-/** Whether every format reads the value back as it is. It has been serialized, so it has no cycle. */
-function isPlainData(value: unknown): boolean {
-  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true
-  if (typeof value !== 'object') return Number.isFinite(value)
-  if (Array.isArray(value)) {
-    for (const item of value) if (!isPlainData(item)) return false
-    return true
-  }
-  if (Object.getPrototypeOf(value) !== Object.prototype) return false
-  for (const key in value) if (!isPlainData((value as Record<string, unknown>)[key])) return false
-  return true
 }
 
 /** Such as `items[0].cents: expected a number`. */

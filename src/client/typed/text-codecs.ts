@@ -1,7 +1,9 @@
 // The codecs that store UTF-8. They refuse malformed bytes, because replacement characters would change the data unnoticed.
+import { isWellFormed, LONE_SURROGATE } from '../../base/unicode.ts'
 import { showValue } from '../common/options.ts'
 import type { Codec } from './codec.ts'
 import { type StandardSchema, withSchema } from './standard-schema.ts'
+import { checkJson, type ValueCheck } from './value-check.ts'
 
 /**
  * The codec for JSON. Sent and consumed values are checked against the schema, which also gives them their type.
@@ -26,9 +28,10 @@ export function json(schema?: StandardSchema): Codec<unknown> {
   return withSchema({ name: 'json', serialize: toJson, parse }, schema)
 }
 
-function toJson(value: unknown): string {
+function toJson(value: unknown, check: ValueCheck): string {
   const encoded = JSON.stringify(value) as string | undefined
   if (encoded === undefined) throw new TypeError(`JSON cannot hold ${showValue(value)}`)
+  checkJson(value, '', check)
   return encoded
 }
 
@@ -54,6 +57,7 @@ export function text(schema?: StandardSchema): Codec<unknown, never> {
 }
 
 function requireString(value: unknown): string {
-  if (typeof value === 'string') return value
-  throw new TypeError(`expected a string, got ${showValue(value)}`)
+  if (typeof value !== 'string') throw new TypeError(`expected a string, got ${showValue(value)}`)
+  if (!isWellFormed(value)) throw new TypeError(LONE_SURROGATE)
+  return value
 }

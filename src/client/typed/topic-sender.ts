@@ -1,5 +1,7 @@
 // Hands the records of a typed topic to a producer in the order of the calls, even if a codec is async or the buffer is full.
+
 import { deferred } from '../../base/async/deferred.ts'
+import { isDate } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { type AbortOptions, abortedError, CallAbort, resolveSignal } from '../common/abort.ts'
 import { requireObject, showValue } from '../common/options.ts'
@@ -56,7 +58,7 @@ export class TopicSender {
   send(value: unknown, options: RecordOptions<unknown> & AbortOptions): Promise<Receipt | string> {
     const { format, tracing } = this.#options
     try {
-      const record = encodeRecord(format, value, options, null)
+      const record = encodeRecord(format, value, options, null, this.#lastWaitingCall !== null)
       const span = tracing.startSend(format.topic, null)
       if (span === null && this.#lastWaitingCall === null && !isPromiseLike(record))
         return this.#options.producer().send(record, options)
@@ -114,7 +116,7 @@ export class TopicSender {
   ): Promise<Receipt | string | undefined> {
     const { format, tracing, environment } = this.#options
     return trackIn(tx, 'send', (writer) => {
-      const record = encodeRecord(format, value, options, null)
+      const record = encodeRecord(format, value, options, null, this.#lastWaitingCall !== null)
       const signal = resolveSignal(options, 'send')
       const schedule = hasDelayOptions(options) ? resolveSchedule(options, environment, 'send') : null
       const span = tracing.startSend(format.topic, null)
@@ -175,7 +177,7 @@ export class TopicSender {
       throw new VltavaError('INVALID_ARGUMENT', 'sendAll: give each record its own "timerId", not the call.')
     const schedules: Schedule[] = []
     const encodings = Array.from(given, (one, index) => {
-      const encoding = encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index)
+      const encoding = encodeRecord(format, requireObject(one, 'sendAll: a record').value, one, index, true)
       if (defaults !== null || hasDelayOptions(one)) {
         const call = `sendAll: the record at index ${index}`
         schedules.push(resolveSchedule(withDefaultDelay(one as DelayOptions, defaults), environment, call))
@@ -195,14 +197,17 @@ export class TopicSender {
 
   async #sendInOrder(
     record: MaybeAsync<ProducerRecord>,
-    options: AbortOptions,
+    options: AbortOptions & DelayOptions,
     inject: ((record: ProducerRecord) => ProducerRecord) | undefined,
   ): Promise<Receipt | string> {
     const abort = new CallAbort(this.#options.abortListeners, resolveSignal(options, 'send'), 'send')
-    let sending: Promise<Receipt> | undefined
+    // The caller may reuse its options while the record waits.
+    const { signal, delay, at, timerId } = options
+    const copy = { signal, delay, at: isDate(at) ? new Date(at) : at, timerId }
+    let sending: Promise<Receipt | string> | undefined
     const submit = (encoded: ProducerRecord): void => {
       abort.throwIfAborted()
-      sending = mayBeUnawaited(this.#options.producer().send(inject?.(encoded) ?? encoded, options))
+      sending = mayBeUnawaited(this.#options.producer().send(inject?.(encoded) ?? encoded, copy))
     }
     await abort
       .step(() => this.#inOrder(record, submit))

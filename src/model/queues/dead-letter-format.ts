@@ -1,6 +1,8 @@
 // The names of dead-letter and retry topics, and the headers that say where a dead letter came from and why it failed. Members of
 // consumer groups write such letters themselves; for share groups the broker does.
+
 import { crc32c } from '../../base/crc32c.ts'
+import { toWellFormed } from '../../base/unicode.ts'
 import type { Offset, PartitionIndex } from '../ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../limits.ts'
 
@@ -107,9 +109,10 @@ export function failureHeaders(
   const { topic, partition, offset, timestampMs: timestamp } = parseReplayedRecord(record) ?? record
   const { group, attempts, error, cause, omitted = null } = failure
   const added = { topic, partition, offset, timestamp, group: group ?? '', attempts, error, cause, omitted }
+  // A message may be cut within a character, and a producer refuses such text.
   return Object.entries(added)
     .filter(([, value]) => value !== null)
-    .map(([name, value]) => ({ key: HEADER_PREFIX + name, value: String(value) }))
+    .map(([name, value]) => ({ key: HEADER_PREFIX + name, value: toWellFormed(String(value)) }))
 }
 
 export function withoutDeadLetterHeaders<Header extends { readonly key: string }>(

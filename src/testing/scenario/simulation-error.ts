@@ -1,3 +1,4 @@
+import { brandErrorClass } from '../../base/error-brand.ts'
 import type { SimulateOptions } from './simulate-options.ts'
 
 const TRACE_LINE_MAX_CHARACTERS = 160
@@ -14,6 +15,10 @@ export interface SimulationErrorDetails {
 
 /** Thrown when a simulation fails. Running the same seed again reproduces the failure. */
 export class SimulationError extends Error {
+  static {
+    brandErrorClass(SimulationError, 'vltava.simulation')
+  }
+
   override readonly name = 'SimulationError'
   /** The seed of the run that failed. */
   readonly seed: number

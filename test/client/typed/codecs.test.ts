@@ -49,7 +49,9 @@ describe.each(Object.entries(FORMATS))('%s', (_name, format) => {
 
   it('a value that the format would change into one that the schema refuses -> refused', () => {
     const codec = format(z.object({ tags: z.set(z.string()) }))
-    expect(() => codec.encode({ tags: new Set(['a']) })).toThrow(/^tags: .*after conversion by the/)
+    expect(() => codec.encode({ tags: new Set(['a']) })).toThrow(
+      format === json ? /^tags: .*cannot store the type Set/ : /^tags: .*after conversion by the/,
+    )
   })
 
   it('an async schema -> awaited in both directions', async () => {

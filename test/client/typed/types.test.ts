@@ -3,14 +3,19 @@ import * as v from 'valibot'
 import { expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import {
+  type AnyTransaction,
   bytes,
   type Client,
   type Codec,
+  type DelayOptions,
   json,
   msgpack,
+  type Producer,
   type Receipt,
+  type SendOptions,
   type Topic,
   text,
+  type WorkerTransaction,
 } from '../../../src/index.ts'
 
 interface Order {
@@ -91,6 +96,42 @@ it('a delayed send: returns timer ids, and other sends keep their receipts', () 
     // @ts-expect-error the broker sets the timestamp
     await notes.send('a', { delay: 5, timestamp: 5 })
   })
+})
+
+it('an optional delay, or either kind of tx: the result has every type that it can have', () => {
+  interface MaybeAt extends SendOptions {
+    at?: Date
+  }
+  type Given = {
+    maybe: DelayOptions & { signal?: AbortSignal }
+    at: MaybeAt
+    plain: SendOptions
+    tx: AnyTransaction
+    output: WorkerTransaction
+  }
+  neverCalled((client) => async ({ maybe, at, plain, tx, output }: Given) => {
+    const notes = client.topic('a', { value: text() })
+    const [producer, record] = [client.producer(), { topic: 'a', value: 'v' }]
+    expectTypeOf(await notes.send('a', plain)).toEqualTypeOf<Receipt>()
+    expectTypeOf(await notes.send('a', maybe)).toEqualTypeOf<Receipt | string>()
+    expectTypeOf(await notes.send('a', at)).toEqualTypeOf<Receipt | string>()
+    expectTypeOf(await notes.send('a', { delay: maybe.delay })).toEqualTypeOf<Receipt | string>()
+    expectTypeOf(await notes.sendAll([record], plain)).toEqualTypeOf<Receipt[]>()
+    expectTypeOf(await notes.sendAll([record], maybe)).toEqualTypeOf<Receipt[] | string[]>()
+    expectTypeOf(await producer.send(record, plain)).toEqualTypeOf<Receipt>()
+    expectTypeOf(await producer.send(record, maybe)).toEqualTypeOf<Receipt | string>()
+    expectTypeOf(notes.send('a', { tx: output })).toEqualTypeOf<Promise<void>>()
+    expectTypeOf(await notes.send('a', { tx, delay: 5 })).toEqualTypeOf<string>()
+    expectTypeOf(await notes.send('a', { tx })).toEqualTypeOf<Receipt | string | undefined>()
+    expectTypeOf(await notes.sendAll([record], { tx })).toEqualTypeOf<Receipt[] | string[] | undefined>()
+    expectTypeOf(await tx.send(record, { delay: 5 })).toEqualTypeOf<string>()
+    await tx.send(record)
+  })
+  neverCalled((client) => async <Options extends SendOptions>(options: Options) => {
+    const { offset } = await client.topic('a', { value: text() }).send('a', options)
+    return offset
+  })
+  expectTypeOf<ReturnType<Topic<string>['send'] | Producer['send']>>().toEqualTypeOf<Promise<Receipt>>()
 })
 
 it('tombstones: add null to the values', () => {
