@@ -72,7 +72,7 @@ export const TRANSACTIONAL_ID_PREFIX_DEFAULT = 'vltava-'
 /** The settings that `vltava/client/reader` does not have. */
 export const WRITER_OPTIONS = {
   /** Begins the transactional ids that the client generates, so that one prefixed ACL can cover them. Default `vltava-`. */
-  transactionalIdPrefix: customOption<string>({
+  transactionalIdPrefix: /* @__PURE__ */ customOption<string>({
     fallback: TRANSACTIONAL_ID_PREFIX_DEFAULT,
     allowed: '1 to 200 printable ASCII characters',
     check: (value) => typeof value === 'string' && /^[ -~]{1,200}$/.test(value),
@@ -89,25 +89,27 @@ export const LOG_OPTION = customOption<Logger | null | undefined>({
   check: (value) => value === null || isLogger(value),
 })
 
-const CREATE_CLIENT_OPTIONS = {
-  ...CLIENT_OPTIONS,
-  ...WRITER_OPTIONS,
-  /**
-   * `true` or `{ ca, cert, key }` forces TLS on every connection, even to a `ws://` address. With `false`, the scheme of each
-   * address decides. Default: `true` if `auth` is set and all bootstrap addresses use `wss://`.
-   */
-  tls: TLS_OPTION,
-  /**
-   * A pino, bunyan or winston logger, `console`, or a `Log`. `null` disables logging. Default: warnings, such as failed handlers,
-   * dead letters and stalls, go to `console.warn` (stderr), rate-limited.
-   */
-  log: LOG_OPTION,
-  /**
-   * Whether typed topics create OpenTelemetry spans. With `true`, they do once the application has set up an SDK. In bundles,
-   * browsers and Bun, pass the module `@opentelemetry/api` instead. Default true.
-   */
-  tracing: TRACING_OPTION,
-} as const
+// The call lets bundlers drop the table from the reader, which they do not for a spread.
+const CREATE_CLIENT_OPTIONS = /* @__PURE__ */ (() =>
+  ({
+    ...CLIENT_OPTIONS,
+    ...WRITER_OPTIONS,
+    /**
+     * `true` or `{ ca, cert, key }` forces TLS on every connection, even to a `ws://` address. With `false`, the scheme of each
+     * address decides. Default: `true` if `auth` is set and all bootstrap addresses use `wss://`.
+     */
+    tls: TLS_OPTION,
+    /**
+     * A pino, bunyan or winston logger, `console`, or a `Log`. `null` disables logging. Default: warnings, such as failed handlers,
+     * dead letters and stalls, go to `console.warn` (stderr), rate-limited.
+     */
+    log: LOG_OPTION,
+    /**
+     * Whether typed topics create OpenTelemetry spans. With `true`, they do once the application has set up an SDK. In bundles,
+     * browsers and Bun, pass the module `@opentelemetry/api` instead. Default true.
+     */
+    tracing: TRACING_OPTION,
+  }) as const)()
 
 const CREATE_CLIENT_SIGNATURE = { call: 'createClient', required: ['bootstrap'] } as const
 

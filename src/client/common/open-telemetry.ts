@@ -1,6 +1,6 @@
 // The option `tracing`, and the part of `@opentelemetry/api` that the client uses. The types are declared here, because the
 // package is an optional peer and the client's declarations must compile without it.
-import { customOption, type Option } from './options.ts'
+import type { Option } from './options.ts'
 
 export type SpanAttributes = Record<string, string | number | boolean>
 
@@ -37,10 +37,10 @@ export interface OpenTelemetryApi {
   }
 }
 
-export const TRACING_OPTION: Option<OpenTelemetryApi | boolean> = customOption<OpenTelemetryApi | boolean>({
-  fallback: true,
+export const TRACING_OPTION: Option<OpenTelemetryApi | boolean> = {
+  fallback: { value: true },
   allowed: 'true, false, or the module @opentelemetry/api',
   check: (value) =>
     typeof value === 'boolean' ||
     typeof (value as Partial<OpenTelemetryApi> | null)?.trace?.getTracer === 'function',
-})
+}

@@ -13,10 +13,12 @@ export const pingSchema = struct({
 })
 
 /** The count of received bytes. It answers a ping, and is sent unsolicited (correlation id 0) while a message arrives slowly. */
-export const progressReportSchema = struct({
+export const progressReportSchema = /* @__PURE__ */ struct({
   /** Total message bytes received on this connection, including a partly received message. */
-  receivedBytes: integer(0, Number.MAX_SAFE_INTEGER),
+  receivedBytes: /* @__PURE__ */ integer(0, Number.MAX_SAFE_INTEGER),
 })
 
 /** A one-way message: the next WebSocket messages are the chunks of one message. */
-export const chunksFollowSchema = struct({ messageBytes: integer(1, MESSAGE_MAX_BYTES) })
+export const chunksFollowSchema = /* @__PURE__ */ struct({
+  messageBytes: /* @__PURE__ */ integer(1, MESSAGE_MAX_BYTES),
+})
