@@ -240,7 +240,13 @@ export type { HandlerContext, RecordHandler, RetryOptions, RunOptions } from './
 export type { Producer } from './producer/producer.ts'
 export type { ProducerHealth } from './producer/producer-health.ts'
 export type { ProducerOptions } from './producer/producer-options.ts'
-export type { Delayed, DelayOptions, TimerAddress } from './producer/timer-record.ts'
+export type {
+  Delayed,
+  DelayOptions,
+  MaybeDelayed,
+  NotDelayed,
+  TimerAddress,
+} from './producer/timer-record.ts'
 export type { QueueWorkerHealth } from './queue/queue-consumer.ts'
 export type { ReadFrom } from './reads/replica-choice.ts'
 export type { BlockedPartition } from './reads/transaction-wait.ts'
@@ -248,6 +254,7 @@ export type { ReadResult } from './session/one-shot-reader.ts'
 export type { ReadOptions } from './session/read-options.ts'
 export type { Session, SessionOptions } from './session/session.ts'
 export type {
+  AnyTransaction,
   OffsetToCommit,
   Transaction,
   TransactionCallback,
@@ -255,6 +262,12 @@ export type {
 } from './transactions/transaction.ts'
 export type { TransactionOptions } from './transactions/transaction-options.ts'
 export { bytes, type Codec } from './typed/codec.ts'
+export {
+  type ContextualCodecFunctions,
+  contextualCodec,
+  type DecodeContext,
+  type EncodeContext,
+} from './typed/contextual-codec.ts'
 export type { TopicCreateOptions } from './typed/create-options.ts'
 export { msgpack } from './typed/msgpack-codec.ts'
 export type { QueueWorker, QueueWorkerCloseOptions } from './typed/queue-worker.ts'

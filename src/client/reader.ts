@@ -24,6 +24,12 @@ export type { ConsumerProblem } from './consumer/basic-consumer-options.ts'
 export type { Reader, ReaderRecordsOptions, ReaderTopic } from './reader/reader.ts'
 export type { CreateReaderOptions, ReaderConsumerOptions } from './reader/reader-options.ts'
 export { bytes, type Codec } from './typed/codec.ts'
+export {
+  type ContextualCodecFunctions,
+  contextualCodec,
+  type DecodeContext,
+  type EncodeContext,
+} from './typed/contextual-codec.ts'
 export { msgpack } from './typed/msgpack-codec.ts'
 export type { TypedRecord } from './typed/record-decoder.ts'
 export type { RecordStream } from './typed/record-stream.ts'

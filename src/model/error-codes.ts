@@ -276,6 +276,7 @@ export const ERRORS = {
   INVALID_VALUE: row(1140, false, true, 'A key or value does not match the codec or schema of its topic.'),
   DECODE_FAILED: row(1141, false, true, 'A stored record does not match the codec or schema of its topic.'),
   ABORTED: row(1142, false, false, 'The signal of the call was aborted.'),
+  CODEC_UNAVAILABLE: row(1143, true, true, 'A codec cannot work at the moment.'),
   TRANSACTION_ABORTED: row(1150, false, true, 'The transaction was aborted, so none of its writes count.'),
   TRANSACTION_OUTCOME_UNKNOWN: row(
     1151,

@@ -88,3 +88,7 @@ export function toVltavaError(thrown: unknown): VltavaError {
   const message = isError(thrown) ? thrown.message : String(thrown)
   return new VltavaError('UNKNOWN_SERVER_ERROR', message, { cause: thrown })
 }
+
+export function isCodecUnavailable(thrown: unknown): thrown is VltavaError {
+  return thrown instanceof VltavaError && thrown.code === 'CODEC_UNAVAILABLE'
+}

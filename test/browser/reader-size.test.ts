@@ -47,7 +47,7 @@ describe('vltava/client/reader, as built', () => {
       cwd: root,
     })
     expect(stdout.split('\n')).toEqual([
-      'ValidationError,VltavaError,bytes,createReader,json,msgpack,text',
+      'ValidationError,VltavaError,bytes,contextualCodec,createReader,json,msgpack,text',
       expect.stringMatching(/^INVALID_ARGUMENT createReader: .*no global WebSocket.*Node 22/),
       '',
     ])

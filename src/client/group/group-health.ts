@@ -79,10 +79,15 @@ export function groupHealth(
     lagRecords: partitions.reduce((sum, { lagRecords }) => sum + (lagRecords ?? 0), 0),
     lagSeconds: partitions.reduce((max, { lagSeconds }) => Math.max(max, lagSeconds ?? 0), 0),
     bufferedBytes: assignment.bufferedBytes,
-    lastError: fatalError ?? topicError ?? retryState?.error ?? partitionError,
+    lastError: fatalError ?? topicError ?? retryState?.error ?? partitionError ?? codecError(assignment),
     unmetDependencies: assignment.unmetDependencyCount,
     partitions,
   }
+}
+
+function codecError({ inFlightDeliveries }: Assignment): VltavaError | null {
+  for (const { codecOutage } of inFlightDeliveries) if (codecOutage !== undefined) return codecOutage.error
+  return null
 }
 
 function partitionsHealth({ clock }: GroupContext, assignment: Assignment): readonly HeldPartitionHealth[] {
@@ -130,7 +135,9 @@ function findApplicationStall(
   if (oldest !== undefined && forMs >= options.problemAfterMs) {
     const record = { ...oldest.owned.topicPartition, offset: oldest.pending.offset }
     const detail = `The record at offset ${record.offset} of ${describePartition(record)} is not finished after ${forMs} ms.`
-    return { reason: 'handler', detail, record }
+    const cause =
+      oldest.codecOutage === undefined ? '' : ` It waited for a codec: ${oldest.codecOutage.error.message}`
+    return { reason: 'handler', detail: detail + cause, record }
   }
   if (notReadingSinceMs === null || nowMs - notReadingSinceMs < options.problemAfterMs) return null
   if (!assignment.hasBufferedRecords) return null

@@ -1,8 +1,10 @@
 // Calls the user's handler for a record, and decides what follows if it throws: a retry, a dead letter, or failing `run`.
+
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import { costsNoAttempt, nextCodecOutage } from './codec-outage.ts'
 import { DeadLetterProducer } from './dead-letter-producer.ts'
 import { describeThrown } from './failure-reason.ts'
 import type { GroupContext } from './group-context.ts'
@@ -26,8 +28,8 @@ export interface HandlerFailure {
   readonly deadLetterError: VltavaError | null
 }
 
-/** `unfinished`: the record is abandoned and will be delivered again. */
-export type HandlerOutcome = 'processed' | 'unfinished' | 'retry' | HandlerFailure
+/** `unfinished`: the record is abandoned and will be delivered again. `postponed`: a retry that costs no attempt. */
+export type HandlerOutcome = 'processed' | 'postponed' | 'unfinished' | 'retry' | HandlerFailure
 
 export class HandlerInvoker {
   readonly #context: GroupContext
@@ -62,12 +64,14 @@ export class HandlerInvoker {
   async invoke(job: HandlerJob, record: ConsumerRecord): Promise<HandlerOutcome> {
     const handler = this.#handler
     const outputs = this.#outputs
-    const context: WorkerHandlerContext = {
-      attempt: job.attempt,
-      get signal() {
-        return deliverySignal(job)
-      },
-    }
+    const context: WorkerHandlerContext = this.#context.options.isWorker
+      ? new WorkerCall(job)
+      : {
+          attempt: job.attempt,
+          get signal() {
+            return deliverySignal(job)
+          },
+        }
     if (outputs !== null) {
       const fallback = this.#deadLetterProducer && {
         input: record,
@@ -80,6 +84,11 @@ export class HandlerInvoker {
       await handler(record, context)
       return 'processed'
     } catch (cause) {
+      if (costsNoAttempt(cause, context)) {
+        job.codecOutage = nextCodecOutage(this.#context, job.codecOutage ?? null, cause)
+        return 'postponed'
+      }
+      job.codecOutage = undefined
       return await this.#handleFailure(job, record, cause)
     }
   }
@@ -171,6 +180,22 @@ export class HandlerInvoker {
       }
     }
     return 'unfinished'
+  }
+}
+
+/** Far cheaper than a literal with a getter. A spread would lose `signal`, so applications never see it. */
+class WorkerCall implements WorkerHandlerContext {
+  readonly attempt: number
+  decoded: WorkerHandlerContext['decoded']
+  readonly #job: HandlerJob
+
+  constructor(job: HandlerJob) {
+    this.attempt = job.attempt
+    this.#job = job
+  }
+
+  get signal(): AbortSignal {
+    return deliverySignal(this.#job)
   }
 }
 

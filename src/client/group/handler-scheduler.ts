@@ -1,5 +1,7 @@
 // Implements one call of `run`: starts up to `concurrency` handlers on jobs from the JobQueue, and drains after a failure.
+
 import type { Assignment } from './assignment.ts'
+import { codecPauseMs } from './codec-outage.ts'
 import type { ExactlyOnceCommitter } from './exactly-once-committer.ts'
 import type { GroupContext } from './group-context.ts'
 import { type HandlerFailure, HandlerInvoker, type HandlerOutcome } from './handler-invoker.ts'
@@ -119,7 +121,9 @@ export class HandlerScheduler {
       // The handler outlived its `run` call. Bypass that call's job queue, which could pause partitions of a later call.
       this.#assignment.endDelivery(job, false)
     } else if (outcome === 'retry') {
-      this.#queue.retry(job, this.#invoker.backoffMs(job.attempt))
+      this.#queue.retry(job, this.#invoker.backoffMs(job.attempt++))
+    } else if (outcome === 'postponed') {
+      this.#queue.retry(job, codecPauseMs(job.codecOutage!, this.#context.clock.monotonicMs()))
     } else {
       const hasFailed = typeof outcome === 'object' && job.pending.status === 'open'
       if (hasFailed && (this.#failure === null || precedesFailedRecord(job, this.#failure)))

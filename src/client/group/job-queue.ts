@@ -69,7 +69,6 @@ export class JobQueue {
   /** Requeues the job after the backoff. Later records with the same key wait too. */
   retry(job: HandlerJob, backoffMs: number): void {
     const { clock, changeNotifier } = this.#context
-    job.attempt++
     if (this.#isDraining || this.#isObsolete(job)) {
       this.end(job, false)
       return
@@ -150,11 +149,12 @@ export class JobQueue {
     this.end(job, false)
   }
 
-  #isObsolete({ value, owned, pending, attempt }: HandlerJob): boolean {
+  #isObsolete(job: HandlerJob): boolean {
+    const { value, owned, pending } = job
     // The job's record was dropped to save memory. The job stays valid as long as that record is the next to be read.
     if (value === null) return owned.phase !== 'reading' || owned.readOffset !== pending.offset
     // A retry must not delay a rebalance or a shutdown.
-    return pending.status !== 'open' || (attempt > 1 && owned.phase !== 'reading')
+    return pending.status !== 'open' || (isRetry(job) && owned.phase !== 'reading')
   }
 
   /** @returns false if no record is available, or reading must wait for memory or a causal dependency. */
@@ -200,7 +200,7 @@ export class JobQueue {
       return
     }
     sameKey.push(job)
-    if (sameKey[0]!.attempt > 1) this.#readAhead.markDelayedByRetry(job)
+    if (isRetry(sameKey[0]!)) this.#readAhead.markDelayedByRetry(job)
   }
 
   /**
@@ -232,4 +232,8 @@ export class JobQueue {
       return oldest !== null && oldest.readOrder < pending.readOrder && oldest.offset < dependency.offset
     })
   }
+}
+
+function isRetry({ attempt, codecOutage }: HandlerJob): boolean {
+  return attempt > 1 || codecOutage !== undefined
 }

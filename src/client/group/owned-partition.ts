@@ -1,4 +1,5 @@
 // A partition that the consumer owns: tracks its unfinished records to find the offset that is safe to commit (TXN-12).
+
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import {
   type Offset,
@@ -10,6 +11,7 @@ import {
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import type { PartitionState } from '../consumer/partition-state.ts'
+import type { RetryState } from './group-context.ts'
 
 /** The next offset to process in a partition, with a leader epoch as described in StartPosition. */
 export interface TopicPosition extends TopicPartition, EpochPosition {}
@@ -24,6 +26,8 @@ export interface RecordDelivery<T = unknown> {
   value: T
   readonly owned: OwnedPartition
   readonly pending: PendingOffset
+  /** Set while the record's latest call failed because a codec is unavailable. */
+  codecOutage?: RetryState | undefined
 }
 
 /** The first offset and timestamp of a delivered record or batch. It holds no reference to the data, which can be freed. */

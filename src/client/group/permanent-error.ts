@@ -30,6 +30,6 @@ export class PermanentError extends Error {
 
 /** Whether a handler's error rules out further attempts. */
 export function isPermanentFailure(thrown: unknown): boolean {
-  if (thrown instanceof VltavaError) return thrown.code === 'DECODE_FAILED'
+  if (thrown instanceof VltavaError) return thrown.code === 'DECODE_FAILED' && !thrown.retriable
   return thrown instanceof PermanentError
 }

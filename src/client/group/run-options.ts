@@ -18,9 +18,11 @@ export interface HandlerContext {
   readonly signal: AbortSignal
 }
 
-/** What a typed worker's handler gets in addition with `exactlyOnce`. */
+/** What a typed worker and its consumer share about one call. */
 export interface WorkerHandlerContext extends HandlerContext {
-  /** Runs the attempt, and makes its sends the record's output. Rejects if one of them fails. */
+  /** Set by the worker once it has decoded the record. */
+  decoded?: { readonly key: unknown; readonly value: unknown } | undefined
+  /** With `exactlyOnce`: runs the attempt, and makes its sends the record's output. Rejects if one of them fails. */
   collectOutput?: (attempt: (tx: WorkerTransaction) => unknown) => Promise<void>
   /** Whether no retry follows if this call fails. */
   readonly isFinal?: boolean

@@ -33,10 +33,12 @@ export interface DelayOptions {
 
 /** Requires exactly one of `delay` and `at`. A send with such options returns a timer id. */
 export type Delayed = DelayOptions &
-  (
+  // NoInfer keeps the two unions apart. With exactOptionalPropertyTypes, TypeScript accepts `{ delay?: number }` for the first.
+  NoInfer<
     | { readonly delay: Duration; readonly at?: undefined }
     | { readonly at: Date | number; readonly delay?: undefined }
-  )
+  > &
+  NoInfer<{ readonly delay: Duration } | { readonly at: Date | number }>
 
 /** Rules out a delay. Only a send with such options is known to return a receipt. */
 export interface NotDelayed {

@@ -57,6 +57,7 @@ export class Delivery implements Attempt, HandlerContext {
   verdict: Verdict = RETURN
   /** Whether its previous delivery may have crashed a worker. */
   mayBeAbandoned = false
+  decoded: Attempt['decoded']
   /** null until the handler is called. */
   startedAtMs: number | null = null
   /** Created on first use, because it costs more than the rest of a delivery. */

@@ -1,12 +1,16 @@
 // Calls the handler for each delivery, at most `concurrency` at once, and turns its outcome into a verdict.
+
 import type { Timer } from '../../base/clock.ts'
 import { LinkedQueue } from '../../base/linked-queue.ts'
 import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { costsNoAttempt } from '../group/codec-outage.ts'
 import { describeThrown, failureReason } from '../group/failure-reason.ts'
+import type { RetryState } from '../group/group-context.ts'
 import { isRetried } from '../group/handler-invoker.ts'
 import { isPermanentFailure } from '../group/permanent-error.ts'
 import { ACCEPT, type Delivery, RETURN } from './delivery.ts'
+import { PostponedDeliveries } from './postponed-deliveries.ts'
 import type { FailureAction, QueueContext } from './queue-context.ts'
 
 /** After calling handlers for this long, the pool lets the event loop run, so that acknowledgements and renewals get through. */
@@ -17,6 +21,7 @@ export class HandlerPool {
   readonly #waiting = new LinkedQueue<Delivery>()
   /** In the order of their start. A delivery whose lock is lost keeps its slot until its handler ends. */
   readonly #running = new LinkedQueue<Delivery>()
+  readonly #postponed: PostponedDeliveries
   #waitingCount = 0
   #runningCount = 0
   #startedCount = 0
@@ -28,6 +33,11 @@ export class HandlerPool {
 
   constructor(context: QueueContext) {
     this.#context = context
+    this.#postponed = new PostponedDeliveries(context)
+  }
+
+  get codecOutage(): RetryState | null {
+    return this.#postponed.outage
   }
 
   get runningCount(): number {
@@ -58,7 +68,8 @@ export class HandlerPool {
   get freeSlots(): number {
     const { concurrency, limit } = this.#context.options
     if (this.#isPaused) return 0
-    return Math.min(concurrency - this.#runningCount, limit - this.#startedCount) - this.#waitingCount
+    const usedSlots = this.#runningCount + this.#postponed.usedSlots
+    return Math.min(concurrency - usedSlots, limit - this.#startedCount) - this.#waitingCount
   }
 
   /** Takes as many admitted deliveries as it has free slots, and returns the others to the broker. */
@@ -78,6 +89,7 @@ export class HandlerPool {
   /** Starts no more handlers, and returns the deliveries that wait for one. */
   pause(): void {
     this.#isPaused = true
+    this.#postponed.returnAll()
     for (let next = this.#waiting.shift(); next !== null; next = this.#waiting.shift()) {
       next.decide(RETURN)
       if (next.mayBeAbandoned) this.#abandonedCount--
@@ -92,6 +104,7 @@ export class HandlerPool {
   /** Starts the waiting deliveries, and fails those that have run for too long. */
   run(startMs: number): void {
     const { clock, options, wakeAt } = this.#context
+    this.#postponed.run(startMs, this.#isDecoding)
     for (let nowMs = startMs; !this.#isYielding && this.#waitingCount > 0; nowMs = clock.monotonicMs()) {
       if (nowMs - startMs >= START_SLICE_MS) {
         this.#isYielding = true
@@ -157,13 +170,30 @@ export class HandlerPool {
 
   #accept(delivery: Delivery): void {
     delivery.decide(ACCEPT)
+    this.#postponed.onAccepted()
     this.#freeSlot(delivery)
   }
 
   /** The slot stays taken while the failure is reported, so that a slow callback slows the consumer down. */
   #fail(delivery: Delivery, thrown: unknown): void {
     if (delivery.status !== 'open') this.#freeSlot(delivery)
+    else if (costsNoAttempt(thrown, delivery)) this.#postpone(delivery, thrown)
     else this.#failAttempt(delivery, thrown).then(() => this.#freeSlot(delivery), this.#context.fail)
+  }
+
+  /** The application's handler was not called, so the delivery counts as not started. */
+  #postpone(delivery: Delivery, error: VltavaError): void {
+    this.#freeSlot(delivery)
+    delivery.startedAtMs = null
+    this.#startedCount--
+    this.#postponed.add(delivery, error)
+    if (this.#isPaused) this.#postponed.returnAll()
+  }
+
+  readonly #isDecoding = (): boolean => {
+    for (let node = this.#running.first; node !== null; node = node.next)
+      if (node.value.decoded === undefined) return true
+    return false
   }
 
   /** Frees the slot at once, because the handler may never end. */

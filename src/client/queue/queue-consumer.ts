@@ -233,7 +233,7 @@ export class QueueConsumer {
   }
 
   #longestProblem(): RetryState | null {
-    let longest = this.#prepareRetryState ?? this.#membership.retryState
+    let longest = this.#prepareRetryState ?? this.#membership.retryState ?? this.#pool.codecOutage
     for (const state of this.#partitions.retryStates(this.#context.clock.monotonicMs()))
       if (longest === null || state.firstFailureAtMs < longest.firstFailureAtMs) longest = state
     return longest

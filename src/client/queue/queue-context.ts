@@ -4,12 +4,12 @@ import type { QueueOptions, QueueStart } from '../../model/queues/queue-policy.t
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { RecordHandler } from '../group/run-options.ts'
+import type { RecordHandler, WorkerHandlerContext } from '../group/run-options.ts'
 
 /** What follows a failed attempt. After `lock-lost` the broker decides, because it may not count the attempt. */
 export type FailureAction = 'retry' | 'dead-letter' | 'discard' | 'lock-lost'
 
-export interface Attempt {
+export interface Attempt extends Pick<WorkerHandlerContext, 'decoded'> {
   readonly record: ConsumerRecord
   readonly attempt: number
 }

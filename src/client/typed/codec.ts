@@ -4,6 +4,7 @@ import { showValue } from '../common/options.ts'
 /**
  * Converts keys or values to bytes and back. Vltava has `json`, `text`, `bytes` and `msgpack`; write these two functions for any
  * other format, such as Avro or Protobuf. Both may be async, and both throw for data that they do not accept.
+ * For a temporary failure, throw a VltavaError with the code CODEC_UNAVAILABLE.
  * @example
  * ```ts
  * import type { Codec } from 'vltava/client'

@@ -7,6 +7,7 @@ import type { ResolvedQueueWorkerOptions } from './queue-worker-options.ts'
 import {
   createDeliver,
   type DeliveryParts,
+  decodedFields,
   originalRecord,
   reportFailure,
   type WorkerRecord,
@@ -41,9 +42,17 @@ export function toQueueCallbacks(
     log.warn('on-acknowledged-failed', { group, error: describeThrown(thrown) })
   return {
     handler: (raw, context) => deliver(originalRecord(raw, options.topic), raw, context),
-    onFailure: ({ record: raw, attempt }, thrown, action) => {
+    onFailure: ({ record: raw, attempt, decoded }, thrown, action) => {
       const { topic, partition, offset } = originalRecord(raw, options.topic)
-      return reportFailure(parts, thrown, { topic, partition, offset, attempt, action, raw })
+      return reportFailure(parts, thrown, {
+        topic,
+        partition,
+        offset,
+        attempt,
+        action,
+        raw,
+        ...decodedFields(decoded),
+      })
     },
     onAcknowledged:
       onAcknowledged &&

@@ -27,7 +27,7 @@ import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
 import { requireGroupName, WORKER_OPTIONS } from './worker-options.ts'
 
 /** Describes a failed attempt to the `onError` of a queue worker. */
-export interface FailedQueueAttempt {
+export interface FailedQueueAttempt<Value = unknown, Key = unknown> {
   /** The record's topic. For a replayed record, this and the next two fields name the original. */
   readonly topic: string
   /** The record's partition. */
@@ -38,6 +38,10 @@ export interface FailedQueueAttempt {
   readonly attempt: number
   /** What follows. After `'lock-lost'` the record is delivered again, unless the broker counts that as its last attempt. */
   readonly action: 'retry' | 'dead-letter' | 'discard' | 'lock-lost'
+  /** The decoded key, which is null if the record has none. Absent if the record was not decoded. */
+  readonly key?: Key | null
+  /** The decoded value. Absent if the record was not decoded. */
+  readonly value?: Value
   /** The record as it is stored. */
   readonly raw: ConsumerRecord
 }
@@ -133,7 +137,8 @@ const QUEUE_WORKER_OPTIONS = {
   timeout: durationOption({ min: 1, fallback: null }),
   /** Closes the worker after this many handler calls. It never takes more records than that. Default: no limit. */
   limit: optionalInteger(1, Number.MAX_SAFE_INTEGER),
-  /** Called after every failed attempt, with what the handler threw, DECODE_FAILED or LOCK_LOST. Its own errors are logged. */
+  /** Whether `retry` also applies to a record that cannot be decoded, which a newer worker may understand. Default false. */
+  retryDecodeErrors: WORKER_OPTIONS.retryDecodeErrors,
   onError: callbackOption<(error: unknown, failure: FailedQueueAttempt) => unknown>(),
   /** Called when the broker has stored the outcome of an attempt, or has not. It is not awaited, and its errors are logged. */
   onAcknowledged: callbackOption<(acknowledgement: QueueAcknowledgement) => unknown>(),
@@ -147,11 +152,18 @@ const QUEUE_WORKER_OPTIONS = {
 } as const
 
 /** The options of `topic.work()`. All are optional. */
-export type QueueWorkerOptions = OptionsInput<typeof QUEUE_WORKER_OPTIONS>
+export type QueueWorkerOptions<Value = unknown, Key = unknown> = Omit<
+  OptionsInput<typeof QUEUE_WORKER_OPTIONS>,
+  'onError'
+> & {
+  /** Called after every failed attempt, with what the handler threw, DECODE_FAILED or LOCK_LOST. Its own errors are logged. */
+  readonly onError?: ((error: unknown, failure: FailedQueueAttempt<Value, Key>) => unknown) | null | undefined
+}
 
 type Resolved = ResolvedOptions<typeof QUEUE_WORKER_OPTIONS>
 
-export interface ResolvedQueueWorkerOptions extends Pick<Resolved, 'onError' | 'onAcknowledged'> {
+export interface ResolvedQueueWorkerOptions
+  extends Pick<Resolved, 'retryDecodeErrors' | 'onError' | 'onAcknowledged'> {
   readonly topic: string
   readonly group: string
   readonly failureTopics: FailureTopics | null
@@ -189,7 +201,15 @@ export function resolveQueueWorkerOptions(
     shutdownTimeoutMs: toMs(options.shutdownTimeout),
     signal,
   }
-  return { topic, group, failureTopics, consumer, onError, onAcknowledged }
+  return {
+    topic,
+    group,
+    failureTopics,
+    consumer,
+    onError,
+    onAcknowledged,
+    retryDecodeErrors: options.retryDecodeErrors,
+  }
 }
 
 function toGroupOptions(

@@ -1,6 +1,6 @@
 // Turns consumed records into typed ones.
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -37,7 +37,7 @@ export class RecordDecoder {
     this.#format = format
   }
 
-  /** Throws or rejects with DECODE_FAILED. */
+  /** Throws or rejects with DECODE_FAILED or CODEC_UNAVAILABLE. */
   decode(raw: ConsumerRecord): MaybeAsync<TypedRecord<unknown, unknown>> {
     const key = this.#decodePart(raw, 'key')
     if (isPromiseLike(key)) return key.then((decoded) => this.#decodeValue(raw, decoded))
@@ -72,7 +72,10 @@ export class RecordDecoder {
     const bytes = part === 'key' ? raw.key : raw.value
     if (bytes === null) return null
     try {
-      const decoded = (part === 'key' ? this.#format.key : this.#format.value).decode(bytes)
+      const codec = part === 'key' ? this.#format.key : this.#format.value
+      const decoded = codec['~contextual']
+        ? codec.decode(bytes, { topic: raw.topic, part, headers: this.decodeHeaders(raw), raw })
+        : codec.decode(bytes)
       return isPromiseLike(decoded) ? withDecodeError(decoded, raw, part) : decoded
     } catch (cause) {
       throw decodeError(raw, part, messageWithCauses(cause), cause)
@@ -129,5 +132,5 @@ function decodeError(
   cause?: unknown,
 ): VltavaError {
   const detail = `Topic "${topic}", partition ${partition}, offset ${offset}: cannot decode the ${part}: ${stripPeriod(reason)}.`
-  return new VltavaError('DECODE_FAILED', detail, { cause })
+  return new VltavaError(isCodecUnavailable(cause) ? cause.code : 'DECODE_FAILED', detail, { cause })
 }

@@ -3,7 +3,7 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { isDate, isUint8Array } from '../../base/type-checks.ts'
 import { isWellFormed, LONE_SURROGATE } from '../../base/unicode.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import type { AbortOptions } from '../common/abort.ts'
 import { isNonNegativeInteger, requireObject, showValue, stripPeriod } from '../common/options.ts'
@@ -72,7 +72,7 @@ class EncodedRecord implements ProducerRecord {
 }
 
 /**
- * Throws or rejects with INVALID_VALUE or INVALID_ARGUMENT.
+ * Throws or rejects with INVALID_VALUE, CODEC_UNAVAILABLE or INVALID_ARGUMENT.
  * @param mayWait whether the caller may reuse its buffers before the producer has copied the record
  */
 export function encodeRecord(
@@ -92,8 +92,8 @@ export function encodeRecord(
   if (headers !== undefined) record.headers = toHeaderList(headers, index)
   if (timestamp !== undefined) record.timestampMs = toTimestampMs(timestamp, index)
   // The value comes first: a key is often taken from it, and the value's error names the field.
-  let encodedValue = encodePart(format, 'value', value, index)
-  let encodedKey = encodePart(format, 'key', key, index)
+  let encodedValue = encodePart(format, 'value', value, headers, index)
+  let encodedKey = encodePart(format, 'key', key, headers, index)
   if (mayWait || isPromiseLike(encodedKey) || isPromiseLike(encodedValue)) {
     // A codec such as `bytes()` returns the caller's own memory.
     if (ArrayBuffer.isView(value)) encodedValue = copyIfBytes(encodedValue)
@@ -124,11 +124,15 @@ function encodePart(
   format: TopicFormat,
   part: 'key' | 'value',
   given: unknown,
+  headers: RecordOptions['headers'],
   index: RecordIndex,
 ): MaybeAsync<Encoded> {
   if (given === null) return null
   try {
-    const encoded = (part === 'key' ? format.key : format.value).encode(given)
+    const codec = part === 'key' ? format.key : format.value
+    const encoded = codec['~contextual']
+      ? codec.encode(given, { topic: format.topic, part, headers: headers ?? {} })
+      : codec.encode(given)
     return isPromiseLike(encoded)
       ? awaitPart(format, partName(part, index), encoded)
       : requireEncoded(encoded)
@@ -206,6 +210,12 @@ function invalidValueError(
   reason: string,
   cause?: unknown,
 ): VltavaError {
+  if (isCodecUnavailable(cause))
+    return new VltavaError(
+      cause.code,
+      `Topic "${topic}": cannot encode the ${part}: ${stripPeriod(reason)}.`,
+      { cause },
+    )
   return new VltavaError('INVALID_VALUE', `Topic "${topic}": invalid ${part}: ${stripPeriod(reason)}.`, {
     cause,
   })

@@ -1,7 +1,7 @@
 // Reads a typed topic without a group. It imports no producer, group or admin code, so that pages that only read stay small.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import type { Log } from '../../base/log.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { type AbortOptions, abortedError, SIGNAL_OPTION } from '../common/abort.ts'
 import {
@@ -180,7 +180,8 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
       return await decoding
     } catch (thrown) {
       const { onDecodeError } = this.#options
-      if (raw === null || onDecodeError === null) throw thrown
+      // Skipping during an outage would lose valid records.
+      if (raw === null || onDecodeError === null || isCodecUnavailable(thrown)) throw thrown
       await onDecodeError(thrown as VltavaError, raw)
       return null
     }

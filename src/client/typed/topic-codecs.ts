@@ -1,6 +1,8 @@
 // The options that define what a typed topic holds.
+
 import { booleanOption, type Option, type ResolvedOptions } from '../common/options.ts'
 import type { Codec } from './codec.ts'
+import type { AnyCodec } from './contextual-codec.ts'
 import { text } from './text-codecs.ts'
 
 /** The codecs of a typed topic. They determine the types of its keys and values. */
@@ -42,8 +44,8 @@ export const CODEC_OPTIONS = {
 
 export interface TopicFormat {
   readonly topic: string
-  readonly value: Codec<unknown>
-  readonly key: Codec<unknown>
+  readonly value: AnyCodec
+  readonly key: AnyCodec
   readonly tombstones: boolean
 }
 

@@ -10,17 +10,17 @@ import type { ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { ResolvedGroupOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
-import type { Delayed, DelayOptions } from '../producer/timer-record.ts'
+import type { Delayed, DelayOptions, MaybeDelayed, NotDelayed } from '../producer/timer-record.ts'
 import type { LastAttemptGate } from '../queue/last-attempt-gate.ts'
 import { QueueConsumer } from '../queue/queue-consumer.ts'
-import type { Transaction, WorkerTransaction } from '../transactions/transaction.ts'
+import type { AnyTransaction, WorkerTransaction } from '../transactions/transaction.ts'
 import { type TopicCreateOptions, toCreateTopicOptions } from './create-options.ts'
 import { createFailureTopics } from './failure-topics.ts'
 import { QueueWorker } from './queue-worker.ts'
 import { type QueueHandler, toQueueCallbacks } from './queue-worker-handler.ts'
 import { type QueueWorkerOptions, resolveQueueWorkerOptions } from './queue-worker-options.ts'
 import { RecordDecoder } from './record-decoder.ts'
-import type { OutgoingRecord, SendAllOptions, SendOptions } from './record-encoder.ts'
+import type { OutgoingRecord, RecordOptions, SendAllOptions, SendOptions } from './record-encoder.ts'
 import { RecordStream, type RecordsOptions } from './record-stream.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
 import { TopicSender } from './topic-sender.ts'
@@ -58,7 +58,7 @@ const TOPIC_OPTIONS = {
 /** The options that every call on timers takes. */
 export interface TimerCallOptions extends AbortOptions {
   /** The transaction, or the output of an `exactlyOnce` handler, with which the call takes effect. Default: none. */
-  readonly tx?: Transaction | WorkerTransaction | undefined
+  readonly tx?: AnyTransaction | undefined
 }
 
 /** What a topic needs of its client. */
@@ -139,14 +139,31 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   /** Adds one record to the output of an `exactlyOnce` handler. It is written later, so there is no receipt. */
   send(
     value: ValueInput,
-    options: Omit<SendOptions<KeyInput>, 'tx'> & { readonly tx: WorkerTransaction },
+    options: Omit<SendOptions<KeyInput>, 'tx'> & NotDelayed & { readonly tx: WorkerTransaction },
   ): Promise<void>
   /**
    * Sends one record. Records are sent in the order of the calls, so for throughput, call it many times and await them together.
    * @returns the record's partition and offset, once it is acknowledged
    * @throws VltavaError INVALID_VALUE, which names the invalid field; otherwise as `Producer.send` does
    */
-  send(value: ValueInput, options?: SendOptions<KeyInput>): Promise<Receipt>
+  send(value: ValueInput, options?: SendOptions<KeyInput> & NotDelayed): Promise<Receipt>
+  /** With an optional delay, the result is a timer id or a receipt. */
+  send(
+    value: ValueInput,
+    options?: Omit<SendOptions<KeyInput>, 'timestamp'> & MaybeDelayed,
+  ): Promise<Receipt | string>
+  /** With a `tx` that may be that of an `exactlyOnce` handler, there may be no receipt. */
+  send(
+    value: ValueInput,
+    options?: RecordOptions<KeyInput> & TimerCallOptions & NotDelayed,
+  ): Promise<Receipt | undefined>
+  /** With both such a `tx` and an optional delay. */
+  send(
+    value: ValueInput,
+    options?: Omit<RecordOptions<KeyInput>, 'timestamp'> & TimerCallOptions & MaybeDelayed,
+  ): Promise<Receipt | string | undefined>
+  /** The ordinary call again, because `ReturnType` and mocks see only the last overload. */
+  send(value: ValueInput, options?: SendOptions<KeyInput> & NotDelayed): Promise<Receipt>
   send(
     value: ValueInput,
     options: Omit<SendOptions<KeyInput>, 'tx'> & { readonly tx?: unknown } = {},
@@ -167,8 +184,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   ): Promise<string[]>
   /** Adds many records to the output of an `exactlyOnce` handler. They are written later, so there are no receipts. */
   sendAll(
-    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & { delay?: undefined; at?: undefined }>,
-    options: AbortOptions & { readonly tx: WorkerTransaction },
+    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
+    options: AbortOptions & NotDelayed & { readonly tx: WorkerTransaction },
   ): Promise<void>
   /**
    * Sends many records. It validates all of them before it sends any. Without `tx` it is not atomic: after any other error,
@@ -178,9 +195,19 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * `definite` only if none of them was stored
    */
   sendAll(
-    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & { delay?: undefined; at?: undefined }>,
-    options?: SendAllOptions,
+    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
+    options?: SendAllOptions & NotDelayed,
   ): Promise<Receipt[]>
+  /** With an optional delay, the result is timer ids or receipts. */
+  sendAll(
+    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
+    options?: SendAllOptions & MaybeDelayed,
+  ): Promise<Receipt[] | string[]>
+  /** With a `tx` that may be that of an `exactlyOnce` handler, there may be no result. */
+  sendAll(
+    records: Iterable<OutgoingRecord<ValueInput, KeyInput> & NotDelayed>,
+    options?: TimerCallOptions & MaybeDelayed,
+  ): Promise<Receipt[] | string[] | undefined>
   /**
    * Sends many delayed records, each with its own `delay` or `at`.
    * @returns the timer ids in the order of the records
@@ -216,16 +243,24 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
   }
 
   /** Starts a worker that commits what its handler sends with `tx` together with the offsets of the handled records. */
-  consume(group: string, handler: ExactlyOnceHandler<Value, Key>, options: ExactlyOnceWorkerOptions): Worker
+  consume(
+    group: string,
+    handler: ExactlyOnceHandler<Value, Key>,
+    options: ExactlyOnceWorkerOptions<Value, Key>,
+  ): Worker
   /**
    * Starts a worker, which calls the handler for each record. The workers of one group share the partitions.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
    */
-  consume(group: string, handler: WorkerHandler<Value, Key>, options?: WorkerOptions): Worker
-  consume(group: string, handler: ExactlyOnceHandler<Value, Key>, options: WorkerOptions = {}): Worker {
+  consume(group: string, handler: WorkerHandler<Value, Key>, options?: WorkerOptions<Value, Key>): Worker
+  consume(
+    group: string,
+    handler: ExactlyOnceHandler<Value, Key>,
+    options: WorkerOptions<Value, Key> = {},
+  ): Worker {
     const client = this.#client
     const { context, tracing } = client
-    const resolved = resolveWorkerOptions(this.name, group, options)
+    const resolved = resolveWorkerOptions(this.name, group, options as WorkerOptions)
     const checked = requireHandler(handler, 'consume')
     const { requestTimeoutMs, waitForTopics } = resolved.consumer
     return new Worker({
@@ -249,10 +284,14 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * workers than partitions, and a slow or failing record holds up no other. Records run in no particular order.
    * @throws VltavaError INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOPIC, CLOSED. Later errors reject `worker.done`.
    */
-  work(group: string, handler: QueueHandler<Value, Key>, options: QueueWorkerOptions = {}): QueueWorker {
+  work(
+    group: string,
+    handler: QueueHandler<Value, Key>,
+    options: QueueWorkerOptions<Value, Key> = {},
+  ): QueueWorker {
     const client = this.#client
     const { context, tracing } = client
-    const resolved = resolveQueueWorkerOptions(this.name, group, options)
+    const resolved = resolveQueueWorkerOptions(this.name, group, options as QueueWorkerOptions)
     const callbacks = toQueueCallbacks({
       handler: requireHandler(handler, 'work'),
       options: resolved,

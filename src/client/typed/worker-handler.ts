@@ -1,15 +1,18 @@
 // Adapts a typed handler to one of raw records: decodes the record, traces the attempt, and reports its failure.
+
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { parseReplayedRecord, withoutDeadLetterHeaders } from '../../model/queues/dead-letter-format.ts'
 import { showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import { costsNoAttempt } from '../group/codec-outage.ts'
 import { describeThrown } from '../group/failure-reason.ts'
 import { isRetried } from '../group/handler-invoker.ts'
+import { PermanentError } from '../group/permanent-error.ts'
 import type { HandlerContext, RecordHandler, WorkerHandlerContext } from '../group/run-options.ts'
 import type { WorkerTransaction } from '../transactions/transaction.ts'
-import { isPromiseLike } from './maybe-async.ts'
+import { isPromiseLike, type MaybeAsync } from './maybe-async.ts'
 import type { RecordDecoder, TypedRecord } from './record-decoder.ts'
 import type { Tracing } from './tracing.ts'
 import type { FailedAttempt, ResolvedWorkerOptions } from './worker-options.ts'
@@ -38,7 +41,7 @@ export type ExactlyOnceHandler<Value, Key = string> = (record: ExactlyOnceRecord
 
 export interface DeliveryParts {
   readonly handler: WorkerHandler<unknown, unknown>
-  readonly options: { readonly group: string }
+  readonly options: { readonly group: string; readonly retryDecodeErrors: boolean }
   readonly decoder: RecordDecoder
   readonly tracing: Tracing
 }
@@ -59,19 +62,21 @@ export function requireHandler(handler: unknown, call: string): WorkerHandler<un
 /** Calls the typed handler once. `source` is what `originalRecord` returns for `raw`. */
 export type Deliver = (source: ConsumerRecord, raw: ConsumerRecord, context: HandlerContext) => unknown
 
-export function createDeliver({ handler, options: { group }, decoder, tracing }: DeliveryParts): Deliver {
+export function createDeliver({ handler, options, decoder, tracing }: DeliveryParts): Deliver {
+  const { group, retryDecodeErrors } = options
   const call = (
     record: TypedRecord<unknown, unknown>,
     raw: ConsumerRecord,
     context: WorkerHandlerContext,
   ): unknown => {
+    context.decoded = record
     const delivery = new Delivery(record, raw, context)
     return context.collectOutput === undefined
       ? handler(delivery)
       : context.collectOutput((tx) => handler(Object.assign(delivery, { tx })))
   }
   const deliver: Deliver = (source, raw, context) => {
-    const decoded = decoder.decode(source)
+    const decoded = retryDecodeErrors ? decodeRetriably(decoder, source) : decoder.decode(source)
     if (!isPromiseLike(decoded)) return call(decoded, raw, context)
     return decoded.then((record) => call(record, raw, context))
   }
@@ -83,6 +88,29 @@ export function createDeliver({ handler, options: { group }, decoder, tracing }:
   return (source, raw, context) => (tracing.isEnabled ? deliverTraced : deliver)(source, raw, context)
 }
 
+function decodeRetriably(
+  decoder: RecordDecoder,
+  source: ConsumerRecord,
+): MaybeAsync<TypedRecord<unknown, unknown>> {
+  try {
+    const decoded = decoder.decode(source)
+    return isPromiseLike(decoded) ? decoded.then(undefined, throwAsRetriable) : decoded
+  } catch (thrown) {
+    return throwAsRetriable(thrown)
+  }
+}
+
+function throwAsRetriable(thrown: unknown): never {
+  if (!(thrown instanceof VltavaError) || thrown.cause instanceof PermanentError) throw thrown
+  throw new VltavaError(thrown.code, thrown.message, { cause: thrown.cause, retriable: true })
+}
+
+export function decodedFields(
+  decoded: WorkerHandlerContext['decoded'],
+): Pick<FailedAttempt, 'key' | 'value'> {
+  return decoded === undefined ? {} : { key: decoded.key, value: decoded.value }
+}
+
 export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
   const { options } = parts
   const { topic, onError } = options
@@ -91,8 +119,9 @@ export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
     thrown: unknown,
     source: ConsumerRecord,
     raw: ConsumerRecord,
-    context: HandlerContext,
+    context: WorkerHandlerContext,
   ): Promise<never> => {
+    if (!context.isFinal && costsNoAttempt(thrown, context)) throw thrown
     const { partition, offset } = source
     const action = actionAfter(thrown, context, options)
     await reportFailure<FailedAttempt>(parts, thrown, {
@@ -102,6 +131,7 @@ export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
       attempt: context.attempt,
       action,
       raw,
+      ...decodedFields(context.decoded),
     })
     throw thrown
   }
@@ -167,8 +197,20 @@ export async function reportFailure<Failure extends Pick<FailedAttempt, 'topic' 
   }
 }
 
-/** A class with a getter, because creating an AbortSignal costs more than the rest of a delivery, and few handlers use it. */
 class Delivery implements WorkerRecord<unknown, unknown> {
+  /**
+   * A getter, because on Node 20 an AbortSignal costs more than the rest of a delivery, and few handlers use it. It is an own
+   * property, so that `{ ...record }` keeps it.
+   */
+  static readonly #SIGNAL: PropertyDescriptor = {
+    enumerable: true,
+    configurable: true,
+    get(this: Delivery): AbortSignal {
+      return this.#context.signal
+    },
+  }
+
+  declare readonly signal: AbortSignal
   declare readonly topic: string
   declare readonly partition: PartitionIndex
   declare readonly offset: Offset
@@ -193,9 +235,11 @@ class Delivery implements WorkerRecord<unknown, unknown> {
     this.attempt = context.attempt
     this.isReplay = record.raw !== raw
     this.#context = context
+    Object.defineProperty(this, 'signal', Delivery.#SIGNAL)
   }
 
-  get signal(): AbortSignal {
-    return this.#context.signal
+  /** Leaves out `signal`, which is no data, so that a record can be logged or sent as JSON. */
+  toJSON(): object {
+    return Object.assign({}, this, { signal: undefined })
   }
 }

@@ -5,6 +5,7 @@ import { COMPRESSION_TYPES } from '../../record/batch-format.ts'
 import { isStartPosition, type StartPosition } from '../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
 import {
+  booleanOption,
   choiceOption,
   customOption,
   nestedOptions,
@@ -25,7 +26,7 @@ import { TRANSACTION_OPTIONS, type TransactionOptions } from '../transactions/tr
 import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
 
 /** Describes a failed attempt to `onError`. */
-export interface FailedAttempt {
+export interface FailedAttempt<Value = unknown, Key = unknown> {
   /** The record's topic. For a replayed record, this and the next two fields name the original. */
   readonly topic: string
   /** The record's partition. */
@@ -36,6 +37,10 @@ export interface FailedAttempt {
   readonly attempt: number
   /** What follows: another attempt, a dead letter, or the end of the worker. */
   readonly action: 'retry' | 'dead-letter' | 'stop'
+  /** The decoded key, which is null if the record has none. Absent if the record was not decoded. */
+  readonly key?: Key | null
+  /** The decoded value. Absent if the record was not decoded. */
+  readonly value?: Value
   /** The record as it is stored. */
   readonly raw: ConsumerRecord
 }
@@ -116,7 +121,8 @@ export const WORKER_OPTIONS = {
     allowed: 'true, false or an object such as { timeout: "10s" }',
     check: (value) => typeof value === 'boolean' || (typeof value === 'object' && value !== null),
   }),
-  /** Awaited after every failed attempt, with what the handler threw or a DECODE_FAILED error. Its own errors are logged. */
+  /** Whether `retry` also applies to a record that cannot be decoded, which a newer worker may understand. Default false. */
+  retryDecodeErrors: booleanOption(false),
   onError: callbackOption<(error: unknown, failure: FailedAttempt) => unknown>(),
   /**
    * How long `close()` and rebalances wait for running handlers. After that their `signal` aborts, and their records are delivered
@@ -134,10 +140,16 @@ export const WORKER_OPTIONS = {
 } as const
 
 /** The options of `topic.consume()`. All are optional. */
-export type WorkerOptions = OptionsInput<typeof WORKER_OPTIONS>
+export type WorkerOptions<Value = unknown, Key = unknown> = Omit<
+  OptionsInput<typeof WORKER_OPTIONS>,
+  'onError'
+> & {
+  /** Awaited after every failed attempt, with what the handler threw or a DECODE_FAILED error. Its own errors are logged. */
+  readonly onError?: ((error: unknown, failure: FailedAttempt<Value, Key>) => unknown) | null | undefined
+}
 
 /** The options of `topic.consume()` with which the handler gets a `tx`. */
-export interface ExactlyOnceWorkerOptions extends WorkerOptions {
+export interface ExactlyOnceWorkerOptions<Value = unknown, Key = unknown> extends WorkerOptions<Value, Key> {
   /** `true`, or the options of the worker's transactions. */
   readonly exactlyOnce: true | ExactlyOnceOptions
 }
@@ -148,6 +160,7 @@ export interface ResolvedWorkerOptions {
   readonly consumer: ResolvedGroupOptions
   readonly run: RunOptions
   readonly attempts: number
+  readonly retryDecodeErrors: boolean
   /** null without the option `deadLetter`. */
   readonly failureTopics: FailureTopics | null
   readonly onError: NonNullable<WorkerOptions['onError']> | null
@@ -193,6 +206,7 @@ export function resolveWorkerOptions(
     consumer: { ...consumer, topicsFromBeginning: retryTopics, isWorker: true, exactlyOnce },
     run: { concurrency, maxAheadRecords, retry },
     attempts,
+    retryDecodeErrors: options.retryDecodeErrors,
     failureTopics,
     onError,
   }

@@ -53,6 +53,12 @@ it('handlers and loops: get the value, and a key that may be null', () => {
       expectTypeOf(attempt).toEqualTypeOf<number>()
       expectTypeOf(signal).toEqualTypeOf<AbortSignal>()
     })
+    orders.consume('billing', () => {}, {
+      onError: (_, { value }) => expectTypeOf(value).toEqualTypeOf<Order | undefined>(),
+    })
+    orders.work('billing', () => {}, {
+      onError: (_, { key }) => expectTypeOf(key).toEqualTypeOf<string | null | undefined>(),
+    })
     for await (const { value } of orders.records({ from: new Date() }))
       expectTypeOf(value).toEqualTypeOf<Order>()
   })
@@ -122,7 +128,8 @@ it('an optional delay, or either kind of tx: the result has every type that it c
     expectTypeOf(await producer.send(record, maybe)).toEqualTypeOf<Receipt | string>()
     expectTypeOf(notes.send('a', { tx: output })).toEqualTypeOf<Promise<void>>()
     expectTypeOf(await notes.send('a', { tx, delay: 5 })).toEqualTypeOf<string>()
-    expectTypeOf(await notes.send('a', { tx })).toEqualTypeOf<Receipt | string | undefined>()
+    expectTypeOf(await notes.send('a', { tx })).toEqualTypeOf<Receipt | undefined>()
+    expectTypeOf(await notes.send('a', { ...maybe, tx })).toEqualTypeOf<Receipt | string | undefined>()
     expectTypeOf(await notes.sendAll([record], { tx })).toEqualTypeOf<Receipt[] | string[] | undefined>()
     expectTypeOf(await tx.send(record, { delay: 5 })).toEqualTypeOf<string>()
     await tx.send(record)

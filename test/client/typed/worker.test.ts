@@ -124,6 +124,7 @@ describe('a worker', () => {
       expect([raw!.topic, isReplay]).toEqual(['orders', false])
       expect(seen[1]).toEqual({
         ...original,
+        signal: expect.any(AbortSignal),
         isReplay: true,
         raw: expect.objectContaining({ topic: 'retry.orders.billing' }),
       })
