@@ -140,9 +140,7 @@ export function Partitions(props: {
   return (
     <Card title="Partitions">
       {partitions.length === 0 ? (
-        <Empty title="The group has no positions">
-          They appear when a member reads a topic that you may see.
-        </Empty>
+        <Empty title="No positions to show">They appear when a member reads a topic that you may see.</Empty>
       ) : (
         <Table
           label="Partitions"

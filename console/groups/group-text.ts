@@ -45,8 +45,9 @@ export function resetEffects(
 /** Describes the effect of an offset reset. It counts offsets, so it overstates the records of a compacted log. */
 export function effectText(resets: readonly ResetEffect[]): string {
   let [repeated, skipped] = [0, 0]
-  for (const { before, position, lagStartOffset } of resets) {
-    repeated += Math.max(0, (before ?? position) - position)
+  for (const { before, position, lag, lagStartOffset } of resets) {
+    // Unlike the difference of offsets, the lag leaves out markers and aborted records.
+    repeated += Math.max(0, Math.min(lag, (before ?? position) - position))
     skipped += Math.max(0, position - (lagStartOffset ?? before ?? position))
   }
   const effects = [

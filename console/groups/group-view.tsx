@@ -7,6 +7,7 @@ import {
   type GroupPartition,
   VltavaError,
 } from '../../src/client/browser.ts'
+import { shownVerdict } from '../../src/model/group-lag.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { useIsAllowed } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
@@ -143,11 +144,13 @@ function Details({
   samples,
   ...resetProps
 }: GroupHistory & Parameters<typeof Partitions>[0]): VNode {
-  const { verdict, lag, members, partitions, coordinator } = description
+  const { lag, members, partitions, coordinator, hidesTopics } = description
+  const verdict = shownVerdict(description)
   const stalled = partitions.find((one) => one.verdict === 'stalled')
   const timesMs = samples.map(({ atMs }) => atMs)
   return (
     <>
+      {hidesTopics && <div class="notice warn">ACLs hide topics of this group, so its lag is unknown.</div>}
       {stalled && (
         <div class="notice bad">
           <strong>

@@ -1,9 +1,11 @@
 import type { VNode } from 'preact'
 import { printableLine } from '../../src/base/printable.ts'
 import { type GroupLag, type GroupLags, useGroupLags } from '../app/group-lags.ts'
+import { useIsPartlyHidden } from '../app/permissions.ts'
 import { href, useRoute } from '../app/route.ts'
 import { Command } from '../ui/copy.tsx'
 import { count } from '../ui/format.ts'
+import { HiddenNote } from '../ui/hidden-note.tsx'
 import { Page } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { type Column, SearchBox, Table, useSearch } from '../ui/table.tsx'
@@ -37,11 +39,13 @@ export function GroupsView(): VNode {
         </div>
       )}
       <Loaded polled={polled}>{(lags) => <GroupList {...lags} />}</Loaded>
+      <HiddenNote resource="group" noun="groups" />
     </Page>
   )
 }
 
 function GroupList({ groups, isPartial }: GroupLags): VNode | null {
+  const isPartlyHidden = useIsPartlyHidden('group')
   const matches = useSearch()
   const typed = useRoute().query.get('q')
   const rows = groups.filter(
@@ -59,7 +63,7 @@ function GroupList({ groups, isPartial }: GroupLags): VNode | null {
   if (isPartial) return byName
   if (groups.length > 0) return <Empty title="No group matches">Try a shorter part of its name.</Empty>
   return (
-    <Empty title="No groups yet">
+    <Empty title={isPartlyHidden ? 'No groups that you may see' : 'No groups yet'}>
       A group appears when its first consumer starts.
       <Command text="vltava consume TOPIC --group NAME" />
     </Empty>

@@ -75,10 +75,17 @@ export function RecordDialog({ topic, recordId, known, onSendAgain, onClose }: R
 
 async function readOne(client: Client, topic: string, recordId: string): Promise<ConsumerRecord> {
   const [partition, from] = recordId.split('-').map(Number)
-  const [record] = (await client.read({ topic, partition, from, limit: 1 })).records
+  const {
+    records: [record],
+    highWatermark,
+  } = await client.read({ topic, partition, from, limit: 1 })
   if (record !== undefined && record.offset === from) return record
+  if (from >= highWatermark)
+    throw new Error(
+      `The partition can be read only below offset ${highWatermark}. It ends there, or a transaction is open.`,
+    )
   throw new Error(
-    'The partition has no record at this offset. Compaction may have removed it; search for its key.',
+    'The partition has no record at this offset. Compaction may have removed it, or it is a transaction marker or was aborted.',
   )
 }
 

@@ -1,6 +1,8 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import { printableLine } from '../../src/base/printable.ts'
 import type { ConsumerRecord } from '../../src/client/browser.ts'
+import { describeBlockingTransaction } from '../../src/client/common/blocking-transaction.ts'
 import { hasDeadLetterPrefix } from '../../src/client/dead-letters/dead-letter-names.ts'
 import { href } from '../app/route.ts'
 import { count, plural } from '../ui/format.ts'
@@ -30,6 +32,7 @@ export function Results({ topic, params, reader, onOpen, actions }: ResultsProps
   const { phase, rows, read, unread } = state
   const isLive = params.live !== ''
   const isActive = phase === 'starting' || phase === 'running'
+  const isComplete = state.unreachable.length + state.blocked.length === 0
   const [, setFrame] = useState(0)
   useEffect(() => {
     const timer = isActive ? setInterval(() => setFrame((frame) => frame + 1), REDRAW_MS) : undefined
@@ -67,6 +70,7 @@ export function Results({ topic, params, reader, onOpen, actions }: ResultsProps
       </div>
       <ErrorNotice error={state.error}>The records could not be read.</ErrorNotice>
       <Unreachable partitions={state.unreachable} />
+      <Blocked blocked={state.blocked} />
       {!hasDeadLetterPrefix(topic) && rows.some(isDeadLetter) && (
         <p>
           This topic holds dead letters.{' '}
@@ -76,7 +80,7 @@ export function Results({ topic, params, reader, onOpen, actions }: ResultsProps
       {rows.length > 0 && (
         <RecordTable rows={isLive && isActive ? rows.slice(0, TAIL_RENDERED_ROWS) : rows} onOpen={onOpen} />
       )}
-      {rows.length === 0 && phase === (isLive ? 'running' : 'done') && (
+      {rows.length === 0 && (isLive || isComplete) && phase === (isLive ? 'running' : 'done') && (
         <NoRows topic={topic} params={params} />
       )}
       {!isLive && rows.length > 0 && phase !== 'done' && (
@@ -118,6 +122,21 @@ function Unreachable({ partitions }: { readonly partitions: readonly number[] })
       </strong>
       <span>
         No leader answered. <a href={href([])}>The overview</a> tells which broker to start.
+      </span>
+    </div>
+  )
+}
+
+function Blocked({ blocked }: Pick<ReaderState, 'blocked'>): VNode | null {
+  if (blocked[0] === undefined) return null
+  const { partition, blockedBy } = blocked[0]
+  const cause = blockedBy === null ? 'an open transaction' : describeBlockingTransaction(blockedBy)
+  return (
+    <div class="notice warn">
+      <strong>The newest records of {plural(blocked.length, 'partition')} are missing here</strong>
+      <span>
+        Partition {partition} is blocked by {printableLine(cause)}.{' '}
+        <a href={href(['transactions'])}>Show the open transactions</a>
       </span>
     </div>
   )

@@ -1,12 +1,15 @@
 import type { VNode } from 'preact'
+import { printableLine } from '../../src/base/printable.ts'
 import type { Admin } from '../../src/client/browser.ts'
 import { newTopicConfigFromInput, throwWithReadableRange } from '../../src/client/common/config-text.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../src/model/limits.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { navigate } from '../app/route.ts'
 import { ConfirmDialog, Field, FormDialog } from '../ui/dialog.tsx'
+import { useTopicReaders } from './topic-readers.ts'
 
 const DELETE_CONCURRENCY = 16
+const NAMED_READERS_MAX = 5
 
 export interface TopicDialogProps {
   readonly topic: string
@@ -107,8 +110,8 @@ export function EmptyTopic({ topic, onClose, onChanged }: TopicDialogProps): VNo
       onClose={onClose}
       onSubmit={() => deleteAllRecords(admin, topic).finally(onChanged)}
     >
-      This deletes all records for good, up to the oldest open transaction if there is one. The topic and its
-      settings stay.
+      This deletes all records for good, up to the oldest open transaction if there is one. The topic, its
+      settings and its pending timers stay. <Readers topic={topic} />
     </ConfirmDialog>
   )
 }
@@ -137,7 +140,26 @@ export function DeleteTopic({ topic, onClose }: TopicDialogProps): VNode {
       onClose={onClose}
       onSubmit={() => admin.deleteTopic(topic).then(() => navigate(['topics']))}
     >
-      This deletes the topic and all its records for good.
+      This deletes the topic and all its records for good, with its pending timers and its data in tiered
+      storage. <Readers topic={topic} />
     </ConfirmDialog>
+  )
+}
+
+/** Names the groups and queues that a deletion affects. */
+function Readers({ topic }: { readonly topic: string }): VNode {
+  const { value, error } = useTopicReaders(topic)
+  if (value === null)
+    return <span>{error === null ? 'Checking who reads it…' : 'Who reads it is unknown.'}</span>
+  const names = [
+    ...value.queues.map(({ groupId }) => `queue ${groupId}`),
+    ...value.groups.map(({ group }) => `group ${group}`),
+  ]
+  const more = names.length > NAMED_READERS_MAX ? ` and ${names.length - NAMED_READERS_MAX} more` : ''
+  const readers = printableLine(names.slice(0, NAMED_READERS_MAX).join(', ')) + more
+  return (
+    <strong class="name">
+      {names.length > 0 && `It is read by ${readers}.`} {value.gap}
+    </strong>
   )
 }

@@ -7,10 +7,11 @@ import { PARTITION_CONDITIONS } from '../../src/protocol/surveys/surveys.ts'
 import { useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { useGroupLags } from '../app/group-lags.ts'
-import { usePermissions } from '../app/permissions.ts'
+import { useIsPartlyHidden, usePermissions } from '../app/permissions.ts'
 import { pollIntervalMs, usePoll } from '../app/poll.ts'
 import { href } from '../app/route.ts'
 import { byteSize, count, plural } from '../ui/format.ts'
+import { HiddenNote } from '../ui/hidden-note.tsx'
 import { Badge, Page, type Tone } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
 import { type Column, SearchBox, Table, useSearch } from '../ui/table.tsx'
@@ -56,10 +57,10 @@ const COLUMNS: readonly Column<TopicRow>[] = [
   },
   numberColumn('Lag', (row) => row.slowest?.lag ?? null),
   {
-    title: 'Slowest group',
+    title: 'Slowest reader',
     cell: ({ slowest }) =>
       slowest ? (
-        <a class="name" href={href(['groups', slowest.group])}>
+        <a class="name" href={href([slowest.isQueue ? 'queues' : 'groups', slowest.group])}>
           {printableLine(slowest.group)}
         </a>
       ) : (
@@ -68,7 +69,7 @@ const COLUMNS: readonly Column<TopicRow>[] = [
   },
   numberColumn('Partitions', (row) => row.partitions),
   numberColumn('Replicas', (row) => row.replicationFactor),
-  numberColumn('Records', (row) => row.offsets),
+  numberColumn('Offsets', (row) => row.offsets),
   numberColumn('Size', (row) => row.bytes, byteSize),
 ]
 
@@ -86,11 +87,13 @@ export function TopicList(): VNode {
     ),
     (rows) => pollIntervalMs(rows.reduce((sum, { partitions }) => sum + partitions, 0)),
   ).value
-  const lags = useGroupLags().value
+  const lags = useGroupLags({ withQueues: true }).value
   const all = useMemo(() => {
     const topics = polled.value?.topics.filter(({ name }) => !isInternalTopicName(name))
-    return topicRows(topics ?? [], logs ?? [], lags?.groups ?? [])
+    return topicRows(topics ?? [], logs ?? [], lags?.groups ?? [], lags?.queues)
   }, [polled.value, logs, lags])
+  const isPartlyHidden = useIsPartlyHidden('topic')
+  const mayHideGroups = useIsPartlyHidden('group')
   const matches = useSearch()
   const rows = all.filter(({ name }) => matches(name))
   const columns = all.some(({ remoteBytes }) => remoteBytes) ? TIERED_COLUMNS : COLUMNS
@@ -107,7 +110,7 @@ export function TopicList(): VNode {
   const content = (): VNode => {
     if (all.length === 0)
       return (
-        <Empty title="No topics yet">
+        <Empty title={isPartlyHidden ? 'No topics that you may see' : 'No topics yet'}>
           {mayCreateTopics
             ? 'Choose “Create topic” to make the first one.'
             : 'Ask an administrator for a rule that lets you describe a topic.'}
@@ -118,9 +121,10 @@ export function TopicList(): VNode {
       <>
         <Table label="Topics" columns={columns} rows={rows} keyOf={({ name }) => name} />
         <small>
-          {plural(rows.length, 'topic')}. Records and lag count offsets, so a compacted topic holds fewer. The
-          size is that of one replica on disk.
-          {lags?.isPartial && ' Some groups could not be measured, so a lag may be larger.'}
+          {plural(rows.length, 'topic')}. With transactions or compaction, a topic has fewer records than
+          offsets. The size is that of one replica on disk.
+          {(lags?.isPartial === true || mayHideGroups) &&
+            ' Some groups or queues may be missing, so a lag may be larger.'}
         </small>
       </>
     )
@@ -128,6 +132,7 @@ export function TopicList(): VNode {
   return (
     <Page title="Topics" actions={actions}>
       <Loaded polled={polled}>{content}</Loaded>
+      <HiddenNote resource="topic" noun="topics" />
       {isCreating && <CreateTopic onClose={() => setCreating(false)} />}
     </Page>
   )

@@ -6,8 +6,8 @@ export interface TopicRow extends TopicHealth {
   readonly offsets: number | null
   readonly bytes: number | null
   readonly remoteBytes: number | null
-  /** The group with the largest lag. An unknown lag counts as the largest. */
-  readonly slowest: { readonly group: string; readonly lag: number | null } | null
+  /** The group or queue with the largest lag. An unknown lag counts as the largest. */
+  readonly slowest: { readonly group: string; readonly lag: number | null; readonly isQueue?: true } | null
 }
 
 interface Size {
@@ -26,6 +26,7 @@ export function topicRows(
   topics: readonly TopicHealth[],
   logs: readonly (Size & { readonly topic: string })[],
   groups: readonly GroupTopicLags[],
+  queues: readonly { readonly groupId: string; readonly topic: string; readonly lag: number | null }[] = [],
 ): readonly TopicRow[] {
   const sizes = new Map<string, Size>()
   for (const log of logs) {
@@ -38,12 +39,13 @@ export function topicRows(
     })
   }
   const slowest = new Map<string, TopicRow['slowest']>()
-  for (const { group, topics: read } of groups) {
-    for (const { topic, lag } of read) {
-      const other = slowest.get(topic)
-      if (!other || (lag ?? Infinity) > (other.lag ?? Infinity)) slowest.set(topic, { group, lag })
-    }
+  const consider = (topic: string, reader: NonNullable<TopicRow['slowest']>): void => {
+    const other = slowest.get(topic)
+    if (!other || (reader.lag ?? Infinity) > (other.lag ?? Infinity)) slowest.set(topic, reader)
   }
+  for (const { group, topics: read } of groups)
+    for (const { topic, lag } of read) consider(topic, { group, lag })
+  for (const { groupId, topic, lag } of queues) consider(topic, { group: groupId, lag, isQueue: true })
   return topics.map((topic) => {
     const size = sizes.get(topic.name)
     const {

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
 import { PermanentError, text } from '../../src/index.ts'
+import { holdTransaction } from '../client/admin/held-transaction.ts'
 import { consoleUrl } from './chromium.ts'
 import { describeInChromium, eventually } from './harness.ts'
 import { button, column, follow, logIn, overflowOf, PHONE, rows, shows, start } from './steps.ts'
@@ -63,6 +64,25 @@ describeInChromium('console: queues and timers', (open) => {
     await worker.close()
   })
 
+  it('a topic with a queue and an open transaction -> its list, records, activity and deletion show them', async () => {
+    const { cluster, client, admin } = await start({ settings: SETTINGS })
+    const emails = client.topic('emails', { value: text() })
+    await emails.create()
+    const commit = await holdTransaction(client, 'held', [{ topic: 'emails', value: 'open' }])
+    await emails.send('acknowledged')
+    await admin.queues.reset({ queue: 'senders', topics: ['emails'], to: 'beginning' })
+    const page = await open(consoleUrl(cluster, '/topics'))
+    await eventually(async () => (await rows(page, 'Topics'))[0]?.slice(2, 4)).toEqual(['2', 'senders'])
+    await follow(page, 'emails')
+    await shows(page, 'Partition 0 is blocked by transaction "held"')
+    expect(await page.getByText('This topic has no records').count()).toBe(0)
+    await follow(page, 'Activity')
+    await eventually(() => column(page, 'Queues', 0)).toEqual(['senders'])
+    await button(page, 'Delete').click()
+    await shows(page, 'It is read by queue senders.')
+    await commit()
+  })
+
   it('a paused partition, and a user who may only describe -> the reason and the counts, but no timers, letters or buttons', async () => {
     const { cluster, client, admin } = await start({
       settings: { ...SETTINGS, login: 'required', authorizer: 'on' },
@@ -86,6 +106,10 @@ describeInChromium('console: queues and timers', (open) => {
     await page.getByTitle('Timers of emails').click()
     await shows(page, 'To list the timers, you need read on the topic.')
     expect(await button(page, 'Cancel…').count()).toBe(0)
+    await follow(page, 'Activity')
+    await shows(page, 'ACLs may hide groups and queues from you.')
+    await follow(page, 'Groups')
+    await shows(page, 'No groups that you may see')
     release.resolve()
     await worker.close()
   })

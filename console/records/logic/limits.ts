@@ -27,3 +27,5 @@ export const JSON_TOKEN_MAX_CHARS = 5_000
 export const JSON_INDENT_LEVELS_MAX = 20
 /** Lines that can be produced in one paste. */
 export const PASTED_LINES_MAX = 10_000
+/** How long a transaction may hold records back before the page says so. */
+export const TRANSACTION_WAIT_MS = 2_000

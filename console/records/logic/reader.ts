@@ -1,6 +1,6 @@
 // This directory holds the DOM-free logic of the records view: search, live tail, filters and formats.
 // This file defines the interface shared by search and live tail.
-import type { Client, ConsumerRecord, PartitionIndex } from '../../../src/client/browser.ts'
+import type { BlockedPartition, Client, ConsumerRecord, PartitionIndex } from '../../../src/client/browser.ts'
 import type { RecordFilter } from './filter.ts'
 
 export interface ReaderOptions {
@@ -26,6 +26,8 @@ export interface ReaderState {
   readonly unread: number
   /** Partitions that could not be read; their records are missing from `rows`. */
   readonly unreachable: readonly PartitionIndex[]
+  /** Partitions whose last records are missing from `rows`, because a transaction is open. */
+  readonly blocked: readonly Pick<BlockedPartition, 'partition' | 'blockedBy'>[]
   readonly error: unknown
 }
 

@@ -1,8 +1,13 @@
 // Searches a topic up to the high watermarks at the start of the search, one page of matches at a time.
-import type { Offset, PartitionIndex, PartitionOffsets } from '../../../src/client/browser.ts'
+import type {
+  ListOffsetsOptions,
+  Offset,
+  PartitionIndex,
+  PartitionOffsets,
+} from '../../../src/client/browser.ts'
 import { resolveStartOffset } from '../../../src/client/cluster/start-position.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
-import { BUFFER_MAX_BYTES, PAGE_ROWS, READ_MAX_BYTES } from './limits.ts'
+import { BUFFER_MAX_BYTES, PAGE_ROWS, READ_MAX_BYTES, TRANSACTION_WAIT_MS } from './limits.ts'
 import type { LogSource } from './partition-cursor.ts'
 import type { Phase, ReaderOptions, ReaderState, RecordReader } from './reader.ts'
 import { estimateMemoryBytes, RowBuffer } from './row-buffer.ts'
@@ -22,6 +27,7 @@ export class Search implements RecordReader {
   #phase: Phase = 'starting'
   #error: unknown = null
   #unreachable: readonly PartitionIndex[] = []
+  #blocked: ReaderState['blocked'] = []
   /** Stays true after `stop()` until the in-flight reads finish. */
   #isBusy = false
 
@@ -40,6 +46,7 @@ export class Search implements RecordReader {
       read: totalOffsets - unread,
       unread,
       unreachable: this.#unreachable,
+      blocked: this.#blocked,
       error: this.#error,
     }
   }
@@ -85,7 +92,7 @@ export class Search implements RecordReader {
   async #open(): Promise<TimeMerge> {
     const { client, topic, filter } = this.#options
     const isBackward = this.#start === 'end'
-    const ranges = [...(await this.#listOffsets())].map(([partition, log]) => ({
+    const ranges = [...(await this.#listSettledOffsets())].map(([partition, log]) => ({
       partition,
       start: Math.max(log.logStartOffset, isBackward ? 0 : resolveStartOffset(this.#start, log)),
       end: log.highWatermark,
@@ -99,13 +106,30 @@ export class Search implements RecordReader {
     return new TimeMerge(ranges, { source, filter, isBackward })
   }
 
+  /** The offsets end at the oldest open transaction, so they are looked up again after a wait for it. */
+  async #listSettledOffsets(): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
+    const { client, topic } = this.#options
+    const logs = await this.#listOffsets()
+    const partitions = [...logs].flatMap(([index, log]) =>
+      log.highWatermark < log.logEndOffset ? index : [],
+    )
+    this.#blocked = []
+    if (partitions.length === 0) return logs
+    const consumer = client.consumer({ topic, partitions, requestTimeoutMs: LEADERS_WAIT_MS })
+    this.#blocked = await consumer
+      .waitForTransactions({ timeoutMs: TRANSACTION_WAIT_MS })
+      .finally(() => consumer.close())
+    return new Map([...logs, ...(await client.admin.listOffsets({ ...this.#offsetQuery(), partitions }))])
+  }
+
+  #offsetQuery(): ListOffsetsOptions {
+    const at = typeof this.#start === 'number' ? 'end' : this.#start
+    return { topic: this.#options.topic, at, timeoutMs: LEADERS_WAIT_MS }
+  }
+
   async #listOffsets(): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets>> {
     const { client, topic, partition } = this.#options
-    const query = {
-      topic,
-      at: typeof this.#start === 'number' ? 'end' : this.#start,
-      timeoutMs: LEADERS_WAIT_MS,
-    } as const
+    const query = this.#offsetQuery()
     try {
       return await client.admin.listOffsets({ ...query, partitions: partition === null ? null : [partition] })
     } catch (error) {

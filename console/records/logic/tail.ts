@@ -1,7 +1,7 @@
 // Live tail: consumes new records and keeps the most recent matches.
 import type { Clock } from '../../../src/base/clock.ts'
 import type { Consumer } from '../../../src/client/browser.ts'
-import { BUFFER_ROWS_MAX, READ_MAX_BYTES } from './limits.ts'
+import { BUFFER_ROWS_MAX, READ_MAX_BYTES, TRANSACTION_WAIT_MS } from './limits.ts'
 import type { Phase, ReaderOptions, ReaderState, RecordReader } from './reader.ts'
 import { copyRecord, RowBuffer } from './row-buffer.ts'
 
@@ -39,6 +39,9 @@ export class Tail implements RecordReader {
       unread: partitions.reduce((sum, { lagRecords }) => sum + (lagRecords ?? 0), 0),
       unreachable: partitions.flatMap((one) =>
         one.failingForMs >= UNREACHABLE_AFTER_MS ? one.partition : [],
+      ),
+      blocked: partitions.filter(
+        ({ blockedBy }) => blockedBy !== null && blockedBy.ageMs >= TRANSACTION_WAIT_MS,
       ),
       error: this.#error,
     }
