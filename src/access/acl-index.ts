@@ -101,6 +101,21 @@ export class AclIndex {
     return principals.some((principal) => this.#aclsByPrincipal.get(principal)?.some(grants))
   }
 
+  /** Whether the ACLs allow the operation on every resource name. It does not depend on which resources exist. */
+  allowsEveryResource(requester: Requester, operation: Operation, resource: AclResource): boolean {
+    const allows = (name: string): boolean => this.allows(requester, operation, resource, name)
+    const isAllowedAt = (acl: Acl): boolean =>
+      acl.resource !== resource || allows(acl.pattern === 'prefixed' ? acl.name + UNMATCHED_SUFFIX : acl.name)
+    // With allow.everyone.if.no.acl.found, the ACL of another principal closes a resource too.
+    const principals = this.#allowsEveryoneIfNoAcl
+      ? [...this.#aclsByPrincipal.keys()]
+      : [...this.#matchingPrincipals(requester.principal), ANY_PRINCIPAL]
+    return (
+      allows(UNMATCHED_SUFFIX) &&
+      principals.every((one) => this.#aclsByPrincipal.get(one)?.every(isAllowedAt) ?? true)
+    )
+  }
+
   /** Whether an ACL denies the operation, as opposed to none allowing it. */
   denies({ principal, host }: Requester, operation: Operation, resource: AclResource, name: string): boolean {
     const masks = this.#startEvaluation(host)

@@ -22,6 +22,22 @@ const allowedOn = (name: string, ...rules: Partial<Acl>[]): string[] =>
   OPERATIONS_BY_RESOURCE.topic.filter((operation) => indexOf(rules).allows(ANN, operation, 'topic', name))
 
 describe('AclIndex', () => {
+  it('random ACLs -> allowsEveryResource agrees with trying every name', () => {
+    const random = seededRandom(1)
+    const pick = <const T>(values: readonly T[]): T => values[random.below(values.length)]!
+    for (let round = 0; round < 1_000; round++) {
+      const acls = Array.from({ length: random.below(4) }, (): Acl => {
+        const name = pick(['*', 'a', 'ab'])
+        const pattern = name === '*' ? 'literal' : pick(['literal', 'prefixed'])
+        const principal = pick(['User:ann', 'User:bob', 'User:*'])
+        return { ...PLAIN, name, pattern, principal, permission: pick(['allow', 'allow', 'deny']) }
+      })
+      const index = new AclIndex(acls, { allowsEveryoneIfNoAcl: pick([false, true]) })
+      const expected = ['a', 'ax', 'ab', 'abx', 'x'].every((name) => index.allows(ANN, 'read', 'topic', name))
+      expect(index.allowsEveryResource(ANN, 'read', 'topic'), JSON.stringify(acls)).toBe(expected)
+    }
+  })
+
   it.each([
     ['read', ['read', 'describe']],
     ['write', ['write', 'describe']],

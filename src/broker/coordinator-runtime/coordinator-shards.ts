@@ -73,6 +73,16 @@ export class CoordinatorShards<S extends Shard> {
     return led.map(([partition]) => partition)
   }
 
+  /** Whether a partition has no leader, or is not loaded here yet, so that no broker can report all of its keys. */
+  get hasUnavailablePartition(): boolean {
+    const partitions = this.#topicImage()?.partitions ?? []
+    return partitions.some(({ partition, leader }) => {
+      const loader = this.#byPartition.get(partition)?.loader
+      if (leader === null) return true
+      return loader === undefined || loader.hasEnded ? this.#isAboutToLoad(partition) : !loader.isLoaded
+    })
+  }
+
   partitionFor(key: string): PartitionIndex {
     return partitionForCoordinatorKey(key, this.#topicImage()?.partitions.length ?? 1)
   }

@@ -44,6 +44,10 @@ export class ShardLoader {
     this.tasks = options.tasks
   }
 
+  get isLoaded(): boolean {
+    return this.#isLoaded
+  }
+
   /** Whether the first attempt is in progress. */
   get isLoading(): boolean {
     return !this.#isLoaded && this.#loadError === null

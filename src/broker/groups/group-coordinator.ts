@@ -133,6 +133,10 @@ export class GroupCoordinator {
           yield group.view(this.#catalog)
   }
 
+  get hasUnavailableGroups(): boolean {
+    return this.#shards.hasUnavailablePartition
+  }
+
   /** This broker's settings, overridden by the configs of the group. */
   settingsFor(groupId: string): GroupSettings {
     const { registry, settings } = this.#options

@@ -1,7 +1,7 @@
 import type { Handler, RouteAuthorizer, Router } from '../../net/router.ts'
 import type { AnyApi } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
-import { describePermissions } from '../../protocol/security/permissions.ts'
+import { describePermissions, LISTED_RESOURCES } from '../../protocol/security/permissions.ts'
 import type { Authorizer } from './authorizer.ts'
 import { NATIVE_POLICIES } from './native-policies.ts'
 import type { HandlerResult } from './native-policy.ts'
@@ -50,6 +50,7 @@ export function permissionsHandler(authorizer: Authorizer): Handler<typeof descr
           permissions.may('create', 'cluster') || permissions.mayOnAnyResource('create', 'topic'),
         topics: body.topics.map((name) => permissions.allowedOperations('topic', name)),
         groups: body.groups.map((name) => permissions.allowedOperations('group', name)),
+        partlyHidden: LISTED_RESOURCES.filter((resource) => !permissions.mayDescribeEvery(resource)),
         deletableThroughCluster: body.topics.filter(
           (name) => permissions.mayDeleteTopic(name) && !permissions.may('delete', 'topic', name),
         ),

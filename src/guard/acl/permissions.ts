@@ -124,13 +124,14 @@ export class Permissions {
   }
 
   /**
-   * Whether the caller may see the topic's partition leaders. For a coordinator's topic, `describe` on the cluster or on any group
-   * or transactional id is enough, because native clients locate coordinators through its leaders.
+   * Whether the caller may see the topic's partition leaders. For a coordinator's topic, `describe` on the cluster or on any group,
+   * transactional id or topic is enough, because native clients locate coordinators through its leaders.
    */
   maySeeLeaders(topic: string): boolean {
     if (this.mayDescribe(topic)) return true
     if (!isCoordinatorTopic(topic)) return false
-    if (topic === TIMERS_TOPIC) return this.may('describe', 'cluster')
+    if (topic === TIMERS_TOPIC)
+      return this.may('describe', 'cluster') || this.mayOnAnyResource('describe', 'topic')
     const coordinated = topic === OFFSETS_TOPIC ? 'group' : 'transactional-id'
     return this.may('describe', 'cluster') || this.mayOnAnyResource('describe', coordinated)
   }
@@ -185,6 +186,15 @@ export class Permissions {
     if (topic === null) return !GENERATED_ID_SUFFIX.test(id)
     const needed = operation === 'describe' ? 'describe' : 'read'
     return !this.may(needed, 'topic', topic) || !this.may(needed, 'group', id)
+  }
+
+  mayDescribeEvery(resource: AclResource): boolean {
+    const { principal, scopes } = this.#request.caller.login
+    const client = { principal, host: this.#request.host }
+    return (
+      scopes === null &&
+      (this.#source.aclsFor(principal)?.allowsEveryResource(client, 'describe', resource) ?? true)
+    )
   }
 
   /** As in Kafka, `create` and `delete` on the cluster cover all topics. Unlike Kafka, a deny ACL on the topic still wins. */

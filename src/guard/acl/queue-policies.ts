@@ -1,3 +1,6 @@
+import { retryTopicName } from '../../model/queues/dead-letter-format.ts'
+import { unfinishedCount } from '../../model/queues/share-state.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../../protocol/queues/queue-admin.ts'
 import { leaveQueue, queueHeartbeat } from '../../protocol/queues/queue-membership.ts'
 import { checkReplay } from '../../protocol/security/check-replay.ts'
@@ -26,6 +29,7 @@ export const QUEUE_POLICIES: readonly Policy[] = [
       body: {
         members: members.map((member) => ({ ...member, topics: member.topics.filter(isVisible) })),
         topics: topics.filter(({ topic }) => isVisible(topic)),
+        ...(hidesRecords(body.groupId, topics, isVisible) && { hidesTopics: true }),
       },
     }
   }),
@@ -41,3 +45,19 @@ export const QUEUE_POLICIES: readonly Policy[] = [
     return serve()
   }),
 ]
+
+/** A monitor often has no ACL for the queue's own retry topics. They add nothing to the totals while they are drained. */
+function hidesRecords(
+  queue: string,
+  topics: ResponseOf<typeof describeQueue>['topics'],
+  isVisible: (topic: string) => boolean,
+): boolean {
+  const retryTopics = new Set(topics.map(({ topic }) => retryTopicName(topic, queue)))
+  return topics.some(({ topic, partitions }) => {
+    const isDrained = partitions.every(
+      ({ status, undeliveredCount }) =>
+        undeliveredCount === 0 && (status === null || unfinishedCount(status) === 0),
+    )
+    return !isVisible(topic) && !(retryTopics.has(topic) && isDrained)
+  })
+}

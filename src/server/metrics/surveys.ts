@@ -10,7 +10,7 @@ import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { nonObserverReplicas, type TopicImage } from '../../metadata/cluster-image.ts'
 import { minIsrLookup } from '../../metadata/eligible-replicas.ts'
-import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
+import { isIncludedInLag, largestLag, readsHiddenTopic, sumOfLags } from '../../model/group-lag.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import {
@@ -25,6 +25,7 @@ import { surveyTraffic } from '../../protocol/surveys/traffic.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import { measureGroupLag } from './group-survey.ts'
 import { countWhere, hostedPartitions, isUnderReplicated } from './hosted-partitions.ts'
+import { measureQueues, type QueueReport } from './queue-survey.ts'
 import { TrafficSampler, totalTraffic } from './traffic-sampler.ts'
 
 export interface StatsSource {
@@ -51,18 +52,44 @@ export function addStatsHandlers(router: AuthorizingRouter, node: StatsSource): 
     return { body: { metadataOffset, topics: isKnown ? null : [...topics.values()].map(topicHealth) } }
   })
   router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logStats(broker, body) } }))
-  // Concurrent requests share one consumer lag measurement.
-  let lags: Promise<GroupLagsResponse> | null = null
-  router.handle(surveyLags, async (_call, permissions) => {
-    // Totals cannot be filtered afterwards, so only what the caller may describe is summed.
-    if (permissions !== UNRESTRICTED)
-      return { body: await groupLags(broker, visibleGroups(broker.groups.groupViews(), permissions)) }
-    lags ??= groupLags(broker, broker.groups.groupViews()).finally(() => {
-      lags = null
-    })
-    return { body: await lags }
+  const allGroupLags = sharedWhileRunning(() => groupLags(broker, broker.groups.groupViews()))
+  const allQueues = sharedWhileRunning(() => measureQueues(broker))
+  router.handle(surveyLags, async ({ body }, permissions) => {
+    const [lags, report] = await Promise.all([
+      // Totals cannot be filtered afterwards, so only what the caller may describe is summed.
+      permissions === UNRESTRICTED
+        ? allGroupLags()
+        : groupLags(broker, visibleGroups(broker.groups.groupViews(), permissions)),
+      body.withQueues === true ? allQueues() : null,
+    ])
+    if (report === null) return { body: lags }
+    const isTruncated = lags.isTruncated || report.isTruncated
+    return { body: { ...lags, isTruncated, queues: visibleQueueLags(report, permissions) } }
   })
   return traffic
+}
+
+/** Makes concurrent requests share one measurement. */
+function sharedWhileRunning<T>(measure: () => Promise<T>): () => Promise<T> {
+  let running: Promise<T> | null = null
+  return () =>
+    (running ??= measure().finally(() => {
+      running = null
+    }))
+}
+
+function visibleQueueLags({ queues }: QueueReport, permissions: Permissions): GroupLagsResponse['queues'] {
+  return queues
+    .filter(
+      ({ group, topic }) => permissions.may('describe', 'group', group) && permissions.mayDescribe(topic),
+    )
+    .map(({ group, topic, members, waiting, active, backoff, archiving, oldestSeconds }) => ({
+      groupId: group,
+      topic,
+      members,
+      lag: sumOfLags([waiting, active, backoff, archiving]),
+      lagMs: oldestSeconds === null ? null : Math.round(oldestSeconds * 1_000),
+    }))
 }
 
 function brokerStats({
@@ -157,7 +184,10 @@ async function logStats(
 }
 
 /** Keeps the groups, and the topics in them, that the client may describe. */
-function* visibleGroups(views: Iterable<GroupView>, permissions: Permissions): Iterable<GroupView> {
+function* visibleGroups(
+  views: Iterable<GroupView>,
+  permissions: Permissions,
+): Iterable<GroupView & { readonly hidesTopics: boolean }> {
   const isVisible = (topic: string): boolean => permissions.mayDescribe(topic)
   for (const view of views) {
     if (!permissions.may('describe', 'group', view.groupId)) continue
@@ -166,14 +196,20 @@ function* visibleGroups(views: Iterable<GroupView>, permissions: Permissions): I
       topics: member.topics.filter(isVisible),
       assignment: member.assignment.filter(({ topic }) => isVisible(topic)),
     }))
-    yield { ...view, members, positions: view.positions.filter(({ topic }) => isVisible(topic)) }
+    yield {
+      ...view,
+      members,
+      positions: view.positions.filter(({ topic }) => isVisible(topic)),
+      hidesTopics: readsHiddenTopic(view, isVisible),
+    }
   }
 }
 
 async function groupLags(broker: BrokerNode, views: Iterable<GroupView>): Promise<GroupLagsResponse> {
+  const { hasUnavailableGroups } = broker.groups
   const report = await measureGroupLag(broker, views)
   const groups = report.groups.map((description): GroupLagsResponse['groups'][number] => {
-    const { group: groupId, kind, state, members, verdict } = description
+    const { group: groupId, kind, state, members, verdict, hidesTopics } = description
     return {
       groupId,
       kind,
@@ -182,10 +218,16 @@ async function groupLags(broker: BrokerNode, views: Iterable<GroupView>): Promis
       verdict: verdict === 'falling behind' ? 'catching up' : verdict,
       topics: lagsByTopic(broker, description),
       isFallingBehind: verdict === 'falling behind',
+      ...(hidesTopics && { hidesTopics }),
     }
   })
   const positions = report.groups.reduce((sum, { partitions }) => sum + partitions.length, 0)
-  return { groups, positions, isTruncated: report.isTruncated }
+  return {
+    groups,
+    positions,
+    isTruncated: report.isTruncated,
+    ...(hasUnavailableGroups && { hasUnavailableGroups }),
+  }
 }
 
 function lagsByTopic(

@@ -46,6 +46,12 @@ describe('lists without a response of every broker', () => {
     expect(topicTable([topic('a', [1], [2])], sizes).note).toBeNull()
   })
 
+  it('a tiered topic -> its size in the object store too', () => {
+    const logs = [{ topic: 'a', partitions: 1, bytes: 1024, remoteBytes: 4096 }]
+    const { text } = topicTable([topic('a', [1], [2])], { responses: [{ logs }, { logs }], gaps: [] })
+    expect(text).toMatch(/SIZE +REMOTE-SIZE\na .* 2.0 KiB +8.0 KiB\n/)
+  })
+
   it('groups -> an unknown lag is not 0', async () => {
     const listing = { kind: 'classic', state: 'stable', members: 1 } as const
     const group = (groupId: string, ...lags: (number | null)[]): GroupLagSummary['groups'][number] => ({

@@ -74,6 +74,7 @@ describe('a native client under rules', () => {
         isAuthorizerOn: true,
         cluster: [],
         mayCreateTopics: false,
+        partlyHidden: ['topic', 'group', 'transactional-id'],
         topics: new Map([
           [topic, ['read', 'describe']],
           ['other', []],

@@ -1,0 +1,61 @@
+// The figures that predate queues and transactions must count jobs, and must not count markers.
+import { expect, it } from 'vitest'
+import { countRecords } from '../../../src/broker/fetch/partition-data.ts'
+import { buildMarker } from '../../../src/record/transaction-marker.ts'
+import { holdTransaction } from '../../client/admin/held-transaction.ts'
+import type { Stage } from '../../client/group/stage.ts'
+import { refund, textTopic, valuesOf, withTransactions } from '../../client/transactions/stage.ts'
+import { batchOf, cpu, record } from '../../record/batches.ts'
+
+async function commitThree({ client }: Stage): Promise<void> {
+  for (const value of ['a', 'b', 'c']) await client.transaction((tx) => tx.send(refund(value)))
+  await client.consumer({ topic: 'refunds' }).waitForTransactions()
+}
+
+it.each<[string, (stage: Stage) => Promise<unknown>]>([
+  ['a consumer', ({ client }) => valuesOf(client)],
+  ['a queue', ({ client }) => textTopic(client, 'refunds').work('jobs', () => {}, { limit: 3 }).done],
+])('traffic: %s reads three transactions -> three records in and out', (_reader, read) =>
+  withTransactions({ partitions: 1 }, async (stage) => {
+    await commitThree(stage)
+    await read(stage)
+    const brokers = await stage.client.admin.surveys.traffic('refunds')
+    const sending = brokers.filter(({ answer }) => answer!.bytesOut > 0)
+    expect(sending).toMatchObject([{ answer: { recordsIn: 3, recordsOut: 3 } }])
+  })(),
+)
+
+it.each([
+  ['beginning', 4],
+  ['end', 1],
+] as const)('a reset to the %s: three committed records and an open one -> %i are left', (to, left) =>
+  withTransactions({ partitions: 1 }, async (stage) => {
+    const { groups, queues } = stage.client.admin
+    await commitThree(stage)
+    const commit = await holdTransaction(stage.client, 'held', [refund('open')])
+    expect(await groups.reset({ group: 'g', topics: ['refunds'], to })).toMatchObject([{ lag: left }])
+    expect(await queues.reset({ queue: 'q', topics: ['refunds'], to })).toMatchObject([{ waiting: left }])
+    await commit()
+  })(),
+)
+
+it('traffic: a marker, as Kafka consumers get it -> is no record', () => {
+  const marker = buildMarker({ producerId: 1, producerEpoch: 0, commit: true, coordinatorEpoch: 0 }, 0, cpu)
+  expect(countRecords([batchOf([record('a')]), marker])).toBe(1)
+})
+
+it(
+  'the survey of lags: the only coordinator is down -> says that groups are missing',
+  withTransactions(
+    { brokers: 3, settings: { 'offsets.topic.replication.factor': 1 } },
+    async ({ client: { admin } }, sim) => {
+      const flags = async (): Promise<unknown[]> =>
+        (await admin.surveys.lags()).flatMap(({ answer }) => answer?.hasUnavailableGroups ?? [])
+      await admin.groups.reset({ group: 'g', topics: ['refunds'], to: 'end' })
+      expect(await flags()).toEqual([])
+      sim.cluster.kill((await admin.groups.describe('g')).coordinator)
+      await sim.sleep(30_000)
+      expect(await flags()).toEqual([true, true])
+    },
+  ),
+)
