@@ -267,6 +267,7 @@ export class RaftNode {
     const raft = this.#advanceTimeTo(nowMs)
     assert(token.term <= raft.term, `raft: term ${token.term} cannot be durable before it began`)
     if (token.term < raft.term) return
+    const wasVoting = raft.votedFor !== null && !raft.hardStateIsDurable
     raft.durableHardState = { term: token.term, votedFor: token.votedFor }
     raft.log.persistedTo({ index: token.lastIndex, term: token.lastTerm })
     if (this.role === 'leader') {
@@ -276,6 +277,7 @@ export class RaftNode {
       raft.resetElectionTimer()
       recordVote(raft, { voter: raft.id, granted: true })
     }
+    if (wasVoting && raft.leader === null) raft.waitForSlowVotes()
   }
 
   /**

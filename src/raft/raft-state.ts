@@ -37,6 +37,9 @@ interface LeaderTransfer {
   timeoutNowSent: boolean
 }
 
+/** Bounds the delay of an election after a disk was stuck once. */
+const SLOW_VOTE_WAIT_MAX_MS = 20_000
+
 export type RoleState =
   | { readonly role: 'follower' }
   | {
@@ -103,6 +106,7 @@ export class RaftState {
   #writtenHardState: HardState
   #messages: Message[] = []
   #messagesAfterPersist: Message[] = []
+  #hardStateTakenAtMs = 0
 
   constructor(options: RaftStateOptions) {
     this.id = options.id
@@ -179,6 +183,18 @@ export class RaftState {
   }
 
   /**
+   * Call when the own vote has become durable. If that took long, the votes of the others probably do too, and a campaign before
+   * they arrive would start another term without a winner.
+   */
+  waitForSlowVotes(): void {
+    const writeMs = this.nowMs - this.#hardStateTakenAtMs
+    if (writeMs < this.config.electionTimeoutMs / 2) return
+    this.resetElectionTimer()
+    // A voter may have to finish another write first.
+    this.electionDueMs += Math.min(2 * writeMs, SLOW_VOTE_WAIT_MAX_MS)
+  }
+
+  /**
    * Shortens the election timer just after a connection event suggested that there is no leader. A campaign can then fail merely
    * because other voters notice the loss milliseconds later or campaign simultaneously, so it is worth retrying soon.
    */
@@ -223,6 +239,7 @@ export class RaftState {
     const { term, votedFor } = this
     if (this.#writtenHardState.term === term && this.#writtenHardState.votedFor === votedFor) return null
     this.#writtenHardState = { term, votedFor }
+    this.#hardStateTakenAtMs = this.nowMs
     return this.#writtenHardState
   }
 }

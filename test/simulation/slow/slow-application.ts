@@ -6,6 +6,7 @@ import type { SimulatedClient } from '../../../src/testing/simulation/simulated-
 import type { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import { sleep } from '../run/operator.ts'
 import { APPLICATION_HOST } from './slowness.ts'
+import { describeError } from '../run/simulation-run.ts'
 
 export const PARTITIONS = 2
 const POLL_MS = 1_000
@@ -36,7 +37,7 @@ export class SlowApplication {
         return await call()
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
-        this.#report(`${step}, after ${error.code}: ${error.message}`)
+        this.#report(`${step}, after ${error.code}: ${describeError(error)}`)
         await this.pause()
       }
     }
