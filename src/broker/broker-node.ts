@@ -145,6 +145,7 @@ export class BrokerNode {
       connectPeer,
       connectVia,
       knownControllers: voters,
+      roundTripTimeoutMs: options.settings.roundTripTimeoutMs,
     })
     this.#controllerChannel = controllerChannel
 
@@ -163,6 +164,7 @@ export class BrokerNode {
       isDiskFull: () => this.#isDiskFull,
     })
     this.#peerProber = new PeerProber({
+      timeoutMs: options.settings.roundTripTimeoutMs,
       tasks,
       log,
       peers,

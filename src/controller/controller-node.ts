@@ -94,6 +94,7 @@ export class ControllerNode {
       voters,
       directory,
       metadataPath,
+      electionTimeoutMs: options.settings.electionTimeoutMs,
       connectPeer: options.connectPeer,
       createHardState: () => this.#hardStateFile.createIfAbsent(),
     })

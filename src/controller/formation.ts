@@ -7,13 +7,13 @@ import { toBase64Url } from '../base/bytes.ts'
 import { sameMembers } from '../metadata/partition-change.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
+import { ROUND_TRIP_TIMEOUT_MS } from '../model/limits.ts'
 import { backoffMs } from '../net/backoff.ts'
 import type { ResponseOf } from '../protocol/api.ts'
 import { quorumProbe } from '../protocol/quorum.ts'
 import type { ConnectPeer, ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
 import { type Formation, FormationFile, type QuorumMembership } from './formation-file.ts'
 
-const VOTER_DISCOVERY_TIMEOUT_MS = 1_000
 /** Maximum backoff between polls of the other voters, and thus the bootstrap delay after the last node has started. */
 const BACKOFF_MAX_MS = 500
 const WARNING_INTERVAL_MS = 10_000
@@ -34,6 +34,7 @@ export interface FormationOptions {
   /** The configured voters, including this node. */
   readonly voters: readonly NodeId[]
   readonly directory: Omit<ControllerDirectory, 'openMetadataLog' | 'raiseMetadataVersion'>
+  readonly electionTimeoutMs: number
   readonly metadataPath: string
   readonly connectPeer: ConnectPeer
   /** Creates the initial hard state (term 0, no vote) if there is none. */
@@ -132,7 +133,7 @@ export class ClusterFormation {
       const connection = await connectPeer(nodeId)
       const request = { directoryId: directory.directoryId, voters }
       const { body } = await connection.request(quorumProbe, request, {
-        timeoutMs: VOTER_DISCOVERY_TIMEOUT_MS,
+        timeoutMs: Math.max(ROUND_TRIP_TIMEOUT_MS, this.#options.electionTimeoutMs),
       })
       return { nodeId, ...body }
     } catch (thrown) {

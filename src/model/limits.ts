@@ -27,6 +27,8 @@ export const REQUESTS_IN_FLIGHT_MAX = 1024
 export const OUTPUT_BUFFER_MAX_BYTES = 64 * 1024 * 1024
 /** Time for a new connection to complete the handshake and authenticate. */
 export const HELLO_TIMEOUT_MS = 5_000
+/** How long a node waits for another's response that needs no write. A longer election timeout replaces it, for slow links. */
+export const ROUND_TRIP_TIMEOUT_MS = 1_000
 /** Length of a bearer token. Identity providers stay below the 16 KiB of an HTTP header. */
 export const LOGIN_TOKEN_MAX_CHARACTERS = 32_000
 /** Scopes in a cluster-issued token; every request made with the token scans them. */
@@ -341,6 +343,8 @@ export const SHARE_DEAD_LETTER_RANGES_MAX = 1_000
 export const SHARE_FETCHES_PER_SESSION_MAX = 8
 /** How long a share fetch may be parked. */
 export const SHARE_FETCH_WAIT_MAX_MS = 30_000
+/** How much longer it may wait for a slow lease, which can take several commits of the coordinator. */
+export const SHARE_FETCH_EXTRA_WAIT_MAX_MS = 60_000
 
 /** The longest delay of a timer: a year, even a leap year. It also catches due times in microseconds. */
 export const TIMER_DELAY_MAX_MS = 366 * 24 * 3_600_000

@@ -45,7 +45,7 @@ import { makeSecurityServices } from './node-guard.ts'
 import { openHistoryGate } from './node-history.ts'
 import { PeerConnections } from './peer-connections.ts'
 import { addProblemSurvey } from './problems/problem-survey.ts'
-import { brokerSettings, storageSettings } from './role-settings.ts'
+import { brokerSettings, roundTripTimeoutMs, storageSettings } from './role-settings.ts'
 import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
 import { metricsWithAccessControl } from './security/metrics-access.ts'
 import { type PeerAddress, parseOrigins } from './setting-readers.ts'
@@ -333,6 +333,7 @@ async function assembleNodeComponents(
   if (!isSingleNode) warnOfGuessedUrls(log, native)
   const voters = config.peers ?? [{ nodeId: identity.nodeId, url }]
   const peers = new PeerConnections({
+    connectTimeoutMs: 2 * roundTripTimeoutMs(new CurrentSettings(config)),
     environment,
     router,
     ...identity,

@@ -11,8 +11,6 @@ import type { Channel, Transport } from '../net/transport.ts'
 import { openRelay } from '../protocol/relay.ts'
 import type { Environment } from './node-environment.ts'
 
-const CONNECT_TIMEOUT_MS = 2_000
-
 type Dial = (signal: AbortSignal) => Promise<Connection>
 
 export interface PeerConnectionsOptions {
@@ -21,6 +19,7 @@ export interface PeerConnectionsOptions {
   readonly nodeId: NodeId
   readonly incarnationId: string
   readonly secret: Uint8Array
+  readonly connectTimeoutMs: number
   readonly software: string
   readonly clusterId: () => ClusterId | null
   readonly history?: HistoryGate
@@ -123,7 +122,7 @@ export class PeerConnections {
       software,
       clusterId: this.#options.clusterId(),
       asPeer: { nodeId, incarnationId, expectedNodeId, secret, mac, random, history },
-      timeoutMs: CONNECT_TIMEOUT_MS,
+      timeoutMs: this.#options.connectTimeoutMs,
     })
     return connection
   }
@@ -142,7 +141,7 @@ export class PeerConnections {
       throw new VltavaError('UNSUPPORTED_VERSION', `Node ${nodeId} runs a release without relays.`)
     const { signal } = this.#closeAbortController
     return await this.#options.environment.transport.connect(url, {
-      timeoutMs: CONNECT_TIMEOUT_MS,
+      timeoutMs: this.#options.connectTimeoutMs,
       isPeer: true,
       signal,
     })

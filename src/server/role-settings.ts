@@ -2,21 +2,26 @@ import type { BrokerSettings } from '../broker/common/broker-environment.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { storeSettings } from '../metadata/settings/remote-storage-settings.ts'
 import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
+import { ROUND_TRIP_TIMEOUT_MS } from '../model/limits.ts'
 import { budgetBytes } from '../model/memory-budgets.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../storage/log-directory.ts'
-
-/** After this timeout, a broker tries another controller. */
-const CONTROLLER_REQUEST_TIMEOUT_MS = 2_000
 
 /** A broker heartbeat times out after at most the session timeout divided by this. */
 const HEARTBEATS_PER_SESSION = 4
 
+export function roundTripTimeoutMs(current: CurrentSettings): number {
+  return Math.max(ROUND_TRIP_TIMEOUT_MS, current.value('controller.quorum.election.timeout.ms'))
+}
+
 export function brokerSettings(current: CurrentSettings): BrokerSettings {
   const heartbeatShareMs = Math.floor(current.value('broker.session.timeout.ms') / HEARTBEATS_PER_SESSION)
+  // After this timeout, a broker tries another controller.
+  const controllerRequestTimeoutMs = 2 * roundTripTimeoutMs(current)
   // Mutate the settings object: a copy would not see dynamic config changes.
   return Object.assign(current.forComponent('broker'), {
-    controllerRequestTimeoutMs: CONTROLLER_REQUEST_TIMEOUT_MS,
-    heartbeatTimeoutMs: Math.min(CONTROLLER_REQUEST_TIMEOUT_MS, Math.max(1, heartbeatShareMs)),
+    controllerRequestTimeoutMs,
+    roundTripTimeoutMs: roundTripTimeoutMs(current),
+    heartbeatTimeoutMs: Math.min(controllerRequestTimeoutMs, Math.max(1, heartbeatShareMs)),
     responsesMaxBytes: current.forComponent('fetch').responsesMaxBytes,
     autoCreatesTopics: current.get('auto.create.topics.enable').value === 'true',
     topicDefaults: current.staticTopicDefaults(),

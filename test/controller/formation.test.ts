@@ -324,6 +324,7 @@ function formationBeside(
   const clock = new ManualClock()
   const voters = [1, ...answers.keys()]
   const formation = new ClusterFormation({
+    electionTimeoutMs: 1_000,
     environment: {
       clock,
       log,

@@ -24,6 +24,7 @@ async function threeNodes() {
     const secret = SECRET.slice()
     const environment = { clock, transport, mac, log: node.log, random: seededRandom(nodeId) }
     const peers = new PeerConnections({
+      connectTimeoutMs: 2_000,
       environment: environment as unknown as Environment,
       router: node.router,
       nodeId,

@@ -13,7 +13,6 @@ import { findController } from '../../protocol/quorum.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
 import { type ConnectViaRelay, ControllerRelay, type ControllerRoute } from './controller-relay.ts'
 
-const DISCOVERY_TIMEOUT_MS = 1_000
 /** The pause between discovery rounds while no voter knows a leader. An election takes a few hundred milliseconds. */
 const DISCOVERY_PAUSE_MS = 50
 /**
@@ -21,8 +20,6 @@ const DISCOVERY_PAUSE_MS = 50
  * still open within broker.disconnect.grace.ms.
  */
 const DELAY_BEFORE_RELAYING_MS = 100
-/** If a relayed connection takes this long to open, discovery restarts: a new controller may have been elected. */
-const RELAY_CONNECT_TIMEOUT_MS = 500
 const RELAYED_CONNECTION_ADVICE =
   'check the network between this broker and the controller; it returns to the direct link by itself'
 
@@ -41,6 +38,7 @@ export interface ControllerChannelOptions {
   readonly environment: BrokerEnvironment
   readonly connectPeer: ConnectPeer
   readonly connectVia: ConnectViaRelay
+  readonly roundTripTimeoutMs: number
   /** All known controllers. This node comes first if it is one, because its own response needs no network. */
   readonly knownControllers: () => readonly ControllerAddress[]
 }
@@ -79,6 +77,7 @@ export function knownControllers(
 
 /** Sends requests to the active controller, directly or through another voter, and finds the new one when it changes. */
 export class ControllerChannel {
+  readonly roundTripTimeoutMs: number
   readonly #environment: BrokerEnvironment
   readonly #connectPeer: ConnectPeer
   readonly #knownControllers: ControllerChannelOptions['knownControllers']
@@ -97,6 +96,7 @@ export class ControllerChannel {
   readonly #voterErrors = new Map<NodeId, string>()
 
   constructor(options: ControllerChannelOptions) {
+    this.roundTripTimeoutMs = options.roundTripTimeoutMs
     this.#environment = options.environment
     this.#commitTimeout = new AdaptiveTimeout(options.environment.clock)
     this.#connectPeer = options.connectPeer
@@ -261,7 +261,7 @@ export class ControllerChannel {
   async #queryVoter({ nodeId, url }: ControllerAddress): Promise<DiscoveryResponse | null> {
     try {
       const connection = await this.#connectPeer(nodeId, url)
-      const { body } = await connection.request(findController, {}, { timeoutMs: DISCOVERY_TIMEOUT_MS })
+      const { body } = await connection.request(findController, {}, { timeoutMs: this.roundTripTimeoutMs })
       this.#voterErrors.delete(nodeId)
       return body
     } catch (thrown) {
@@ -314,7 +314,7 @@ export class ControllerChannel {
       if (chosen.route === 'undecided') chosen.route = route ?? 'direct'
     })
     const decided = direct.then(() => (chosen.route === 'undecided' ? relayed : undefined))
-    await settledWithin(clock, [Promise.race([relayed, decided])], RELAY_CONNECT_TIMEOUT_MS)
+    await settledWithin(clock, [Promise.race([relayed, decided])], this.roundTripTimeoutMs / 2)
     return chosen.route
   }
 

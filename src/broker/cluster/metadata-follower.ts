@@ -16,8 +16,6 @@ import { downloadSnapshot } from './snapshot-fetch.ts'
 const FETCH_WAIT_MS = 1_000
 const FETCH_MAX_BYTES = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 50
-/** The image counts as stale after this long without a fetch response: one FETCH_WAIT_MS, plus two for an election. */
-const METADATA_STALE_AFTER_MS = 3 * FETCH_WAIT_MS
 
 export interface MetadataFollowerOptions {
   readonly environment: BrokerEnvironment
@@ -53,7 +51,10 @@ export class MetadataFollower {
 
   /** Whether no active controller has confirmed the image recently: the quorum is lost or unreachable. */
   get isStale(): boolean {
-    return this.#options.environment.clock.monotonicMs() - this.#imageConfirmedAtMs > METADATA_STALE_AFTER_MS
+    const { environment, controllerChannel } = this.#options
+    // One fetch, and the time of an election.
+    const staleAfterMs = FETCH_WAIT_MS + 2 * controllerChannel.roundTripTimeoutMs
+    return environment.clock.monotonicMs() - this.#imageConfirmedAtMs > staleAfterMs
   }
 
   /** Without a controller it retries forever and keeps the current image. */
@@ -78,7 +79,7 @@ export class MetadataFollower {
     try {
       const request = { fromOffset, maxWaitMs: FETCH_WAIT_MS, maxBytes: FETCH_MAX_BYTES }
       const response = await controllerChannel.request(fetchMetadata, request, {
-        timeoutMs: FETCH_WAIT_MS * 2,
+        timeoutMs: FETCH_WAIT_MS + controllerChannel.roundTripTimeoutMs,
       })
       this.#imageConfirmedAtMs = environment.clock.monotonicMs()
       if (response.snapshot === null) return { kind: 'entries', entries: response.entries }

@@ -6,8 +6,6 @@ import type { NodeId } from '../../model/ids.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
 import type { Peers } from './peers.ts'
 
-/** The time limit of a probe: connect, handshake and response together. */
-const PROBE_TIMEOUT_MS = 1_000
 const PROBE_PAUSE_MS = 1_000
 
 /** The errors which mean that the peer did not respond. Any other error came from the peer, which is therefore reachable. */
@@ -18,6 +16,8 @@ const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([
 ])
 
 export interface PeerProberOptions {
+  /** The time limit of a probe: connect, handshake and response together. */
+  readonly timeoutMs: number
   readonly tasks: TaskScope
   readonly log: Log
   readonly peers: Pick<Peers, 'toBroker'>
@@ -75,13 +75,13 @@ export class PeerProber {
       log.info('broker-reachable', { brokerId: nodeId })
     } else {
       this.#unreachablePeers.add(nodeId)
-      log.warn('broker-unreachable', { brokerId: nodeId, waitedMs: PROBE_TIMEOUT_MS })
+      log.warn('broker-unreachable', { brokerId: nodeId, waitedMs: this.#options.timeoutMs })
     }
     onReachabilityChanged()
   }
 
   async #probe(nodeId: NodeId): Promise<boolean> {
-    const timeout = { timeoutMs: PROBE_TIMEOUT_MS }
+    const timeout = { timeoutMs: this.#options.timeoutMs }
     try {
       await this.#options.peers.toBroker(nodeId, describeReplicas, { partitions: [] }, timeout)
       return true

@@ -34,6 +34,8 @@ export interface BrokerEnvironment {
 /** The settings from node-settings.ts, plus derived ones. Some are dynamic, so read them at each use. */
 export interface BrokerSettings extends ComponentSettings<'broker'> {
   readonly controllerRequestTimeoutMs: number
+  /** For a response of another node that needs no write. */
+  readonly roundTripTimeoutMs: number
   /** Well below the session timeout, so that a broker can retry with a new controller before its session expires. */
   readonly heartbeatTimeoutMs: number
   /** `queued.max.response.bytes`, or a default derived from the memory limit. */

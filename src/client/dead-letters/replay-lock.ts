@@ -13,6 +13,7 @@ import { type Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
+import { transactionStep } from '../transactions/timeout-stretcher.ts'
 
 const INSTANCE_ID = 'replay'
 /** How long `release` tries to leave the group. Failing that, the coordinator removes the member by itself. */
@@ -82,13 +83,16 @@ export class ReplayLock {
   }
 
   async #runHeartbeatLoop(): Promise<void> {
-    const call = new Call(this.#context)
+    let assigning: Call | null = null
     while (!this.#sleeper.isStopped) {
-      const response = await call.renewed().exchange(this.#coordinator, (attempt) => this.#heartbeat(attempt))
+      const response = await transactionStep(this.#context).exchange(this.#coordinator, (attempt) =>
+        this.#heartbeat(attempt),
+      )
+      assigning ??= transactionStep(this.#context)
       this.#lastHeartbeat = response
       const isAssigned = (response.assignment[0]?.partitions.length ?? 0) >= this.#topic.partitions.length
       if (isAssigned) this.#acquired.resolve()
-      else if (response.missingTopics.length > 0 || call.isExpired) {
+      else if (response.missingTopics.length > 0 || assigning.isExpired) {
         const detail = `Group "${this.#groupId}" did not get the partitions of "${this.#topic.name}". The topic must exist, and only replays may use that group.`
         throw new VltavaError('STALE_MEMBER_EPOCH', detail)
       }

@@ -275,7 +275,7 @@ export const NODE_SETTINGS = {
   'controller.quorum.election.timeout.ms': readOnlySetting(
     'controller.electionTimeoutMs',
     { unit: 'ms', fallback: 1_000, min: 50, max: 60_000 },
-    'A controller starts an election if it hears from no leader for between one and two times this timeout.',
+    'A controller starts an election if it hears from no leader for between one and two times this timeout. Above 1 s, it also lengthens the waits of any node for its peers.',
   ),
   'controller.quorum.heartbeat.interval.ms': readOnlySetting(
     'controller.quorumHeartbeatIntervalMs',

@@ -68,6 +68,7 @@ function lifecycleAt(
     settings: settings as BrokerSettings,
     identity: { nodeId: 4, incarnationId: incarnation(4), url: 'ws://broker-4:1', rack: null },
     controllerChannel: new ControllerChannel({
+      roundTripTimeoutMs: 1_000,
       environment,
       connectPeer: (nodeId) => controllers.connect(nodeId),
       connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),

@@ -37,6 +37,7 @@ describe('whom a broker asks for the active controller', () => {
   it('no controller leads -> the voters must run, not all nodes that were asked', async () => {
     const clock = new ManualClock()
     const link = new ControllerChannel({
+      roundTripTimeoutMs: 1_000,
       environment: { clock } as unknown as BrokerEnvironment,
       connectPeer: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
       connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),

@@ -20,6 +20,7 @@ function survey() {
   let changes = 0
   const answering = { request: () => Promise.resolve({ body: {} }) } as unknown as Connection
   const asked = new PeerProber({
+    timeoutMs: 1_000,
     tasks: new TaskScope({ clock, process: new MemoryProcess() }),
     log,
     peers: new Peers({

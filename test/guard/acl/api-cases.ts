@@ -28,7 +28,7 @@ function queueCases(topicId: string): readonly Case[] {
   const needs = ['read group', 'read topic'] as const
   const member = { groupId, memberId: 'm' }
   const range = { topicId, partition: 0, lockId: 0, firstOffset: 0, lastOffset: 0 }
-  const limits = { maxRecords: 0, maxBytes: 1, maxWaitMs: 0 }
+  const limits = { maxRecords: 0, maxBytes: 1, maxWaitMs: 0, extraWaitMs: 0 }
   return [
     ['share-fetch', needs, { ...member, ...limits, topics: [{ topicId, partitions: [0] }] }],
     [

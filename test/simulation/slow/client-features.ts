@@ -49,21 +49,22 @@ export async function group(app: SlowApplication): Promise<void> {
   )
 }
 
-/** Resolves when the worker's acknowledgements of all jobs are confirmed. */
 export async function queue(app: SlowApplication): Promise<void> {
-  const accepted = new Set<string>()
-  const worker = app.topic.work(app.name, () => {}, {
-    deadLetter: false,
-    concurrency: 10,
-    onAcknowledged: ({ partition, offset, outcome }) => {
-      if (outcome === 'confirmed') accepted.add(`${partition}/${offset}`)
-    },
-  })
+  const { topic, name, client } = app
+  const done = new Set<string>()
+  const worker = topic.work(name, ({ value }) => done.add(value), { deadLetter: false, concurrency: 10 })
   await whileRunning(app, worker, async () => {
-    for (const round of [1, 2]) {
-      await app.send(`job-${round}`)
-      await app.until(`accepts round ${round}`, () => accepted.size >= round * PARTITIONS)
+    for (const round of ['first', 'second']) {
+      const jobs = await app.send(round)
+      await app.until(`runs ${jobs}`, () => jobs.every((job) => done.has(job)))
     }
+    await app.until('finishes the jobs', async () => {
+      const { topics } = await client.admin.queues.describe(name)
+      return (
+        topics.flatMap(({ partitions }) => partitions).filter(({ startOffset }) => (startOffset ?? 0) >= 2)
+          .length === PARTITIONS
+      )
+    })
   })
 }
 

@@ -1,12 +1,12 @@
-// One user of a slow cluster. It has default options and repeats a call that fails, so only work that never ends is a violation.
+// One user of a slow cluster. It has the default request timeouts and repeats a call that fails, so only work that never ends is a violation.
 import type { Client } from '../../../src/client/client.ts'
 import { text } from '../../../src/client/node.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import { sleep } from '../run/operator.ts'
-import { APPLICATION_HOST } from './slowness.ts'
 import { describeError } from '../run/simulation-run.ts'
+import { APPLICATION_HOST } from './slowness.ts'
 
 export const PARTITIONS = 2
 const POLL_MS = 1_000
@@ -22,7 +22,10 @@ export class SlowApplication {
   readonly #clock: SimulatedClient['clock']
 
   constructor(world: SimulationEnvironment, name: string) {
-    const { client, clock } = world.cluster.client({ name: APPLICATION_HOST })
+    const { client, clock } = world.cluster.client({
+      name: APPLICATION_HOST,
+      options: { connectTimeoutMs: 15_000 },
+    })
     this.world = world
     this.client = client
     this.name = name

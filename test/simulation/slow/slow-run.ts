@@ -26,7 +26,10 @@ const HEALTHY = {
   faultLastsMs: 0,
 }
 
-function settingsOf({ features, hasJournal }: SlowPlan): Record<string, string | number> {
+/** As docs/operations/failures.md advises. With the defaults, a node at this distance counts as dead. */
+const DISTANT_NODES = { 'controller.quorum.election.timeout.ms': 5_000, 'broker.session.timeout.ms': 20_000 }
+
+function settingsOf({ features, hasJournal, slowness }: SlowPlan): Record<string, string | number> {
   return {
     'offsets.topic.num.partitions': 1,
     'transaction.state.log.num.partitions': 1,
@@ -36,6 +39,7 @@ function settingsOf({ features, hasJournal }: SlowPlan): Record<string, string |
     'controller.quorum.heartbeat.interval.ms': 450,
     'broker.heartbeat.interval.ms': 1_000,
     'replica.fetch.wait.max.ms': 2_000,
+    ...(slowness.linkMs > 250 ? DISTANT_NODES : {}),
     'log.retention.check.interval.ms': 10_000,
     ...(features.includes('tiering') || features.includes('backup')
       ? { 'remote.storage.url': STORE_URL }

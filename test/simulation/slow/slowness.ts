@@ -28,7 +28,7 @@ export function randomSlowness(random: Random, nodes: number): Slowness {
   return {
     nodeIds: shuffled(random, all).slice(0, count),
     syncMs: randomElement(random, [1_200, 5_000, randomIntBetween(random, 100, 5_000)]),
-    linkMs: randomElement(random, [0, 0, 0, 50, 250]),
+    linkMs: randomElement(random, [0, 0, 0, 50, 250, 1_000]),
     isSteady: randomChance(random, 75),
   }
 }
