@@ -70,6 +70,7 @@ function Details(queue: QueueDescription): VNode {
 /** Names the first partition with each kind of problem. The table of partitions marks all of them. */
 function Problems({ partitions }: { readonly partitions: readonly PartitionRow[] }): VNode {
   const [stuck] = partitions.filter(({ deadLetterError }) => deadLetterError !== null)
+  const blocked = partitions.find(({ blockedReason }) => blockedReason !== undefined)
   const [paused, ...others] = partitions.filter(({ pauseReason }) => pauseReason !== null)
   return (
     <>
@@ -79,6 +80,14 @@ function Problems({ partitions }: { readonly partitions: readonly PartitionRow[]
             {stuck.topic}/{stuck.partition} cannot write {plural(stuck.deadLettering, 'dead letter')}.
           </strong>
           {printableLine(stuck.deadLetterError!)} The queue keeps these records, and tries again.
+        </div>
+      )}
+      {blocked && (
+        <div class="notice warn">
+          <strong>
+            {blocked.topic}/{blocked.partition} does not deliver its waiting records.
+          </strong>
+          {printableLine(blocked.blockedReason!)}
         </div>
       )}
       {paused && (

@@ -118,14 +118,21 @@ export function Policies({ topics }: Pick<QueueDescription, 'topics'>): VNode {
   )
 }
 
-function partitionState({ pauseReason, policy, deadLetterError, waiting }: PartitionRow): VNode {
-  const reason = deadLetterError ?? (pauseReason && describePauseReason(pauseReason, policy))
+function partitionState({
+  pauseReason,
+  policy,
+  deadLetterError,
+  blockedReason,
+  waiting,
+}: PartitionRow): VNode {
+  const reason = deadLetterError ?? blockedReason ?? (pauseReason && describePauseReason(pauseReason, policy))
   if (reason === null)
     return <Badge tone={waiting === null ? 'plain' : 'good'}>{waiting === null ? 'unknown' : 'ok'}</Badge>
+  const label = deadLetterError === null ? 'blocked' : 'dead letters stuck'
   return (
     <div class="prose">
       <Badge tone={deadLetterError === null ? 'warn' : 'bad'}>
-        {pauseReason === null ? 'dead letters stuck' : 'paused'}
+        {pauseReason === null ? label : 'paused'}
       </Badge>{' '}
       {printableLine(reason)}
     </div>
@@ -142,7 +149,11 @@ const PARTITION_COLUMNS: readonly Column<PartitionRow>[] = [
   },
   ...countColumns<PartitionRow>(3),
   { title: 'Oldest unfinished', isNumber: true, cell: (row) => row.oldestUnfinishedOffset ?? count(null) },
-  { title: 'State', sortBy: (row) => row.deadLetterError ?? row.pauseReason ?? '~', cell: partitionState },
+  {
+    title: 'State',
+    sortBy: (row) => row.deadLetterError ?? row.pauseReason ?? row.blockedReason ?? '~',
+    cell: partitionState,
+  },
 ]
 
 export function Partitions({ partitions }: { readonly partitions: readonly PartitionRow[] }): VNode {

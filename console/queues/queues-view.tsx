@@ -56,6 +56,7 @@ function Problem({ topics }: QueueDescription): VNode | null {
   const partitions = topics.flatMap((topic) => topic.partitions)
   if (partitions.some((one) => one.deadLetterError !== null))
     return <Badge tone="bad">dead letters stuck</Badge>
+  if (partitions.some((one) => one.blockedReason !== undefined)) return <Badge tone="warn">blocked</Badge>
   return partitions.some((one) => one.pauseReason !== null) ? <Badge tone="warn">paused</Badge> : null
 }
 

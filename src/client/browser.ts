@@ -247,7 +247,7 @@ export type {
   NotDelayed,
   TimerAddress,
 } from './producer/timer-record.ts'
-export type { QueueWorkerHealth } from './queue/queue-consumer.ts'
+export type { QueueWorkerHealth } from './queue/queue-health.ts'
 export type { ReadFrom } from './reads/replica-choice.ts'
 export type { BlockedPartition } from './reads/transaction-wait.ts'
 export type { ReadResult } from './session/one-shot-reader.ts'

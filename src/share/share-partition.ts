@@ -147,6 +147,11 @@ export class SharePartition {
     return all.length - rangeCounts.acquired >= this.policy.rangesMax ? 'state-ranges' : null
   }
 
+  /** Whether records wait, whatever the limits. */
+  hasBacklog(logEndOffset: Offset): boolean {
+    return this.#endOffset < logEndOffset || this.#ranges.rangeCounts.available > 0
+  }
+
   /** An upper bound of the records that members could acquire now. */
   deliverableCount(readableEndOffset: Offset): number {
     const newCount = this.pauseReason === null ? Math.max(0, readableEndOffset - this.#endOffset) : 0

@@ -5,6 +5,7 @@ import type { ShareGroupView, SharePartitionView } from '../../groups/share/shar
 import { partitionOf } from '../../metadata/cluster-image.ts'
 import { type NodeId, type Offset, partitionKey, type TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
+import type { ShareBlockage } from '../../model/queues/share-state.ts'
 import type { shareStatusSchema } from '../../protocol/queues/queue-schemas.ts'
 import { describeSharePartitions } from '../../protocol/queues/share-peer-apis.ts'
 import type { Infer } from '../../schema/schema.ts'
@@ -14,6 +15,8 @@ import type { Lag, LagMeter, LeaderQueryOptions } from '../requests/lag-meter.ts
 const STATUS_TIMEOUT_MS = 1_000
 /** The requests in flight to one leader. The connection also carries the writes of share states. */
 const REQUESTS_PER_LEADER_MAX = 8
+/** A shorter blockage is an ordinary wait for a read, a write or a transaction. */
+const BLOCKED_AFTER_MS = 4_000
 
 export interface ShareProgressOptions extends LeaderQueryOptions {
   readonly lagMeter: Pick<LagMeter, 'measure'>
@@ -28,6 +31,8 @@ export interface SharePartitionProgress extends SharePartitionView {
   readonly backlog?: Lag | undefined
   /** The time since a member last took or finished a record; absent unless the leader has loaded the partition. */
   readonly idleMs?: number | undefined
+  /** Why the members get none of the waiting records, unless `pauseReason` says it. */
+  readonly blockage?: ShareBlockage | undefined
 }
 
 type Progress = { -readonly [Field in keyof SharePartitionProgress]: SharePartitionProgress[Field] }
@@ -41,9 +46,27 @@ export async function measureShareGroups(
     ...view,
     topics: view.topics.map((topic) => ({ ...topic, partitions: topic.partitions.map(storedProgress) })),
   }))
-  await addLiveStatus(groups, options)
+  const unfetched = await addLiveStatus(groups, options)
   await addUndeliveredCounts(groups, options)
+  for (const group of groups) settleBlockages(group, unfetched)
   return groups
+}
+
+/** Keeps the blockages that matter, and adds the one that a leader cannot see: that no fetch arrives. */
+function settleBlockages({ members, topics }: Group, unfetched: ReadonlyMap<Progress, NodeId>): void {
+  const subscribed = new Set(members.flatMap((member) => member.topics))
+  for (const { topic, partitions } of topics)
+    for (const progress of partitions) {
+      const { status, backlog, undeliveredCount } = progress
+      if (unfetched.has(progress)) {
+        const detail = `No worker fetches from its leader. Check that the workers can reach broker ${unfetched.get(progress)}, and read their logs.`
+        progress.blockage = { detail, forMs: Math.floor(backlog?.lagMs ?? 0) }
+      }
+      const mayHaveWaiting = undeliveredCount !== 0 || (status?.availableCount ?? 0) > 0
+      const isLasting = (progress.blockage?.forMs ?? 0) >= BLOCKED_AFTER_MS
+      if (!(isLasting && mayHaveWaiting && subscribed.has(topic)) || status?.pauseReason)
+        progress.blockage = undefined
+    }
 }
 
 function storedProgress(view: SharePartitionView): Progress {
@@ -55,14 +78,19 @@ function partitionsOf({ topics }: Group): { readonly topicId: TopicId; readonly 
   return topics.flatMap(({ topicId, partitions }) => partitions.map((progress) => ({ topicId, progress })))
 }
 
-async function addLiveStatus(groups: readonly Group[], options: ShareProgressOptions): Promise<void> {
+/** Returns the partitions that their leader has no fetches for, with that leader. */
+async function addLiveStatus(
+  groups: readonly Group[],
+  options: ShareProgressOptions,
+): Promise<ReadonlyMap<Progress, NodeId>> {
+  const unfetched = new Map<Progress, NodeId>()
   const { environment, registry, peers } = options
   const image = registry.appliedImage
   const groupsByLeader = new Map<NodeId, Set<Group>>()
   for (const group of groups)
     for (const { topicId, progress } of partitionsOf(group)) {
       const leaderId = partitionOf(image, { topicId, partition: progress.partition })?.leader ?? null
-      if (leaderId !== null && progress.leaderEpoch >= 0)
+      if (leaderId !== null && (progress.leaderEpoch >= 0 || group.members.length > 0))
         groupsByLeader.set(leaderId, (groupsByLeader.get(leaderId) ?? new Set<Group>()).add(group))
     }
   let isOverdue = false
@@ -73,9 +101,18 @@ async function addLiveStatus(groups: readonly Group[], options: ShareProgressOpt
         timeoutMs: STATUS_TIMEOUT_MS,
       })
       if (isOverdue) return
+      const blockages = new Map(
+        body.blockages?.map((each) => [partitionKey(each.topicId, each.partition), each]),
+      )
       const live = new Map(body.partitions.map((each) => [partitionKey(each.topicId, each.partition), each]))
       for (const { topicId, progress } of partitionsOf(group)) {
-        const found = live.get(partitionKey(topicId, progress.partition))
+        const { partition } = progress
+        const key = partitionKey(topicId, partition)
+        const found = live.get(key)
+        if (body.blockages !== undefined && partitionOf(image, { topicId, partition })?.leader === leaderId) {
+          progress.blockage = blockages.get(key)
+          if (found === undefined && !blockages.has(key)) unfetched.set(progress, leaderId)
+        }
         if (found?.stateEpoch !== progress.stateEpoch) continue
         progress.status = found.status
         progress.idleMs = found.idleMs
@@ -88,6 +125,7 @@ async function addLiveStatus(groups: readonly Group[], options: ShareProgressOpt
   })
   await settledWithin(environment.clock, queries, STATUS_TIMEOUT_MS)
   isOverdue = true
+  return unfetched
 }
 
 async function addUndeliveredCounts(

@@ -62,7 +62,10 @@ export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager
     return null
   })
   router.handle(describeSharePartitions, ({ body }) => ({
-    body: { partitions: [...shares.loadedPartitions()].filter(({ groupId }) => groupId === body.groupId) },
+    body: {
+      partitions: [...shares.loadedPartitions()].filter(({ groupId }) => groupId === body.groupId),
+      blockages: shares.blockagesOf(body.groupId),
+    },
   }))
 }
 

@@ -10,8 +10,9 @@ import type { FetchConnection, ResponseMemoryBudget } from '../fetch/response-me
 import { type ResponseMemoryReservation, retainedBytes } from '../fetch/response-memory-reservation.ts'
 import { isStoreUnavailable, toConsumerError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedShareFetch } from './fetch-turns.ts'
-import type { SharePartitionHost } from './share-partition-host.ts'
+import type { FetchWait, SharePartitionHost } from './share-partition-host.ts'
 import type {
+  PartitionBlockage,
   ShareFetchPartition,
   ShareFetchPartitionResult,
   ShareFetchRequest,
@@ -72,6 +73,7 @@ export class ShareFetch implements ParkedShareFetch {
     if (request.maxBytes <= 0) this.complete()
     if (this.tryComplete()) return
     for (const { host } of targets) host.turns.add(this)
+    this.#explain()
     this.#armTimer(
       this.isExpired ? PREPARATION_WAIT_MS : Math.min(request.maxWaitMs, SHARE_FETCH_WAIT_MAX_MS),
     )
@@ -110,14 +112,39 @@ export class ShareFetch implements ParkedShareFetch {
     const { targets, request, onComplete } = this.#options
     if (this.isWatching && request.maxWaitMs <= 0) this.#failUnconfirmed()
     this.#isDone = true
+    const blockage = this.#explain()
     this.#timer?.cancel()
     this.#endMemoryWait?.()
     for (const { host } of targets) host.turns.remove(this)
     onComplete({
       partitions: this.#results,
+      blockage,
       hasLastAttempts: targets.some(({ host }) => host.hasLastAttempts),
       hasMore: targets.some(({ host }) => this.#hasRecords(host)),
     })
+  }
+
+  /** Lets each partition record why it holds back records, and returns the blockage that has lasted longest. */
+  #explain(): PartitionBlockage | undefined {
+    const wantsRecords = !this.isWatching && this.#results.every(({ error }) => error !== null)
+    let longest: PartitionBlockage | undefined
+    for (const target of this.#options.targets) {
+      target.host.explain(() => this.#waitAt(target, wantsRecords))
+      const { blockage } = target.host
+      if (blockage !== null && blockage.forMs > (longest?.forMs ?? 0) && target.request.authorize() === null)
+        longest = blockage
+    }
+    return longest
+  }
+
+  #waitAt({ host, sessionWrite, fetchWrite }: FetchTarget, wantsRecords: boolean): FetchWait | null {
+    const { memberId, request } = this.#options
+    if (!host.isConfirmed(sessionWrite)) return 'coordinator'
+    if (host.isLoadingFor(memberId)) return 'read'
+    // A quota holds up one client, and not the partition.
+    if (!wantsRecords || request.maxBytes <= 0 || !this.#hasRecords(host)) return null
+    if (!host.checkLease(fetchWrite)) return 'coordinator'
+    return this.#endMemoryWait === null ? 'read' : 'memory'
   }
 
   #hasRecords(host: SharePartitionHost): boolean {
@@ -201,6 +228,7 @@ export class ShareFetch implements ParkedShareFetch {
     const extendedMs = this.#expectsRecords() ? request.maxWaitMs + request.extraWaitMs : 0
     const leftMs = this.#arrivedAtMs + Math.max(PREPARATION_WAIT_MS, extendedMs) - clock.monotonicMs()
     if (leftMs >= 1) {
+      this.#explain()
       this.#armTimer(Math.min(leftMs, PREPARATION_WAIT_MS))
       return
     }

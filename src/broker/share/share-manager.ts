@@ -18,6 +18,7 @@ import { ShareReadBudget } from './share-log-reader.ts'
 import { type ShareContext, SharePartitionHost } from './share-partition-host.ts'
 import type {
   LoadedSharePartition,
+  PartitionBlockage,
   ShareCounts,
   ShareFetchRequest,
   ShareFetchResult,
@@ -119,6 +120,12 @@ export class ShareManager implements ShareSessions {
       const described = host.describe()
       if (described !== null) yield { ...host.id, ...described }
     }
+  }
+
+  blockagesOf(groupId: string): PartitionBlockage[] {
+    return [...this.#hosts.values()].flatMap((host) =>
+      host.id.groupId === groupId ? (host.blockage ?? []) : [],
+    )
   }
 
   /** Does nothing unless this broker leads the partition. Without sessions, it is unloaded once its dead letters are written. */

@@ -19,13 +19,14 @@ import type { BrokerContext } from '../feature/broker-feature.ts'
 import { toConsumerError } from '../object-storage/reads/read-errors.ts'
 import type { ParkedFetches, PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
-import { consumerBound } from '../partition/replica-read.ts'
+import { blockingTransaction, consumerBound } from '../partition/replica-read.ts'
 import type { ListOffsetsHandler } from '../requests/list-offsets-flow.ts'
+import { BlockageTracker } from './blockage-tracker.ts'
 import { DeadLetterWriter } from './dead-letter-writer.ts'
 import { FetchTurns } from './fetch-turns.ts'
 import type { RetentionLosses } from './retention-losses.ts'
 import { ShareLogReader, type ShareReadBudget } from './share-log-reader.ts'
-import type { LoadedSharePartition, ShareCounts } from './share-sessions-api.ts'
+import type { LoadedSharePartition, PartitionBlockage, ShareCounts } from './share-sessions-api.ts'
 import type { SharePartitionId, ShareStateClient } from './share-state-client.ts'
 import { PREDECESSOR_LEASE_MS, ShareStateWriter } from './share-state-writer.ts'
 
@@ -53,6 +54,8 @@ export interface SharePartitionHostOptions {
   readonly onEnded: () => void
 }
 
+export type FetchWait = 'coordinator' | 'memory' | 'read'
+
 interface Loaded {
   readonly stateEpoch: number
   readonly core: SharePartition
@@ -71,11 +74,14 @@ export class SharePartitionHost implements PartitionWatcher {
   readonly #options: SharePartitionHostOptions
   readonly #reader: ShareLogReader
   readonly #tasks: TaskScope
+  readonly #blockage: BlockageTracker
   readonly #dueTimer: WakeTimer
   readonly #unloadTimer: WakeTimer
   readonly #afterChange = new CoalescedTask(() => this.#applyEffects())
   #loaded: Loaded | null = null
   #loadError: VltavaError | null = null
+  /** Why the last acquisition failed, until one makes progress. */
+  #readError: VltavaError | null = null
   #sessionCount = 0
   #memoryBytes = 0
   /** When the partition was loaded, or a member last took or finished a record. */
@@ -86,6 +92,7 @@ export class SharePartitionHost implements PartitionWatcher {
     const { clock } = environment
     this.#tasks = context.tasks.child()
     this.id = options.id
+    this.#blockage = new BlockageTracker(clock)
     this.#context = context
     this.#options = options
     this.#reader = new ShareLogReader({
@@ -124,6 +131,24 @@ export class SharePartitionHost implements PartitionWatcher {
 
   get hasLastAttempts(): boolean {
     return this.endError === null && this.#loaded?.core.hasLastAttempts === true
+  }
+
+  get blockage(): PartitionBlockage | null {
+    const { current } = this.#blockage
+    return current && { topicId: this.id.topicId, partition: this.id.partition, ...current }
+  }
+
+  /**
+   * Records why a fetch gets none of the waiting records.
+   * @param waitsFor what the fetch itself is waiting for, if anything
+   */
+  explain(waitsFor: () => FetchWait | null): void {
+    if (this.endError !== null) return
+    const core = this.#loaded?.core
+    const hasBacklog = core?.hasBacklog(this.#options.role.bounds.highWatermark) ?? true
+    const cause = hasBacklog ? this.#findCause(waitsFor()) : null
+    if (cause !== null) this.#blockage.record(cause)
+    else if (!hasBacklog) this.#blockage.clear()
   }
 
   describe(): Pick<LoadedSharePartition, 'stateEpoch' | 'status' | 'idleMs'> | null {
@@ -175,6 +200,14 @@ export class SharePartitionHost implements PartitionWatcher {
     return offset < this.#readableEndOffset && remoteReads?.isLoading(log, offset) !== true
   }
 
+  /** Whether the member's next record is being loaded from the store. */
+  isLoadingFor(memberId: string): boolean {
+    const { log, remoteReads } = this.#options.role
+    if (!remoteReads) return false
+    const offset = this.#loaded?.core.nextOffsetFor(memberId) ?? null
+    return offset !== null && remoteReads.isLoading(log, offset)
+  }
+
   checkLease(fetchWrite: number): boolean {
     return this.#loaded?.stateWriter.checkLease(fetchWrite) ?? false
   }
@@ -195,11 +228,12 @@ export class SharePartitionHost implements PartitionWatcher {
     const { revision } = core
     // Records that are locked already must reach their member, so an error behind them waits for the next fetch.
     const acquired = core.acquire(request, {
-      take(offset, count) {
+      take: (offset, count) => {
         try {
           return batches.take(offset, count)
         } catch (error) {
           if (batches.sizeBytes > 0 && error instanceof VltavaError) return null
+          if (error instanceof VltavaError) this.#readError = error
           throw error
         }
       },
@@ -207,6 +241,10 @@ export class SharePartitionHost implements PartitionWatcher {
     this.#dueTimer.arm(core.nextDueMs)
     this.turns.onAcquired(acquired.length)
     if (acquired.length > 0) this.#activeAtMs = request.nowMs
+    if (acquired.length > 0 || core.revision !== revision) {
+      this.#blockage.clear()
+      this.#readError = null
+    }
     if (core.revision !== revision) this.onChange()
     return { acquired, batches: batches.build() }
   }
@@ -261,6 +299,25 @@ export class SharePartitionHost implements PartitionWatcher {
   get #snapshotContext(): SnapshotContext {
     const { cpu, clock } = this.#context.environment
     return { cpu, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() }
+  }
+
+  #findCause(waitsFor: FetchWait | null): string | null {
+    const core = this.#loaded?.core
+    if (core === undefined || waitsFor === 'coordinator' || this.stateError !== null)
+      return `The coordinator has not confirmed the state of the queue. ${this.stateError?.message ?? 'Check the disks and links of the brokers that hold __consumer_offsets.'}`
+    if (waitsFor === 'memory')
+      return 'The leader has no memory for more responses. Look for slow consumers, or give it more memory.'
+    if (waitsFor === 'read')
+      return `The leader has not been able to read them. ${this.#readError?.message ?? 'Check its disk, and the object store of a tiered topic.'}`
+    const { pauseReason } = core
+    if (pauseReason !== null)
+      return `The partition is paused at its limit "${pauseReason}". "vltava queue describe" explains the limit.`
+    const { log, bounds } = this.#options.role
+    const endOffset = this.#readableEndOffset
+    if (endOffset === bounds.highWatermark || core.hasBacklog(endOffset)) return null
+    const open = blockingTransaction(log, bounds, this.#context.environment.clock.wallMs())
+    const owner = open === undefined ? '' : ` of producer ${open.producerId}`
+    return `An open transaction${owner} holds back the records from offset ${endOffset} on. Find it with "vltava transaction list".`
   }
 
   async #load(): Promise<void> {

@@ -1,7 +1,12 @@
 // What both protocols use of the share partitions that a broker leads.
 import type { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
-import type { AbandonedFilter, SharePauseReason, ShareSummary } from '../../model/queues/share-state.ts'
+import type {
+  AbandonedFilter,
+  ShareBlockage,
+  SharePauseReason,
+  ShareSummary,
+} from '../../model/queues/share-state.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
 import type { ShareAcknowledgement } from '../../share/acknowledgements.ts'
@@ -36,11 +41,15 @@ export interface ShareFetchPartitionResult extends TopicPartition {
   readonly batches: readonly Uint8Array[]
 }
 
+export interface PartitionBlockage extends TopicPartition, ShareBlockage {}
+
 export interface ShareFetchResult {
   /** Only the partitions with records or an error. */
   readonly partitions: readonly ShareFetchPartitionResult[]
   readonly hasMore: boolean
   readonly hasLastAttempts?: boolean
+  /** The one that has lasted longest. */
+  readonly blockage?: PartitionBlockage | undefined
 }
 
 /** One member of one group at this broker. */

@@ -158,9 +158,11 @@ export class QueueReader {
   }
 
   #notePauses({ topic, policy, partitions }: QueueTopic): void {
-    for (const { partition, pauseReason } of partitions)
+    for (const { partition, pauseReason, blockedReason } of partitions)
       if (pauseReason !== null)
         this.#note(`${topic}/${partition} is paused, because ${describePauseReason(pauseReason, policy)}.`)
+      else if (blockedReason !== undefined)
+        this.#note(`${topic}/${partition} does not deliver its waiting records. ${blockedReason}`)
   }
 
   #describe(signal?: AbortSignal): Promise<QueueDescription> {

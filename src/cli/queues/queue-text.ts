@@ -76,6 +76,8 @@ function problems({ topic, policy, partitions }: QueueTopic): readonly string[] 
     const lines: string[] = []
     if (pauseReason !== null)
       lines.push(`${name} delivers no new records, because ${describePauseReason(pauseReason, policy)}.`)
+    if (one.blockedReason !== undefined)
+      lines.push(`${name} does not deliver its waiting records. ${one.blockedReason}`)
     if (deadLetterError !== null)
       lines.push(`${name} cannot write ${plural(deadLettering, 'dead letter')}: ${deadLetterError}`)
     else if (deadLettering > 0)

@@ -48,6 +48,14 @@ export class HandlerPool {
     return this.#running.first?.value.startedAtMs ?? null
   }
 
+  get startedCount(): number {
+    return this.#startedCount
+  }
+
+  get waitingCount(): number {
+    return this.#waitingCount
+  }
+
   get isIdle(): boolean {
     return this.#runningCount + this.#waitingCount === 0
   }

@@ -45,6 +45,10 @@ export class LastAttemptGate {
     return mayBeAbandoned ? this.#turn === null : !this.pausesOthers
   }
 
+  isWaiting(member: GateMember): boolean {
+    return this.#waiting.has(member)
+  }
+
   add(member: GateMember): void {
     this.#members.add(member)
   }

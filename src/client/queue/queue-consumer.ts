@@ -10,37 +10,26 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { closedError } from '../common/options.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
+import { describeThrown } from '../group/failure-reason.ts'
 import type { RetryState } from '../group/group-context.ts'
 import { prepareWorker } from '../group/worker-startup.ts'
 import { HandlerPool } from './handler-pool.ts'
 import type { LastAttemptGate } from './last-attempt-gate.ts'
 import type { QueueConsumerOptions, QueueContext } from './queue-context.ts'
+import {
+  isStall,
+  mainProblem,
+  type QueueProblem,
+  type QueueWorkerHealth,
+  STALLED_AFTER_MS,
+  toStall,
+} from './queue-health.ts'
 import { QueueMembership } from './queue-membership.ts'
 import { QueuePartitions } from './queue-partitions.ts'
 import { ShareFetcher } from './share-fetcher.ts'
 
 /** How long `close` waits for the confirmation of acknowledgements. */
 const CONFIRMATION_WAIT_MS = 10_000
-/** A problem that lasts this long is no ordinary failover. It is then logged at this interval. */
-const STALLED_AFTER_MS = 10_000
-
-/** A queue worker's status, for health checks and monitoring. */
-export interface QueueWorkerHealth {
-  /** The worker is open and has had no fatal error. */
-  readonly live: boolean
-  /** Live, and no partition, topic or coordinator has been failing for 10 seconds. Stays true when there are no records. */
-  readonly progressing: boolean
-  /** The member id in the group. */
-  readonly memberId: string
-  /** The handlers that are running. */
-  readonly runningRecords: number
-  /** How long the oldest running handler has run; 0 if none is running. */
-  readonly longestRunningMs: number
-  /** Finished records whose acknowledgement the broker has not confirmed yet. */
-  readonly unconfirmedRecords: number
-  /** The worker's fatal error, or else the error of the problem that has lasted longest. */
-  readonly lastError: VltavaError | null
-}
 
 export class QueueConsumer {
   /** Resolves when the consumer has closed, with its fatal error if it had one. */
@@ -52,6 +41,7 @@ export class QueueConsumer {
   readonly #pool: HandlerPool
   readonly #fetcher: ShareFetcher
   readonly #changes: ChangeNotifier
+  readonly #createdAtMs: number
   readonly #closing = new AbortController()
   readonly #closed = deferred<VltavaError | null>()
   #removeAbortListener: (() => void) | null = null
@@ -93,7 +83,9 @@ export class QueueConsumer {
       gate,
       dial: (broker) => this.#loop.dial(broker),
     })
-    this.#stallCheckAtMs = clock.monotonicMs() + STALLED_AFTER_MS
+    this.#createdAtMs = clock.monotonicMs()
+    this.#stallCheckAtMs = this.#createdAtMs + STALLED_AFTER_MS
+    this.#loop.wakeAt(this.#stallCheckAtMs)
     const { signal } = options
     if (signal?.aborted === true) this.#beginClosing()
     else if (signal !== null)
@@ -115,15 +107,17 @@ export class QueueConsumer {
     }, requestTimeoutMs)
     if (isReady) return
     const detail = `ready: the worker did not start within ${requestTimeoutMs} ms. It keeps trying.`
-    throw this.#longestProblem()?.error ?? new VltavaError('REQUEST_TIMED_OUT', detail)
+    throw this.#problem()?.error ?? new VltavaError('REQUEST_TIMED_OUT', detail)
   }
 
   health(): QueueWorkerHealth {
     const nowMs = this.#context.clock.monotonicMs()
-    const problem = this.#longestProblem()
+    const problem = this.#problem()
+    const stalled = !this.isClosing && problem !== null && isStall(problem, nowMs) ? toStall(problem) : null
     return {
       live: !this.isClosing,
-      progressing: !this.isClosing && !isStall(problem, nowMs),
+      progressing: !this.isClosing && stalled === null,
+      stalled,
       memberId: this.#membership.member.memberId,
       runningRecords: this.#pool.runningCount,
       longestRunningMs: Math.floor(nowMs - (this.#pool.oldestStartedAtMs ?? nowMs)),
@@ -190,7 +184,8 @@ export class QueueConsumer {
       if (this.#pool.hasReachedLimit && !this.isClosing) this.#beginClosing()
       this.#fetcher.serveLastAttempts(nowMs)
       if (!this.isClosing && this.#membership.hasJoined) this.#fetcher.fetch(nowMs)
-      if (nowMs >= this.#stallCheckAtMs) this.#logStall(nowMs)
+      if (nowMs >= this.#stallCheckAtMs) this.#reportStall(nowMs)
+      this.#loop.wakeAt(this.#stallCheckAtMs)
     } catch (thrown) {
       this.#fail(thrown)
     }
@@ -232,29 +227,35 @@ export class QueueConsumer {
     if (this.isClosing) throw this.#fatalError ?? closedError('worker')
   }
 
-  #longestProblem(): RetryState | null {
-    let longest = this.#prepareRetryState ?? this.#membership.retryState ?? this.#pool.codecOutage
-    for (const state of this.#partitions.retryStates(this.#context.clock.monotonicMs()))
-      if (longest === null || state.firstFailureAtMs < longest.firstFailureAtMs) longest = state
-    return longest
+  #problem(): QueueProblem | null {
+    const nowMs = this.#context.clock.monotonicMs()
+    const { retryState, hasJoined } = this.#membership
+    const failures = [...this.#partitions.problems(nowMs)]
+    if (this.#prepareRetryState !== null) failures.push({ ...this.#prepareRetryState, reason: 'topic' })
+    if (retryState !== null) failures.push({ ...retryState, reason: 'coordinator' })
+    const detail = 'The worker has not been able to join its group yet. Check "vltava cluster health".'
+    const joining = { reason: 'coordinator', sinceMs: this.#createdAtMs, detail } as const
+    return mainProblem(failures, hasJoined ? this.#fetcher.waits() : [joining], nowMs)
   }
 
-  #logStall(nowMs: number): void {
+  #reportStall(nowMs: number): void {
     const { log, options } = this.#context
-    const problem = this.#longestProblem()
+    const { group } = options
+    const problem = this.#problem()
     this.#stallCheckAtMs = nowMs + STALLED_AFTER_MS
+    if (this.isClosing) return
+    if (this.#fetcher.awaitsTurn) {
+      const detail =
+        'A record whose worker was lost waits for its last attempt, until other jobs of this client have finished.'
+      log.warn('last-attempt-waiting', { group, detail })
+    }
     if (problem === null || !isStall(problem, nowMs)) return
     const { error, firstFailureAtMs } = problem
     const forMs = Math.floor(nowMs - firstFailureAtMs)
-    log.warn('queue-stalled', {
-      group: options.group,
-      forMs,
-      code: error.code,
-      detail: messageWithCauses(error),
-    })
+    log.warn('queue-stalled', { group, forMs, code: error.code, detail: messageWithCauses(error) })
+    const notify = async (): Promise<unknown> => await options.onStalled?.(toStall(problem))
+    notify().catch((thrown: unknown) =>
+      log.warn('on-stalled-failed', { group, error: describeThrown(thrown) }),
+    )
   }
-}
-
-function isStall(problem: RetryState | null, nowMs: number): boolean {
-  return problem !== null && nowMs - problem.firstFailureAtMs >= STALLED_AFTER_MS
 }

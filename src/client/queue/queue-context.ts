@@ -4,6 +4,7 @@ import type { QueueOptions, QueueStart } from '../../model/queues/queue-policy.t
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import type { Stall } from '../group/group-options.ts'
 import type { RecordHandler, WorkerHandlerContext } from '../group/run-options.ts'
 
 /** What follows a failed attempt. After `lock-lost` the broker decides, because it may not count the attempt. */
@@ -35,6 +36,7 @@ export interface QueueConsumerOptions {
   /** Runs before the consumer joins, and again after a retriable error. The signal aborts when the consumer closes. */
   readonly prepare: (signal: AbortSignal) => Promise<void>
   readonly handler: RecordHandler
+  readonly onStalled: ((stall: Stall) => unknown) | null
   /** Must not reject. */
   readonly onFailure: (attempt: Attempt, thrown: unknown, action: FailureAction) => Promise<void>
   /** Must not throw. */

@@ -12,6 +12,7 @@ import {
 import { retryDelayMs } from '../cluster/retry.ts'
 import { nextRetryState, type RetryState } from '../group/group-context.ts'
 import type { QueueContext } from './queue-context.ts'
+import type { QueueProblem } from './queue-health.ts'
 
 export interface QueuePartition {
   readonly topic: string
@@ -99,13 +100,14 @@ export class QueuePartitions {
     )
   }
 
-  retryStates(nowMs: number): readonly RetryState[] {
-    return this.#topics
-      .flatMap(({ missing, partitions }) => [
-        missing,
-        ...partitions.map((one) => currentRetryState(one, nowMs)),
-      ])
-      .filter((state) => state !== null)
+  *problems(nowMs: number): Iterable<QueueProblem> {
+    for (const { missing, partitions } of this.#topics) {
+      if (missing !== null) yield { ...missing, reason: 'topic' }
+      for (const partition of partitions) {
+        const state = currentRetryState(partition, nowMs)
+        if (state !== null) yield { ...state, reason: 'partition' }
+      }
+    }
   }
 
   retain(): void {
@@ -149,7 +151,13 @@ export class QueuePartitions {
     this.#outdatedAtMs = 0
   }
 
-  recordFailure(partitions: Iterable<QueuePartition>, brokerId: NodeId, error: VltavaError): void {
+  /** @param dueMs when the failed request should have had its response */
+  recordFailure(
+    partitions: Iterable<QueuePartition>,
+    brokerId: NodeId,
+    error: VltavaError,
+    dueMs = Number.POSITIVE_INFINITY,
+  ): void {
     const { client, clock, fail } = this.#context
     if (!error.retriable && !RECOVERABLE_ERRORS.has(error.code)) {
       fail(error)
@@ -160,7 +168,7 @@ export class QueuePartitions {
     let notBeforeMs: number | undefined
     for (const partition of partitions) {
       if (partition.leader !== brokerId) continue
-      const { failures } = markFailed(partition, error, nowMs)
+      const { failures } = markFailed(partition, error, Math.min(dueMs, nowMs))
       notBeforeMs ??= nowMs + Math.max(1, retryDelayMs(failures, client.settings, client.environment.random))
       partition.notBeforeMs = notBeforeMs
     }

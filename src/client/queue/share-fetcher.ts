@@ -17,11 +17,13 @@ import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { shareFetch } from '../../protocol/queues/share-fetch.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
+import { describePartition } from '../group/owned-partition.ts'
 import type { Delivery } from './delivery.ts'
 import type { HandlerPool } from './handler-pool.ts'
 import type { GateMember, LastAttemptGate } from './last-attempt-gate.ts'
 import { LockLosses } from './lock-losses.ts'
 import type { QueueContext } from './queue-context.ts'
+import type { Wait } from './queue-health.ts'
 import type { QueueMembership } from './queue-membership.ts'
 import {
   type FetchTarget,
@@ -61,6 +63,8 @@ interface Leader {
   targetKey: string
   hasMore: boolean
   hasLastAttempts: boolean
+  /** From the latest response. */
+  blockage: Wait | null
   notBeforeMs: number
   /** The number of the last acquiring fetch that went to this broker. */
   lastTurn: number
@@ -83,6 +87,8 @@ export class ShareFetcher {
   /** Set during this consumer's turn at the gate, from its fetch on. */
   #lastAttempt: { readonly leader: Leader; readonly fetch: Fetch; delivery?: Delivery | undefined } | null =
     null
+  /** Set while a slot is free and records wait, but no handler starts. */
+  #starved: { readonly sinceMs: number; readonly startedCount: number } | null = null
   #turn = 0
   #isClosed = false
 
@@ -98,6 +104,31 @@ export class ShareFetcher {
     let count = 0
     for (const { session } of this.#leaders.values()) count += session.acknowledger.unconfirmedCount
     return count
+  }
+
+  get awaitsTurn(): boolean {
+    return this.#lastAttempt === null && this.#parts.gate.isWaiting(this.#gateMember)
+  }
+
+  /** The most specific first. */
+  waits(): readonly Wait[] {
+    const blockages: Wait[] = []
+    const waits: Wait[] = []
+    for (const { broker } of this.#parts.partitions.targets) {
+      const leader = this.#leaders.get(broker.brokerId)
+      if (leader?.blockage) blockages.push(leader.blockage)
+      const detail = `Broker ${broker.brokerId} is late with its response to a fetch. "vltava queue describe" shows what it waits for; otherwise check the network and the client's quota.`
+      for (const { sentAtMs, maxWaitMs } of leader?.fetches ?? [])
+        waits.push({ reason: 'partition', sinceMs: sentAtMs + maxWaitMs, detail })
+    }
+    if (this.#starved !== null) {
+      const detail =
+        this.unconfirmedCount > 0
+          ? `Records wait, but the brokers have yet to confirm ${this.unconfirmedCount} acknowledgements. Check "vltava cluster health".`
+          : `Records wait, but none arrives with a valid lock. Check "vltava queue describe", the client's quota and the option lockDuration.`
+      waits.push({ reason: 'partition', sinceMs: this.#starved.sinceMs, detail })
+    }
+    return [...blockages, ...waits]
   }
 
   /** Sends the acknowledgements and renewals that are due, and ends the locks that are lost. */
@@ -143,6 +174,7 @@ export class ShareFetcher {
   fetch(nowMs: number): void {
     const { partitions, pool, gate } = this.#parts
     const { targets, hasSingleLeader } = partitions
+    this.#trackStarvation(nowMs)
     const freeSlots = gate.pausesOthers ? 0 : pool.freeSlots - this.#reservedSlots(nowMs)
     let next: { readonly leader: Leader; readonly target: FetchTarget } | null = null
     for (const target of targets) {
@@ -176,6 +208,18 @@ export class ShareFetcher {
     this.#isClosed = true
     this.#parts.gate.remove(this.#gateMember, this.#context.clock.monotonicMs())
     await Promise.all([...this.#leaders.values()].map(({ session }) => session.close()))
+  }
+
+  /** Needs no cause, so it also covers those that a broker does not report. */
+  #trackStarvation(nowMs: number): void {
+    const { partitions, pool, gate } = this.#parts
+    const { startedCount, waitingCount, freeSlots } = pool
+    const wantsRecords = freeSlots + waitingCount > 0 && !gate.pausesOthers
+    // Without fetches, nothing would report the end of a blockage.
+    if (!wantsRecords) for (const leader of this.#leaders.values()) leader.blockage = null
+    const hasMore = ({ broker }: FetchTarget): boolean => this.#leaders.get(broker.brokerId)?.hasMore === true
+    if (!wantsRecords || !(waitingCount > 0 || partitions.targets.some(hasMore))) this.#starved = null
+    else if (this.#starved?.startedCount !== startedCount) this.#starved = { sinceMs: nowMs, startedCount }
   }
 
   /** Ends the reservations of fetches that are late or outdated. If they bring records after all, the pool returns the excess. */
@@ -219,6 +263,7 @@ export class ShareFetcher {
         targetKey: key,
         hasMore: true,
         hasLastAttempts: false,
+        blockage: null,
         notBeforeMs: 0,
         lastTurn: 0,
       }
@@ -274,7 +319,7 @@ export class ShareFetcher {
         (response) => this.#handleResponse(leader, fetch, response),
         (thrown: unknown) => {
           leader.fetches.delete(fetch)
-          this.#recordFailure(leader, partitionsOf(target), toVltavaError(thrown))
+          this.#recordFailure(leader, partitionsOf(target), toVltavaError(thrown), fetch.sentAtMs + maxWaitMs)
         },
       )
       .then(wake, fail)
@@ -309,13 +354,14 @@ export class ShareFetcher {
       } catch (thrown) {
         if (!(thrown instanceof VltavaError)) throw thrown
         failed.add(partition)
-        this.#recordFailure(leader, [partition], thrown)
+        this.#recordFailure(leader, [partition], thrown, sentAtMs + maxWaitMs)
       }
     }
     if (target.needsProbe) partitions.recordProbe(target, failed, body.hasMore)
     if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
     if (body.hasLastAttempts || target.key === leader.targetKey)
       leader.hasLastAttempts = body.hasLastAttempts ?? false
+    if (target.key === leader.targetKey) leader.blockage = toWait(body, target, nowMs)
     const isInVain = maxRecords > 0 || (maxWaitMs > 0 && !body.hasMore)
     if (isInVain && payload.length === 0 && nowMs - sentAtMs < PARKED_WAIT_MS)
       leader.notBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
@@ -333,11 +379,16 @@ export class ShareFetcher {
     pool.offer(deliveries, ({ mayBeAbandoned }) => gate.admits(mayBeAbandoned))
   }
 
-  #recordFailure({ session }: Leader, failed: readonly QueuePartition[], error: VltavaError): void {
+  #recordFailure(
+    { session }: Leader,
+    failed: readonly QueuePartition[],
+    error: VltavaError,
+    dueMs: number,
+  ): void {
     if (this.#isClosed) return
     // The coordinator may have dropped the group or its subscription during an outage.
     if (error.code === 'GROUP_ID_NOT_FOUND') this.#parts.membership.heartbeatNow()
-    this.#parts.partitions.recordFailure(failed, session.brokerId, error)
+    this.#parts.partitions.recordFailure(failed, session.brokerId, error, dueMs)
   }
 }
 
@@ -348,4 +399,15 @@ function canAcquire(fetches: readonly Fetch[]): boolean {
     acquiring.length < ACQUIRING_FETCHES_MAX &&
     acquiring.every(({ reservedSlots, maxWaitMs }) => reservedSlots > 0 || maxWaitMs > 0)
   )
+}
+
+function toWait(
+  { blockage }: ResponseOf<typeof shareFetch>,
+  target: FetchTarget,
+  nowMs: number,
+): Wait | null {
+  const partition = blockage && target.partitions.get(blockage.topicId)?.get(blockage.partition)
+  if (blockage === undefined || partition === undefined) return null
+  const detail = `The worker gets none of the records that wait in ${describePartition(partition)}. ${blockage.detail}`
+  return { reason: 'partition', sinceMs: nowMs - blockage.forMs, detail }
 }

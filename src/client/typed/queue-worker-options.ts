@@ -21,6 +21,7 @@ import {
 import type { ConsumerRecord } from '../common/records.ts'
 import { durationOption, toMs } from '../common/unit-options.ts'
 import { callbackOption } from '../consumer/consumer-options.ts'
+import type { Stall } from '../group/group-options.ts'
 import { RUN_OPTIONS } from '../group/run-options.ts'
 import type { QueueConsumerOptions } from '../queue/queue-context.ts'
 import { type FailureTopics, resolveFailureTopics } from './failure-topics.ts'
@@ -142,6 +143,8 @@ const QUEUE_WORKER_OPTIONS = {
   onError: callbackOption<(error: unknown, failure: FailedQueueAttempt) => unknown>(),
   /** Called when the broker has stored the outcome of an attempt, or has not. It is not awaited, and its errors are logged. */
   onAcknowledged: callbackOption<(acknowledgement: QueueAcknowledgement) => unknown>(),
+  /** Called every 10 seconds while `health()` reports a stall. It is not awaited, and its errors are logged. */
+  onStalled: callbackOption<(stall: Stall) => unknown>(),
   /**
    * How long `close()` waits for running handlers. After that their `signal` aborts, and their records are delivered again without
    * losing an attempt. At most `'1h'`, default `'30s'`.
@@ -199,6 +202,7 @@ export function resolveQueueWorkerOptions(
     limit: limit ?? Number.POSITIVE_INFINITY,
     handlerTimeoutMs: timeout === null ? Number.POSITIVE_INFINITY : toMs(timeout),
     shutdownTimeoutMs: toMs(options.shutdownTimeout),
+    onStalled: options.onStalled,
     signal,
   }
   return {

@@ -18,6 +18,13 @@ export type AbandonedFilter = (typeof ABANDONED_FILTERS)[number]
 export const SHARE_PAUSE_REASONS = ['locks', 'backoff-records', 'state-ranges', 'dead-letters'] as const
 export type SharePauseReason = (typeof SHARE_PAUSE_REASONS)[number]
 
+/** Why members that fetch get none of a partition's waiting records. */
+export interface ShareBlockage {
+  /** The cause and its remedy, in sentences. */
+  readonly detail: string
+  readonly forMs: number
+}
+
 /** The progress of one group in one partition. The counts are of offsets between `startOffset` and `endOffset`. */
 export interface ShareSummary {
   /** Every record below it is finished. */

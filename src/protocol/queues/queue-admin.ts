@@ -14,7 +14,13 @@ import {
   memberIdSchema,
   topicNamesSchema,
 } from '../groups/group-schemas.ts'
-import { countSchema, queuePolicySchema, queueTopicSchema, shareStatusSchema } from './queue-schemas.ts'
+import {
+  blockageFields,
+  countSchema,
+  queuePolicySchema,
+  queueTopicSchema,
+  shareStatusSchema,
+} from './queue-schemas.ts'
 
 export const listQueues = defineApi({
   key: 145,
@@ -79,6 +85,8 @@ export const describeQueue = defineApi({
             status: nullable(shareStatusSchema),
             /** The records that were never delivered; null if unknown, as while the leader does not respond. */
             undeliveredCount: nullable(countSchema),
+            /** Why the members get none of the waiting records, unless `pauseReason` says it. */
+            blockage: optional(struct(blockageFields)),
           }),
           PARTITIONS_PER_GROUP_MAX,
         ),

@@ -94,3 +94,10 @@ export const shareStatusSchema = struct({
   /** Why the dead letters cannot be written; null while they can. */
   deadLetterError: nullable(text(DETAIL_MAX_CHARACTERS)),
 })
+
+export const blockageFields = {
+  /** The cause and its remedy. */
+  detail: text(DETAIL_MAX_CHARACTERS),
+  /** How long the records have been held up. */
+  forMs: countSchema,
+} as const

@@ -26,7 +26,7 @@ import {
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { groupIdSchema, memberIdSchema, partitionSetSchema } from '../groups/group-schemas.ts'
-import { countSchema, deliveryCountSchema } from './queue-schemas.ts'
+import { blockageFields, countSchema, deliveryCountSchema } from './queue-schemas.ts'
 
 const SHARE_PARTITION_ERRORS = ['UNKNOWN_TOPIC_ID', 'NOT_LEADER_OR_FOLLOWER', 'BROKER_FENCED'] as const
 
@@ -95,6 +95,10 @@ export const shareFetch = defineApi({
     hasMore: boolean(),
     /** Whether an abandoned record waits for its last attempt. */
     hasLastAttempts: optional(boolean()),
+    /** The partition whose waiting records have been held up longest. */
+    blockage: optional(
+      struct({ topicId: topicIdSchema, partition: partitionIndexSchema, ...blockageFields }),
+    ),
   }),
   payload: {
     response: 'uncompressed record batches that hold exactly the acquired records, partition by partition',

@@ -10,6 +10,7 @@ import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
 import {
+  blockageFields,
   countSchema,
   queuePolicySchema,
   queueStartSchema,
@@ -126,6 +127,13 @@ export const describeSharePartitions = defineApi({
         idleMs: optional(countSchema),
       }),
       PARTITIONS_PER_GROUP_MAX,
+    ),
+    /** The partitions whose waiting records are held up, including those that are still loading. */
+    blockages: optional(
+      list(
+        struct({ topicId: topicIdSchema, partition: partitionIndexSchema, ...blockageFields }),
+        PARTITIONS_PER_GROUP_MAX,
+      ),
     ),
   }),
   errors: [],

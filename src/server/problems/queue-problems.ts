@@ -56,6 +56,7 @@ function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable
   const waiting = partitions.filter((partition) => waitingCount(partition) > 0)
   if (waiting.length === 0) return
   const [pauseReason] = waiting.flatMap(({ status }) => status?.pauseReason ?? [])
+  const blocked = waiting.find(({ blockage }) => (blockage?.forMs ?? 0) >= STALLED_AFTER_MIN_MS)
   if (!members.some(({ topics }) => topics.includes(topic))) {
     const count = waiting.reduce((sum, partition) => sum + waitingCount(partition), 0)
     yield {
@@ -68,6 +69,12 @@ function* topicProblems(queue: MeasuredQueue, measured: MeasuredTopic): Iterable
       code: 'queue-at-limit',
       message: `${name} gets no new records from topic ${topic}, because ${describePauseReason(pauseReason, policy)}`,
       advice: LIMIT_ADVICE[pauseReason],
+    }
+  } else if (blocked !== undefined) {
+    yield {
+      code: 'queue-stalled',
+      message: `${name} gets none of the records that wait in ${topic}/${blocked.partition}`,
+      advice: blocked.blockage!.detail,
     }
   } else if (isStalled(queue, measured)) {
     const isBlocked = waiting.every(({ backlog }) => backlog?.openTransaction !== undefined)

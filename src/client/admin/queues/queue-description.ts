@@ -42,6 +42,8 @@ export interface QueuePartition extends QueueCounts {
   readonly pauseReason: SharePauseReason | null
   /** Why the broker cannot write the partition's dead letters; null while it can. */
   readonly deadLetterError: string | null
+  /** Why workers have been getting none of its waiting records, in sentences. Absent if `pauseReason` says why, or no cause is known. */
+  readonly blockedReason?: string
 }
 
 /** The progress of a queue in one topic. */
@@ -143,7 +145,7 @@ export function buildQueueDescription(input: QueueDescriptionInput): QueueDescri
 }
 
 function describePartition(response: TopicResponse['partitions'][number]): QueuePartition {
-  const { partition, status, undeliveredCount } = response
+  const { partition, status, undeliveredCount, blockage } = response
   const hasUnfinished = status !== null && unfinishedCount(status) + (undeliveredCount ?? 0) > 0
   return {
     partition,
@@ -155,6 +157,7 @@ function describePartition(response: TopicResponse['partitions'][number]): Queue
     oldestUnfinishedOffset: hasUnfinished ? status.startOffset : null,
     pauseReason: status?.pauseReason ?? null,
     deadLetterError: status?.deadLetterError ?? null,
+    ...(blockage !== undefined && { blockedReason: blockage.detail }),
   }
 }
 
