@@ -9,6 +9,7 @@ import { describeExpired, describeHeldBack, describeReplay } from '../client/dea
 import { type DeadLetterInfo, deadLetterTopicName } from '../model/queues/dead-letter-format.ts'
 import { encodeBytes, recordToJson } from './records/record-json.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { confirmNothingHidden } from './terminal/hidden-note.ts'
 import { formatCount, jsonLine, plural, table } from './terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError, write } from './terminal/terminal.ts'
 import { parseOptionalInteger } from './terminal/text-options.ts'
@@ -157,8 +158,11 @@ async function list(name: string | undefined, options: ListOptions, terminal: Te
 }
 
 async function listTopics(options: CommonOptions, terminal: Terminal): Promise<number> {
-  const [topics, { isEnforced }] = await withClient(options, terminal, ({ deadLetters, admin }) =>
-    Promise.all([deadLetters.topics(), admin.permissions()]),
+  const [topics, isComplete] = await withClient(
+    options,
+    terminal,
+    async ({ deadLetters, admin }) =>
+      [await deadLetters.topics(), await confirmNothingHidden(admin, 'topics', terminal)] as const,
   )
   const rows = topics.map((one) =>
     one.error === null ? [one.name, one.pending, one.total, one.expired] : [one.name, null, null, null],
@@ -168,9 +172,8 @@ async function listTopics(options: CommonOptions, terminal: Terminal): Promise<n
   else
     printToStderr(
       terminal,
-      `${isEnforced ? 'You can see' : 'There is'} no topic named dlq.*. To list another dead-letter topic, give its name.`,
+      `${isComplete ? 'There is' : 'You can see'} no topic named dlq.*. To list another dead-letter topic, give its name.`,
     )
-  if (isEnforced) printToStderr(terminal, 'Topics that you may not describe are left out.')
   for (const one of topics)
     for (const note of topicNotes(one)) printToStderr(terminal, `${one.name}: ${note}`)
   return topics.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done
