@@ -143,11 +143,14 @@ describe('history in the object store', () => {
       done.push(value.trimEnd())
       if (done.length === 1) throw new Error('refused')
     }
-    world.client
+    const worker = world.client
       .topic(world.topic, { value: text() })
       .work('workers', handle, { retry: { attempts: 1 }, deadLetter: deadLetterTopic })
-    await virtual.pass(5_000)
+    await virtual.pass(15_000)
     expect(done).toEqual([])
+    expect(worker.health().stalled?.detail).toMatch(/store/)
+    const { topics } = await run(() => world.client.admin.queues.describe('workers'))
+    expect(topics.find(({ topic }) => topic === world.topic)!.partitions[0]!.blockedReason).toMatch(/store/)
     bucket.faults.outage = null
     await virtual.until(() => done.length === ALL.length)
     expect(await run(() => world.consume({ topic: deadLetterTopic }))).toEqual(['old 0'])
