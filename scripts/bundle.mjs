@@ -3,12 +3,13 @@
 import { isAbsolute } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
-import { stripApiDocs } from './strip-api-docs.mjs'
+import { stripApiDocs, stripSchemaDocs } from './strip-api-docs.mjs'
 
 const pathOf = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url))
 const isPackage = (id) => !id.startsWith('.') && !isAbsolute(id)
 
 stripApiDocs(pathOf('dist/protocol'))
+stripSchemaDocs(pathOf('dist/schema/schema.js'))
 
 await build({
   input: pathOf('scripts/bundle-shims/codecs-entry.mjs'),

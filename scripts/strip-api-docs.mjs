@@ -28,3 +28,20 @@ export function stripApiDocs(directory) {
     if (name.endsWith('.js')) writeFileSync(path, withoutApiDocs(readFileSync(path, 'utf8')))
   }
 }
+
+/** Removes `describe` from the object that each schema function returns. Only the protocol reference calls it. */
+export function stripSchemaDocs(path) {
+  let code = readFileSync(path, 'utf8')
+  const schemas = parseAst(code)
+    .body.flatMap(({ declaration }) => declaration?.body?.body ?? [])
+    .flatMap(({ type, argument }) =>
+      type === 'ReturnStatement' && argument?.type === 'ObjectExpression' ? [argument] : [],
+    )
+  for (const schema of schemas.toReversed()) {
+    const fields = schema.properties
+      .filter(({ key }) => key?.name !== 'describe')
+      .map(({ start, end }) => code.slice(start, end))
+    code = `${code.slice(0, schema.start)}{\n${fields.join(',\n')}\n}${code.slice(schema.end)}`
+  }
+  writeFileSync(path, code)
+}

@@ -14,14 +14,13 @@ const BASE64 = '[A-Za-z0-9+/]{1,2048}={0,2}'
 const EXTENSIONS = '(?:,[A-Za-z]+=[^,]*)*'
 /** The GS2 header. A client that requires channel binding (`p=`) does not match. */
 const GS2_HEADER = `[ny],(?:a=(${SASL_NAME}))?,`
-const CLIENT_FIRST_PATTERN = /* @__PURE__ */ new RegExp(
-  `^(${GS2_HEADER})(n=(${SASL_NAME}),r=(${NONCE})${EXTENSIONS})$`,
-)
+// The calls let bundlers drop the server's patterns from the reader.
+const CLIENT_FIRST_PATTERN = /* @__PURE__ */ (() =>
+  new RegExp(`^(${GS2_HEADER})(n=(${SASL_NAME}),r=(${NONCE})${EXTENSIONS})$`))()
 const SERVER_FIRST_PATTERN = new RegExp(`^r=(${NONCE}),s=(${BASE64}),i=(\\d{1,20})${EXTENSIONS}$`)
-const CLIENT_FINAL_PATTERN = /* @__PURE__ */ new RegExp(
-  `^(c=(${BASE64}),r=([^,]+)${EXTENSIONS}),p=(${BASE64})$`,
-)
-const BEARER_HEADER_PATTERN = /* @__PURE__ */ new RegExp(`^${GS2_HEADER}$`)
+const CLIENT_FINAL_PATTERN = /* @__PURE__ */ (() =>
+  new RegExp(`^(c=(${BASE64}),r=([^,]+)${EXTENSIONS}),p=(${BASE64})$`))()
+const BEARER_HEADER_PATTERN = /* @__PURE__ */ (() => new RegExp(`^${GS2_HEADER}$`))()
 
 export function authenticationFailed(detail: string): VltavaError {
   return new VltavaError('SASL_AUTHENTICATION_FAILED', detail)

@@ -8,19 +8,11 @@ export interface Random {
   fill(target: Uint8Array): void
 }
 
-/** Builds a `Random` from a source of 32-bit integers. `below` has no modulo bias. */
+/** Builds a `Random` from a source of 32-bit integers. */
 export function randomFrom(u32: () => number): Random {
   return {
     u32,
-    below(limit) {
-      if (!Number.isInteger(limit) || limit < 1 || limit > 2 ** 32) {
-        throw new RangeError(`below(limit): limit must be an integer from 1 to 2^32, got ${limit}`)
-      }
-      const unbiasedEnd = 2 ** 32 - (2 ** 32 % limit)
-      let value = u32()
-      while (value >= unbiasedEnd) value = u32()
-      return value % limit
-    },
+    below: (limit) => randomBelow(u32, limit),
     fill(target) {
       for (let i = 0; i < target.length; i += 4) {
         let word = u32()
@@ -31,6 +23,17 @@ export function randomFrom(u32: () => number): Random {
       }
     },
   }
+}
+
+/** Has no modulo bias. */
+export function randomBelow(u32: () => number, limit: number): number {
+  if (!Number.isInteger(limit) || limit < 1 || limit > 2 ** 32) {
+    throw new RangeError(`below(limit): limit must be an integer from 1 to 2^32, got ${limit}`)
+  }
+  const unbiasedEnd = 2 ** 32 - (2 ** 32 % limit)
+  let value = u32()
+  while (value >= unbiasedEnd) value = u32()
+  return value % limit
 }
 
 /** Chris Doty-Humphrey's sfc32 generator, seeded with the low 32 bits of `seed`. Not for secrets. */

@@ -1,7 +1,6 @@
 // UTF-8 cannot hold a lone surrogate, which `slice` leaves when it cuts an emoji in half. Encoders replace it silently with U+FFFD.
 
-export const LONE_SURROGATE =
-  'the text has a lone surrogate (half of a character), which UTF-8 cannot hold; call toWellFormed()'
+export const LONE_SURROGATE = 'UTF-8 cannot hold a lone surrogate; call toWellFormed()'
 
 /** Browsers from before 2023 lack the method, which takes constant time for Latin-1 text. */
 export function isWellFormed(text: string): boolean {

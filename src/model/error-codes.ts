@@ -45,7 +45,7 @@ export const ERRORS = {
     20,
     true,
     false,
-    'Not in use: appended records wait while the in-sync set is smaller than min.insync.replicas.',
+    'Not in use: the records wait for min.insync.replicas.',
   ),
   TOPIC_AUTHORIZATION_FAILED: row(
     29,
@@ -276,7 +276,7 @@ export const ERRORS = {
   INVALID_VALUE: row(1140, false, true, 'A key or value does not match the codec or schema of its topic.'),
   DECODE_FAILED: row(1141, false, true, 'A stored record does not match the codec or schema of its topic.'),
   ABORTED: row(1142, false, false, 'The signal of the call was aborted.'),
-  CODEC_UNAVAILABLE: row(1143, true, true, 'A codec cannot work at the moment.'),
+  CODEC_UNAVAILABLE: row(1143, true, true, 'The codec is not available.'),
   TRANSACTION_ABORTED: row(1150, false, true, 'The transaction was aborted, so none of its writes count.'),
   TRANSACTION_OUTCOME_UNKNOWN: row(
     1151,
@@ -285,12 +285,7 @@ export const ERRORS = {
     'The commit was not confirmed; the transaction took effect entirely or not at all.',
   ),
   TRANSACTION_STILL_OPEN: row(1152, true, true, 'The read is incomplete: a transaction is still open.'),
-  TLS_FAILED: row(
-    1200,
-    false,
-    true,
-    'The cause of a failed connection: a certificate is refused, or only one end uses TLS.',
-  ),
+  TLS_FAILED: row(1200, false, true, 'A certificate is refused, or only one end uses TLS.'),
 } as const satisfies Record<string, ErrorRow>
 
 export type ErrorName = keyof typeof ERRORS

@@ -38,6 +38,7 @@ export interface Schema<T> {
   decode(wire: unknown, path: string): T
   /** The default for a field that an older writer does not send. Absent if the field is required. */
   readonly fallback?: { readonly value: T; readonly isOmitted: boolean }
+  /** Only for the protocol reference. The build removes it, so nothing else may call it. */
   describe(): SchemaDoc
 }
 

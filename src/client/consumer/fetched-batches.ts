@@ -41,7 +41,8 @@ export class RefCountedResponseBuffer {
   }
 }
 
-export interface FetchedBatch {
+/** The reader never reuses a response, so its batches have `null` for a buffer. */
+export interface FetchedBatch<Frame = RefCountedResponseBuffer> {
   readonly bytes: Uint8Array
   /** The first offset to deliver; the batch may begin before it. */
   readonly firstOffset: Offset
@@ -49,21 +50,21 @@ export interface FetchedBatch {
   readonly leaderEpoch: LeaderEpoch
   /** Control batches and empty batches have no records to deliver; they only advance the position. */
   readonly isControlOrEmpty: boolean
-  readonly responseBuffer: RefCountedResponseBuffer
+  readonly responseBuffer: Frame
 }
 
 /** Splits one partition's concatenated batches. If it throws CORRUPT_MESSAGE or INVALID_RECORD, none of them may be used. */
-export function readFetchedBatches(
+export function readFetchedBatches<Frame>(
   bytes: Uint8Array,
   fetched: {
     readonly fetchOffset: Offset
     readonly leaderEpoch: LeaderEpoch
-    readonly frame: RefCountedResponseBuffer
+    readonly frame: Frame
     readonly cpu: ChecksumsAndCodecs
   },
-): readonly FetchedBatch[] {
+): readonly FetchedBatch<Frame>[] {
   const { fetchOffset, frame: responseBuffer, cpu } = fetched
-  const batches: FetchedBatch[] = []
+  const batches: FetchedBatch<Frame>[] = []
   let expectedOffset = fetchOffset
   for (let position = 0; position < bytes.length; ) {
     const sizeBytes = validateFetchedBatch(bytes, position, cpu)

@@ -17,11 +17,7 @@ import {
   toOffsetSpec,
 } from '../cluster/start-position.ts'
 import { isFetchErrorFinal, isOutOfRangeFinal, retriableIfCorrupt } from '../consumer/fetch-error-rules.ts'
-import {
-  type FetchedBatch,
-  RefCountedResponseBuffer,
-  readFetchedBatches,
-} from '../consumer/fetched-batches.ts'
+import { type FetchedBatch, readFetchedBatches } from '../consumer/fetched-batches.ts'
 import {
   divergencePoint,
   logTruncatedError,
@@ -62,7 +58,7 @@ interface PartitionAddress {
   readonly currentLeaderEpoch: LeaderEpoch
 }
 
-export interface BufferedBatch extends FetchedBatch {
+export interface BufferedBatch extends FetchedBatch<null> {
   readonly state: ReaderPartition
   readonly highWatermark: Offset
 }
@@ -290,8 +286,7 @@ export class ReaderFetcher {
       position.moveTo(divergencePoint(position, diverging))
       log.warn('log-truncated', { topic, partition, fetchOffset, divergenceOffset: position.offset })
     } else {
-      const frame = new RefCountedResponseBuffer(bytes.length)
-      for (const batch of readFetchedBatches(bytes, { fetchOffset, leaderEpoch, frame, cpu }))
+      for (const batch of readFetchedBatches(bytes, { fetchOffset, leaderEpoch, frame: null, cpu }))
         this.batches.push({ ...batch, state, highWatermark })
       if (bytes.length > 0 && this.partitions.delete(partition)) this.partitions.set(partition, state)
     }

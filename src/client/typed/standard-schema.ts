@@ -76,7 +76,7 @@ export function withSchema<Encoded>(
     const detail = `${name}: needs a Standard Schema, such as one of Zod (3.24 or newer) or Valibot, got ${showValue(schema)}. Write ${name}<Type>() for values that are not checked.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
-  const conversionNote = ` (checked as a consumer will read it, after conversion by the ${name} codec)`
+  const conversionNote = ` (after conversion by the ${name} codec)`
   return {
     encode: (value) => {
       const check: ValueCheck = { hasSchema: standard !== undefined, isConverted: false, issue: null }

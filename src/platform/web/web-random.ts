@@ -1,4 +1,4 @@
-import { type Random, randomFrom } from '../../base/random.ts'
+import { type Random, randomBelow } from '../../base/random.ts'
 
 // Browser global, declared here because the package compiles with Node's types.
 declare const crypto: { getRandomValues(target: Uint8Array | Uint32Array): void }
@@ -18,7 +18,8 @@ export function createWebRandom(): Random {
     return pool[used++]!
   }
   return {
-    ...randomFrom(u32),
+    u32,
+    below: (limit) => randomBelow(u32, limit),
     fill(target) {
       for (let start = 0; start < target.length; start += FILL_MAX_BYTES) {
         crypto.getRandomValues(target.subarray(start, start + FILL_MAX_BYTES))
