@@ -8,7 +8,7 @@ export function brandErrorClass(errorClass: { readonly prototype: Error }, key: 
   Object.defineProperty(errorClass.prototype, brand, { value: true })
   Object.defineProperty(errorClass, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
-      return this === errorClass ? brand in Object(value) : Function[Symbol.hasInstance].call(this, value)
+      return this === errorClass ? brand in Object(value) : Object[Symbol.hasInstance].call(this, value)
     },
   })
 }

@@ -87,3 +87,10 @@ const BROKER_TIMEOUT_FRACTION = 0.9
 export function brokerTimeoutMs(timeoutMs: number): number {
   return Math.floor(timeoutMs * BROKER_TIMEOUT_FRACTION)
 }
+
+/** Consecutive failures of one operation. */
+export interface RetryState {
+  readonly error: VltavaError
+  readonly firstFailureAtMs: number
+  readonly failures: number
+}

@@ -1,5 +1,6 @@
 import type { VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
+import type { RetryState } from '../cluster/retry.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
@@ -12,12 +13,7 @@ export interface GroupContext extends Pick<ClientEnvironment, 'clock' | 'log' | 
   readonly fail: (error: unknown) => void
 }
 
-/** Consecutive failures of a request to the coordinator. */
-export interface RetryState {
-  readonly error: VltavaError
-  readonly firstFailureAtMs: number
-  readonly failures: number
-}
+export type { RetryState }
 
 export function nextRetryState(before: RetryState | null, error: VltavaError, nowMs: number): RetryState {
   return { error, firstFailureAtMs: before?.firstFailureAtMs ?? nowMs, failures: (before?.failures ?? 0) + 1 }

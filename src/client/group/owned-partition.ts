@@ -8,10 +8,10 @@ import {
   partitionKey,
   type TopicId,
 } from '../../model/ids.ts'
+import type { RetryState } from '../cluster/retry.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 import type { PartitionState } from '../consumer/partition-state.ts'
-import type { RetryState } from './group-context.ts'
 
 /** The next offset to process in a partition, with a leader epoch as described in StartPosition. */
 export interface TopicPosition extends TopicPartition, EpochPosition {}

@@ -178,7 +178,7 @@ export class HandlerPool {
 
   #accept(delivery: Delivery): void {
     delivery.decide(ACCEPT)
-    this.#postponed.onAccepted()
+    this.#postponed.onAccepted(delivery)
     this.#freeSlot(delivery)
   }
 

@@ -13,6 +13,8 @@ export class PostponedDeliveries {
   readonly #context: QueueContext
   readonly #deliveries: Delivery[] = []
   #outage: RetryState | null = null
+  /** The record that failed last. The success of another says nothing, because its schema may be cached. */
+  #lastFailed: string | null = null
   #returnAtMs = Number.NEGATIVE_INFINITY
 
   constructor(context: QueueContext) {
@@ -30,11 +32,13 @@ export class PostponedDeliveries {
   add(delivery: Delivery, error: VltavaError): void {
     const nowMs = this.#context.clock.monotonicMs()
     this.#outage = nextCodecOutage(this.#context, this.#outage, error)
+    this.#lastFailed = recordId(delivery)
     if (this.#deliveries.push(delivery) === 1) this.#returnAtMs = nowMs + codecPauseMs(this.#outage, nowMs)
   }
 
-  onAccepted(): void {
-    if (this.#deliveries.length === 0) this.#outage = null
+  onAccepted(delivery: Delivery): void {
+    if (this.#outage === null || this.#deliveries.length > 0) return
+    if (recordId(delivery) === this.#lastFailed) this.#outage = null
   }
 
   /** @param isDecoding whether the codec is running, and so may be about to fail again */
@@ -56,4 +60,8 @@ export class PostponedDeliveries {
   returnAll(): void {
     for (const delivery of this.#deliveries.splice(0)) delivery.decide(RETURN)
   }
+}
+
+function recordId({ record: { topic, partition, offset } }: Delivery): string {
+  return `${topic}/${partition}/${offset}`
 }

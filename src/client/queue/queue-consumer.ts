@@ -232,6 +232,7 @@ export class QueueConsumer {
     const { retryState, hasJoined } = this.#membership
     const failures = [...this.#partitions.problems(nowMs)]
     if (this.#prepareRetryState !== null) failures.push({ ...this.#prepareRetryState, reason: 'topic' })
+    if (this.#pool.codecOutage !== null) failures.push({ ...this.#pool.codecOutage, reason: 'handler' })
     if (retryState !== null) failures.push({ ...retryState, reason: 'coordinator' })
     const detail = 'The worker has not been able to join its group yet. Check "vltava cluster health".'
     const joining = { reason: 'coordinator', sinceMs: this.#createdAtMs, detail } as const

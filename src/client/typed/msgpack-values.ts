@@ -70,7 +70,6 @@ function toPackableObject(object: object, isInstance: boolean, check: ValueCheck
 }
 
 function toPackableInstance(value: object, check: ValueCheck): unknown {
-  if (value.constructor === Date) return value
   const { toJSON } = value as { readonly toJSON?: unknown }
   const tag = toStringTag(value)
   if (typeof toJSON === 'function' && !hasBuiltInToJson(value, tag)) {
