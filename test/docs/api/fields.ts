@@ -48,6 +48,8 @@ export function fieldsOf({ checker }: PublicApi, type: ts.Type): readonly ts.Sym
  */
 export function hiddenFields(context: Context, type: ts.Type, text: string): readonly ts.Symbol[] {
   const { checker, types } = context
+  // Each overload of `send` would repeat the table of options.
+  if (/& (?:Not|Maybe)Delayed\b/.test(text)) return []
   const present = checker.getNonNullableType(type)
   const object = checker.isArrayType(present)
     ? checker.getTypeArguments(present as ts.TypeReference)[0]!
@@ -110,6 +112,7 @@ function rowsOf(
     let name = code(isOptional(field) && !isInput ? `${path}?` : path)
     if (isInput && !isOptional(field)) name += ' (required)'
     const alternatives = types.alternatives(type, annotationOf(field.declarations?.[0]), isOptional(field))
+    if (alternatives.length === 0) return [[name, code('undefined'), descriptionOf(context, field)]]
     const inner = hiddenFields(context, type, alternatives[0]!.text)
     if (inner.length === 0 || path.split('.').length > NESTING_MAX)
       return [[name, linkedType(alternatives), descriptionOf(context, field)]]
