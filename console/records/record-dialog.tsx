@@ -82,7 +82,7 @@ async function readOne(client: Client, topic: string, recordId: string): Promise
   if (record !== undefined && record.offset === from) return record
   if (from >= highWatermark)
     throw new Error(
-      `The partition can be read only below offset ${highWatermark}. It ends there, or a transaction is open.`,
+      `The partition has no record at this offset that can be read yet. It ends at ${highWatermark}, or a transaction is open there.`,
     )
   throw new Error(
     'The partition has no record at this offset. Compaction may have removed it, or it is a transaction marker or was aborted.',

@@ -7,7 +7,7 @@ import { ISOLATION_LEVELS, type IsolationLevel } from '../model/transactions/tra
 import { QueueReader, type QueueReaderOptions } from './queues/queue-reader.ts'
 import type { OffsetsByPartition } from './records/consume-limit.ts'
 import { GroupReader, type GroupReaderOptions } from './records/group-reader.ts'
-import { findIncompleteTopics, type TransactionWaitOptions } from './records/open-transactions.ts'
+import { type TransactionWaitOptions, TransactionWaits } from './records/open-transactions.ts'
 import {
   noEscaping,
   PLACEHOLDER_HELP,
@@ -222,26 +222,30 @@ async function consume(
       await Promise.all(
         topics.map((topic) => whenTokenOffsetsCommitted(client, { topic, after, partition, isolation })),
       )
-    const incomplete = parsed.exitAtEnd ? await findIncompleteTopics(client, topics, parsed) : []
-    if (incomplete[0] !== undefined && options.failIfIncomplete === true) throw incomplete[0]
-    const exitCode = await printRecords(client, { topics, group: options.group, parsed }, terminal)
+    const { group, failIfIncomplete = false } = options
+    const waits = new TransactionWaits(client, parsed)
+    const { incomplete } = waits
+    // Otherwise each topic waits by itself, so that one without a leader does not hold up the others.
+    if (parsed.exitAtEnd && (failIfIncomplete || group !== undefined))
+      await Promise.all(topics.map((topic) => waits.waitFor(topic)))
+    if (incomplete[0] !== undefined && failIfIncomplete) throw incomplete[0]
+    const exitCode = await printRecords(client, { topics, group, parsed, waits }, terminal)
     // The warnings come last, where a long output cannot scroll them away.
     for (const { message } of incomplete) printToStderr(terminal, `vltava: ${printableLine(message)}`)
     return exitCode
   })
 }
 
+interface Reading {
+  readonly topics: readonly string[]
+  readonly group: string | undefined
+  readonly parsed: ParsedOptions
+  readonly waits: TransactionWaits
+}
+
 async function printRecords(
   client: Client,
-  {
-    topics,
-    group,
-    parsed,
-  }: {
-    readonly topics: readonly string[]
-    readonly group: string | undefined
-    readonly parsed: ParsedOptions
-  },
+  { topics, group, parsed, waits }: Reading,
   terminal: Terminal,
 ): Promise<number> {
   if (group !== undefined) {
@@ -254,6 +258,7 @@ async function printRecords(
       from: parsed.from,
       exitAtEnd: parsed.exitAtEnd,
       remainingRecords: { left: parsed.maxRecords },
+      waitForTransactions: (topic) => waits.waitFor(topic),
       highWatermarks: (topic) => highWatermarksOf(client, topic),
       print: (records) => write(terminal.stdout, parsed.render(records)),
       isOutputClosed: () => terminal.isOutputClosed(),

@@ -50,8 +50,14 @@ describe('texts about a group', () => {
     [[null], 'gets a first position'],
   ])('from %j to 5 -> %s', (befores, text) => {
     expect(
-      effectText(befores.map((before) => ({ topic: 't', partition: 0, before, position: 5, lag: 0 }))),
+      effectText(befores.map((before) => ({ topic: 't', partition: 0, before, position: 5, lag: 9 }))),
     ).toBe(text)
+  })
+
+  it('a rewind over markers -> counts only the records', () => {
+    expect(effectText([{ topic: 't', partition: 0, before: 6, position: 0, lag: 3 }])).toBe(
+      'reads 3 records again',
+    )
   })
 
   it.each([

@@ -10,19 +10,33 @@ export interface TransactionWaitOptions {
   readonly transactionWaitMs: number | undefined
 }
 
-/** Waits for the open transactions. Returns an error for each topic that still cannot be read to its end. */
-export async function findIncompleteTopics(
-  client: Client,
-  topics: readonly string[],
-  { partition, isolation, transactionWaitMs: timeoutMs }: TransactionWaitOptions,
-): Promise<readonly VltavaError[]> {
-  const waits = [...new Set(topics)].map((topic) => {
-    const consumer = client.consumer({
+/** Waits once for each topic. */
+export class TransactionWaits {
+  /** One error for each topic that cannot be read to its end. */
+  readonly incomplete: VltavaError[] = []
+  readonly #client: Client
+  readonly #options: TransactionWaitOptions
+  readonly #waits = new Map<string, Promise<void>>()
+
+  constructor(client: Client, options: TransactionWaitOptions) {
+    this.#client = client
+    this.#options = options
+  }
+
+  waitFor(topic: string): Promise<void> {
+    const wait = this.#waits.get(topic) ?? this.#wait(topic)
+    this.#waits.set(topic, wait)
+    return wait
+  }
+
+  async #wait(topic: string): Promise<void> {
+    const { partition, isolation, transactionWaitMs: timeoutMs } = this.#options
+    const consumer = this.#client.consumer({
       topic,
       isolation,
       partitions: partition === null ? null : [partition],
     })
-    return consumer.waitForTransactions({ timeoutMs }).finally(() => consumer.close())
-  })
-  return (await Promise.all(waits)).filter((blocked) => blocked.length > 0).map(incompleteReadError)
+    const blocked = await consumer.waitForTransactions({ timeoutMs }).finally(() => consumer.close())
+    if (blocked.length > 0) this.incomplete.push(incompleteReadError(blocked))
+  }
 }

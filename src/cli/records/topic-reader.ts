@@ -17,6 +17,8 @@ export interface ReadOptions {
   readonly from: StartPosition
   readonly exitAtEnd: boolean
   readonly remainingRecords: RemainingRecordCount
+  /** With `exitAtEnd`, awaited before the offsets of a topic are looked up. */
+  readonly waitForTransactions?: (topic: string) => Promise<void>
   /** The highest valid start offsets. Default: the consumer's end offsets. */
   readonly highWatermarks?: (topic: string) => Promise<OffsetsByPartition>
   readonly print: (records: readonly ConsumerRecord[]) => Promise<void>
@@ -49,8 +51,9 @@ async function readTopic(consumer: TopicConsumer, options: ReadOptions): Promise
 /** The end offsets are fixed up front, or reading a busy topic would never finish. */
 async function resolveRange(
   consumer: TopicConsumer,
-  { from, highWatermarks }: ReadOptions,
+  { from, highWatermarks, waitForTransactions }: ReadOptions,
 ): Promise<ConsumeRange> {
+  await waitForTransactions?.(consumer.topic)
   // Fetch the start offsets before the end offsets, or with `--from end` on a busy topic they could lie beyond them.
   const startOffsets = await consumer.positions()
   const endOffsets = await consumer.endOffsets()

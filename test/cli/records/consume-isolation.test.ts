@@ -9,6 +9,7 @@ import { createReader } from '../../../src/client/reader.ts'
 import { text } from '../../../src/client/typed/text-codecs.ts'
 import { ISOLATION_LEVELS } from '../../../src/model/transactions/transaction.ts'
 import { ScriptedLog } from '../../broker/scripted-log.ts'
+import { holdTransaction } from '../../client/admin/held-transaction.ts'
 import { logOfWarnings } from '../../client/group/stage.ts'
 import { Nodes } from '../../kafka/nodes.ts'
 import { capture } from '../capture.ts'
@@ -24,7 +25,10 @@ let client: Client
 let log: ScriptedLog
 
 beforeAll(async () => {
-  const server = await nodes.start({ 'offsets.topic.num.partitions': 1 })
+  const server = await nodes.start({
+    'offsets.topic.num.partitions': 1,
+    'transaction.state.log.num.partitions': 1,
+  })
   bootstrap = server.url
   client = createClient({ bootstrap, log: warningLog })
   await client.admin.createTopic({ name: 't', partitions: 1 })
@@ -73,6 +77,15 @@ describe('consume --exit-at-end, with an abort and an open transaction at the en
     const { code, text: output } = await consume(options)
     expect([code === EXIT.done, output]).toEqual([false, expect.stringContaining(message)])
   })
+})
+
+it('topic delete-records --before end, with an open transaction -> says that records remain', async () => {
+  await client.admin.createTopic({ name: 'kept' })
+  const commit = await holdTransaction(client, 'held', [{ topic: 'kept', value: 'open' }])
+  const command = `topic delete-records kept --partition 0 --before end --yes -b ${bootstrap}`
+  const { text: output } = await capture((terminal) => runCommand(command.split(' '), terminal))
+  expect(output).toContain('It is not empty: a transaction is open at offset 0.')
+  await commit()
 })
 
 it.each(ISOLATION_LEVELS)(
