@@ -62,6 +62,13 @@ interface ConsumeOptions extends CommonOptions {
   readonly null?: boolean
 }
 
+const EXAMPLES = examples(
+  'vltava consume orders --from -10 --exit-at-end',
+  "vltava consume orders --from @15m --format '%p/%o %k %s\\n'",
+  'vltava consume orders payments --group audit',
+  'vltava consume emails --queue senders --max-records 10',
+)
+
 export function addConsumeCommand(command: Command, terminal: Terminal, run: RunAction): void {
   withConnectionOptions(describeArguments(command, 'the topics to read'))
     .option(
@@ -118,15 +125,7 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
     )
     .option('-Z, --null', 'print NULL for a null key or value, to distinguish it from an empty one')
     .option('--json', 'print one JSON object per record, which "produce --input json" can read')
-    .addHelpText(
-      'after',
-      examples(
-        'vltava consume orders --from -10 --exit-at-end',
-        "vltava consume orders --from @15m --format '%p/%o %k %s\\n'",
-        'vltava consume orders payments --group audit',
-        'vltava consume emails --queue senders --max-records 10',
-      ),
-    )
+    .addHelpText('after', EXAMPLES)
     .action((topics: readonly string[], options: ConsumeOptions) =>
       run(() => consume(topics, options, terminal)),
     )

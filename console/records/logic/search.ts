@@ -118,7 +118,7 @@ export class Search implements RecordReader {
     const consumer = client.consumer({ topic, partitions, requestTimeoutMs: LEADERS_WAIT_MS })
     this.#blocked = await consumer
       .waitForTransactions({ timeoutMs: TRANSACTION_WAIT_MS })
-      .finally(() => consumer.close())
+      .finally(() => void consumer.close())
     return new Map([...logs, ...(await client.admin.listOffsets({ ...this.#offsetQuery(), partitions }))])
   }
 

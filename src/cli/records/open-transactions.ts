@@ -36,7 +36,7 @@ export class TransactionWaits {
       isolation,
       partitions: partition === null ? null : [partition],
     })
-    const blocked = await consumer.waitForTransactions({ timeoutMs }).finally(() => consumer.close())
+    const blocked = await consumer.waitForTransactions({ timeoutMs }).finally(() => void consumer.close())
     if (blocked.length > 0) this.incomplete.push(incompleteReadError(blocked))
   }
 }
