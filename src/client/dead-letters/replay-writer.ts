@@ -41,8 +41,11 @@ export class ReplayWriter {
     this.#call = call
     this.#topic = topic
     this.#lock = new ReplayLock(call.context, topic, this.#lockLost.reject)
-    this.#pool = new TransactionPool(call.context, { compressToFit: true, onlyWrites: true })
-    this.#options = { transactionalId: topicProgressGroup(topic.name), timeoutMs: TRANSACTION_TIMEOUT_MS }
+    this.#pool = new TransactionPool(call.context, {
+      compressToFit: true,
+      writeTimeoutMs: TRANSACTION_TIMEOUT_MS,
+    })
+    this.#options = { transactionalId: topicProgressGroup(topic.name) }
   }
 
   /** The lock comes first, so that a second replay is refused instead of fencing one that runs. */

@@ -28,6 +28,8 @@ const RELOAD_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'UNKNOWN_TOPIC_ID',
 ])
 
+/** The default of `exactlyOnce.timeout`. */
+const TRANSACTION_TIMEOUT_MS = 10_000
 /** Below 2, or a size that has just timed out would be tried again after one commit. */
 const TRANSACTION_GROWTH_FACTOR = 1.25
 
@@ -58,7 +60,7 @@ export class ExactlyOnceCommitter {
     this.#pool = new TransactionPool(context.client, {
       label: options.membership.groupId,
       compressToFit: true,
-      onlyWrites: true,
+      writeTimeoutMs: TRANSACTION_TIMEOUT_MS,
     })
     this.#transactionMaxBytes = context.options.maxBufferedBytes
   }

@@ -8,9 +8,10 @@
 //
 // The last attempt of an abandoned record gets a fetch of its own, when the LastAttemptGate allows it.
 
-import { ADAPTIVE_TIMEOUT_MAX_MS, AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
+import { AdaptiveTimeout } from '../../base/async/adaptive-timeout.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
+import { SHARE_FETCH_EXTRA_WAIT_MAX_MS } from '../../model/limits.ts'
 import type { AbandonedFilter } from '../../model/queues/share-state.ts'
 import type { ReceivedMessage } from '../../net/connection.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
@@ -297,8 +298,8 @@ export class ShareFetcher {
       reservedSlots: maxRecords,
     }
     const { requestTimeoutMs } = client.settings
-    const marginMs = Math.min(Math.floor(requestTimeoutMs / 2), ADAPTIVE_TIMEOUT_MAX_MS)
-    const extraWaitMs = leader.extraWait.atLeast(marginMs)
+    const marginMs = Math.floor(requestTimeoutMs / 2)
+    const extraWaitMs = Math.min(leader.extraWait.atLeast(marginMs), SHARE_FETCH_EXTRA_WAIT_MAX_MS)
     const request = {
       groupId,
       memberId,

@@ -9,7 +9,7 @@ const REQUESTS_PER_TRANSACTION = 4
 /** A request may first wait for the previous transaction, or for another coordinator. */
 const REQUESTS_PER_STEP = 2
 
-/** The call for one request of a transaction to a coordinator. */
+/** The call for one request of a transaction, or of a replay's lock, to a coordinator. */
 export function transactionStep(context: ClientContext): Call {
   const { settings, commitTimes } = context
   return new Call(context, Math.max(settings.requestTimeoutMs, commitTimes.timeForMs(REQUESTS_PER_STEP)))

@@ -33,7 +33,7 @@ export const TRANSACTION_OPTIONS = {
   }),
   /**
    * The transaction aborts this long after its first write, so this is how long a crash can hold up consumers. Kafka's
-   * `transaction.timeout.ms`. From 100 ms to the brokers' `transaction.max.timeout.ms`, default 60,000.
+   * `transaction.timeout.ms`. From 100 ms to the brokers' `transaction.max.timeout.ms`, default 60,000, which grows on a slow cluster.
    */
   timeoutMs: integerOption({ min: 100, max: 2 ** 31 - 1, fallback: 60_000 }),
   /**

@@ -29,8 +29,8 @@ export interface TransactionPoolOptions {
   readonly label?: string
   /** Whether a record that exceeds its topic's limit gets any codec that makes it fit. */
   readonly compressToFit?: boolean
-  /** Whether its transactions run no application code. Their timeout is then a minimum, as the default one always is. */
-  readonly onlyWrites?: boolean
+  /** The default timeout of a pool whose transactions run no application code. It also grows when one of them times out. */
+  readonly writeTimeoutMs?: number
 }
 
 export class TransactionPool {
@@ -49,7 +49,7 @@ export class TransactionPool {
   constructor(context: ClientContext, options: TransactionPoolOptions = {}) {
     this.#context = context
     this.#options = options
-    this.#stretcher = new TimeoutStretcher(context, options.onlyWrites ?? false)
+    this.#stretcher = new TimeoutStretcher(context, options.writeTimeoutMs !== undefined)
     this.#changeNotifier = new ChangeNotifier(context.environment.clock)
   }
 
@@ -59,7 +59,7 @@ export class TransactionPool {
 
   /** Obtains an epoch now instead of at the first write, which fences the previous producer of an explicit id. Throws as `run` does. */
   async prepare(given: TransactionOptions = {}): Promise<void> {
-    const options = resolveTransactionOptions(given)
+    const options = this.#resolve(given)
     const producer = await this.#borrow(options)
     try {
       this.#checkMayBegin(producer, options)
@@ -84,9 +84,8 @@ export class TransactionPool {
         'INVALID_ARGUMENT',
         `transaction: the first argument must be a function, as in transaction(async (tx) => { ... }), got ${showValue(callback)}.`,
       )
-    const options = resolveTransactionOptions(given)
-    if (given.timeoutMs !== undefined && !this.#options.onlyWrites)
-      return await this.#run(callback, options, listener)
+    const options = this.#resolve(given)
+    if (given.timeoutMs !== undefined) return await this.#run(callback, options, listener)
     return await this.#stretcher.run(options.timeoutMs, (timeoutMs) =>
       this.#run(callback, { ...options, timeoutMs }, listener),
     )
@@ -133,6 +132,11 @@ export class TransactionPool {
       await this.#changeNotifier.until(isIdle, CLOSE_ABORT_TIMEOUT_MS)
     }
     for (const lender of this.#lenders.values()) lender.close()
+  }
+
+  #resolve(given: TransactionOptions): ResolvedTransactionOptions {
+    const { writeTimeoutMs: timeoutMs } = this.#options
+    return resolveTransactionOptions(timeoutMs === undefined ? given : { timeoutMs, ...given })
   }
 
   async #borrow(options: ResolvedTransactionOptions): Promise<TransactionalProducer> {

@@ -60,7 +60,7 @@ export type WorkerRetryOptions = OptionsInput<typeof WORKER_RETRY_OPTIONS>
 const EXACTLY_ONCE_OPTIONS = {
   /**
    * The timeout of a transaction, which covers only the writing of finished output. A worker that is killed during one holds up its
-   * successor and the consumers of its output for this long. `'1s'` to `'1h'`, default `'10s'`.
+   * successor and the consumers of its output for this long. `'1s'` to `'1h'`, default `'10s'`, which grows on a slow cluster.
    */
   timeout: durationOption({ min: '1s', max: '1h', fallback: '10s' }),
   /** The compression of the output: `'none'`, `'gzip'`, `'snappy'`, `'lz4'` or `'zstd'`. Default `'none'`. */
@@ -227,7 +227,9 @@ function resolveExactlyOnce(
     option === true ? {} : option,
     'consume: exactlyOnce',
   )
-  return { transactionalId, timeoutMs: toMs(timeout), producer: { compression } }
+  // Only the default may grow.
+  const isTimeoutSet = option !== true && option.timeout !== undefined
+  return { transactionalId, ...(isTimeoutSet && { timeoutMs: toMs(timeout) }), producer: { compression } }
 }
 
 export function requireGroupName(group: unknown, call: string): void {

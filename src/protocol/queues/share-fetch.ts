@@ -1,11 +1,11 @@
 // The requests of a share group's member to the leaders. A member's locks at a broker belong to the connection of its fetches.
 
-import { ADAPTIVE_TIMEOUT_MAX_MS } from '../../base/async/adaptive-timeout.ts'
 import { offsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
 import {
   BATCH_ABSOLUTE_MAX_BYTES,
   FETCH_RESPONSE_MAX_BYTES,
   PARTITIONS_PER_REQUEST_MAX,
+  SHARE_FETCH_EXTRA_WAIT_MAX_MS,
   SHARE_FETCH_WAIT_MAX_MS,
   SHARE_LOCK_MAX_MS,
   SHARE_LOCKS_MAX,
@@ -57,7 +57,7 @@ export const shareFetch = defineApi({
      */
     abandoned: optional(oneOf(ABANDONED_FILTERS)),
     /** How much longer the fetch may wait for a slow write or read that its records need. The client's timeout must cover it. */
-    extraWaitMs: withFallback(integer(0, ADAPTIVE_TIMEOUT_MAX_MS), 0),
+    extraWaitMs: withFallback(integer(0, SHARE_FETCH_EXTRA_WAIT_MAX_MS), 0),
   }),
   response: struct({
     /** Only the partitions with records or an error. */
