@@ -64,6 +64,17 @@ describe('failures', () => {
     expect(await member.fetch(2)).toEqual([0])
   })
 
+  it('each write of a dead letter outlasts the first timeout -> the copies end, and the record is finished', async () => {
+    const queue = await new WiredQueue().start(1)
+    const member = await queue.member()
+    await member.fetch(1)
+    for (const { disk } of queue.virtual.cluster.nodes)
+      disk.extraDelayMs = (kind) => (kind === 'sync' ? 11_000 : 0)
+    member.send('reject', 0).catch(() => {})
+    await queue.virtual.until(() => queue.status?.startOffset === 1, 300_000)
+    expect((await queue.letters()).length).toBeLessThanOrEqual(3)
+  })
+
   it("a planned leader change -> parked fetches end, and the first accept waits for the old leader's lease", async () => {
     const queue = await new WiredQueue().start(1)
     const { virtual, leader: old } = queue

@@ -11,6 +11,7 @@ import { QUEUE_MUTANTS } from './queues/queue-mutants.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
 import { READ_MUTANTS } from './read-mutants.ts'
 import { REPLICATION_MUTANTS } from './replication-mutants.ts'
+import { SLOW_MUTANTS } from './slow/slow-mutants.ts'
 import { JOURNAL_MUTANTS, STORAGE_MUTANTS } from './storage-mutants.ts'
 import { TIERING_MUTANTS } from './tiering/tiering-mutants.ts'
 import { TRANSACTION_MUTANTS } from './transactions/transaction-mutants.ts'
@@ -30,6 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUEUE_MUTANTS,
   ...TIERING_MUTANTS,
   ...OPERATIONS_MUTANTS,
+  ...SLOW_MUTANTS,
   ...CANARIES,
 ]
 

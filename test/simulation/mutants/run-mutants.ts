@@ -13,6 +13,7 @@ import { QUEUE_MUTANTS } from './queues/queue-mutants.ts'
 import { RECORDED_MAX, type RecordedSeeds, readRecordedSeeds, writeRecordedSeeds } from './recorded-seeds.ts'
 import { SCENARIOS } from './scenarios.ts'
 import { SeedRunner } from './seed-runner.ts'
+import { SLOW_MUTANTS } from './slow/slow-mutants.ts'
 import { TestRunner } from './test-runner.ts'
 import { TIERING_MUTANTS } from './tiering/tiering-mutants.ts'
 import { TRANSACTION_MUTANTS } from './transactions/transaction-mutants.ts'
@@ -136,6 +137,7 @@ function attemptsFor(mutant: Mutant, options: Options, recorded: RecordedSeeds):
 }
 
 function firstSeedFor(mutant: Mutant): number {
+  if (SLOW_MUTANTS.includes(mutant)) return FIRST_SEEDS.slow
   if (OPERATIONS_MUTANTS.includes(mutant)) return FIRST_SEEDS.operations
   if (TIERING_MUTANTS.includes(mutant)) return FIRST_SEEDS.tiering
   if (QUEUE_MUTANTS.includes(mutant)) return FIRST_SEEDS.queues

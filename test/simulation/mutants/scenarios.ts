@@ -18,6 +18,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   J1: scenario('storage/journal/journal-recovery', /counts as flushed only after the sync/),
   J7: scenario('storage/journal/journal', /it still fsyncs them/),
   J11: scenario('storage/journal/journal-recovery', /entries of a sealed segment/),
+  L1: scenario('simulation/slow/slow-run', /one of two disks/),
   M4: scenario('replication/in-sync-scenarios', /REP-19/),
   M13: scenario('replication/in-sync-scenarios', /REP-20/),
   M15b: scenario('broker/partition/readable-replica', /up to its own high watermark/),

@@ -30,6 +30,16 @@ export async function reassignment(app: SlowApplication): Promise<void> {
   await app.read(values)
 }
 
+export async function controllerTransfer(app: SlowApplication): Promise<void> {
+  const { cluster, config } = app.world
+  const isActive = (id: number): boolean => cluster.node(id).server?.controller?.isActive === true
+  const nodeId = isActive(1) ? config.voters : 1
+  await app.retry(`moves the controller to node ${nodeId}`, async () => {
+    if (!isActive(nodeId)) await app.client.admin.quorum.transferController({ nodeId })
+  })
+  await app.createTopic('after-transfer')
+}
+
 /** The active controller loses power. If the others are a majority, they must go on without it. */
 export async function failover(app: SlowApplication): Promise<void> {
   const { cluster, config } = app.world

@@ -7,12 +7,12 @@ import {
   shuffled,
 } from '../../../src/testing/process/random-choices.ts'
 import { exactlyOnce, group, queue, replay, timers, transactions } from './client-features.ts'
-import { backup, failover, reassignment, tiering, topics } from './operator-features.ts'
+import { backup, controllerTransfer, failover, reassignment, tiering, topics } from './operator-features.ts'
 import { randomSlowness, type Slowness } from './slowness.ts'
 
 export const FEATURES = {
   ...{ group, queue, replay, timers, transactions, exactlyOnce },
-  ...{ topics, reassignment, failover, tiering, backup },
+  ...{ topics, reassignment, controllerTransfer, failover, tiering, backup },
 }
 
 export type Feature = keyof typeof FEATURES
@@ -28,7 +28,7 @@ export interface SlowPlan {
   /** Whether the cluster is slow while it forms and creates the topics of the features. */
   readonly startsSlow: boolean
   readonly hasJournal: boolean
-  /** Whether another client commits transactions all the time, so that each write queues behind one. */
+  /** Whether another client keeps sending and committing overlapping transactions, so that each write queues behind one. */
   readonly isBusy: boolean
 }
 

@@ -8,7 +8,7 @@ import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { LogObserver } from '../modelled/log-observer.ts'
 import type { OperationsResult } from '../operations/operations-run.ts'
 import { describeError, type SimulationOptions } from '../run/simulation-run.ts'
-import { STORE_URL } from '../tiering/tiering-plan.ts'
+import { BUCKET, STORE_URL } from '../tiering/tiering-plan.ts'
 import { SlowApplication } from './slow-application.ts'
 import { FEATURES, type SlowPlan, slowPlan } from './slow-plan.ts'
 import { slowDown } from './slowness.ts'
@@ -87,14 +87,14 @@ class SlowRun {
   async run(): Promise<OperationsResult> {
     const { seed, eventsMax, invariants = true } = this.#options
     const { kernel, trace } = this.#world
-    const { syncMs, linkMs } = this.#plan.slowness
+    const { syncMs, readMs, linkMs } = this.#plan.slowness
     this.#world.log(`seed ${seed} ${JSON.stringify(this.#plan)}`)
     kernel.schedule(0, () => {
       this.#useFeatures().catch(this.#fail)
     })
     const end = await kernel
       .run({
-        untilMs: BUDGET_MS + BUDGET_WRITES * (syncMs + 2 * linkMs),
+        untilMs: BUDGET_MS + BUDGET_WRITES * (syncMs + readMs + 2 * linkMs),
         ...(eventsMax === undefined ? {} : { eventsMax }),
         afterEvent: () => {
           if (invariants) this.#checkSafety()
@@ -121,6 +121,8 @@ class SlowRun {
     const { features, slowness, startsSlow, isBusy } = this.#plan
     const apps = features.map((name) => new SlowApplication(world, name))
     for (const app of apps) this.#unfinished.add(app)
+    const bucket = world.cluster.buckets.get(BUCKET)
+    bucket.faults.delayMs += slowness.readMs
     if (startsSlow) slowDown(world, slowness)
     for (const node of world.cluster.nodes) node.start()
     await apps[0]!.until('waits for the cluster', () => unhealthyReason(world.cluster) === null)
@@ -157,6 +159,10 @@ async function keepBusy(app: SlowApplication): Promise<void> {
   const commit = (): Promise<unknown> => app.client.transaction((tx) => app.topic.send('load', { tx }))
   await Promise.all([
     app.until('commits', () => commit().then(() => false)),
+    app.topic
+      .send('load')
+      .catch(() => {})
+      .then(() => app.until('commits', () => commit().then(() => false))),
     app.until('sends', () => app.topic.send('load').then(() => false)),
   ])
 }

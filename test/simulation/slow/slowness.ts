@@ -16,6 +16,8 @@ export interface Slowness {
   readonly nodeIds: readonly NodeId[]
   /** Added to each fsync of a file or a directory. */
   readonly syncMs: number
+  /** Added to each read of a file. */
+  readonly readMs: number
   /** Added to each message from or to these nodes. */
   readonly linkMs: number
   /** If false, each fsync takes a random time up to `syncMs`, which lets a retry be lucky. */
@@ -30,19 +32,21 @@ export function randomSlowness(random: Random, nodes: number): Slowness {
     syncMs: randomElement(random, [1_200, 5_000, randomIntBetween(random, 100, 5_000)]),
     linkMs: randomElement(random, [0, 0, 0, 50, 250, 1_000]),
     isSteady: randomChance(random, 75),
+    readMs: randomElement(random, [0, 0, 0, 300, 1_500]),
   }
 }
 
 /** @returns a function that makes the disks fast again */
 export function slowDown(world: SimulationEnvironment, slowness: Slowness): () => void {
   const { cluster, network, config, randomStreams } = world
-  const { nodeIds, syncMs, linkMs, isSteady } = slowness
+  const { nodeIds, syncMs, readMs, linkMs, isSteady } = slowness
   const random = randomStreams.stream('slow-disks')
   const latency = { minMs: config.latency.minMs + linkMs, meanMs: config.latency.meanMs + linkMs }
   const nodes = nodeIds.map((id) => cluster.node(id))
   world.log(`slow from now on: ${JSON.stringify(slowness)}`)
   for (const { disk, name } of nodes) {
     disk.extraDelayMs = (kind) => {
+      if (kind === 'read') return readMs
       if (kind !== 'sync' && kind !== 'syncDirectory') return 0
       return isSteady ? syncMs : random.below(syncMs + 1)
     }

@@ -90,6 +90,23 @@ describe('the cut of a backup', () => {
     for (const topic of ['a', 'b']) expect(await stage.values(topic)).toEqual(['first', 'half'])
   })
 
+  it('transactions overlap, and the markers of each take over 8 s -> the hold grows until the cut succeeds', async () => {
+    const stage = await startWithTransactions()
+    for (const { disk } of stage.virtual.cluster.nodes)
+      disk.extraDelayMs = (kind) => (kind === 'sync' ? 5_000 : 0)
+    let isDone = false
+    const load = async (): Promise<void> => {
+      while (!isDone) await transfer(stage, 'load').catch(() => {})
+    }
+    for (let i = 0; i < 8; i++) {
+      void load()
+      await stage.virtual.pass(7_000)
+    }
+    const { status } = await stage.virtual.done(stage.backups.create({ timeoutMs: 120_000 }), 900_000)
+    isDone = true
+    expect(status).toBe('complete')
+  })
+
   it('OBJ-25: offsets are committed at a distant coordinator during the cut -> none is ahead of its records', async () => {
     const stage = await BackupStage.start()
     const { id: topicId } = await stage.topic('a', [3])
