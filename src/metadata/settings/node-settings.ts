@@ -363,7 +363,7 @@ export const NODE_SETTINGS = {
   'offsets.commit.timeout.ms': readOnlySetting(
     'groups.commitTimeoutMs',
     { unit: 'ms', fallback: 5_000, min: 10, max: 300_000 },
-    'How long a request of a consumer group waits for the in-sync replicas.',
+    'How long a request of a consumer group waits for the in-sync replicas. It waits longer while commits are slow.',
   ),
   'offsets.retention.minutes': readOnlySetting(
     'groups.retentionMs',

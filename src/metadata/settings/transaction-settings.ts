@@ -29,7 +29,7 @@ export const TRANSACTION_SETTINGS = {
     max: 300_000,
     fallback: 5_000,
     usedAs: 'transactions.commitTimeoutMs',
-    doc: 'How long a request to a transaction coordinator waits for the in-sync replicas.',
+    doc: 'How long a request to a transaction coordinator waits for the in-sync replicas. It waits longer while commits are slow.',
   },
   'transaction.max.timeout.ms': {
     ...DURATION,
