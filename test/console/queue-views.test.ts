@@ -83,6 +83,24 @@ describeInChromium('console: queues and timers', (open) => {
     await commit()
   })
 
+  it('a worker waits behind an open transaction -> the list marks its queue, and the page says why', async () => {
+    const { cluster, client } = await start({ settings: SETTINGS })
+    const emails = client.topic('emails', { value: text() })
+    await emails.create()
+    const commit = await holdTransaction(client, 'held', [{ topic: 'emails', value: 'open' }])
+    await emails.send('acknowledged')
+    const stalled = deferred<unknown>()
+    const worker = emails.work('senders', () => {}, { onStalled: stalled.resolve })
+    await stalled.promise
+    const page = await open(consoleUrl(cluster, '/queues'))
+    await shows(page, 'blocked')
+    await follow(page, 'senders')
+    await shows(page, 'emails/0 does not deliver its waiting records.')
+    await shows(page, 'An open transaction')
+    await commit()
+    await worker.close()
+  })
+
   it('a paused partition, and a user who may only describe -> the reason and the counts, but no timers, letters or buttons', async () => {
     const { cluster, client, admin } = await start({
       settings: { ...SETTINGS, login: 'required', authorizer: 'on' },

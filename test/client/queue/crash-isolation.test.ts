@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { Client, QueueRecord } from '../../../src/index.ts'
 import { never, type Stage, staged } from '../group/stage.ts'
-import { textTopic, valuesOf } from '../transactions/stage.ts'
+import { Requests, textTopic, valuesOf } from '../transactions/stage.ts'
 
 const TOPICS = ['orders', 'refunds'] as const
 
@@ -114,6 +114,21 @@ it(
     await work(stage.client, 'orders', ({ attempt }) => attempts.push(attempt)).ready()
     await first.close({ timeout: 0 })
     await sim.until(() => attempts.length === 2)
+    expect(attempts).toEqual([2, 2])
+  }),
+)
+
+it(
+  'each write of the state takes 12 s, beside a backlog -> the last attempts still run',
+  staged({}, async (stage, sim) => {
+    await abandon(stage, ['L', 'L'])
+    await stage.fill(2_000)
+    new Requests().interceptors.set('write-share-state', (send) => sim.sleep(12_000).then(send))
+    const attempts: number[] = []
+    work(stage.client, 'orders', ({ value, attempt }) =>
+      value === 'L' ? attempts.push(attempt) : sim.sleep(2_000),
+    )
+    await sim.until(() => attempts.length === 2, { timeoutMs: 200_000 })
     expect(attempts).toEqual([2, 2])
   }),
 )
