@@ -119,7 +119,7 @@ export class ShareFetch implements ParkedShareFetch {
     onComplete({
       partitions: this.#results,
       blockage,
-      hasLastAttempts: targets.some(({ host }) => host.hasLastAttempts),
+      hasLastAttempts: targets.some(offersLastAttempt),
       hasMore: targets.some(({ host }) => this.#hasRecords(host)),
     })
   }
@@ -154,11 +154,7 @@ export class ShareFetch implements ParkedShareFetch {
   /** A parked fetch ends for a last attempt that it may not acquire, so that its member can make way for it. */
   #announcesLastAttempt(): boolean {
     const { request, targets } = this.#options
-    return (
-      !this.isExpired &&
-      request.abandoned === 'no-last-attempts' &&
-      targets.some(({ host }) => host.hasLastAttempts)
-    )
+    return !this.isExpired && request.abandoned === 'no-last-attempts' && targets.some(offersLastAttempt)
   }
 
   #acquire(ready: readonly FetchTarget[]): void {
@@ -263,6 +259,11 @@ export class ShareFetch implements ParkedShareFetch {
     this.#failedTargets.add(target)
     this.#results.push(failedPartition(target.request, error))
   }
+}
+
+/** A client pauses all of its workers for one, which must not happen in vain throughout an outage of the coordinator. */
+function offersLastAttempt({ host, sessionWrite }: FetchTarget): boolean {
+  return host.hasLastAttempts && host.stateError === null && host.isConfirmed(sessionWrite)
 }
 
 export function failedPartition(

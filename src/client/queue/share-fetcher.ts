@@ -151,7 +151,9 @@ export class ShareFetcher {
     if (this.#lastAttempt !== null) {
       const { leader, fetch, delivery } = this.#lastAttempt
       // Until the acknowledgement has arrived, a crash would still make a dead letter of the record.
-      const isHeld = delivery !== undefined && (delivery.node.isQueued || delivery.lock.unconfirmedCount > 0)
+      const isHeld =
+        delivery !== undefined &&
+        (delivery.status === 'open' || delivery.node.isQueued || delivery.lock.unconfirmedCount > 0)
       const isInProgress = isHeld || leader.fetches.has(fetch)
       gate.update(this.#gateMember, isInProgress, nowMs)
       if (isInProgress) return
@@ -377,7 +379,10 @@ export class ShareFetcher {
     }
     if (fetch.abandoned !== 'none')
       for (const delivery of deliveries) delivery.mayBeAbandoned = delivery.attempt > 1
-    pool.offer(deliveries, ({ mayBeAbandoned }) => gate.admits(mayBeAbandoned))
+    // A late response must leave the slot that a last attempt has reserved.
+    const last = this.#lastAttempt
+    const keptSlots = last?.leader.fetches.has(last.fetch) ? 1 : 0
+    pool.offer(deliveries, ({ mayBeAbandoned }) => gate.admits(mayBeAbandoned) && pool.freeSlots > keptSlots)
   }
 
   #recordFailure(
