@@ -68,6 +68,7 @@ const CALLS: readonly [string, (client: Client, wrong: never) => unknown, readon
   ['queues.reset queue', ({ admin }, queue) => admin.queues.reset({ queue, to: 'end' }), NO_TEXTS],
   ['queues.reset to', ({ admin }, to) => admin.queues.reset({ queue: 'q', to }), [undefined, -1, { by: 1 }]],
   ['groups.list', ({ admin }, wrong) => admin.groups.list(wrong), NO_OBJECTS],
+  ['groups.listConfigs', ({ admin }, wrong) => admin.groups.listConfigs(wrong), NO_OBJECTS],
   ['groups.describe', ({ admin }, wrong) => admin.groups.describe(wrong), NO_TEXTS],
   ['groups.delete', ({ admin }, wrong) => admin.groups.delete(wrong), NO_TEXTS],
   ['groups.describeConfigs', ({ admin }, wrong) => admin.groups.describeConfigs(wrong), NO_TEXTS],
