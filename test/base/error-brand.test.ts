@@ -16,7 +16,7 @@ it.each(Object.entries(CLASSES))(
     class Copy extends Error {}
     brandErrorClass(Copy, key)
     expect(Object.values(CLASSES).filter((one) => new Copy() instanceof one)).toEqual([own])
-    const others: unknown[] = [new Error('a'), { ...new Copy() }, null, undefined, 'a']
+    const others: unknown[] = [new Error('a'), { name: own.name }, null, undefined, 'a']
     expect(others.filter((other) => other instanceof own)).toEqual([])
   },
 )

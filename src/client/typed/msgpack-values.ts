@@ -116,7 +116,7 @@ function toPackableMap(map: ReadonlyMap<unknown, unknown>, check: ValueCheck): M
       refuse(check, `a Map key of the type ${typeof key}`)
       break
     }
-    const name = String(key)
+    const name = String(key as string | number | bigint | boolean | null)
     copy.set(key, toPackable(child, check))
     checkKey(name, check)
     if (names.has(name)) refuse(check, 'two Map keys that are the same as text')

@@ -39,7 +39,7 @@ describe.each(['consume', 'exactlyOnce', 'work'])('%s', (kind) => {
     { client }: Stage,
     codec: Codec<string>,
     given: object = {},
-    handler = (_: WorkerRecord<string>) => {},
+    handler: (record: WorkerRecord<string>) => void = () => {},
   ) {
     const [handled, failures]: [string[], string[]] = [[], []]
     const topic = client.topic('orders', { value: codec })
