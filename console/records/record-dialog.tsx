@@ -80,7 +80,7 @@ async function readOne(client: Client, topic: string, recordId: string): Promise
     highWatermark,
   } = await client.read({ topic, partition, from, limit: 1 })
   if (record !== undefined && record.offset === from) return record
-  if (from >= highWatermark)
+  if (from !== undefined && from >= highWatermark)
     throw new Error(
       `The partition has no record at this offset that can be read yet. It ends at ${highWatermark}, or a transaction is open there.`,
     )
