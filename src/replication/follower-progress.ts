@@ -3,6 +3,10 @@ import type { BrokerEpoch, NodeId, Offset } from '../model/ids.ts'
 /** An unknown offset or broker epoch. Compares lower than any real value. */
 export const UNKNOWN = -1
 
+/** A follower has stopped gaining on the leader after this many catch-up rounds that were hardly shorter than the one before. */
+const STEADY_ROUNDS_MIN = 3
+const GAINING_ROUND_RATIO = 0.9
+
 export interface LeaderLogEnd {
   readonly logEndOffset: Offset
   readonly nowMs: number
@@ -27,6 +31,9 @@ export class FollowerProgress {
    */
   #catchUpTargetOffset: Offset = UNKNOWN
   #catchUpTargetSetAtMs = 0
+  /** How long the follower took to reach its last target. */
+  #roundMs = 0
+  #steadyRounds = 0
   #mustFetchToRejoin = false
   /** An observer replicates like a follower, but never joins the ISR or delays a commit. */
   isObserver = false
@@ -79,6 +86,11 @@ export class FollowerProgress {
     return this.#mustFetchToRejoin
   }
 
+  /** How far a follower trails that keeps pace with the leader without gaining, as on a slow disk or link; else 0. */
+  get steadyLagMs(): number {
+    return this.#steadyRounds >= STEADY_ROUNDS_MIN ? this.#roundMs : 0
+  }
+
   /** Pass true if flush.messages > 1: records then count toward the high watermark before their fsync. */
   setAcksBeforeFsync(acksBeforeFsync: boolean): void {
     this.#acksBeforeFsync = acksBeforeFsync
@@ -91,6 +103,7 @@ export class FollowerProgress {
     this.#flushedOffset = UNKNOWN
     this.#logStartOffset = UNKNOWN
     this.#catchUpTargetOffset = UNKNOWN
+    this.#steadyRounds = 0
   }
 
   /** A follower that joins the ISR gets the full replica.lag.time.max.ms to reach the log end. */
@@ -101,6 +114,7 @@ export class FollowerProgress {
 
   onLeftIsr(): void {
     this.#mustFetchToRejoin = true
+    this.#steadyRounds = 0
   }
 
   /** Records the offsets of a non-diverging fetch in the current broker epoch. */
@@ -139,10 +153,14 @@ export class FollowerProgress {
 
   #updateCaughtUp(leader: LeaderLogEnd): void {
     const replicatedOffset = this.replicatedOffset
+    if (replicatedOffset >= leader.logEndOffset) this.#steadyRounds = 0
     if (replicatedOffset >= leader.logEndOffset) this.#caughtUpAtMs = leader.nowMs
     else if (this.#catchUpTargetOffset !== UNKNOWN) {
       if (replicatedOffset < this.#catchUpTargetOffset) return
       this.#caughtUpAtMs = Math.max(this.#caughtUpAtMs, this.#catchUpTargetSetAtMs)
+      const roundMs = leader.nowMs - this.#catchUpTargetSetAtMs
+      if (this.#roundMs > 0 && roundMs >= GAINING_ROUND_RATIO * this.#roundMs) this.#steadyRounds++
+      this.#roundMs = roundMs
     }
     this.#catchUpTargetOffset = leader.logEndOffset
     this.#catchUpTargetSetAtMs = leader.nowMs

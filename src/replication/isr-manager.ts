@@ -24,7 +24,7 @@ import { type BrokerStates, ISR_BACKOFF_MS, JoinEligibility } from './join-eligi
 /**
  * The high watermark waits for a replica outside the ISR that was caught up within this time (Kafka's
  * shouldWaitForReplicaToJoinIsr). Otherwise a follower under constant load would stay one fsync behind and never join. Kafka
- * waits up to replica.lag.time.max.ms; one second is enough, and limits the delay caused by a stopped follower.
+ * waits up to replica.lag.time.max.ms; one second is enough unless the follower is slow, and limits the delay caused by a stopped follower.
  */
 export const ISR_JOIN_WAIT_MAX_MS = 1_000
 
@@ -110,8 +110,14 @@ export class IsrManager {
       follower.replicatedOffset !== UNKNOWN &&
       !follower.mustFetchToRejoin &&
       this.#mayJoin(follower, leader) &&
-      follower.hasBeenCaughtUp(leader, Math.min(ISR_JOIN_WAIT_MAX_MS, this.#lagTimeMaxMs))
+      follower.hasBeenCaughtUp(leader, this.#joinWaitMs(follower))
     )
+  }
+
+  /** A steady follower was last caught up one to two times its lag ago. One that could not stay in the ISR gets no extra time. */
+  #joinWaitMs({ steadyLagMs }: FollowerProgress): number {
+    const slowWaitMs = 2 * steadyLagMs <= this.#lagTimeMaxMs ? 3 * steadyLagMs : 0
+    return Math.min(Math.max(ISR_JOIN_WAIT_MAX_MS, slowWaitMs), this.#lagTimeMaxMs)
   }
 
   /** Whether periodic checks can pause: no follower can start lagging or join the ISR, and no proposal is due or in flight. */

@@ -163,6 +163,6 @@ async function keepBusy(app: SlowApplication): Promise<void> {
       .send('load')
       .catch(() => {})
       .then(() => app.until('commits', () => commit().then(() => false))),
-    app.until('sends', () => app.topic.send('load').then(() => false)),
+    app.until('sends', () => app.topic.send('load', { partition: 0 }).then(() => false)),
   ])
 }
