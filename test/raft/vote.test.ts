@@ -126,6 +126,31 @@ describe('handleVote', () => {
   })
 })
 
+describe('stepCandidate', () => {
+  it.each([
+    { term: 2, granted: true, role: 'leader' },
+    { term: 2, granted: false, role: 'pre-candidate' },
+    { term: 1, granted: true, role: 'pre-candidate' },
+  ])(
+    'the election of term 2 has timed out, then a vote of term $term, granted: $granted -> $role',
+    ({ term, granted, role }) => {
+      const node = new LoneNode({ hardState: { term: 1, votedFor: null } })
+      const timeOut = (): void => {
+        node.nowMs = node.raft.nextTickDueMs
+        node.raft.tick(node.nowMs)
+      }
+      timeOut()
+      node.step({ type: 'pre-vote-response', from: 2, to: 1, term: 1, campaignTerm: 2, granted: true })
+      node.persist()
+      timeOut()
+      timeOut()
+      expect(node.raft.role).toBe('pre-candidate')
+      node.step({ type: 'vote-response', from: 2, to: 1, term, granted })
+      expect(node.raft).toMatchObject({ term: 2, role })
+    },
+  )
+})
+
 describe('handlePreVote', () => {
   it('RAFT-11: granted -> term and vote stay, nothing is written, and the answer carries the future term', () => {
     const node = new LoneNode({ hardState: { term: 2, votedFor: 3 } })

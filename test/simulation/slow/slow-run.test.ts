@@ -22,7 +22,7 @@ const CASES: readonly [string, readonly Feature[], Partial<Slowness>, Partial<Sl
     { startsSlow: true },
   ],
   ['two candidates wait for one slow vote', ['topics'], { syncMs: 1_200, linkMs: 50 }, { startsSlow: true }],
-  ['a fast candidate needs a slow vote', ['failover'], { nodeIds: [3], syncMs: 2_000 }, {}],
+  ['one of the remaining voters is slow', ['failover'], { nodeIds: [3], syncMs: 2_000 }, {}],
   ['a slow follower returns under load', ['failover'], { nodeIds: [1] }, { isBusy: true }],
   ['a round trip takes 0.5 s', ['failover'], { syncMs: 0, linkMs: 250 }, {}],
   ['a round trip takes 2 s', ['failover', 'queue'], { syncMs: 0, linkMs: 1_000 }, { startsSlow: true }],
