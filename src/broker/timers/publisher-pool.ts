@@ -10,7 +10,7 @@ import { TIMER_PUBLISHERS_MAX } from '../../model/limits.ts'
 import { TIMER_TRANSACTIONAL_ID_PREFIX } from '../../model/timers/timer-headers.ts'
 import type { TransactionalProducerIdentity } from '../../model/transactions/transaction.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import { endTransaction, initTransactions } from '../../protocol/transactions/transactions.ts'
+import { endTransaction, initTransactions, SLOW_END_MS } from '../../protocol/transactions/transactions.ts'
 import { TRANSACTION_COORDINATOR_TOPIC } from '../cluster/coordinator-topic.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
 import type { TransactionCoordinator } from '../transactions/transaction-coordinator.ts'
@@ -19,8 +19,6 @@ import type { TransactionCoordinator } from '../transactions/transaction-coordin
 const TRANSACTION_TIMEOUT_MS = 60_000
 /** Above the time for which a coordinator holds a request and waits for its write. */
 const REQUEST_TIMEOUT_MS = 8_000
-/** A coordinator stops waiting for the markers after 2 s, and does not tell whether they were written. */
-const SLOW_COMMIT_MS = 1_500
 /** After this long, another id is initialized as well. It probably has another coordinator. */
 const INIT_PATIENCE_MS = 500
 const BACKOFF: Backoff = { baseMs: 50, maxMs: 1_000 }
@@ -87,7 +85,7 @@ export class PublisherPool {
       producerEpoch,
       commit: true,
     })
-    if (clock.monotonicMs() - startedAtMs >= SLOW_COMMIT_MS) this.reset(number)
+    if (clock.monotonicMs() - startedAtMs >= SLOW_END_MS) this.reset(number)
     else this.release({ ...publisher, ...body })
   }
 

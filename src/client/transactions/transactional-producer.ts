@@ -7,7 +7,7 @@ import type {
   ProducerIdAndEpoch,
   TransactionalProducerIdentity,
 } from '../../model/transactions/transaction.ts'
-import { endTransaction, initTransactions } from '../../protocol/transactions/transactions.ts'
+import { endTransaction, initTransactions, SLOW_END_MS } from '../../protocol/transactions/transactions.ts'
 import { type Attempt, Call } from '../cluster/call.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { Coordinator } from '../cluster/coordinator.ts'
@@ -24,9 +24,6 @@ const IDLE_MAX_MS = AUTOMATIC_TRANSACTIONAL_ID_EXPIRATION_MS / 3
 
 /** How long an abort is retried. Failing that, the id's next initialization or the coordinator's timeout carries it out. */
 const ABORT_TIMEOUT_MS = 5_000
-
-/** A coordinator stops waiting for the markers after 2 s, and its response does not say whether they were written. */
-const SLOW_END_MS = 1_500
 
 /** The coordinator's responses to an epoch that is no longer current. */
 const EPOCH_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([

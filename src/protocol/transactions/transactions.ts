@@ -79,6 +79,9 @@ export const initTransactions = defineApi({
   ],
 })
 
+/** After an end that took this long, markers may be missing: a coordinator waits 2 s for them, and its response does not say. */
+export const SLOW_END_MS = 1_500
+
 export const endTransaction = defineApi({
   key: 26,
   name: 'end-transaction',
