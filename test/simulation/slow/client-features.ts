@@ -56,7 +56,7 @@ export async function queue(app: SlowApplication): Promise<void> {
   await whileRunning(app, worker, async () => {
     for (const round of ['first', 'second']) {
       const jobs = await app.send(round)
-      await app.until(`runs ${jobs}`, () => jobs.every((job) => done.has(job)))
+      await app.until(`runs ${jobs.join()}`, () => jobs.every((job) => done.has(job)))
     }
     await app.until('finishes the jobs', async () => {
       const { topics } = await client.admin.queues.describe(name)
@@ -94,7 +94,7 @@ export async function timers(app: SlowApplication): Promise<void> {
 
 export async function transactions(app: SlowApplication): Promise<void> {
   for (const values of [valuesOf('first'), valuesOf('second')]) {
-    await app.retry(`commits ${values}`, () =>
+    await app.retry(`commits ${values.join()}`, () =>
       app.client.transaction((tx) =>
         Promise.all(values.map((value, partition) => app.topic.send(value, { partition, tx }))),
       ),
@@ -116,6 +116,6 @@ export async function exactlyOnce(app: SlowApplication): Promise<void> {
     await app.send('first')
     await app.send('second')
     const seen = await app.read([...valuesOf('0'), ...valuesOf('1')], 'output')
-    demand(new Set(seen).size === seen.length, 'EXACTLY-ONCE', () => `the output is ${seen}`)
+    demand(new Set(seen).size === seen.length, 'EXACTLY-ONCE', () => `the output is ${seen.join()}`)
   })
 }

@@ -73,7 +73,7 @@ export class SlowApplication {
 
   /** Reads committed records from the beginning until it has seen these values. Resolves to all that it saw. */
   read(values: readonly string[], name = this.name): Promise<readonly string[]> {
-    return this.retry(`reads ${values} from ${name}`, async () => {
+    return this.retry(`reads ${values.join()} from ${name}`, async () => {
       const seen: string[] = []
       for await (const { value } of this.client
         .topic(name, { value: text() })
