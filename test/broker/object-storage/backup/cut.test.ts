@@ -99,7 +99,7 @@ describe('the cut of a backup', () => {
       while (!isDone) await transfer(stage, 'load').catch(() => {})
     }
     for (let i = 0; i < 8; i++) {
-      void load()
+      load().catch(() => {})
       await stage.virtual.pass(7_000)
     }
     const { status } = await stage.virtual.done(stage.backups.create({ timeoutMs: 120_000 }), 900_000)
