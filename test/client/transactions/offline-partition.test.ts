@@ -26,12 +26,12 @@ it.each([
         ),
       )
       await sim.until(() => sentCount === count)
-      await sim.cluster.kill(leader)
+      sim.cluster.kill(leader)
       isOffline = true
       await Promise.all(blocked)
       for (const value of 'abc') await client.transaction((tx) => tx.send(refund(value)))
       expect(await valuesOf(client)).toEqual(['before', 'a', 'b', 'c'])
-      await sim.cluster.restart(leader)
+      sim.cluster.restart(leader)
       await sim.sleep(10_000)
       expect(await valuesOf(client, 'lone')).toHaveLength(end === 'commits' ? count : 0)
     })(),
