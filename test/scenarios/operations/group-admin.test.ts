@@ -103,11 +103,11 @@ describe('Admin.groups', () => {
 
   it('lag: positions within batches, and a new partition -> the age of the very record, read once', async () => {
     await fill()
+    const read = vi.spyOn(RecordTimestampCache.prototype, 'read')
     for (const [partition, to] of [2, 7, 10].entries())
       await reset({ to, topics: [{ topic: 't', partition }] })
     await done(client.admin.createPartitions('t', 4))
     await fill([3])
-    const read = vi.spyOn(RecordTimestampCache.prototype, 'read')
     await described()
     const group = await described()
     expect(read).toHaveBeenCalledTimes(3)
