@@ -9,6 +9,7 @@ import { VltavaError } from '../model/errors.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { examples } from './terminal/help-text.ts'
 import { formatColumns } from './terminal/output.ts'
+import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import {
   EXIT,
   isOutputTty,
@@ -18,7 +19,7 @@ import {
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
-import { collectRepeatedOption, parseId, parsePair } from './terminal/text-options.ts'
+import { parseId, parsePair } from './terminal/text-options.ts'
 import { noteIneffectiveConfigs } from './topics/config-notes.ts'
 
 /** Selects the topic, group or brokers whose configs are meant. Exactly one of these options must be given. */

@@ -17,6 +17,7 @@ import { examples } from './terminal/help-text.ts'
 import { confirmNothingHidden } from './terminal/hidden-note.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
+import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { gapsNote, type Survey, surveyWithGaps } from './terminal/survey-gaps.ts'
 import {
   EXIT,
@@ -27,7 +28,7 @@ import {
   UsageError,
   wallMs,
 } from './terminal/terminal.ts'
-import { collectRepeatedOption, parseFrom, parseInteger } from './terminal/text-options.ts'
+import { parseFrom, parseInteger } from './terminal/text-options.ts'
 
 interface ResetOptions extends CommonOptions {
   readonly to?: string

@@ -13,10 +13,10 @@ import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
 import { crlfToLf, detectBom, looksLikeUtf16, stripBom } from './terminal/bom-text.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { describeArguments, examples } from './terminal/help-text.ts'
+import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { printToStderr, type RunAction, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
-  collectRepeatedOption,
   parseAcks,
   parseCompression,
   parseDelimiter,

@@ -14,6 +14,7 @@ import { examples } from './terminal/help-text.ts'
 import { confirmNothingHidden } from './terminal/hidden-note.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
+import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import {
   EXIT,
   isOutputTty,
@@ -23,7 +24,7 @@ import {
   UsageError,
   wallMs,
 } from './terminal/terminal.ts'
-import { collectRepeatedOption, parseFrom } from './terminal/text-options.ts'
+import { parseFrom } from './terminal/text-options.ts'
 
 interface ResetOptions extends CommonOptions {
   readonly to?: string

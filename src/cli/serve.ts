@@ -11,9 +11,9 @@ import { createNodeEnvironment } from '../server/node-environment.ts'
 import { NodeServer } from '../server/node-server.ts'
 import { environmentVariable } from '../server/setting-names.ts'
 import { examples } from './terminal/help-text.ts'
+import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { parseSetOptions } from './terminal/set-option.ts'
 import { EXIT, type RunAction, type Terminal } from './terminal/terminal.ts'
-import { collectRepeatedOption } from './terminal/text-options.ts'
 
 const KAFKA_PORT = 9092
 /** Nodes on one machine often use consecutive ports, so ports this close to a node's own may be taken by its peers. */

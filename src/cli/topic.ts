@@ -13,14 +13,9 @@ import type { ConfigureCommand } from './terminal/command-entry.ts'
 import { examples } from './terminal/help-text.ts'
 import { withOptionAliases } from './terminal/option-alias.ts'
 import { formatByteSize, formatSeconds, plural, table } from './terminal/output.ts'
+import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
-import {
-  collectRepeatedOption,
-  parseConfigs,
-  parseId,
-  parseInteger,
-  parseOptionalInteger,
-} from './terminal/text-options.ts'
+import { parseConfigs, parseId, parseInteger, parseOptionalInteger } from './terminal/text-options.ts'
 import { type AlterOptions, alter, REPLICATION_FACTOR_OPTIONS } from './topic-alter.ts'
 import { noteIneffectiveConfigs } from './topics/config-notes.ts'
 import { changeEachTopic, oneTopicName, type TopicOption, topicNames } from './topics/topic-batch.ts'

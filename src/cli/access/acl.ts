@@ -5,8 +5,8 @@ import { formatDistinguishedName, parseDistinguishedName } from '../../model/dis
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
+import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { collectRepeatedOption } from '../terminal/text-options.ts'
 import { type AclOptions, parseAcls, parseFilters } from './acl-options.ts'
 
 interface Options extends CommonOptions, AclOptions {

@@ -12,8 +12,9 @@ import {
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
 import { jsonLine, table } from '../terminal/output.ts'
+import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { collectRepeatedOption, parseChoice, parsePair } from '../terminal/text-options.ts'
+import { parseChoice, parsePair } from '../terminal/text-options.ts'
 import { readQuotaValue } from './quota-value.ts'
 
 interface QuotaOptions extends CommonOptions {

@@ -4,8 +4,9 @@ import type { Scope } from '../../model/login.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { examples } from '../terminal/help-text.ts'
 import { jsonLine } from '../terminal/output.ts'
+import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { collectRepeatedOption, parseDuration } from '../terminal/text-options.ts'
+import { parseDuration } from '../terminal/text-options.ts'
 import { splitCommas } from './acl-options.ts'
 
 interface TokenOptions extends CommonOptions {

@@ -11,6 +11,7 @@ import { askForYes } from '../terminal/confirm.ts'
 import { examples } from '../terminal/help-text.ts'
 import { formatByteSize, formatCount, jsonLine, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
+import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { expandHome } from '../terminal/secret-file.ts'
 import {
   EXIT,
@@ -20,7 +21,7 @@ import {
   UsageError,
   write,
 } from '../terminal/terminal.ts'
-import { collectRepeatedOption, parseChoice } from '../terminal/text-options.ts'
+import { parseChoice } from '../terminal/text-options.ts'
 import { type Change, type Plan, type PlanOptions, PRUNE_KINDS } from './changes.ts'
 import { type DesiredState, type Problem, SECTIONS, type Section } from './desired-state.ts'
 import { diffText, problemLines } from './diff-text.ts'

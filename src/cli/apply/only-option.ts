@@ -1,5 +1,6 @@
 import { splitCommas } from '../access/acl-options.ts'
-import { collectRepeatedOption, parseChoice } from '../terminal/text-options.ts'
+import { collectRepeatedOption } from '../terminal/repeated-options.ts'
+import { parseChoice } from '../terminal/text-options.ts'
 import { SECTIONS, type Section } from './desired-state.ts'
 
 export const ONLY_OPTION = [

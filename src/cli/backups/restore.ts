@@ -12,8 +12,9 @@ import {
 import { examples } from '../terminal/help-text.ts'
 import { formatByteSize, jsonLine, plural, table } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
+import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { collectRepeatedOption, parseConfigs } from '../terminal/text-options.ts'
+import { parseConfigs } from '../terminal/text-options.ts'
 import { inPlaceText } from '../topics/topic-download.ts'
 
 /** Longer than a new cluster waits for brokers that may still be starting. */

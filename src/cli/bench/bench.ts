@@ -11,6 +11,7 @@ import { withClient, withConnectionOptions } from '../terminal/client-options.ts
 import { examples } from '../terminal/help-text.ts'
 import { formatByteSize, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
+import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import {
   EXIT,
   printToStderr,
@@ -19,7 +20,7 @@ import {
   UsageError,
   write,
 } from '../terminal/terminal.ts'
-import { COMPRESSION_OPTION, collectRepeatedOption } from '../terminal/text-options.ts'
+import { COMPRESSION_OPTION } from '../terminal/text-options.ts'
 import { BenchKeys } from './bench-keys.ts'
 import {
   type BenchOptions,

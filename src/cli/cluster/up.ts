@@ -10,6 +10,7 @@ import { expectFreePorts } from '../local/port-probe.ts'
 import { expectDistinctAddresses, parseUpSettings } from '../local/up-settings.ts'
 import { examples } from '../terminal/help-text.ts'
 import { plural } from '../terminal/output.ts'
+import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import {
   EXIT,
   printLinesToStderr,
@@ -18,7 +19,7 @@ import {
   type Terminal,
   UsageError,
 } from '../terminal/terminal.ts'
-import { collectRepeatedOption, parseInteger, parseOptionalInteger } from '../terminal/text-options.ts'
+import { parseInteger, parseOptionalInteger } from '../terminal/text-options.ts'
 import { DATA_DIR_OPTION } from './data-dir-option.ts'
 import { STOP_TIMEOUT_MS } from './down.ts'
 import { fetchWarnings } from './status.ts'

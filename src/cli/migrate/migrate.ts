@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { examples } from '../terminal/help-text.ts'
+import { collectRepeatedOption } from '../terminal/repeated-options.ts'
 import type { RunAction, Terminal } from '../terminal/terminal.ts'
-import { collectRepeatedOption } from '../terminal/text-options.ts'
 import { DEFAULT_DIRECTORY } from './migration-files.ts'
 import { type PlanOptions, runPlan } from './plan.ts'
 import { withSideOptions } from './sides.ts'

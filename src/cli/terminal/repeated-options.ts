@@ -2,7 +2,6 @@
 // warning. Where the values could both be meant, as with two files, dropping one would do half the work, so that is refused.
 import type { Command, Option } from 'commander'
 import { printToStderr, type Terminal, UsageError } from './terminal.ts'
-import { collectRepeatedOption } from './text-options.ts'
 
 /** Options that name an input of the command, or what it acts on. */
 const SELECTING_OPTIONS: ReadonlySet<string> = new Set([
@@ -22,6 +21,11 @@ const SELECTING_OPTIONS: ReadonlySet<string> = new Set([
   '--queue',
   '--topic',
 ])
+
+/** A Commander argument parser. */
+export function collectRepeatedOption(value: string, before: readonly string[] = []): readonly string[] {
+  return [...before, value]
+}
 
 /** Call once, after all options of the command are defined. */
 export function checkRepeatedOptions(command: Command, terminal: Terminal): void {

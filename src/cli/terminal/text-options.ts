@@ -147,11 +147,6 @@ export function parseAcks(text: string): 'all' | 1 | 0 {
   throw new UsageError(`--acks: must be all, 1 or 0, got ${JSON.stringify(text)}`)
 }
 
-/** A Commander argument parser. */
-export function collectRepeatedOption(value: string, before: readonly string[] = []): readonly string[] {
-  return [...before, value]
-}
-
 /** Matches ignoring case, - and _, so DescribeConfigs and DESCRIBE_CONFIGS both mean describe-configs. */
 export function parseChoice<const Choice extends string>(
   text: string,
