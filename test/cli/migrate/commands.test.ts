@@ -66,8 +66,7 @@ function migrate(
   terminal: Partial<Terminal> = {},
 ): ReturnType<typeof capture> {
   const sides = [
-    '--from',
-    source.kafka,
+    ...(args.includes('--from') ? [] : ['--from', source.kafka]),
     '-b',
     target.url,
     '--topics',

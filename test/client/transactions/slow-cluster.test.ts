@@ -26,6 +26,8 @@ it.each([
     for (let i = 0; i < 3; i++)
       await commit().catch((error: unknown) => expect(toVltavaError(error).retriable).toBe(true))
     await commit()
-    expect((await virtual.done(client.admin.transactions.describe('id'))).transactionTimeoutMs).toBe(expectedMs)
+    expect((await virtual.done(client.admin.transactions.describe('id'))).transactionTimeoutMs).toBe(
+      expectedMs,
+    )
   },
 )
