@@ -103,6 +103,11 @@ export class SimulatedNetwork {
     return this.openChannelCount === 0 && this.pendingDialCount === 0 && this.openListenerCount === 0
   }
 
+  /** Whether a channel of this host has a live end, so that a message can still arrive even after its process has ended. */
+  hasOpenChannel(name: string): boolean {
+    return [...this.#connections].some(({ hostNames }) => hostNames.includes(name))
+  }
+
   /** For probes such as `/readyz`, which bypass links and their faults; null if nothing serves HTTP there. */
   httpHandlerAt(address: HostPort): HttpHandler | null {
     return this.#listeners.at(address)?.httpHandler ?? null

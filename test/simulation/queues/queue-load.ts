@@ -26,7 +26,7 @@ import { ShareTap } from './share-tap.ts'
 import { TimedFaults } from './timed-faults.ts'
 import { TimerLedger } from './timer-ledger.ts'
 
-const PRODUCERS = 2
+const PRODUCERS = ['producer-1', 'producer-2']
 const LIMIT = { timeoutMs: REQUEST_TIMEOUT_MS }
 
 export class QueueLoad implements ModelledLoad {
@@ -135,10 +135,9 @@ export class QueueLoad implements ModelledLoad {
     const context = this.#context
     const driver = this.#driver
     await Promise.all(
-      Array.from({ length: PRODUCERS }, (_, i) =>
-        driver.supervise(
-          { role: 'producer', name: `producer-${i + 1}`, isDone: context.isCalm },
-          (process, random) => new JobProducer(context, process, random).run(),
+      PRODUCERS.map((name) =>
+        driver.supervise({ role: 'producer', name, isDone: context.isCalm }, (process, random) =>
+          new JobProducer(context, process, random).run(),
         ),
       ),
     )
@@ -180,8 +179,10 @@ export class QueueLoad implements ModelledLoad {
     }
   }
 
-  /** A send that timed out can still be committed, and the workers must not leave before that job or timer exists. */
+  /** A send that timed out can still arrive and be committed, and the workers must not leave before that job or timer exists. */
   #whyUncommitted(): string | null {
+    const connected = PRODUCERS.find((name) => this.#context.network.hasOpenChannel(name))
+    if (connected !== undefined) return `a request of ${connected} may still be in flight`
     for (const { node, model, partition } of this.#logs.replicas(this.#context.cluster.runningNodes())) {
       const isSentTo = model.topic === JOBS || model.topic === TIMERS_TOPIC
       if (isSentTo && partition.log.logEndOffset > partition.highWatermark)
