@@ -1,178 +1,220 @@
 // The table of CLI commands. Each command's module is loaded on demand, to keep startup fast.
-import type { CommandEntry } from './terminal/command-entry.ts'
+import type { CommandEntry, CommandGroup } from './terminal/command-entry.ts'
 
 /** `vltava --help` lists the commands in this order. */
-export const COMMANDS: readonly CommandEntry[] = [
+export const COMMAND_GROUPS: readonly CommandGroup[] = [
   {
-    usage: 'serve',
-    summary: 'run one node as a broker, a controller or both, standalone or (with --peers) in a cluster',
-    load: async () => (await import('./serve.ts')).addServeCommand,
+    task: 'Send and read records',
+    commands: [
+      {
+        usage: 'produce <topic> [records...]',
+        summary: 'send records from the arguments, or one per line from standard input or a file',
+        load: async () => (await import('./produce.ts')).addProduceCommand,
+      },
+      {
+        usage: 'consume <topics...>',
+        summary: 'read records and print their values to standard output, one per line by default',
+        load: async () => (await import('./consume.ts')).addConsumeCommand,
+      },
+      {
+        usage: 'topic',
+        summary: 'create, alter, list, describe and delete topics, and produce and consume their records',
+        load: async (args) => (await import('./topic.ts')).loadTopicCommands(args),
+      },
+    ],
   },
   {
-    usage: 'health',
-    summary: 'check whether the node on this machine is ready, for probes and rolling restarts',
-    load: async () => (await import('./health.ts')).addHealthCommand,
+    task: 'Run brokers',
+    commands: [
+      {
+        usage: 'cluster',
+        summary: 'run a local cluster; check the health of any cluster, and balance it',
+        load: async () => (await import('./cluster/cluster.ts')).addClusterCommands,
+      },
+      {
+        usage: 'serve',
+        summary: 'run one node as a broker, a controller or both, standalone or (with --peers) in a cluster',
+        load: async () => (await import('./serve.ts')).addServeCommand,
+      },
+      {
+        usage: 'health',
+        summary: 'check whether the node on this machine is ready, for probes and rolling restarts',
+        load: async () => (await import('./health.ts')).addHealthCommand,
+      },
+      {
+        usage: 'demo',
+        summary:
+          'start three brokers, kill the leader with SIGKILL while records stream in, and count lost records; --list shows more stories',
+        load: async () => (await import('./demo.ts')).addDemoCommand,
+      },
+    ],
   },
   {
-    usage: 'cluster',
-    summary: 'run a local cluster; check the health of any cluster, and balance it',
-    load: async () => (await import('./cluster/cluster.ts')).addClusterCommands,
+    task: 'Manage consumers and jobs',
+    commands: [
+      {
+        usage: 'group',
+        summary: 'list consumer groups, show their lag, reset their committed offsets, and delete them',
+        load: async () => (await import('./group.ts')).addGroupCommands,
+      },
+      {
+        usage: 'queue',
+        summary:
+          'list queues, count their waiting, active, delayed and dead records, reset them, and delete them',
+        load: async () => (await import('./queue.ts')).addQueueCommands,
+      },
+      {
+        usage: 'timer',
+        summary: 'list and cancel delayed records',
+        load: async () => (await import('./timer.ts')).addTimerCommands,
+      },
+      {
+        usage: 'dlq',
+        summary: 'list dead letters, replay them or skip them',
+        load: async () => (await import('./dlq.ts')).addDlqCommands,
+      },
+      {
+        usage: 'transaction',
+        summary: 'list open and hanging transactions, describe them and abort them',
+        load: async () => (await import('./transaction.ts')).addTransactionCommands,
+      },
+    ],
   },
   {
-    usage: 'topic',
-    summary: 'create, alter, list, describe and delete topics, and produce and consume their records',
-    load: async (args) => (await import('./topic.ts')).loadTopicCommands(args),
+    task: 'Operate a cluster',
+    commands: [
+      {
+        usage: 'broker',
+        summary: 'list, cordon and decommission brokers',
+        load: async () => (await import('./broker.ts')).addBrokerCommands,
+      },
+      {
+        usage: 'partition',
+        summary: 'elect partition leaders, promote and demote replicas, and reassign partitions',
+        load: async () => (await import('./partition.ts')).addPartitionCommands,
+      },
+      {
+        usage: 'quorum',
+        summary: 'show the controller quorum and change its voters',
+        load: async () => (await import('./quorum.ts')).addQuorumCommands,
+      },
+      {
+        usage: 'config',
+        summary: 'show and change topic configs and dynamic broker settings, without a restart',
+        load: async () => (await import('./config.ts')).addConfigCommands,
+      },
+      {
+        usage: 'apply',
+        summary: 'make topics, configs, ACLs and quotas match a file; deletes nothing unless asked',
+        load: async () => (await import('./apply/apply.ts')).addApplyCommand,
+      },
+      {
+        usage: 'export',
+        summary: 'write the topics, configs, ACLs and quotas of a cluster as a file for apply',
+        load: async () => (await import('./apply/export.ts')).addExportCommand,
+      },
+    ],
   },
   {
-    usage: 'partition',
-    summary: 'elect partition leaders, promote and demote replicas, and reassign partitions',
-    load: async () => (await import('./partition.ts')).addPartitionCommands,
+    task: 'Control access',
+    commands: [
+      {
+        usage: 'user',
+        summary: 'create, list and delete users, and change their passwords',
+        load: async () => (await import('./access/user.ts')).addUserCommands,
+      },
+      {
+        usage: 'acl',
+        summary: 'add, list and remove ACLs',
+        load: async () => (await import('./access/acl.ts')).addAclCommands,
+      },
+      {
+        usage: 'token',
+        summary: 'create short-lived authentication tokens that are limited to some topics',
+        load: async () => (await import('./access/token.ts')).addTokenCommands,
+      },
+      {
+        usage: 'quota',
+        summary: 'set and show quotas for users, client ids and IP addresses',
+        load: async () => (await import('./access/quota.ts')).addQuotaCommands,
+      },
+    ],
   },
   {
-    usage: 'group',
-    summary: 'list consumer groups, show their lag, reset their committed offsets, and delete them',
-    load: async () => (await import('./group.ts')).addGroupCommands,
+    task: 'Back up and migrate',
+    commands: [
+      {
+        usage: 'backup',
+        summary: 'create, list, verify and delete backups',
+        load: async () => (await import('./backups/backup.ts')).addBackupCommands,
+      },
+      {
+        usage: 'restore',
+        summary: 'restore a cluster or one topic from a backup',
+        load: async () => (await import('./backups/restore.ts')).addRestoreCommand,
+      },
+      {
+        usage: 'store',
+        summary: "take over the cluster's prefix in the object store",
+        load: async () => (await import('./backups/store.ts')).addStoreCommands,
+      },
+      {
+        usage: 'migrate',
+        summary: 'move from Apache Kafka with MirrorMaker 2: plan the copy, verify it, and switch',
+        load: async () => (await import('./migrate/migrate.ts')).addMigrateCommands,
+      },
+    ],
   },
   {
-    usage: 'queue',
-    summary:
-      'list queues, count their waiting, active, delayed and dead records, reset them, and delete them',
-    load: async () => (await import('./queue.ts')).addQueueCommands,
+    task: 'Diagnose and test',
+    commands: [
+      {
+        usage: 'explain <topic/partition>',
+        summary: "show every change of a partition's leader and ISR, with its time and its cause",
+        load: async () => (await import('./explain.ts')).addExplainCommand,
+      },
+      {
+        usage: 'log',
+        summary: 'inspect the data files of a node without changing them',
+        load: async () => (await import('./log/log.ts')).addLogCommands,
+      },
+      {
+        usage: 'bench',
+        summary: 'measure the throughput and latency of a cluster',
+        load: async () => (await import('./bench/bench.ts')).addBenchCommands,
+      },
+      {
+        usage: 'chaos',
+        summary: 'inject faults into a local cluster and check its guarantees',
+        load: async () => (await import('./chaos/chaos.ts')).addChaosCommands,
+      },
+      {
+        usage: 'verify <history>',
+        summary: 'check a recorded client history for lost, duplicated, reordered and phantom records',
+        load: async () => (await import('./verify.ts')).addVerifyCommand,
+      },
+    ],
   },
   {
-    usage: 'timer',
-    summary: 'list and cancel delayed records',
-    load: async () => (await import('./timer.ts')).addTimerCommands,
-  },
-  {
-    usage: 'transaction',
-    summary: 'list open and hanging transactions, describe them and abort them',
-    load: async () => (await import('./transaction.ts')).addTransactionCommands,
-  },
-  {
-    usage: 'dlq',
-    summary: 'list dead letters, replay them or skip them',
-    load: async () => (await import('./dlq.ts')).addDlqCommands,
-  },
-  {
-    usage: 'broker',
-    summary: 'list, cordon and decommission brokers',
-    load: async () => (await import('./broker.ts')).addBrokerCommands,
-  },
-  {
-    usage: 'config',
-    summary: 'show and change topic configs and dynamic broker settings, without a restart',
-    load: async () => (await import('./config.ts')).addConfigCommands,
-  },
-  {
-    usage: 'user',
-    summary: 'create, list and delete users, and change their passwords',
-    load: async () => (await import('./access/user.ts')).addUserCommands,
-  },
-  {
-    usage: 'acl',
-    summary: 'add, list and remove ACLs',
-    load: async () => (await import('./access/acl.ts')).addAclCommands,
-  },
-  {
-    usage: 'quota',
-    summary: 'set and show quotas for users, client ids and IP addresses',
-    load: async () => (await import('./access/quota.ts')).addQuotaCommands,
-  },
-  {
-    usage: 'token',
-    summary: 'create short-lived authentication tokens that are limited to some topics',
-    load: async () => (await import('./access/token.ts')).addTokenCommands,
-  },
-  {
-    usage: 'profile',
-    summary: 'save the addresses and credentials of clusters, and switch between them',
-    load: async () => (await import('./access/profile.ts')).addProfileCommands,
-  },
-  {
-    usage: 'apply',
-    summary: 'make topics, configs, ACLs and quotas match a file; deletes nothing unless asked',
-    load: async () => (await import('./apply/apply.ts')).addApplyCommand,
-  },
-  {
-    usage: 'export',
-    summary: 'write the topics, configs, ACLs and quotas of a cluster as a file for apply',
-    load: async () => (await import('./apply/export.ts')).addExportCommand,
-  },
-  {
-    usage: 'migrate',
-    summary: 'move from Apache Kafka with MirrorMaker 2: plan the copy, verify it, and switch',
-    load: async () => (await import('./migrate/migrate.ts')).addMigrateCommands,
-  },
-  {
-    usage: 'explain <topic/partition>',
-    summary: "show every change of a partition's leader and ISR, with its time and its cause",
-    load: async () => (await import('./explain.ts')).addExplainCommand,
-  },
-  {
-    usage: 'backup',
-    summary: 'create, list, verify and delete backups',
-    load: async () => (await import('./backups/backup.ts')).addBackupCommands,
-  },
-  {
-    usage: 'restore',
-    summary: 'restore a cluster or one topic from a backup',
-    load: async () => (await import('./backups/restore.ts')).addRestoreCommand,
-  },
-  {
-    usage: 'store',
-    summary: "take over the cluster's prefix in the object store",
-    load: async () => (await import('./backups/store.ts')).addStoreCommands,
-  },
-  {
-    usage: 'quorum',
-    summary: 'show the controller quorum and change its voters',
-    load: async () => (await import('./quorum.ts')).addQuorumCommands,
-  },
-  {
-    usage: 'produce <topic> [records...]',
-    summary: 'send records from the arguments, or one per line from standard input or a file',
-    load: async () => (await import('./produce.ts')).addProduceCommand,
-  },
-  {
-    usage: 'consume <topics...>',
-    summary: 'read records and print their values to standard output, one per line by default',
-    load: async () => (await import('./consume.ts')).addConsumeCommand,
-  },
-  {
-    usage: 'demo',
-    summary:
-      'start three brokers, kill the leader with SIGKILL while records stream in, and count lost records; --list shows more stories',
-    load: async () => (await import('./demo.ts')).addDemoCommand,
-  },
-  {
-    usage: 'bench',
-    summary: 'measure the throughput and latency of a cluster',
-    load: async () => (await import('./bench/bench.ts')).addBenchCommands,
-  },
-  {
-    usage: 'chaos',
-    summary: 'inject faults into a local cluster and check its guarantees',
-    load: async () => (await import('./chaos/chaos.ts')).addChaosCommands,
-  },
-  {
-    usage: 'verify <history>',
-    summary: 'check a recorded client history for lost, duplicated, reordered and phantom records',
-    load: async () => (await import('./verify.ts')).addVerifyCommand,
-  },
-  {
-    usage: 'log',
-    summary: 'inspect the data files of a node without changing them',
-    load: async () => (await import('./log/log.ts')).addLogCommands,
-  },
-  {
-    usage: 'completion <shell>',
-    summary: 'print a shell completion script for bash, zsh or fish',
-    load: async () => (await import('./completion.ts')).completionCommand(COMMANDS),
-  },
-  {
-    usage: 'version',
-    summary: 'print the version of this command',
-    load: async () => (await import('./version.ts')).addVersionCommand,
+    task: 'Set up the CLI',
+    commands: [
+      {
+        usage: 'profile',
+        summary: 'save the addresses and credentials of clusters, and switch between them',
+        load: async () => (await import('./access/profile.ts')).addProfileCommands,
+      },
+      {
+        usage: 'completion <shell>',
+        summary: 'print a shell completion script for bash, zsh or fish',
+        load: async () => (await import('./completion.ts')).completionCommand(COMMANDS),
+      },
+      {
+        usage: 'version',
+        summary: 'print the version of this command',
+        load: async () => (await import('./version.ts')).addVersionCommand,
+      },
+    ],
   },
 ]
+
+export const COMMANDS: readonly CommandEntry[] = COMMAND_GROUPS.flatMap(({ commands }) => commands)

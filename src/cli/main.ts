@@ -4,9 +4,10 @@ import { Command, CommanderError } from 'commander'
 import { stackWithCauses } from '../base/error-causes.ts'
 import { VERSION } from '../base/version.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
-import { COMMANDS } from './commands.ts'
+import { COMMAND_GROUPS, COMMANDS } from './commands.ts'
 import { commandName } from './terminal/command-entry.ts'
 import { withFlagNames } from './terminal/flag-names.ts'
+import { configureProgramHelp } from './terminal/program-help.ts'
 import { checkRepeatedOptions } from './terminal/repeated-options.ts'
 import {
   EXIT,
@@ -39,11 +40,9 @@ async function buildProgram(
     const command = program.command(entry.usage).description(entry.summary)
     if (named.includes(commandName(entry))) (await entry.load(args))(command, terminal, run)
   }
-  program.addHelpText(
-    'after',
-    '\nStart here:\n  vltava demo            watch a cluster lose its leader without losing a record\n  vltava demo --list     more failures to watch, each a story of a few seconds\n  vltava cluster up      run three brokers on this machine\n',
-  )
   configureSubcommands(program, terminal)
+  // Last, so that the subcommands do not inherit it.
+  configureProgramHelp(program, COMMAND_GROUPS)
   return program
 }
 

@@ -10,6 +10,11 @@ export interface CommandEntry {
   readonly load: (args?: readonly string[]) => Promise<ConfigureCommand>
 }
 
+export interface CommandGroup {
+  readonly task: string
+  readonly commands: readonly CommandEntry[]
+}
+
 export function commandName({ usage }: CommandEntry): string {
   return usage.split(' ', 1)[0]!
 }
