@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 import { docOf, parseDocComment } from './api/doc-comment.ts'
+import { optionPaths } from './api/option-paths.ts'
 import { PAGES, pageOf } from './api/pages.ts'
 import { loadPublicApi } from './api/public-api.ts'
 import { generateReference, type Reference } from './api/reference.ts'
@@ -32,6 +33,26 @@ describe('the exports of the package', () => {
       PAGES.flatMap(({ file, main }) =>
         main.filter((name) => !name.endsWith('Options') && !hasExample(name, file)),
       ),
+    ).toEqual([])
+  })
+})
+
+describe('the options of typed topics and their workers', () => {
+  it.each([
+    ['Client', 'topic.consume.consumer.autoCommitIntervalMs'],
+    ['Reader', 'topic.records.consumer.maxWaitMs'],
+  ])("%s: each one in milliseconds -> also has a name without Ms that takes '30s'", (name, known) => {
+    const { checker } = api
+    const owner = checker.getDeclaredTypeOfSymbol(exports.find((one) => one.name === name)!.symbol)
+    const options = optionPaths(api, owner.getProperty('topic')!, ['Producer'])
+    // A timestamp is a point in time, for which there is `Date`.
+    const inMs = [...options.keys()].filter((path) => /(?<!timestamp)Ms$/.test(path))
+    const takesDuration = (type = checker.getNeverType()): boolean =>
+      checker.isTypeAssignableTo(checker.getStringLiteralType('30s'), type)
+    expect(inMs).toContain(known)
+    expect(
+      inMs.filter((path) => !takesDuration(options.get(path.slice(0, -2)))),
+      'use durationOption, or WithDurations and resolveWithDurations',
     ).toEqual([])
   })
 })

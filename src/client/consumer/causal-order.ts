@@ -128,7 +128,7 @@ export class CausalOrder {
       return this.#giveUpOnDependency(
         state,
         nowMs,
-        `which did not come within ${causalWaitMs} ms (causalWaitMs)`,
+        `which did not come within the causal wait of ${causalWaitMs} ms`,
       )
     }
     blockedOn.lastSeenAwaitedOffset = target?.position.offset ?? -1

@@ -71,7 +71,7 @@ const MEMBER_OPTIONS = {
 
 const { partitions: _partitions, ...FETCH_OPTIONS } = CONSUMER_OPTIONS
 
-const GROUP_OPTIONS = {
+export const GROUP_OPTIONS = {
   /** The group id. Default: none; the consumer then reads all partitions and commits no offsets. */
   group: customOption<string | null>({
     fallback: null,

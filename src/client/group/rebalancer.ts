@@ -178,7 +178,8 @@ export class Rebalancer {
     const names = added.map((one) => one.topicPartition)
     log.info('partitions-assigned', { group: options.group, count: added.length })
     if (!(await this.#runCallback('onAssigned', () => options.onAssigned?.(names)))) {
-      const detail = `onAssigned did not return within ${options.revokeTimeoutMs} ms. Shorten it, or raise revokeTimeoutMs.`
+      const option = options.isWorker ? 'shutdownTimeout' : 'revokeTimeoutMs'
+      const detail = `onAssigned did not return within ${options.revokeTimeoutMs} ms. Shorten it, or raise ${option}.`
       fail(new VltavaError('HANDLER_FAILED', detail))
     }
     for (const owned of added) assignment.activate(owned)

@@ -4,6 +4,7 @@ import { toLog } from '../../base/logger-adapter.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
 import type { ClientInit } from '../cluster/client-init.ts'
 import { CLIENT_OPTIONS, LOG_OPTION } from '../common/client-options.ts'
+import { resolveWithDurations, type WithDurations } from '../common/duration-names.ts'
 import {
   integerOption,
   type Option,
@@ -64,9 +65,9 @@ const READER_CONSUMER_OPTIONS = {
   requestTimeoutMs: integerOption({ min: 100, max: 300_000, fallback: 30_000 }),
 } as const
 
-type ConsumerInput = OptionsInput<typeof READER_CONSUMER_OPTIONS>
+type ConsumerInput = WithDurations<OptionsInput<typeof READER_CONSUMER_OPTIONS>>
 
-/** The option `consumer` of a reader's `records()`. All are optional. */
+/** The option `consumer` of a reader's `records()`. All are optional. Without `Ms`, a name takes a duration: `maxWait: '1s'`. */
 export type ReaderConsumerOptions = Omit<ConsumerInput, 'from' | 'partitions' | 'signal'>
 export type ResolvedReaderConsumerOptions = ResolvedOptions<typeof READER_CONSUMER_OPTIONS> & {
   readonly topic: string
@@ -78,5 +79,5 @@ export function resolveReaderConsumerOptions({
   topic,
   ...rest
 }: ConsumerInput & { readonly topic: string }): ResolvedReaderConsumerOptions {
-  return { topic, ...resolveOptions(READER_CONSUMER_OPTIONS, rest, "a reader's consumer") }
+  return { topic, ...resolveWithDurations(READER_CONSUMER_OPTIONS, rest, "a reader's consumer") }
 }

@@ -11,7 +11,7 @@ function orForever<T>(option: Option<T>): Option<T | 'forever'> {
 }
 
 const CREATE_OPTIONS = {
-  /** The number of partitions, which is the most workers that a group can use. 1 to 10,000, default 1. */
+  /** The number of partitions, which is the most `consume()` workers that a group can use. 1 to 10,000, default 1. */
   partitions: CREATE_TOPIC_OPTIONS.partitions,
   /** Replicas per partition, at most one per broker. Default: 3, or the number of brokers if there are fewer. */
   replicationFactor: CREATE_TOPIC_OPTIONS.replicationFactor,

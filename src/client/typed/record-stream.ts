@@ -1,16 +1,12 @@
 // Reads a typed topic without a group. It imports no producer, group or admin code, so that pages that only read stay small.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
 import type { Log } from '../../base/log.ts'
+import type { Duration } from '../../base/units.ts'
 import { isCodecUnavailable, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { type AbortOptions, abortedError, SIGNAL_OPTION } from '../common/abort.ts'
-import {
-  booleanOption,
-  nestedOptions,
-  type OptionsInput,
-  type ResolvedOptions,
-  resolveOptions,
-} from '../common/options.ts'
+import { resolveWithDurations, type WithDurations } from '../common/duration-names.ts'
+import { booleanOption, nestedOptions, type OptionsInput, type ResolvedOptions } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BASIC_CONSUMER_OPTIONS, callbackOption } from '../consumer/basic-consumer-options.ts'
 import type { BatchCursor } from '../consumer/batch-cursor.ts'
@@ -39,23 +35,26 @@ const RECORDS_OPTIONS = {
    * defaults to `'beginning'`. Default true.
    */
   follow: booleanOption(true),
-  /**
-   * With `follow: false`: milliseconds to wait for the transactions that are open when the loop begins. If one stays open, the
-   * loop ends at its first record, and the client logs the warning `read-incomplete`. 0 to 3,600,000, default 5,000.
-   */
+  /** The same as `transactionWait`, in milliseconds. */
   transactionWaitMs: TRANSACTION_WAIT_OPTION,
-  /** Makes the loop throw TRANSACTION_STILL_OPEN instead of that warning, before its first record. Default false. */
+  /** Makes the loop throw TRANSACTION_STILL_OPEN before its first record, if `transactionWait` runs out. Default false. */
   failIfIncomplete: booleanOption(false),
   /** Called for a record that cannot be decoded, which is then skipped. Default: none, so the loop throws DECODE_FAILED. */
   onDecodeError: callbackOption<(error: VltavaError, record: ConsumerRecord) => unknown>(),
   /** Aborting it ends the loop. With `follow: false` the loop throws ABORTED, because the read is incomplete. Default: none. */
   signal: SIGNAL_OPTION,
-  /** Other options of `client.consumer({ topic })`, such as `readFrom` or `after`. Default: none. */
-  consumer: nestedOptions<Omit<ConsumerOptions, (typeof NOT_NESTED)[number]>>(NOT_NESTED),
+  /** Other options of `client.consumer({ topic })`, such as `{ readFrom: 'any', maxWait: '1s' }`. Default: none. */
+  consumer: nestedOptions<WithDurations<Omit<ConsumerOptions, (typeof NOT_NESTED)[number]>>>(NOT_NESTED),
 } as const
 
 /** The options of `topic.records()`. All are optional. */
-export type RecordsOptions = OptionsInput<typeof RECORDS_OPTIONS>
+export type RecordsOptions = OptionsInput<typeof RECORDS_OPTIONS> & {
+  /**
+   * With `follow: false`: how long to wait for the transactions that are open when the loop begins. If one stays open, the loop
+   * ends at its first record, and the client logs the warning `read-incomplete`. At most `'1h'`, default `'5s'`.
+   */
+  readonly transactionWait?: Duration | undefined
+}
 
 export type SourceBatch = Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'cursor'>
 
@@ -105,11 +104,11 @@ export class RecordStream<Value, Key = string> implements AsyncIterable<TypedRec
   constructor(
     format: TopicFormat,
     given: RecordsOptions,
-    createConsumer: (options: ConsumerOptions) => BatchSource,
+    createConsumer: (options: WithDurations<ConsumerOptions>) => BatchSource,
     log: Log,
   ) {
     this.#log = log
-    this.#options = resolveOptions(RECORDS_OPTIONS, given, 'records')
+    this.#options = resolveWithDurations(RECORDS_OPTIONS, given, 'records')
     const { partitions, follow, signal, consumer } = this.#options
     const from = given.from ?? (follow ? 'end' : 'beginning')
     this.#consumer = createConsumer({ ...consumer, topic: format.topic, from, partitions, signal })

@@ -1,12 +1,14 @@
+import type { Duration } from '../../base/units.ts'
 import type { Admin } from '../admin/admin.ts'
 import type { CreatedTopic } from '../admin/create-topic.ts'
-import type { ListTimersOptions, TimerList } from '../admin/timers/timer-types.ts'
+import { LIST_TIMERS_OPTIONS, type ListTimersOptions, type TimerList } from '../admin/timers/timer-types.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { AbortOptions } from '../common/abort.ts'
-import { customOption, type OptionsInput, requireObject, resolveOptions } from '../common/options.ts'
+import { resolveWithDurations } from '../common/duration-names.ts'
+import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
 import type { Receipt } from '../common/records.ts'
 import type { Consumer } from '../consumer/consumer.ts'
-import type { ConsumerOptions } from '../consumer/consumer-options.ts'
+import { CONSUMER_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { ResolvedGroupOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
@@ -59,6 +61,13 @@ const TOPIC_OPTIONS = {
 export interface TimerCallOptions extends AbortOptions {
   /** The transaction, or the output of an `exactlyOnce` handler, with which the call takes effect. Default: none. */
   readonly tx?: AnyTransaction | undefined
+}
+
+interface TopicListTimersOptions extends Omit<ListTimersOptions, 'topic'> {
+  /** Timeout including retries. `'100ms'` to `'5m'`, default `'30s'`. */
+  readonly timeout?: Duration | undefined
+  /** The same as `timeout`, in milliseconds. */
+  readonly timeoutMs?: number | undefined
 }
 
 /** What a topic needs of its client. */
@@ -238,8 +247,9 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * Lists the delayed records of this topic that are due first.
    * @throws VltavaError as `admin.timers.list` does
    */
-  async listTimers(options: Omit<ListTimersOptions, 'topic'> = {}): Promise<TimerList> {
-    return await this.#client.admin.timers.list({ ...requireObject(options, 'listTimers'), topic: this.name })
+  async listTimers(options: TopicListTimersOptions = {}): Promise<TimerList> {
+    const resolved = resolveWithDurations(LIST_TIMERS_OPTIONS, options, 'listTimers')
+    return await this.#client.admin.timers.list({ ...resolved, topic: this.name })
   }
 
   /** Starts a worker that commits what its handler sends with `tx` together with the offsets of the handled records. */
@@ -316,7 +326,8 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
     return new RecordStream(
       this.#format,
       options,
-      this.#client.createConsumer,
+      ({ topic, ...rest }) =>
+        this.#client.createConsumer({ topic, ...resolveWithDurations(CONSUMER_OPTIONS, rest, 'consumer') }),
       this.#client.context.environment.log,
     )
   }

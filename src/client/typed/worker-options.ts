@@ -4,6 +4,7 @@ import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { COMPRESSION_TYPES } from '../../record/batch-format.ts'
 import { isStartPosition, type StartPosition } from '../cluster/start-position.ts'
 import { SIGNAL_OPTION } from '../common/abort.ts'
+import { resolveWithDurations, type WithDurations } from '../common/duration-names.ts'
 import {
   booleanOption,
   choiceOption,
@@ -17,6 +18,7 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { durationOption, sizeOption, toBytes, toMs } from '../common/unit-options.ts'
 import { callbackOption } from '../consumer/consumer-options.ts'
 import {
+  GROUP_OPTIONS,
   type GroupConsumerOptions,
   type ResolvedGroupOptions,
   resolveGroupOptions,
@@ -72,8 +74,11 @@ const EXACTLY_ONCE_OPTIONS = {
 /** How a worker with `exactlyOnce` runs its transactions. All are optional. */
 export interface ExactlyOnceOptions extends OptionsInput<typeof EXACTLY_ONCE_OPTIONS> {}
 
-/** Shorter than a plain worker's, because the output is invisible until its commit. */
-const EXACTLY_ONCE_COMMIT_INTERVAL_MS = 100
+/** The commit interval is shorter than a plain worker's, because the output is invisible until its commit. */
+const EXACTLY_ONCE_GROUP_OPTIONS: typeof GROUP_OPTIONS = {
+  ...GROUP_OPTIONS,
+  autoCommitIntervalMs: { ...GROUP_OPTIONS.autoCommitIntervalMs, fallback: { value: 100 } },
+}
 
 /** Options that the worker sets itself, or that need calls which it does not offer. */
 const NOT_NESTED = [
@@ -81,6 +86,7 @@ const NOT_NESTED = [
   'topics',
   'from',
   'signal',
+  'revokeTimeout',
   'revokeTimeoutMs',
   'maxBufferedBytes',
   'autoCommit',
@@ -114,7 +120,7 @@ export const WORKER_OPTIONS = {
   }),
   /**
    * Gives the handler a `tx`, and commits what it sends with it, the dead letters and the offsets in one transaction. That happens
-   * every `consumer.autoCommitIntervalMs`, which then defaults to 100. Default false.
+   * every `consumer.autoCommitInterval`, which then defaults to `'100ms'`. Default false.
    */
   exactlyOnce: customOption<boolean | ExactlyOnceOptions>({
     fallback: false,
@@ -135,8 +141,8 @@ export const WORKER_OPTIONS = {
   maxAheadRecords: RUN_OPTIONS.maxAheadRecords,
   /** Aborting it closes the worker. Default: none. */
   signal: SIGNAL_OPTION,
-  /** Other options of `client.consumer({ group })`, such as `instanceId`, `waitForTopics` or `onStalled`. Default: none. */
-  consumer: nestedOptions<Omit<GroupConsumerOptions, (typeof NOT_NESTED)[number]>>(NOT_NESTED),
+  /** Other options of `client.consumer({ group })`, such as `{ waitForTopics: true, autoCommitInterval: '1s' }`. Default: none. */
+  consumer: nestedOptions<WithDurations<Omit<GroupConsumerOptions, (typeof NOT_NESTED)[number]>>>(NOT_NESTED),
 } as const
 
 /** The options of `topic.consume()`. All are optional. */
@@ -182,11 +188,9 @@ export function resolveWorkerOptions(
   const failureTopics = resolveFailureTopics({ call: 'consume', topic, group }, options.deadLetter)
   const retryTopics = failureTopics === null ? [] : [failureTopics.retry]
   const exactlyOnce = resolveExactlyOnce(options.exactlyOnce, options.consumer)
-  const { autoCommitIntervalMs = exactlyOnce === null ? undefined : EXACTLY_ONCE_COMMIT_INTERVAL_MS } =
-    options.consumer
+  const consumerTable = exactlyOnce === null ? GROUP_OPTIONS : EXACTLY_ONCE_GROUP_OPTIONS
   const consumer = resolveGroupOptions({
-    ...options.consumer,
-    autoCommitIntervalMs,
+    ...resolveWithDurations(consumerTable, options.consumer, 'consumer'),
     group,
     topics: [topic, ...retryTopics],
     from,

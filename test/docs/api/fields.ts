@@ -99,6 +99,11 @@ function originOf(context: Context, fields: readonly ts.Symbol[]) {
     .sort((a, b) => a.all.length - b.all.length)[0]
 }
 
+/** On a typed topic, `maxWaitMs` is also called `maxWait`. That name comes from a mapped type, so it has no declaration to list. */
+function preferredName(checker: ts.TypeChecker, options: ts.Type, { name }: ts.Symbol): string {
+  return checker.getNonNullableType(options).getProperty(name.replace(/Ms$/, ''))?.name ?? name
+}
+
 function rowsOf(
   context: Context,
   fields: readonly ts.Symbol[],
@@ -120,7 +125,7 @@ function rowsOf(
     if (origin !== undefined) {
       const link = linkTo(code(origin.name), origin)
       if (all!.length === inner.length) return [[name, link, descriptionOf(context, field)]]
-      const names = inner.map((one) => code(one.name)).join(', ')
+      const names = inner.map((one) => code(preferredName(checker, type, one))).join(', ')
       return [[name, `Part of ${link}`, `${descriptionOf(context, field)}<br>Accepts ${names}.`]]
     }
     const list = checker.isArrayType(checker.getNonNullableType(type)) ? '[]' : ''
