@@ -24,7 +24,7 @@ const hasBash = spawnSync('bash', ['--version']).status === 0
 
 describe('vltava completion', () => {
   it.runIf(hasBash).each([
-    [['vltava', 'pro'], 'profile produce'],
+    [['vltava', 'pro'], 'produce profile'],
     [['vltava', 'ver'], 'verify version'],
     [['vltava', 'profile', 'u'], 'use'],
     [['vltava', 'demo', 'spl'], 'split-brain'],

@@ -5,8 +5,8 @@ import { commandName } from '../../../src/cli/terminal/command-entry.ts'
 import { capture } from '../capture.ts'
 
 async function commandSection(...args: string[]): Promise<string> {
-  const { stdout } = await capture((terminal) => runCommand(args, terminal))
-  return stdout.split('\nCommands:\n')[1]!.split('\n\n')[0]!
+  const { text } = await capture((terminal) => runCommand(args, terminal))
+  return text.split('\nCommands:\n')[1]!.split('\n\n')[0]!
 }
 
 const namesIn = (section: string): string[] => section.match(/(?<=^ {2})[a-z][\w-]*/gm)!
