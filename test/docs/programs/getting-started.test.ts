@@ -23,18 +23,17 @@ describe('getting started', () => {
   it(
     'every block: runs, and shows what the text says',
     async () => {
-      expect(tour.map(({ language }) => language)).toEqual(['sh', 'sh', 'sh', 'sh', 'sh', 'ts', 'sh'])
+      expect(tour.map(({ language }) => language)).toEqual(['sh', 'sh', 'sh', 'sh', 'sh', 'ts', 'ts', 'sh'])
       const basePort = await freeBasePort()
       const { code, stdout, stderr } = await runScript(scriptOf(tour, basePort), directory)
       expect(code, `${stdout}\n${stderr}`).toBe(0)
-      const [started, written, , afterKill, , ordered] = stdout.split(/^== \d\n/m).slice(1)
+      const [started, written, , afterKill, , ordered, emailed] = stdout.split(/^== \d\n/m).slice(1)
       expect(started!.match(/ up$/gm)).toHaveLength(BROKERS)
       expect(written).toMatch(/^ahoj\nhello\nbonjour\ntopic greetings, id /)
       expect(afterKill).toMatch(/^ahoj\nhello\nbonjour\nstill here\ncluster /)
       expect(afterKill!.match(/ down$/gm)).toHaveLength(1)
-      expect(ordered).toMatch(
-        /^stored at (\d)\/0\nbilled \1\/0 { apples: 3 }\nstored at \1\/1\nbilled \1\/1 { apples: 3 }\n$/,
-      )
+      expect(ordered).toMatch(/^billed (\d)\/0 { apples: 3 }\nbilled \1\/1 { apples: 3 }\n$/)
+      expect(emailed).toBe('sent to ada@example.com in attempt 2\n'.repeat(2))
       expect(stderr).toContain('3 records acknowledged')
       expect(stderr).toContain('3 brokers stopped.')
     },

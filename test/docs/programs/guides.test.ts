@@ -118,7 +118,7 @@ const CONSUMING: Readonly<Record<string, Check>> = {
 }
 
 const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
-  'README.md': { 'Send and process typed records': reaches(/^ada 1250\n/) },
+  'README.md': { Vltava: reaches(/^ada 1250\n/) },
   'docs/guides/typed-topics.md': {
     'Use typed topics': reaches(/^read 1250\n(bill 1250\nthank ada|thank ada\nbill 1250)\n/),
   },
