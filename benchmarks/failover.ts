@@ -249,12 +249,16 @@ export async function benchmarkFailover(
       what: 'kill -9 of a leader that is the active controller',
       count: 20,
     }),
-    stopLeader: await rounds(options, {
-      harm: 'SIGSTOP',
-      isController: false,
-      what: 'SIGSTOP of a leader (session 3,000 ms)',
-      count: 5,
-    }),
+    // Windows has no signal that pauses a process.
+    stopLeader:
+      process.platform === 'win32'
+        ? null
+        : await rounds(options, {
+            harm: 'SIGSTOP',
+            isController: false,
+            what: 'SIGSTOP of a leader (session 3,000 ms)',
+            count: 5,
+          }),
     ...(await plannedMoves(options)),
     rollingRestart: await rollingRestart(options),
   }

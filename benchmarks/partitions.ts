@@ -1,11 +1,11 @@
 // Measures the cost of 10,000 idle partitions with replication factor 3 on three broker processes: each broker's CPU and memory,
 // a client's metadata load time, and the failover time of 1,000 partitions whose leader is killed.
-import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { createClient } from '../dist/client/node.js'
 import type { BenchmarkOptions } from './benchmark.js'
 import { median, withReadyCluster } from './cluster.js'
 import { processCpuSeconds } from './cpu-time.js'
+import { residentMebibytes } from './resident-memory.js'
 
 const BROKERS = 3
 const READY_MS = 60_000
@@ -26,11 +26,6 @@ interface BrokerCost {
   /** Percent of one core. */
   readonly cpuPercent: number
   readonly residentMebibytes: number
-}
-
-function residentMebibytes(pid: number): number {
-  const status = readFileSync(`/proc/${pid}/status`, 'utf8')
-  return Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1] ?? Number.NaN) / 1024
 }
 
 async function idleCosts(cluster: Cluster, idleMs: number): Promise<readonly BrokerCost[]> {

@@ -1,16 +1,11 @@
 // Measures a broker's cold start (from process spawn until /readyz returns 200) and its idle memory.
-import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { BenchmarkOptions } from './benchmark.js'
 import { median, withCluster } from './cluster.js'
+import { residentMebibytes } from './resident-memory.js'
 
 const ROUNDS = 7
 const IDLE_MS = 3_000
-
-function residentMegabytes(pid: number): number {
-  const status = readFileSync(`/proc/${pid}/status`, 'utf8')
-  return Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1] ?? Number.NaN) / 1024
-}
 
 export async function benchmarkStart(options: BenchmarkOptions): Promise<Readonly<Record<string, unknown>>> {
   const starts: number[] = []
@@ -22,7 +17,7 @@ export async function benchmarkStart(options: BenchmarkOptions): Promise<Readonl
       await cluster.whenReady(30_000)
       starts.push(performance.now() - startMs)
       await delay(options.small ? 0 : IDLE_MS)
-      idle.push(residentMegabytes(cluster.node(1).process!.pid))
+      idle.push(residentMebibytes(cluster.node(1).process!.pid))
     })
   }
   const startMs = Math.round(median(starts))

@@ -83,7 +83,8 @@ async function run(
       sampledMs = elapsedMs
       await log.deleteRecordsBefore(retainedStartOffset(log))
       const rssMebibytes = Math.round(process.memoryUsage.rss() / MEBIBYTE)
-      samples.push({ minutes: elapsedMs / 60_000, rssMebibytes, files: readdirSync('/proc/self/fd').length })
+      const files = process.platform === 'win32' ? Number.NaN : readdirSync('/dev/fd').length
+      samples.push({ minutes: elapsedMs / 60_000, rssMebibytes, files })
     }
     await delay(STEP_MS)
   }

@@ -1,10 +1,11 @@
 // npm runs this before it packs the package, for an installation from a git URL, and after `npm ci` in a checkout. A checkout needs
 // nothing from it: its npm scripts build dist themselves. VLTAVA_SKIP_BUILD=1 packs the existing dist.
-import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { npm } from './npm.mjs'
 
 const inNodeModules = (path) => new URL(`../node_modules/${path}`, import.meta.url)
-const npm = (...args) => execFileSync('npm', args, { stdio: 'inherit', shell: process.platform === 'win32' })
+// `npm pack` prints the name of the tarball to stdout, where the README's install command reads it.
+const TO_STDERR = { stdio: ['ignore', 2, 2] }
 
 /**
  * msgpackr is a bundled dependency so that users do not get its optional native addon, whose install script makes `pnpm add` fail.
@@ -31,8 +32,8 @@ const isPacking =
   !['ci', 'install'].includes(process.env.npm_command ?? '')
 if (isPacking) {
   // A fresh clone has no compiler yet.
-  if (!existsSync(inNodeModules('typescript-native'))) npm('ci', '--ignore-scripts')
-  if (process.env.VLTAVA_SKIP_BUILD !== '1') npm('run', 'build')
+  if (!existsSync(inNodeModules('typescript-native'))) npm(['ci', '--ignore-scripts'], TO_STDERR)
+  if (process.env.VLTAVA_SKIP_BUILD !== '1') npm(['run', 'build'], TO_STDERR)
   dropMsgpackrAddon()
 }
 // pnpm deletes the clone's node_modules before it packs, and does not install bundled dependencies either.

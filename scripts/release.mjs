@@ -44,6 +44,7 @@ const { values, positionals } = parseArgs({
 const [version] = positionals
 if (positionals.length !== 1 || !/^\d+\.\d+\.\d+$/.test(version))
   fail('usage: npm run release -- <major.minor.patch> [--push] [--publish]')
+if (process.platform !== 'linux') fail('a release must pass .ci/run, which needs Linux.')
 if (git('status', '--porcelain') !== '') fail('the working tree has uncommitted changes.')
 if (git('branch', '--show-current') !== 'main') fail('releases are made from the branch main.')
 

@@ -5,6 +5,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { build } from 'rolldown'
+import { npm } from './npm.mjs'
 
 const TOOLS = [
   'esbuild@0.28',
@@ -25,7 +26,7 @@ const WS_OPTIONAL_PEERS = {
 
 export function installTools(project) {
   const args = ['install', '--no-audit', '--no-fund', '--ignore-scripts', '--save-dev', ...TOOLS]
-  execFileSync('npm', args, { cwd: project, stdio: 'inherit' })
+  npm(args, { cwd: project })
 }
 
 /**

@@ -16,7 +16,8 @@ import {
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { npm } from './npm.mjs'
 import { bundleMainJob, compileTypedJob, installTools, runJest } from './toolchains.mjs'
 
 const checkout = fileURLToPath(new URL('..', import.meta.url))
@@ -25,7 +26,8 @@ const READY_TIMEOUT_MS = 60_000
 
 /** Runs a program to completion and returns its stdout. */
 function run(command, args, options = {}) {
-  return execFileSync(command, args, { encoding: 'utf8', stdio: ['pipe', 'pipe', 'inherit'], ...options })
+  const all = { encoding: 'utf8', stdio: ['pipe', 'pipe', 'inherit'], ...options }
+  return command === 'npm' ? npm(args, all) : execFileSync(command, args, all)
 }
 
 function installWithNpm(source, cwd) {
@@ -39,14 +41,25 @@ function installWithNpm(source, cwd) {
 
 /** Fails if any package has an install script. */
 function installWithPnpm(source, cwd) {
-  run('npx', ['-y', 'pnpm@10', 'add', '--config.strict-dep-builds=true', source], { cwd })
+  run('npm', ['exec', '--yes', '--', 'pnpm@10', 'add', '--config.strict-dep-builds=true', source], { cwd })
 }
 
-/** Follows the README: pnpm builds a git dependency only if the project allows that commit. */
+/** Follows docs/start/installation.md: pnpm builds a git dependency only if the project allows that commit. */
 function installFromGitWithPnpm(gitUrl, cwd) {
   const source = `${gitUrl}#${run('git', ['rev-parse', 'HEAD'], { cwd: checkout }).trim()}`
   writeFileSync(join(cwd, 'pnpm-workspace.yaml'), `onlyBuiltDependencies:\n  - "vltava@${source}"\n`)
   installWithPnpm(source, cwd)
+}
+
+/** Runs the README's install command, unchanged, in a fresh clone. */
+function projectFromReadme() {
+  const clone = join(work, 'a clone')
+  run('git', ['clone', '--quiet', checkout, clone])
+  const [command] = /^npm install .*/m.exec(readFileSync(join(clone, 'README.md'), 'utf8'))
+  run(process.platform === 'win32' ? 'powershell' : 'sh', ['-c', command], { cwd: clone })
+  const directory = join(work, 'my-app')
+  copyFileSync(join(checkout, 'scripts/main-job.mjs'), join(directory, 'main-job.mjs'))
+  return directory
 }
 
 /** Creates an empty project and installs the package into it. */
@@ -71,8 +84,10 @@ function freePort() {
 /** The path of a runtime: this Node, another version of it, or Bun. A broker needs the path, since npx may swallow its SIGTERM. */
 function programOf(name) {
   if (name === 'node') return process.execPath
-  const command = name === 'bun' ? ['bun@1', 'bun'] : [`node@${name}`, 'node']
-  return run('npx', ['-y', '-p', ...command, '-p', 'process.execPath'], { cwd: work }).trim()
+  const [spec, command] = name === 'bun' ? ['bun@1', 'bun'] : [`node@${name}`, 'node']
+  return run('npm', ['exec', '--yes', '--package', spec, '--', command, '-p', 'process.execPath'], {
+    cwd: work,
+  }).trim()
 }
 
 async function whenReady(port, broker) {
@@ -127,7 +142,8 @@ async function mainJob(directory, { name, program }, { bundles = [], typedJob = 
     if (read !== 'by the client\nby the command\n') throw new Error(`on ${name} consume printed ${read}`)
   } finally {
     broker.kill('SIGTERM')
-    if ((await ended) !== 0) process.exitCode = 1
+    // On Windows, that signal kills the broker.
+    if ((await ended) !== 0 && process.platform !== 'win32') process.exitCode = 1
   }
 }
 
@@ -140,7 +156,7 @@ try {
     readdirSync(work).find((name) => name.endsWith('.tgz')),
   )
   const runtimes = ['node', ...process.argv.slice(2)].map((name) => ({ name, program: programOf(name) }))
-  const gitUrl = `git+file://${checkout.replace(/\/$/, '')}`
+  const gitUrl = `git+${pathToFileURL(checkout).href.replace(/\/$/, '')}`
   const [fromPack, fromGit] = [projectWith('packed', packed), projectWith('by-git-url', gitUrl)]
   // Use a separate project, because the tools bring packages that could hide a missing dependency.
   const withTools = join(work, 'with-tools')
@@ -152,6 +168,7 @@ try {
     await mainJob(fromPack, runtime, { bundles, typedJob })
     await mainJob(fromGit, runtime)
   }
+  await mainJob(projectFromReadme(), runtimes[0])
   await mainJob(projectWith('by-pnpm', packed, installWithPnpm), runtimes[0])
   await mainJob(projectWith('by-pnpm-from-git', gitUrl, installFromGitWithPnpm), runtimes[0])
   runJest(withTools)

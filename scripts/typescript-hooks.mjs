@@ -1,6 +1,6 @@
 // Module hooks with which Node runs the TypeScript of this checkout. They are synchronous, so that both of Node's hook APIs take them.
 import { hash } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, VERSION } from 'rolldown'
@@ -52,8 +52,15 @@ function compileWithCache(path) {
   if (cached.startsWith(stamp)) return cached.slice(stamp.length)
   const output = compile(path, source)
   // Other processes may be reading the entry.
-  writeFileSync(`${entry}.${process.pid}`, stamp + output)
-  renameSync(`${entry}.${process.pid}`, entry)
+  const draft = `${entry}.${process.pid}`
+  writeFileSync(draft, stamp + output)
+  try {
+    renameSync(draft, entry)
+  } catch (error) {
+    // Windows does not replace a file that is being read. A later run renews the entry.
+    if (error.code !== 'EPERM') throw error
+    rmSync(draft)
+  }
   return output
 }
 

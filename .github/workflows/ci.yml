@@ -31,7 +31,32 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends kcat
       - run: .ci/run
 
-  # The deployment tests need root, so the job above skips most of them.
+  # What a developer does on a laptop: the README's two commands, and a local cluster.
+  systems:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, windows-latest, macos-latest]
+        node: [20, 24]
+        exclude:
+          # The job `ci` covers it.
+          - { os: ubuntu-latest, node: 20 }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: ${{ matrix.node }}
+          cache: npm
+      - run: npm ci
+      - run: npm run demo
+      - run: npx vitest run test/end-to-end/portable-tour.test.ts
+      - run: npm test
+
+  # The deployment tests need root, so the job `ci` skips most of them.
   deployment:
     runs-on: ubuntu-latest
     timeout-minutes: 30
