@@ -1,6 +1,6 @@
 // vltava demo: kills the leader of a three-process cluster under load and checks that no acknowledged record is lost. With an
 // argument it runs a "story" instead: one of the narrated failure scenarios in stories/.
-import { createReadStream, mkdtempSync, rmSync } from 'node:fs'
+import { createReadStream, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Argument, type Command, Option } from 'commander'
@@ -9,6 +9,7 @@ import { packageFile } from '../server/package-files.ts'
 import { type DemoResult, runFailoverDemo } from './demo-story.ts'
 import { freePorts } from './local/free-ports.ts'
 import { LocalCluster } from './local/local-cluster.ts'
+import { removeTree } from './local/own-files.ts'
 import { RecordSplitter } from './records/record-splitter.ts'
 import { DEMO_SCENARIOS, findScenarioByName, formatScenarioList } from './stories/catalog.ts'
 import type { DemoScenario } from './stories/story.ts'
@@ -139,7 +140,7 @@ async function demo(options: DemoOptions, terminal: Terminal): Promise<number> {
     await cluster.stop(STOP_TIMEOUT_MS)
     cancelKillAtExit()
     if (options.keep === true) printToStderr(terminal, `The data is in ${dataDir}`)
-    else rmSync(dataDir, { recursive: true, force: true })
+    else removeTree(dataDir)
   }
 }
 

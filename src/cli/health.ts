@@ -8,10 +8,12 @@ import { readConfigFile } from '../server/config-file.ts'
 import type { ConfigSource } from '../server/config-sources.ts'
 import { interBrokerEndpoint } from '../server/listeners/listener-plan.ts'
 import { environmentVariable } from '../server/setting-names.ts'
+import { findLocalCluster } from './launch/find-cluster.ts'
 import { type ReadyzRequest, type ReadyzResponse, requestReadyz } from './local/readyz-request.ts'
 import { examples } from './terminal/help-text.ts'
 import { EXIT, printJson, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseDuration, parseInteger } from './terminal/text-options.ts'
+import { DEFAULT_DATA_DIR } from './terminal/tls-options.ts'
 
 const RESPONSE_TIMEOUT_MS = 4_000
 const POLL_INTERVAL_MS = 250
@@ -53,7 +55,10 @@ export function addHealthCommand(command: Command, terminal: Terminal, run: RunA
     .option('--wait <duration>', 'keep trying for this long, such as 5m')
     .option('--config <file>', "the node's config file, to find its address")
     .option('--host <address>', 'the address of the node (default: from its settings, or 127.0.0.1)')
-    .option('--port <port>', 'the port of the node (default: from its settings, or 7101)')
+    .option(
+      '--port <port>',
+      'the port of the node (default: from its settings or the local cluster, or 7101)',
+    )
     .option('--json', 'print the result as JSON')
     .addHelpText(
       'after',
@@ -88,6 +93,9 @@ async function nodeAddress(options: HealthOptions, terminal: Terminal): Promise<
     environment: pick(terminal.env, ADDRESS_SETTINGS.map(environmentVariable)),
     file: file === null ? null : { ...file, values: pick(file.values, ADDRESS_SETTINGS) },
   })
+  const isNamed = file !== null || (options.host ?? options.port) !== undefined || config.named.size > 0
+  const local = isNamed ? null : findLocalCluster(DEFAULT_DATA_DIR)
+  if (local !== null && local.runningPorts.length > 0) return { host: '127.0.0.1', port: local.firstPort }
   const endpoint = interBrokerEndpoint(config)
   const host = options.host ?? endpoint.host
   const port =

@@ -1,4 +1,4 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { VERSION } from '../base/version.ts'
 import { NODE_SETTINGS, type NodeSettingName } from '../metadata/settings/node-settings.ts'
 import { readClusterSecret } from '../server/cluster-secret.ts'
@@ -10,6 +10,8 @@ import { createLogger } from '../server/logger.ts'
 import { createNodeEnvironment } from '../server/node-environment.ts'
 import { NodeServer } from '../server/node-server.ts'
 import { environmentVariable } from '../server/setting-names.ts'
+import { holdLaunchPipe } from './launch/launch-pipe.ts'
+import { whenStopRequested } from './launch/stop-file.ts'
 import { examples } from './terminal/help-text.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { parseSetOptions } from './terminal/set-option.ts'
@@ -31,6 +33,8 @@ interface ServeOptions {
   readonly advertisedUrl?: string
   readonly clusterSecretFile?: string
   readonly logLevel?: string
+  /** Set only by a local cluster, which recognizes its broker by it. */
+  readonly launchId?: string
   readonly set: readonly string[]
 }
 
@@ -78,6 +82,7 @@ export function addServeCommand(command: Command, terminal: Terminal, run: RunAc
       collectRepeatedOption,
       [],
     )
+    .addOption(new Option('--launch-id <id>').hideHelp())
     .addHelpText(
       'after',
       examples(
@@ -121,17 +126,30 @@ function settingsFromFlags(options: ServeOptions): ConfigSource {
 }
 
 async function serve(options: ServeOptions, terminal: Terminal): Promise<number> {
+  const whenStopping = listenForStop(options, terminal.interrupted)
   const { config: path = '' } = options
   const file = path.trim() === '' ? null : await readConfigFile(expandTilde(path, '--config'))
   const sources = { flags: settingsFromFlags(options), environment: terminal.env, file }
   try {
-    return await runNode(sources, terminal)
+    return await runNode(sources, terminal, whenStopping)
   } catch (error) {
     throw withFileLocation(error, sources)
   }
 }
 
-async function runNode(sources: ConfigSources, terminal: Terminal): Promise<number> {
+/** Returns a function that waits for a signal or, in a local cluster on Windows, for the stop request that replaces it. */
+function listenForStop({ launchId, dataDir }: ServeOptions, interrupted: AbortSignal): () => Promise<void> {
+  if (process.platform !== 'win32' || launchId === undefined || dataDir === undefined)
+    return () => whenAborted(interrupted)
+  holdLaunchPipe({ pid: process.pid, launchId }, 'broker')
+  return () => whenStopRequested(dataDir, launchId, interrupted)
+}
+
+async function runNode(
+  sources: ConfigSources,
+  terminal: Terminal,
+  whenStopping: () => Promise<void>,
+): Promise<number> {
   const config = readConfig(sources)
   const log = createLogger(config.texts['log.level'] ?? 'info').child({ nodeId: config.integers['node.id'] })
   terminal.requireGracefulStop((signal) =>
@@ -148,7 +166,7 @@ async function runNode(sources: ConfigSources, terminal: Terminal): Promise<numb
   const listeners = server.listeners.filter(({ name }) => name !== null)
   const addresses = { url: server.url, kafka: server.kafka, ...(listeners.length > 0 && { listeners }) }
   log.info('serving', { ...addresses, dataDir: config.texts['log.dir'] })
-  await whenAborted(terminal.interrupted)
+  await whenStopping()
   log.info('stopping')
   await server.stop()
   log.info('stopped')

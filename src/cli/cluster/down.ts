@@ -1,6 +1,7 @@
 // vltava cluster down: stops the local cluster, and deletes it on request.
 import { relative, resolve } from 'node:path'
 import type { Command } from 'commander'
+import { canStopGracefully } from '../local/broker-processes.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
 import { deleteClusterFiles } from '../local/own-files.ts'
 import { examples } from '../terminal/help-text.ts'
@@ -27,7 +28,7 @@ async function down(
   options: { dataDir: string; deleteData?: boolean; yes?: boolean },
   terminal: Terminal,
 ): Promise<number> {
-  const cluster = LocalCluster.load(options.dataDir)
+  const cluster = await LocalCluster.open(options.dataDir)
   if (options.deleteData === true && options.yes !== true) {
     throw new UsageError(
       `--delete-data deletes the cluster in ${resolve(options.dataDir)} with all records; add --yes if you mean it`,
@@ -37,7 +38,11 @@ async function down(
   const killed = await cluster.stop(STOP_TIMEOUT_MS)
   if (running === 0) printToStderr(terminal, 'No broker was running.')
   else if (killed.length === 0) printToStderr(terminal, `${plural(running, 'broker')} stopped.`)
-  else printToStderr(terminal, `Brokers ${killed.join(', ')} did not stop in time and were killed.`)
+  else {
+    const isTimeout = killed.some((id) => canStopGracefully(cluster.node(id)))
+    const reason = isTimeout ? 'did not stop in time' : 'of an older release cannot shut down on Windows'
+    printToStderr(terminal, `Brokers ${killed.join(', ')} ${reason} and were killed.`)
+  }
   if (options.deleteData === true) deleteCluster(cluster, terminal)
   return EXIT.done
 }

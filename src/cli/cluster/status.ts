@@ -163,7 +163,7 @@ async function tryDescribeCluster(
 async function status(options: StatusOptions, terminal: Terminal): Promise<number> {
   const found = namesCluster(options)
     ? await remoteStatus(options, terminal)
-    : await clusterStatus(LocalCluster.load(options.dataDir, REMOTE_HINT))
+    : await clusterStatus(await LocalCluster.open(options.dataDir, REMOTE_HINT))
   if (found.isStale)
     warnOfStaleMetadata(
       terminal,

@@ -1,7 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { NodeConfig } from '../../server/config.ts'
-import { chooseKafkaPorts, kafkaAddressOf } from '../local/kafka-ports.ts'
+import {
+  chooseKafkaPorts,
+  expectFreeKafkaPorts,
+  expectSameKafkaPorts,
+  kafkaAddressOf,
+} from '../local/kafka-ports.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
 import { enableAuth, loginInstructions, requiresAuth } from '../local/local-lock.ts'
 import { howToTrustCaMessage } from '../local/local-tls.ts'
@@ -32,6 +37,7 @@ interface UpOptions {
   readonly brokers?: string
   readonly dataDir: string
   readonly basePort?: string
+  readonly kafkaPort?: string
   readonly set: readonly string[]
   readonly tls?: boolean
   readonly locked?: boolean
@@ -49,6 +55,10 @@ export function addUpCommand(cluster: Command, terminal: Terminal, run: RunActio
       'the port of the first broker (default: 7101, or the port that the cluster had)',
     )
     .option(
+      '--kafka-port <port>',
+      'the port of the first broker for Kafka clients; -1 turns the listeners off (default: free ports, or those that the cluster had)',
+    )
+    .option(
       '--set <name=value>',
       'a setting for the brokers that this command starts; may be repeated; "vltava serve --help" lists them',
       collectRepeatedOption,
@@ -61,13 +71,25 @@ export function addUpCommand(cluster: Command, terminal: Terminal, run: RunActio
       'after',
       examples(
         'vltava cluster up --detach',
+        'vltava cluster up --kafka-port 9092',
         'vltava cluster up --brokers 5 --set broker.session.timeout.ms=5s',
       ),
     )
     .action((options: UpOptions) => run(() => up(options, terminal)))
 }
 
-async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Promise<LocalCluster> {
+/** As for `vltava serve`, the option overrides --set and the environment. */
+function firstKafkaPort({ kafkaPort }: UpOptions, config: NodeConfig): number {
+  const setting = config.named.has('kafka.listener.port') ? config.integers['kafka.listener.port'] : 0
+  const option = kafkaPort === undefined ? 'kafka.listener.port' : '--kafka-port'
+  return parseInteger(kafkaPort ?? String(setting), { option, min: -1, max: PORT_MAX - 8 })
+}
+
+async function createOrLoadCluster(
+  options: UpOptions,
+  config: NodeConfig,
+  kafkaPort: number,
+): Promise<LocalCluster> {
   const brokers = parseOptionalInteger(options.brokers, { option: '--brokers', min: 1, max: 9 })
   const basePort = parseOptionalInteger(options.basePort, {
     option: '--base-port',
@@ -80,9 +102,13 @@ async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Prom
     expectDistinctAddresses(config, ports.length)
     rejectUnrelatedTlsDirectory(options.dataDir)
     await expectFreePorts(ports)
+    await expectFreeKafkaPorts(
+      kafkaPort,
+      ports.map((port) => ({ port, isRunning: false })),
+    )
     return LocalCluster.create({ dataDir: options.dataDir, brokers: brokers ?? 3, ports })
   }
-  const cluster = LocalCluster.load(options.dataDir)
+  const cluster = await LocalCluster.open(options.dataDir)
   if (brokers !== null && brokers !== cluster.nodes.length) {
     throw new UsageError(
       `--brokers: the cluster in ${cluster.dataDir} has ${cluster.nodes.length} brokers; use another --data-dir for a new one`,
@@ -98,6 +124,11 @@ async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Prom
     cluster.reassignPorts(basePort)
   }
   await expectFreePorts(cluster.stoppedNodes().map(({ port }) => port))
+  if (options.kafkaPort !== undefined) expectSameKafkaPorts(cluster, kafkaPort)
+  await expectFreeKafkaPorts(
+    kafkaPort,
+    cluster.nodes.map((node) => ({ port: node.port, isRunning: cluster.isRunning(node) })),
+  )
   return cluster
 }
 
@@ -121,13 +152,8 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
     ),
   )
   const { fromSetFlags: settings, config } = parseUpSettings(options.set, terminal.env)
-  const firstKafkaPort = config.named.has('kafka.listener.port') ? config.integers['kafka.listener.port'] : 0
-  const kafkaPort = parseInteger(String(firstKafkaPort), {
-    option: 'kafka.listener.port',
-    min: -1,
-    max: PORT_MAX - 8,
-  })
-  const cluster = await createOrLoadCluster(options, config)
+  const kafkaPort = firstKafkaPort(options, config)
+  const cluster = await createOrLoadCluster(options, config, kafkaPort)
   if (options.locked === true) prepareAuth(cluster)
   if (options.tls === true || cluster.hasTls || requiresAuth(cluster.dataDir)) prepareTls(cluster)
   await chooseKafkaPorts(cluster, kafkaPort)
@@ -139,16 +165,12 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
     )
     return EXIT.done
   }
-  const stopStarted = async (): Promise<void> => {
-    for (const node of started) cluster.signal(node.id, 'SIGTERM')
-    for (const node of started)
-      if (!(await cluster.whenStopped(node.id, STOP_TIMEOUT_MS))) cluster.signal(node.id, 'SIGKILL')
-  }
   try {
-    for (const node of started) cluster.start(node.id, settings)
+    for (const node of started)
+      cluster.start(node.id, { ...settings, 'kafka.listener.port': String(node.kafkaPort ?? -1) })
     await cluster.whenReady(READY_TIMEOUT_MS, terminal.interrupted)
   } catch (error) {
-    await stopStarted()
+    await cluster.stop(STOP_TIMEOUT_MS, started)
     throw error
   }
   printToStderr(

@@ -1,7 +1,8 @@
+import { UsageError } from '../terminal/terminal.ts'
 import type { LocalNode } from './cluster-file.ts'
 import { freePorts } from './free-ports.ts'
 import type { LocalCluster } from './local-cluster.ts'
-import { isInUse } from './port-probe.ts'
+import { expectFreePorts, isInUse } from './port-probe.ts'
 
 /**
  * Assigns each stopped node the Kafka port for its next start.
@@ -17,6 +18,32 @@ export async function chooseKafkaPorts(cluster: LocalCluster, first: number): Pr
     else if (kept === null || cluster.nodes.some(({ port }) => port === kept) || (await isInUse(kept)))
       node.kafkaPort = spare[i]!
   }
+}
+
+/** Checks the Kafka ports from `first` that the stopped nodes would get. */
+export async function expectFreeKafkaPorts(
+  first: number,
+  nodes: readonly { readonly port: number; readonly isRunning: boolean }[],
+): Promise<void> {
+  if (first <= 0) return
+  const ports = nodes.flatMap(({ isRunning }, i) => (isRunning ? [] : [first + i]))
+  const shared = nodes.find(({ port }) => ports.includes(port))
+  if (shared !== undefined) {
+    throw new UsageError(
+      `--kafka-port: ${shared.port} is already the WebSocket port of a broker; choose a port at least ${nodes.length} away from --base-port`,
+    )
+  }
+  await expectFreePorts(ports, '--kafka-port')
+}
+
+/** A running broker cannot move to another port. */
+export function expectSameKafkaPorts(cluster: LocalCluster, first: number): void {
+  const differs = (node: LocalNode, i: number): boolean =>
+    first === 0 ? node.kafkaPort === null : node.kafkaPort !== (first === -1 ? null : first + i)
+  if (!cluster.nodes.some((node, i) => differs(node, i) && cluster.isRunning(node))) return
+  throw new UsageError(
+    `--kafka-port: the cluster in ${cluster.dataDir} runs with other Kafka ports; stop it first`,
+  )
 }
 
 export function kafkaAddressOf({ kafkaPort }: LocalNode): string | null {

@@ -1,26 +1,14 @@
 // Starts, finds and stops a local cluster of real processes. Its directory holds the nodes' data directories and logs, the
 // cluster secret, and cluster.json.
-import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import {
-  closeSync,
-  existsSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs'
+import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { VltavaError } from '../../model/errors.ts'
-import { nodeProcess, processIdentity } from '../../server/node-environment.ts'
-import { packageFile } from '../../server/package-files.ts'
-import { parseLockOwner } from '../../storage/directory/directory-lock.ts'
+import { clusterFilePath } from '../launch/cluster-json.ts'
 import { wallMs } from '../terminal/terminal.ts'
+import { BrokerProcesses, canStopGracefully, readLockOwner } from './broker-processes.ts'
 import {
-  clusterFilePath,
   type LocalNode,
   localNode,
   type ParsedClusterFile,
@@ -34,9 +22,9 @@ import { fetchReadyz } from './port-probe.ts'
 
 export type { LocalNode } from './cluster-file.ts'
 
-const CLI_SCRIPT_PATH = packageFile('bin/vltava.cjs')
 const READY_POLL_MS = 25
 const STOP_POLL_MS = 25
+const KILL_TIMEOUT_MS = 15_000
 const CRASH_LOG_LINES = 5
 
 export interface CreateClusterOptions {
@@ -50,8 +38,7 @@ export class LocalCluster {
   #nodes: readonly LocalNode[]
   /** If this directory was copied from another cluster, that cluster's node processes. Null once this copy has been started. */
   #copiedClusterProcesses: ParsedClusterFile['copiedClusterProcesses']
-  /** Nodes spawned by this object. Unlike a node of release 0.1.0, they must identify their process (`runId`) in /readyz. */
-  readonly #spawnedNodes = new Set<LocalNode>()
+  readonly #processes = new BrokerProcesses()
 
   private constructor(dataDir: string, { nodes, copiedClusterProcesses }: ParsedClusterFile) {
     this.dataDir = dataDir
@@ -78,6 +65,14 @@ export class LocalCluster {
       const message = `${clusterFilePath(directory)} cannot be read: ${(cause as Error).message}`
       throw new VltavaError('INVALID_ARGUMENT', message, { cause })
     }
+  }
+
+  /** Like `load`, but also forgets each process that the broker's port shows to be gone. */
+  static async open(dataDir: string, otherRemedy = ''): Promise<LocalCluster> {
+    const cluster = LocalCluster.load(dataDir, otherRemedy)
+    for (const node of cluster.nodes)
+      if ((await cluster.#processes.probe(node)) === 'stopped') node.process = null
+    return cluster
   }
 
   static create(options: CreateClusterOptions): LocalCluster {
@@ -107,8 +102,9 @@ export class LocalCluster {
     return node
   }
 
+  /** A process that cannot be verified counts as running, so that nothing replaces or deletes its files. */
   isRunning(node: LocalNode): boolean {
-    return node.process !== null && nodeProcess().isRunning(node.process)
+    return this.#processes.state(node) !== 'stopped'
   }
 
   runningNodes(): readonly LocalNode[] {
@@ -151,18 +147,7 @@ export class LocalCluster {
       ...settings,
     }
     for (const [name, value] of Object.entries(all)) args.push('--set', `${name}=${value}`)
-    const output = openSync(node.logFile, 'a')
-    // Detached, so that Ctrl-C reaches only this process, which then shuts the nodes down gracefully.
-    const child = spawn(execPath, [CLI_SCRIPT_PATH, ...args], {
-      stdio: ['ignore', output, output],
-      detached: true,
-    })
-    closeSync(output)
-    if (child.pid === undefined) throw new VltavaError('INVALID_ARGUMENT', `Node ${id} could not be started.`)
-    child.on('error', () => {})
-    child.unref()
-    node.process = processIdentity(child.pid)
-    this.#spawnedNodes.add(node)
+    node.process = this.#processes.spawn(node, { execPath, args, launchId: randomBytes(16).toString('hex') })
     this.#saveClusterFile()
   }
 
@@ -189,14 +174,7 @@ export class LocalCluster {
   }
 
   signal(id: number, signal: NodeJS.Signals): void {
-    const node = this.node(id)
-    if (node.process === null || !this.isRunning(node)) return
-    try {
-      process.kill(node.process.pid, signal)
-    } catch (error) {
-      // ESRCH means that the process has already exited.
-      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
-    }
+    this.#processes.signal(this.node(id), signal)
   }
 
   /** Resolves to false on timeout. */
@@ -210,18 +188,12 @@ export class LocalCluster {
     return true
   }
 
-  /** Stops all nodes with SIGTERM, and with SIGKILL after the timeout. Returns the ids of killed nodes. */
-  async stop(timeoutMs: number): Promise<readonly number[]> {
-    const running = this.runningNodes()
-    for (const node of running) this.signal(node.id, 'SIGTERM')
-    const killed: number[] = []
-    for (const node of running) {
-      if (await this.whenStopped(node.id, timeoutMs)) continue
-      killed.push(node.id)
-      this.signal(node.id, 'SIGKILL')
-      await this.whenStopped(node.id, timeoutMs)
-    }
-    return killed
+  /** Stops the nodes gracefully, and kills them after the timeout. Returns the ids of killed nodes; rejects if one may still run. */
+  async stop(timeoutMs: number, nodes = this.nodes): Promise<readonly number[]> {
+    const stops = nodes.map((node) => this.#stopNode(node, timeoutMs))
+    await Promise.allSettled(stops)
+    const outcomes = await Promise.all(stops)
+    return nodes.filter((_, i) => outcomes[i] === 'killed').map(({ id }) => id)
   }
 
   /** Kills the nodes when this process exits, unless it gets SIGKILL. Returns a function that removes the hook. */
@@ -233,11 +205,38 @@ export class LocalCluster {
     return () => void process.off('exit', killAll)
   }
 
+  async #stopNode(node: LocalNode, timeoutMs: number): Promise<'stopped' | 'killed'> {
+    if (canStopGracefully(node)) {
+      if (!(await this.#verifyAndSignal(node, 'SIGTERM'))) return 'stopped'
+      if (await this.whenStopped(node.id, timeoutMs)) return 'stopped'
+    }
+    if (!(await this.#verifyAndSignal(node, 'SIGKILL'))) return 'stopped'
+    if (await this.whenStopped(node.id, KILL_TIMEOUT_MS)) return 'killed'
+    throw new VltavaError(
+      'REQUEST_TIMED_OUT',
+      `Broker ${node.id} (pid ${node.process!.pid}) was killed but has not exited. It may be waiting for its disk; try again later.`,
+    )
+  }
+
+  /** Resolves to false if the node has already stopped. */
+  async #verifyAndSignal(node: LocalNode, signal: NodeJS.Signals): Promise<boolean> {
+    const state = await this.#processes.probe(node)
+    if (state === 'unverified') {
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        `Broker ${node.id} was not stopped, because nothing proves that pid ${node.process!.pid} is still that broker. ` +
+          `Stop the program that listens on port ${node.port} yourself, and run this command again.`,
+      )
+    }
+    this.#processes.signal(node, signal, state)
+    return state === 'running'
+  }
+
   async #isReady(node: LocalNode): Promise<boolean> {
     const response = await fetchReadyz(node.port)
     if (typeof response === 'string' || !response.ready) return false
     // `runId` identifies the responding process, but nodes of release 0.1.0 do not report it.
-    if (response.runId === undefined) return !this.#spawnedNodes.has(node)
+    if (response.runId === undefined) return node.process?.launchId === undefined
     return response.runId === readLockOwner(node)?.id
   }
 
@@ -269,14 +268,5 @@ export class LocalCluster {
 
   #saveClusterFile(): void {
     writeClusterFile(this.dataDir, this.nodes)
-  }
-}
-
-/** The owner of the lock on a node's data directory; null if the lock file is missing or being rewritten. */
-function readLockOwner({ dataDir }: LocalNode): ReturnType<typeof parseLockOwner> {
-  try {
-    return parseLockOwner(readFileSync(join(dataDir, 'lock'), 'utf8'))
-  } catch {
-    return null
   }
 }

@@ -1,9 +1,10 @@
 // A local cluster may share its directory with other files, as with `--data-dir .`, and must not overwrite or delete them.
 import { lstatSync, readdirSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { clusterFilePath } from '../launch/cluster-json.ts'
+import { stopFilePath } from '../launch/stop-file.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { localCaFileOf } from '../terminal/tls-options.ts'
-import { clusterFilePath } from './cluster-file.ts'
 import type { LocalCluster } from './local-cluster.ts'
 import { authEnabledMarkerPath, secretFilePath } from './local-lock.ts'
 import { hasLocalTls } from './local-tls.ts'
@@ -26,7 +27,7 @@ export interface DeletedFiles {
 /** Deletes the files of a stopped cluster. */
 export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): DeletedFiles {
   const paths = [
-    ...nodes.flatMap((node) => [node.dataDir, node.logFile]),
+    ...nodes.flatMap((node) => [node.dataDir, node.logFile, stopFilePath(node.dataDir)]),
     tlsDirectory(dataDir),
     authEnabledMarkerPath(dataDir),
     secretFilePath(dataDir),
@@ -34,8 +35,13 @@ export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): DeletedFil
     // Delete cluster.json last, so that an interrupted deletion can be retried.
     clusterFilePath(dataDir),
   ].filter((path) => lstatSync(path, { throwIfNoEntry: false }) !== undefined)
-  for (const path of paths) rmSync(path, { recursive: true, force: true })
+  for (const path of paths) removeTree(path)
   const isDirectoryDeleted = readdirSync(dataDir).length === 0
-  if (isDirectoryDeleted) rmSync(dataDir, { recursive: true })
+  if (isDirectoryDeleted) removeTree(dataDir)
   return { paths, isDirectoryDeleted }
+}
+
+/** Retries, because on Windows a broker that has just exited, or a virus scanner, may still have a file open. */
+export function removeTree(path: string): void {
+  rmSync(path, { recursive: true, force: true, maxRetries: 5 })
 }

@@ -1,25 +1,41 @@
 // Identifies the program that listens on a local port, so that a command does not mistake another program for the cluster.
-import { createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { VltavaError } from '../../model/errors.ts'
 import { type ReadyzResponse, requestReadyz } from './readyz-request.ts'
 
 const HOST = '127.0.0.1'
 const RESPONSE_TIMEOUT_MS = 1_000
-/** A node's response to GET /readyz is a few hundred bytes. */
 
-/** The body of a node's response to GET /readyz. Release 0.1.0 did not include the node id. */
-export async function expectFreePorts(ports: readonly number[]): Promise<void> {
+/** @param option the option that chooses other ports */
+export async function expectFreePorts(ports: readonly number[], option = '--base-port'): Promise<void> {
   for (const port of ports) {
     if (!(await isInUse(port))) continue
     throw new VltavaError(
       'CONNECTION_FAILED',
       `Port ${port} is in use: ${describeListener(await fetchReadyz(port))} there. Nothing was started. ` +
-        'Stop that program, or choose other ports with --base-port.',
+        `Stop that program, or choose other ports with ${option}.`,
     )
   }
 }
 
-export function isInUse(port: number): Promise<boolean> {
+export async function isInUse(port: number): Promise<boolean> {
+  if (await isBound(port)) return true
+  // macOS and Windows let a server bind 127.0.0.1 although another one listens on 0.0.0.0, and it would take that one's clients.
+  return process.platform !== 'linux' && (await acceptsConnections(port))
+}
+
+function acceptsConnections(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host: HOST, port, timeout: RESPONSE_TIMEOUT_MS })
+    const finish = (accepts: boolean) => (): void => {
+      socket.destroy()
+      resolve(accepts)
+    }
+    socket.on('connect', finish(true)).on('error', finish(false)).on('timeout', finish(false))
+  })
+}
+
+function isBound(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer()
     // Errors other than EADDRINUSE are left for the node to report at startup.

@@ -3,12 +3,13 @@ import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { findLocalCluster } from '../launch/find-cluster.ts'
 import { type AuthOptions, addAuthOptions, resolveAuth } from './login-options.ts'
 import { applyProfile, type ChosenProfile, chooseProfile } from './profile-choice.ts'
 import { NO_PROFILE } from './profile-format.ts'
 import { warnOfStaleMetadata } from './stale-warning.ts'
 import { envVar, printToStderr, type Terminal, UsageError } from './terminal.ts'
-import { addTlsOptions, resolveTls, type TlsOptions } from './tls-options.ts'
+import { addTlsOptions, DEFAULT_DATA_DIR, resolveTls, type TlsOptions } from './tls-options.ts'
 
 const DEFAULT_BOOTSTRAP = '127.0.0.1:7101'
 /** Shorter than the client's default, because commands are interactive. */
@@ -44,7 +45,7 @@ export function withConnectionOptions(command: Command): Command {
   command.setOptionValue('onlyReads', READING_COMMANDS.has(command.name()))
   return addClusterOptions(
     command.optionsGroup('Connection:'),
-    `default: ${DEFAULT_BOOTSTRAP}, env: VLTAVA_BOOTSTRAP`,
+    `default: the local cluster or ${DEFAULT_BOOTSTRAP}, env: VLTAVA_BOOTSTRAP`,
   )
     .option('--profile <name>', 'connect with this saved profile, or with "none" (env: VLTAVA_PROFILE)')
     .optionsGroup('Options:')
@@ -80,14 +81,29 @@ export function namesCluster(options: CommonOptions): boolean {
 interface Target {
   readonly bootstrap: string
   readonly chosen: ChosenProfile | null
+  /** Set if the default address applies although the current directory has a cluster. */
+  readonly isLocalClusterDown?: boolean
 }
 
-/** The cluster of the options, else of the environment, else of the current profile, else the first broker of a local cluster. */
+/** The cluster of the options, else of the environment, else of the current profile, else of the current directory. */
 export function resolveTarget(options: CommonOptions, terminal: Pick<Terminal, 'env'>): Target {
   const given = bootstrapOption(options)
   const chosen = chooseProfile({ bootstrap: given, profile: options.profile }, terminal)
   const bootstrap = chosen?.profile.bootstrap ?? given ?? envVar(terminal, 'VLTAVA_BOOTSTRAP')
-  return { bootstrap: bootstrap ?? DEFAULT_BOOTSTRAP, chosen }
+  if (bootstrap !== undefined) return { bootstrap, chosen }
+  const local = findLocalCluster(DEFAULT_DATA_DIR)
+  if (local === null || local.runningPorts.length === 0)
+    return { bootstrap: DEFAULT_BOOTSTRAP, chosen, isLocalClusterDown: local !== null }
+  return { bootstrap: local.runningPorts.map((port) => `127.0.0.1:${port}`).join(','), chosen }
+}
+
+/** Whatever responds at the default address is not the cluster that the user may expect. */
+function reportFallback({ bootstrap, isLocalClusterDown }: Target, terminal: Terminal): void {
+  if (isLocalClusterDown !== true) return
+  printToStderr(
+    terminal,
+    `Found no running broker in ${DEFAULT_DATA_DIR} ("vltava cluster up" starts them). Using ${bootstrap}.`,
+  )
 }
 
 function reportProfile({ bootstrap, chosen }: Target, terminal: Terminal): void {
@@ -101,7 +117,9 @@ export function requireYes(
   effect: string,
 ): void {
   if (options.yes === true) return
-  reportProfile(resolveTarget(options, terminal), terminal)
+  const target = resolveTarget(options, terminal)
+  reportFallback(target, terminal)
+  reportProfile(target, terminal)
   throw new UsageError(`${effect}; add --yes if you mean it`)
 }
 
@@ -117,6 +135,7 @@ export async function withClient<T>(
 ): Promise<T> {
   const target = resolveTarget(options, terminal)
   const { onlyReads = false } = options
+  reportFallback(target, terminal)
   if (!onlyReads) reportProfile(target, terminal)
   try {
     return await withClientOf(target, { options, terminal, warnsOfStaleMetadata, closesOnInterrupt }, task)

@@ -87,7 +87,7 @@ function parseStartTime(stat: string): string | null {
   return state === 'Z' || state === 'X' ? null : (fields[STAT_START_TIME_INDEX] ?? null)
 }
 
-function isPidInUse(pid: number): boolean {
+export function isPidInUse(pid: number): boolean {
   try {
     // Signal 0 only checks that the process exists.
     process.kill(pid, 0)

@@ -77,10 +77,4 @@ describe('cluster.json', () => {
     renameSync(before, join(scratch, 'elsewhere'))
     expect(readClusterFile(after).copiedClusterProcesses).toEqual([PROCESS])
   })
-
-  it('a process of which the system tells no start time, and whose pid is something else by now -> not a node', () => {
-    const stranger = { pid: process.pid, bootId: '', startTime: '' }
-    writeClusterFile(before, [localNode(before, { id: 1, port: 7101, process: stranger })])
-    expect(readClusterFile(before).nodes[0]!.process).toBeNull()
-  })
 })

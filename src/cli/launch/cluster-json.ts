@@ -1,0 +1,72 @@
+// Reads cluster.json. The file may have come with a cloned repository, so its ids, ports and pids are validated, and its URLs are
+// never used.
+import { existsSync, readFileSync, statSync } from 'node:fs'
+import { dirname, join, parse } from 'node:path'
+import type { BrokerProcess } from './process-state.ts'
+
+const PORT_MAX = 65_535
+const ID_MAX = 2 ** 31 - 1
+
+export interface RecordedNode {
+  readonly id: number
+  readonly port: number
+  /** Release 0.1.0 did not write this field. */
+  readonly kafkaPort?: number | null
+  /** Written for release 0.1.0; later releases derive it from the location of the file. */
+  readonly dataDir: string
+  readonly process: BrokerProcess | null
+}
+
+export interface ClusterJson {
+  readonly formatVersion: 1
+  /** The directory's device and inode, to detect copies. Release 0.1.0 did not write this field. */
+  readonly directory?: string
+  readonly nodes: readonly RecordedNode[]
+}
+
+export function clusterFilePath(dataDir: string): string {
+  return join(dataDir, 'cluster.json')
+}
+
+export function nodeDataDir(dataDir: string, id: number): string {
+  return join(dataDir, `node-${id}`)
+}
+
+export function readClusterJson(dataDir: string): {
+  readonly nodes: readonly RecordedNode[]
+  readonly isCopy: boolean
+} {
+  const path = clusterFilePath(dataDir)
+  if (!statSync(path).isFile()) throw new Error('it is not a regular file')
+  const content = JSON.parse(readFileSync(path, 'utf8')) as ClusterJson
+  if (content.formatVersion !== 1)
+    throw new Error(`format version ${String(content.formatVersion)} is not known`)
+  if (!Array.isArray(content.nodes) || content.nodes.length === 0) throw new Error('it lists no nodes')
+  if (!content.nodes.every(isValidNode)) throw new Error('a node has an invalid id, port or process')
+  return { nodes: content.nodes, isCopy: isCopyOf(content, dataDir) }
+}
+
+/** The directory's device and inode, which survive a rename but differ in a copy. */
+export function directoryIdentity(path: string): string {
+  const { dev, ino } = statSync(path, { bigint: true })
+  return `${dev}:${ino}`
+}
+
+function isValidNode({ id, port, process: broker }: RecordedNode): boolean {
+  const isUpTo = (value: number, max: number): boolean => Number.isInteger(value) && value > 0 && value <= max
+  if (!isUpTo(id, ID_MAX) || !isUpTo(port, PORT_MAX)) return false
+  if (broker === null) return true
+  // kill(2) takes 0 and negative pids for whole groups of processes.
+  return (
+    isUpTo(broker.pid, ID_MAX) && (broker.launchId === undefined || /^[0-9a-f]{32}$/.test(broker.launchId))
+  )
+}
+
+function isCopyOf({ directory, nodes }: ClusterJson, dataDir: string): boolean {
+  const here = directoryIdentity(dataDir)
+  if (directory !== undefined) return directory !== here
+  const written = dirname(nodes[0]!.dataDir)
+  // A rename stays on its volume. Do not look at another one: Windows logs in to the host of a UNC path.
+  if (parse(written).root.toLowerCase() !== parse(dataDir).root.toLowerCase()) return true
+  return existsSync(written) && directoryIdentity(written) !== here
+}

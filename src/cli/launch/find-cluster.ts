@@ -1,0 +1,30 @@
+// Finds the local cluster for commands that name no cluster.
+import { statSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { clusterFilePath, nodeDataDir, readClusterJson } from './cluster-json.ts'
+import { processState } from './process-state.ts'
+
+export interface FoundCluster {
+  readonly firstPort: number
+  /** The loopback ports of the brokers that are proven to run. Any program may have taken the port of another broker. */
+  readonly runningPorts: readonly number[]
+}
+
+/** Null if the directory has no readable cluster of this user. */
+export function findLocalCluster(directory: string): FoundCluster | null {
+  try {
+    const dataDir = resolve(directory)
+    // In a shared directory such as /tmp, another user must not choose where this user's credentials go.
+    const { uid } = statSync(clusterFilePath(dataDir))
+    if (uid !== (process.geteuid?.() ?? uid)) return null
+    const { nodes, isCopy } = readClusterJson(dataDir)
+    const running = nodes.filter(
+      ({ id, process: broker }) =>
+        !isCopy && broker !== null && processState(broker, nodeDataDir(dataDir, id)) === 'running',
+    )
+    return { firstPort: nodes[0]!.port, runningPorts: running.map(({ port }) => port) }
+  } catch {
+    // The command may be meant for the default address, and `cluster status` reports a damaged file.
+    return null
+  }
+}

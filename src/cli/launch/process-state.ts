@@ -1,0 +1,49 @@
+// Decides whether a recorded pid still belongs to a broker. Pids are reused, so a pid alone proves nothing.
+import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import type { ProcessIdentity } from '../../base/process.ts'
+import { isPidInUse, readProcessIdentity } from '../../platform/node/node-process.ts'
+import { hasLaunchPipe } from './launch-pipe.ts'
+
+const PS_TIMEOUT_MS = 5_000
+
+export interface BrokerProcess extends ProcessIdentity {
+  /** Random, and passed to the broker as --launch-id. Releases before 0.4.0 did not write this field. */
+  readonly launchId?: string
+}
+
+/** `unverified` means that the pid is in use, perhaps by another program. Only a `running` process may get a signal. */
+export type ProcessState = 'running' | 'stopped' | 'unverified'
+
+/** @param dataDir the absolute path of the broker's data directory */
+export function processState(broker: BrokerProcess, dataDir: string): ProcessState {
+  const { pid, launchId } = broker
+  if (!isPidInUse(pid)) return 'stopped'
+  if (hasStartTime(broker)) {
+    const { bootId, startTime } = readProcessIdentity(pid)
+    return bootId === broker.bootId && startTime === broker.startTime ? 'running' : 'stopped'
+  }
+  if (process.platform !== 'win32') return stateFromCommandLine(broker, dataDir)
+  if (launchId === undefined) return 'unverified'
+  const hasPipe = hasLaunchPipe({ pid, launchId })
+  if (hasPipe === null) return 'unverified'
+  return hasPipe ? 'running' : 'stopped'
+}
+
+/** Whether the identity came from Linux's /proc. */
+export function hasStartTime({ bootId, startTime }: ProcessIdentity): boolean {
+  return bootId !== '' && startTime !== ''
+}
+
+function stateFromCommandLine({ pid, launchId }: BrokerProcess, dataDir: string): ProcessState {
+  // Without -ww, ps may cut the line at the width of the terminal.
+  const ps = spawnSync(existsSync('/bin/ps') ? '/bin/ps' : 'ps', ['-ww', '-o', 'args=', '-p', String(pid)], {
+    encoding: 'utf8',
+    timeout: PS_TIMEOUT_MS,
+  })
+  if (ps.status !== 0) return isPidInUse(pid) ? 'unverified' : 'stopped'
+  if (launchId !== undefined) return ps.stdout.includes(` --launch-id ${launchId}`) ? 'running' : 'stopped'
+  if (!ps.stdout.includes(' serve --node-id ')) return 'stopped'
+  // With another path it is either another cluster's broker, or ours after a rename.
+  return ps.stdout.includes(` --data-dir ${dataDir} --port `) ? 'running' : 'unverified'
+}

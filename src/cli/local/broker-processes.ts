@@ -1,0 +1,102 @@
+// Spawns and signals the brokers of a local cluster. Invariant: only a process that is proven to be the broker gets a signal.
+import { type ChildProcess, spawn } from 'node:child_process'
+import { closeSync, openSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { VltavaError } from '../../model/errors.ts'
+import { processIdentity } from '../../server/node-environment.ts'
+import { packageFile } from '../../server/package-files.ts'
+import { parseLockOwner } from '../../storage/directory/directory-lock.ts'
+import { holdLaunchPipe } from '../launch/launch-pipe.ts'
+import { type BrokerProcess, hasStartTime, type ProcessState, processState } from '../launch/process-state.ts'
+import { requestStop } from '../launch/stop-file.ts'
+import type { LocalNode } from './cluster-file.ts'
+import { fetchReadyz, isInUse } from './port-probe.ts'
+
+const CLI_SCRIPT_PATH = packageFile('bin/vltava.cjs')
+const IS_WINDOWS = process.platform === 'win32'
+
+interface LaunchOptions {
+  readonly execPath: string
+  readonly args: readonly string[]
+  readonly launchId: string
+}
+
+export class BrokerProcesses {
+  readonly #children = new WeakMap<BrokerProcess, ChildProcess>()
+
+  spawn(node: LocalNode, { execPath, args, launchId }: LaunchOptions): BrokerProcess {
+    const output = openSync(node.logFile, 'a')
+    // Detached, so that Ctrl-C reaches only this process, which then shuts the nodes down gracefully. On Windows it also keeps
+    // the broker out of libuv's job object, which would kill it when this process exits.
+    const child = spawn(execPath, [CLI_SCRIPT_PATH, ...args, '--launch-id', launchId], {
+      stdio: ['ignore', output, output],
+      detached: true,
+      windowsHide: true,
+    })
+    closeSync(output)
+    child.on('error', () => {})
+    if (child.pid === undefined)
+      throw new VltavaError('INVALID_ARGUMENT', `Node ${node.id} could not be started.`)
+    child.unref()
+    const broker = { ...processIdentity(child.pid), launchId }
+    if (IS_WINDOWS) child.once('exit', holdLaunchPipe(broker, 'launcher'))
+    this.#children.set(broker, child)
+    return broker
+  }
+
+  state({ process: broker, dataDir }: LocalNode): ProcessState {
+    if (broker === null) return 'stopped'
+    const child = this.#children.get(broker)
+    if (child === undefined || hasStartTime(broker)) return processState(broker, dataDir)
+    // No system reuses the pid of a child before its parent has seen the exit.
+    return child.exitCode === null && child.signalCode === null ? 'running' : 'stopped'
+  }
+
+  /** Like `state`, but checks an unverified process through the broker's port. */
+  async probe(node: LocalNode): Promise<ProcessState> {
+    const state = this.state(node)
+    if (state !== 'unverified') return state
+    const response = await fetchReadyz(node.port)
+    if (response === 'http') return 'stopped'
+    if (response === 'silence') return (await isInUse(node.port)) ? 'unverified' : 'stopped'
+    // Release 0.1.0 reports no run id.
+    if (response.runId === undefined) return 'unverified'
+    const owner = readLockOwner(node)
+    if (owner?.id !== response.runId) return 'stopped'
+    return owner.pid === node.process?.pid ? 'running' : 'unverified'
+  }
+
+  /** Does nothing unless the state is `running`. On Windows, SIGTERM becomes a stop request. */
+  signal(node: LocalNode, signal: NodeJS.Signals, state = this.state(node)): void {
+    if (node.process === null || state !== 'running') return
+    const { pid, launchId } = node.process
+    try {
+      if (IS_WINDOWS && signal === 'SIGTERM' && launchId !== undefined) requestStop(node.dataDir, launchId)
+      else process.kill(pid, signal)
+    } catch (cause) {
+      const { code, message } = cause as NodeJS.ErrnoException
+      // ESRCH means that the process has already exited.
+      if (code === 'ESRCH') return
+      const remedy = code === 'EPERM' ? ' Run this command as the user who started it.' : ''
+      throw new VltavaError(
+        'INVALID_REQUEST',
+        `Broker ${node.id} (pid ${pid}) cannot be stopped: ${message}.${remedy}`,
+        { cause },
+      )
+    }
+  }
+}
+
+/** False for a broker that a release before 0.4.0 started on Windows, which reads no stop request. */
+export function canStopGracefully(node: LocalNode): boolean {
+  return !IS_WINDOWS || node.process?.launchId !== undefined
+}
+
+/** The owner of the lock on a node's data directory; null if the lock file is missing or being rewritten. */
+export function readLockOwner({ dataDir }: LocalNode): ReturnType<typeof parseLockOwner> {
+  try {
+    return parseLockOwner(readFileSync(join(dataDir, 'lock'), 'utf8'))
+  } catch {
+    return null
+  }
+}
