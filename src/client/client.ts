@@ -57,6 +57,7 @@ export class Client {
   readonly #oneShotReader: OneShotReader
   readonly #transactions: TransactionPool
   readonly #topicClient: TopicClient
+  readonly #onClosed: ((client: Client) => void) | undefined
   /** The producer of sessions and typed topics. */
   #sharedProducer: Producer | null = null
   /** Stays true until group consumers and transactions have ended, because their callbacks may still use the client. */
@@ -64,7 +65,12 @@ export class Client {
   #closing: Promise<void> | null = null
 
   /** Internal; use `createClient()`. */
-  constructor(init: ClientInit, tracing: TracingOptions = { setting: false }) {
+  constructor(
+    init: ClientInit,
+    tracing: TracingOptions = { setting: false },
+    onClosed?: (client: Client) => void,
+  ) {
+    this.#onClosed = onClosed
     this.#context = createClientContext(init)
     this.#oneShotReader = new OneShotReader(this.#context)
     this.#transactions = new TransactionPool(this.#context)
@@ -195,6 +201,13 @@ export class Client {
     await this.#closing
   }
 
+  /** Internal. Closes the workers of all clients before any client, because a handler may send through another client. */
+  static async closeAll(clients: readonly Client[]): Promise<void> {
+    const workers = clients.flatMap((client) => [...client.#groupConsumers])
+    await Promise.allSettled(workers.map((worker) => worker.close()))
+    await Promise.all(clients.map((client) => client.close()))
+  }
+
   /** Closes the client at the end of an `await using` block. */
   [ASYNC_DISPOSE](): Promise<void> {
     return this.close()
@@ -240,6 +253,7 @@ export class Client {
     for (const producer of this.#producers) closing.push(producer.close({ timeoutMs: flushMs }))
     await Promise.all(closing)
     await closeClientContext(this.#context)
+    this.#onClosed?.(this)
   }
 
   #checkOpen(): void {

@@ -79,6 +79,7 @@ export class ControllerNode {
   #formationTask: Promise<void> = Promise.resolve()
   #formationWrite: Promise<void> = Promise.resolve()
   #isDirectoryLoaded = false
+  #hadClusterIdAtStart = false
   #stopped = false
 
   constructor(options: ControllerNodeOptions) {
@@ -118,6 +119,12 @@ export class ControllerNode {
     const { membership } = this.#formation
     if (membership === null) return null
     return membership.takesPart ? (this.#voter?.driver.isVoter ?? null) : false
+  }
+
+  /** Whether the data directory belongs to a cluster, but has no metadata log that this node could start from. */
+  get lacksMetadata(): boolean {
+    const { membership } = this.#formation
+    return membership === null ? this.#hadClusterIdAtStart : !membership.takesPart
   }
 
   /** The directory id under which this node is known to the quorum. */
@@ -162,6 +169,7 @@ export class ControllerNode {
     await makeDurableDirectory(fileSystem, metadataPathOf(directory))
     const membership = await this.#formation.load()
     this.#isDirectoryLoaded = true
+    this.#hadClusterIdAtStart = directory.clusterId !== null
     if (membership !== null) {
       await this.#joinQuorum(membership)
       return

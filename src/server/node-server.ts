@@ -19,7 +19,7 @@ import type { Connection } from '../net/connection.ts'
 import { type Acceptor, registerHandshake } from '../net/handshake.ts'
 import { MemoryNetwork } from '../net/memory-transport.ts'
 import { type Handler, Router } from '../net/router.ts'
-import type { Channel, Listener } from '../net/transport.ts'
+import type { Channel, Listener, Transport } from '../net/transport.ts'
 import type { AnyApi } from '../protocol/api.ts'
 import { readMetadataLog } from '../protocol/metadata-log.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
@@ -48,6 +48,7 @@ import { addProblemSurvey } from './problems/problem-survey.ts'
 import { brokerSettings, roundTripTimeoutMs, storageSettings } from './role-settings.ts'
 import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
 import { metricsWithAccessControl } from './security/metrics-access.ts'
+import { operatorToken } from './security/operator-token.ts'
 import { type PeerAddress, parseOrigins } from './setting-readers.ts'
 
 const SECRET_BYTES = 32
@@ -68,6 +69,8 @@ export interface NodeServerOptions {
   readonly threadPoolSize?: number
   /** The port to try if neither `kafka.listener.port` nor `kafka.listeners` is set; falls back to a free port if it is in use. Default: no listener. */
   readonly defaultKafkaPort?: number
+  /** Internal. Leaves it to the caller to start the broker role, with `inProcess.startBrokerRole()`. */
+  readonly defersBrokerRole?: boolean
 }
 
 interface OptionsWithSecuredNetwork extends NodeServerOptions {
@@ -77,7 +80,16 @@ interface OptionsWithSecuredNetwork extends NodeServerOptions {
 
 type Roles = Pick<MetricsSource, 'broker' | 'controller'>
 
+/** What `startBroker` and its clients need from the node. */
+interface InProcessAccess {
+  /** Leads to this node, whatever the URL. */
+  readonly transport: Transport
+  readonly operatorToken: () => Promise<string>
+  readonly startBrokerRole: () => void
+}
+
 interface NodeComponents extends Roles {
+  readonly inProcess: InProcessAccess
   readonly guard: SecurityServices
   readonly directory: LogDirectory
   readonly ports: readonly Pick<Listener, 'close'>[]
@@ -91,7 +103,7 @@ interface NodeComponents extends Roles {
 }
 
 /**
- * A running broker, controller or combined node.
+ * A running broker, controller or combined node. This is the low-level API; for a single broker, use `startBroker()`.
  * @example
  * ```ts
  * import { createLogger, createNodeEnvironment, NodeServer, readConfig } from 'vltava/server'
@@ -195,6 +207,11 @@ export class NodeServer {
     const { native, kafka } = this.#components
     const all = [...native.map((listener) => ({ ...listener, address: listener.url })), ...kafka.listeners]
     return all.map(({ protocol, name, port, address }) => ({ protocol, name, port, address }))
+  }
+
+  /** Internal; use `startBroker()` and its `client()`. */
+  get inProcess(): InProcessAccess {
+    return this.#components.inProcess
   }
 
   /** The open data directory. Only tests of the broker need it. */
@@ -365,13 +382,21 @@ async function assembleNodeComponents(
     })
     options.network?.start(guard.metadata)
     await roles.controller?.start()
-    roles.broker?.start()
-    // No browser can reach an in-memory network.
-    if (environment.frameListeners !== undefined) traffic?.start()
-    if (roles.broker !== null) bootstrapAdmin?.start(roles.broker)
+    const startBrokerRole = (): void => {
+      roles.broker?.start()
+      // No browser can reach an in-memory network.
+      if (environment.frameListeners !== undefined) traffic?.start()
+      if (roles.broker !== null) bootstrapAdmin?.start(roles.broker)
+    }
+    if (options.defersBrokerRole !== true) startBrokerRole()
     const heapTuning = environment.tuneHeap?.()
     const ports = [...nativePorts, ...kafka.closables]
-    return { directory, ports, native, kafka, peers, ...roles, url, heapTuning, bootstrapAdmin }
+    const inProcess: InProcessAccess = {
+      transport: { connect: (_url, connectOptions) => loopback.connect(LOOPBACK_URL, connectOptions) },
+      operatorToken: () => operatorToken(secret, clock.wallMs()),
+      startBrokerRole,
+    }
+    return { directory, inProcess, ports, native, kafka, peers, ...roles, url, heapTuning, bootstrapAdmin }
   } catch (error) {
     peers.close()
     await Promise.all([...nativePorts, ...kafka.closables].map((open) => open.close()))

@@ -1,12 +1,7 @@
 // The node settings that a test may set: all except those that the test cluster assigns itself.
-import { customOption } from '../../client/common/options.ts'
-import {
-  isNodeSetting,
-  NODE_SETTING_NAMES,
-  type NodeSettingName,
-} from '../../metadata/settings/node-settings.ts'
-import { VltavaError } from '../../model/errors.ts'
+import type { NodeSettingName } from '../../metadata/settings/node-settings.ts'
 import { readConfig } from '../../server/config.ts'
+import { checkSettingNames, nodeSettingsOption } from '../../server/settings-option.ts'
 
 const CLUSTER_MANAGED_SETTINGS = [
   'node.id',
@@ -43,11 +38,7 @@ export function isSeed(value: unknown): boolean {
 }
 
 /** The `settings` option. `checkTestSettings` validates its names and values. */
-export const settingsOption = customOption<TestSettings>({
-  fallback: {},
-  allowed: 'an object of settings by name',
-  check: (value) => typeof value === 'object' && value !== null,
-})
+export const settingsOption = nodeSettingsOption<TestSettings>({})
 
 /**
  * @param what the calling function for error messages, such as `startCluster`
@@ -58,16 +49,9 @@ export function checkTestSettings(
   { given, defaults }: { readonly given: TestSettings; readonly defaults: TestSettings },
 ): TestSettings {
   const managed: readonly string[] = CLUSTER_MANAGED_SETTINGS
-  for (const name of Object.keys(given)) {
-    if (managed.includes(name)) {
-      throw new VltavaError('INVALID_ARGUMENT', `${what}: settings: the cluster sets "${name}" by itself.`)
-    }
-    if (!isNodeSetting(name)) {
-      const names = NODE_SETTING_NAMES.filter((known) => !managed.includes(known))
-      const detail = `${what}: settings: there is no setting "${name}"; there are ${names.join(', ')}.`
-      throw new VltavaError('INVALID_ARGUMENT', detail)
-    }
-  }
+  checkSettingNames(what, given, (name) =>
+    managed.includes(name) ? `the cluster sets "${name}" by itself` : null,
+  )
   const settings = { ...defaults, ...given }
   readConfig({ flags: settings, environment: {}, file: null })
   return settings

@@ -239,10 +239,10 @@ export const PAGES: readonly Page[] = [
   {
     file: 'server.md',
     title: 'Server',
-    purpose: 'Run a node inside your own process.',
+    purpose: 'Run a broker inside your own process.',
     intro: `These are the exports of \`vltava/server\`. For a walkthrough, see ${guide('Embedding', 'embedding')}.`,
     sources: /^src\/(?:server\/|metadata\/settings\/)/,
-    main: ['NodeServer', 'readConfig'],
+    main: ['startBroker', 'EmbeddedBroker', 'NodeServer', 'readConfig'],
   },
 ]
 
