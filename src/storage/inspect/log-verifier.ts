@@ -5,6 +5,7 @@ import { decodeEpochs } from '../append/leader-epochs-file.ts'
 import { TRANSACTIONS_FLAG_FILE } from '../append/transactions-flag.ts'
 import { fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
+import { swapRangeOf } from '../segment/segment-swap.ts'
 import {
   type CheckedSegment,
   type LeaderEpochBatchRange,
@@ -41,6 +42,8 @@ class LogVerifier {
   readonly #context: VerifyContext
   readonly #log: LogToVerify
   readonly #transactions: TransactionCheck
+  /** The `.swap` files that stand for a segment, by base offset. */
+  readonly #swapPaths = new Map<Offset, string>()
 
   constructor(context: VerifyContext, log: LogToVerify) {
     this.#context = context
@@ -91,7 +94,7 @@ class LogVerifier {
   async #findSegments(): Promise<readonly Offset[]> {
     const { fileSystem } = this.#context
     const { directory } = this.#log
-    const baseOffsets: Offset[] = []
+    let baseOffsets: Offset[] = []
     const entries = await fileSystem.list(directory)
     const logs = new Set(entries.flatMap(({ name }) => baseOffsetOfLogFile(name) ?? []))
     for (const { name, isDirectory } of entries) {
@@ -101,6 +104,14 @@ class LogVerifier {
         const what = this.#describeUnexpectedFile(name, { isDirectory, logs })
         if (what !== null) this.#reportInfoNote(name, what)
       }
+    }
+    // Once a compaction has begun to rename the old segments, only its output has all their offsets.
+    for (const { name } of entries) {
+      const range = swapRangeOf(name)
+      if (range === null || logs.has(range.baseOffset)) continue
+      baseOffsets = baseOffsets.filter((offset) => offset < range.baseOffset || offset >= range.endOffset)
+      baseOffsets.push(range.baseOffset)
+      this.#swapPaths.set(range.baseOffset, joinPath(directory, name))
     }
     return baseOffsets.sort((a, b) => a - b)
   }
@@ -137,7 +148,8 @@ class LogVerifier {
     segment: Pick<SegmentCheckOptions, 'baseOffset' | 'nextBaseOffset' | 'leaderEpoch' | 'epochs'>,
   ): Promise<CheckedSegment | null> {
     const { directory, recoveryPoint } = this.#log
-    const files = segmentFiles(directory, segment.baseOffset)
+    const inPlace = segmentFiles(directory, segment.baseOffset)
+    const files = { ...inPlace, log: this.#swapPaths.get(segment.baseOffset) ?? inPlace.log }
     const onBatch: VerifyContext['onBatch'] = (batch) => {
       this.#transactions.addBatch(batch, files.log)
       this.#context.onBatch(batch)

@@ -12,7 +12,7 @@ import type { LogSegment, LogSegments, SegmentView } from './log-segment.ts'
 import type { OffsetPosition } from './offset-index.ts'
 import type { OpenSegment } from './open-segment.ts'
 import { Segment, type SegmentContext } from './segment.ts'
-import { DELETED_SUFFIX, removeIndexFiles } from './segment-files.ts'
+import { removeIndexFiles, renameToDeleted } from './segment-files.ts'
 import { type RecoveredSegment, type RecoveryOptions, recoverSegment } from './segment-recovery.ts'
 import { commitSwap, finishSwap } from './segment-swap.ts'
 import type { WriteBuffer } from './write-buffer.ts'
@@ -28,6 +28,11 @@ export interface LocalLogContext extends SegmentContext {
  * checkpoint which finds the buffer empty also finds these bytes unsynced.
  */
 export type OnWrittenBack = (endOffset: Offset) => void
+
+interface DeletedSegment {
+  readonly segment: Segment
+  readonly deletedPath: string
+}
 
 export class LocalLog implements LogSegments {
   readonly context: LocalLogContext
@@ -262,7 +267,7 @@ export class LocalLog implements LogSegments {
    */
   async deleteBelow(offset: Offset, delayMs: number, onDurable: () => void): Promise<void> {
     const { fileSystem, directory, removals } = this.context
-    const deleted: Segment[] = []
+    const deleted: DeletedSegment[] = []
     try {
       while (this.#segments.length > 1 && this.first.endOffset <= offset)
         deleted.push(await this.#deleteFirstSegment())
@@ -271,14 +276,14 @@ export class LocalLog implements LogSegments {
         await fileSystem.syncDirectory(directory)
         onDurable()
         // The index files can go at once: reads in flight have the indexes in memory.
-        for (const segment of deleted) {
+        for (const { segment } of deleted) {
           const run = async (): Promise<void> => {
             await segment.close()
             await removeIndexFiles(fileSystem, segment.files)
           }
           removals.add({ path: segment.path, run }, 0)
         }
-        const paths = deleted.map(({ path }) => path + DELETED_SUFFIX)
+        const paths = deleted.map(({ deletedPath }) => deletedPath)
         this.removeFilesLater(paths, delayMs)
       }
     }
@@ -302,13 +307,16 @@ export class LocalLog implements LogSegments {
     try {
       // A read that is opening an old segment must not find the new file, nor write an index for it.
       await Promise.all(old.map((stale) => stale.markRemovedFromLog()))
-      const others = old.slice(1).map(({ baseOffset }) => baseOffset)
-      const deleted = await finishSwap(fileSystem, { directory, range, replaced: others })
+      const baseOffsets = old.map(({ baseOffset }) => baseOffset)
+      const deleted = await finishSwap(fileSystem, { directory, range, replaced: baseOffsets })
       await this.#sealIndexes(cleaned, range.endOffset)
       return async () => {
         try {
-          for (const path of deleted) await removeIfPresent(fileSystem, path)
-          for (const stale of old) await stale.close()
+          try {
+            for (const path of deleted) await removeIfPresent(fileSystem, path)
+          } finally {
+            for (const stale of old) await stale.close()
+          }
         } catch (error) {
           log.warn('replaced-segments-left', { error })
         }
@@ -419,13 +427,12 @@ export class LocalLog implements LogSegments {
   }
 
   /** Renames the first segment to `.deleted`. It stays in the log if that fails. */
-  async #deleteFirstSegment(): Promise<Segment> {
+  async #deleteFirstSegment(): Promise<DeletedSegment> {
     this.#generation++
     const segment = this.#segments.shift()!
     try {
       await segment.markRemovedFromLog()
-      await this.context.fileSystem.rename(segment.path, segment.path + DELETED_SUFFIX)
-      return segment
+      return { segment, deletedPath: await renameToDeleted(this.context.fileSystem, segment.path) }
     } catch (error) {
       segment.undoRemovalFromLog()
       this.#segments.unshift(segment)

@@ -7,8 +7,8 @@ const BASE_OFFSET_DIGITS = 20
 const LOG_SUFFIX = '.log'
 const OFFSET_INDEX_SUFFIX = '.index'
 const TIME_INDEX_SUFFIX = '.timeindex'
-/** Appended to the name of a deleted segment's log file until the file is removed. */
-export const DELETED_SUFFIX = '.deleted'
+/** The log file of a deleted segment, until it is removed. */
+const DELETED_LOG_NAME = /^\d{20}\.log(\.\d+)?\.deleted$/
 
 export interface SegmentFilePaths {
   readonly log: string
@@ -34,6 +34,17 @@ export async function removeIndexFiles(fileSystem: FileSystem, files: SegmentFil
   await removeIfPresent(fileSystem, files.timeIndex)
 }
 
+/**
+ * Renames a log file to `.deleted`, and returns its new path. The name gets a number if an earlier segment with this base offset
+ * still has it: a read may have that file open, and Windows cannot replace an open file.
+ */
+export async function renameToDeleted(fileSystem: FileSystem, logPath: string): Promise<string> {
+  let path = `${logPath}.deleted`
+  for (let number = 1; await fileSystem.exists(path); number++) path = `${logPath}.${number}.deleted`
+  await fileSystem.rename(logPath, path)
+  return path
+}
+
 export function baseOffsetOfLogFile(name: string): Offset | null {
   if (name.length !== BASE_OFFSET_DIGITS + LOG_SUFFIX.length || !/^\d{20}\.log$/.test(name)) return null
   const baseOffset = Number(name.slice(0, BASE_OFFSET_DIGITS))
@@ -46,7 +57,7 @@ export function lastBaseOffsetOf(entries: readonly DirectoryEntry[]): Offset {
 }
 
 function isDeletedLogFile(name: string): boolean {
-  return name.endsWith(DELETED_SUFFIX) && baseOffsetOfLogFile(name.slice(0, -DELETED_SUFFIX.length)) !== null
+  return DELETED_LOG_NAME.test(name)
 }
 
 function baseOffsetOfIndexFile(name: string): Offset | null {

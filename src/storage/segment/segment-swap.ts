@@ -11,9 +11,9 @@ import { removeIfPresent } from '../files/file-io.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
 import {
   baseOffsetOfLogFile,
-  DELETED_SUFFIX,
   formatBaseOffset,
   removeIndexFiles,
+  renameToDeleted,
   type SegmentFilePaths,
   segmentFiles,
 } from './segment-files.ts'
@@ -45,8 +45,9 @@ export async function commitSwap(
 }
 
 /**
- * Renames the old segments to `.deleted`, and the new one into place.
- * @param swap `replaced`: the base offsets of the old segments after the first.
+ * Renames the old segments to `.deleted`, and the new one into place. The first old segment is renamed too, rather than
+ * overwritten: reads in flight have it open, and Windows cannot replace an open file.
+ * @param swap `replaced`: the base offsets of the old segments that are still in place, in order.
  * @returns the files that can be removed; the next startup would remove them too.
  */
 export async function finishSwap(
@@ -59,11 +60,10 @@ export async function finishSwap(
     const files = segmentFiles(directory, baseOffset)
     await removeIndexFiles(fileSystem, files)
     // Only rename: unlinking a large file is slow, and appends wait for this function.
-    await fileSystem.rename(files.log, `${files.log}${DELETED_SUFFIX}`)
-    deleted.push(`${files.log}${DELETED_SUFFIX}`)
+    deleted.push(await renameToDeleted(fileSystem, files.log))
   }
   const files = segmentFiles(directory, range.baseOffset)
-  await removeIndexFiles(fileSystem, files)
+  if (replaced[0] !== range.baseOffset) await removeIndexFiles(fileSystem, files)
   // The `.swap` file's name says which segments it replaces, so their renames must be durable before it is renamed itself.
   await fileSystem.syncDirectory(directory)
   await fileSystem.rename(swapPath(directory, range), files.log)
@@ -95,7 +95,7 @@ export async function recoverSwaps(
 
 function baseOffsetIfReplaced({ baseOffset, endOffset }: SwapRange, name: string): Offset[] {
   const other = baseOffsetOfLogFile(name)
-  return other !== null && other > baseOffset && other < endOffset ? [other] : []
+  return other !== null && other >= baseOffset && other < endOffset ? [other] : []
 }
 
 export function swapRangeOf(name: string): SwapRange | null {
