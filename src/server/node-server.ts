@@ -1,6 +1,6 @@
 // The composition root: wires up the data directory, listeners, peer connections and roles of one node.
 
-import { resolve } from 'node:path'
+import { posix, resolve } from 'node:path'
 import { toBase64Url } from '../base/bytes.ts'
 import type { Timer } from '../base/clock.ts'
 import { BrokerNode } from '../broker/broker-node.ts'
@@ -169,7 +169,8 @@ export class NodeServer {
     const directory = await LogDirectory.open({
       ...environment,
       // Use an absolute path, because processes in other working directories read it from the lock file.
-      path: resolve(path),
+      // On Windows, `resolve` would put a drive letter before the /data of an in-memory disk.
+      path: /^\/(?!\/)/.test(path) ? posix.resolve(path) : resolve(path),
       nodeId: config.integers['node.id'],
       settings: storageSettings(current, {
         threadPoolSize: options.threadPoolSize ?? THREAD_POOL_SIZE_DEFAULT,

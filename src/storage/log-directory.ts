@@ -119,8 +119,8 @@ export class LogDirectory {
   readonly #openingPartitions = new Set<PartitionKey>()
   /** Newly created logs whose entry in the recovery point checkpoint may not be on disk yet. */
   readonly #logsMissingFromCheckpoint = new Set<PartitionKey>()
-  /** The configs of logs that this process has closed cleanly. Their recovery points equal their log end offsets. */
-  readonly #cleanlyClosedLogSettings = new Map<PartitionKey, LogSettings>()
+  /** The logs that this process has closed. After a clean close, the recovery point equals the log end offset. */
+  readonly #closedLogs = new Map<PartitionKey, { settings: LogSettings; isClean: boolean }>()
   /** Serializes meta.json updates and directory creation and removal: the partitions of a topic share a parent. */
   readonly #directoryChangeQueue = new SerialExecutor(QUEUED_DIRECTORY_CHANGES_MAX)
   /** The broker epoch of the previous run; null if that did not shut down cleanly, or was not a broker. */
@@ -432,15 +432,15 @@ export class LogDirectory {
     await log?.close({ flush: false })
     this.#environment.failure.throwIfFailed()
     this.#openLogs.delete(key)
+    if (log !== undefined) this.#closedLogs.set(key, { settings: log.settings, isClean: false })
     // If the topic was deleted while this node was down, its config is unknown, so use the default delay.
-    const { fileDeleteDelayMs: lastKnownMs } =
-      log?.settings ?? this.#cleanlyClosedLogSettings.get(key) ?? LOG_SETTINGS_DEFAULT
-    const fileDeleteDelayMs = delayMs ?? lastKnownMs
+    const lastKnown = this.#closedLogs.get(key)?.settings ?? LOG_SETTINGS_DEFAULT
+    const fileDeleteDelayMs = delayMs ?? lastKnown.fileDeleteDelayMs
     await this.#directoryChangeQueue.run(async () => {
       const dueMs = Math.min(this.#options.clock.wallMs() + fileDeleteDelayMs, Number.MAX_SAFE_INTEGER)
       const deleted = await this.topicDirectories.markDeleted(partition, dueMs)
       this.#partitionsOnDisk.delete(key)
-      this.#cleanlyClosedLogSettings.delete(key)
+      this.#closedLogs.delete(key)
       this.#logsMissingFromCheckpoint.delete(key)
       // Delete the partition's files before updating the checkpoint files, which on a full disk need that space.
       const isDue = deleted !== null && this.#environment.removals.shouldRemoveNow(fileDeleteDelayMs)
@@ -469,7 +469,7 @@ export class LogDirectory {
     await log.close()
     this.#openLogs.delete(key)
     this.#files.onLogClosed(key, log.recoveryPoint)
-    this.#cleanlyClosedLogSettings.set(key, log.settings)
+    this.#closedLogs.set(key, { settings: log.settings, isClean: true })
   }
 
   /** Saves the recovery points and the high watermarks. Partitions that are not in the map keep their previous high watermark. */
@@ -538,7 +538,8 @@ export class LogDirectory {
       const log = await openLog(this.#environment, {
         ...options,
         recoveryPoint: this.#files.recoveryPoint(key),
-        wasClosedCleanly: this.cleanShutdownBrokerEpoch !== null || this.#cleanlyClosedLogSettings.has(key),
+        wasClosedCleanly:
+          this.cleanShutdownBrokerEpoch !== null || this.#closedLogs.get(key)?.isClean === true,
         lowerRecoveryPoint: (offset) => this.#files.lowerRecoveryPoint(key, offset),
         logStart: this.#files.logStartCheckpoint(key),
       })

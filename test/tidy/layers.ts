@@ -221,7 +221,7 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
     'node:',
     [
       'src/platform/node/',
-      'src/storage/files/node-file-system.ts',
+      'src/storage/files/node-',
       'src/net/node/',
       'src/remote/node/',
       'src/server/',
@@ -251,7 +251,7 @@ export const REAL_ADAPTERS: readonly string[] = [
   'src/net/node/',
   'src/net/web/',
   'src/remote/node/',
-  'src/storage/files/node-file-system.ts',
+  'src/storage/files/node-',
 ]
 
 export const COMPOSITION_ROOTS: readonly string[] = [

@@ -7,6 +7,9 @@
 // `lock`. If it dies before the rename, the next process takes over from that file in the same way. Before the rename a process
 // checks that `lock` is unchanged; if another takeover finished meanwhile, it starts again.
 //
+// On Windows and macOS a pid does not show whether it was reused. There the owner also holds the empty file `lock.<id>`, from before
+// its lock appears until after it is gone. If that file exists and nobody holds it, the owner is dead, whoever has its pid now.
+//
 // Only processes on the same machine and in the same pid namespace are detected. Two containers or machines that share a volume
 // are not protected from each other.
 import { toBase64Url } from '../../base/bytes.ts'
@@ -23,6 +26,10 @@ interface DirectoryLockOptions extends FileDependencies {
   readonly random: Random
 }
 
+interface LockReader extends FileDependencies {
+  readonly process: Pick<Process, 'isRunning'>
+}
+
 interface LockOwner extends ProcessIdentity {
   /** Random; unique to one acquisition of the lock. */
   readonly id: string
@@ -34,6 +41,7 @@ export class DirectoryLock {
   readonly #options: DirectoryLockOptions
   readonly #owner: LockOwner
   readonly #path: string
+  #endHold: (() => void) | null = null
 
   private constructor(options: DirectoryLockOptions) {
     const { bootId, pid, startTime } = options.process.identity
@@ -50,7 +58,11 @@ export class DirectoryLock {
     const tempLockPath = joinPath(options.directory, lock.#tempLockName)
     try {
       await lock.#writeTempLock(tempLockPath)
+      lock.#endHold = options.fileSystem.holds?.hold(holdPath(options.directory, lock.#owner)) ?? null
       while (!(await lock.#tryAcquire(tempLockPath)));
+    } catch (error) {
+      await lock.#releaseHold()
+      throw error
     } finally {
       await removeIfPresent(options.fileSystem, tempLockPath)
     }
@@ -64,6 +76,14 @@ export class DirectoryLock {
   async release(): Promise<void> {
     const owner = await this.#read(this.#path)
     if (owner?.id === this.#owner.id) await this.#options.fileSystem.remove(this.#path)
+    await this.#releaseHold()
+  }
+
+  async #releaseHold(): Promise<void> {
+    if (this.#endHold === null) return
+    this.#endHold()
+    this.#endHold = null
+    await removeIfPresent(this.#options.fileSystem, holdPath(this.#options.directory, this.#owner))
   }
 
   get #tempLockName(): string {
@@ -84,13 +104,13 @@ export class DirectoryLock {
 
   /** @returns false if the lock changed owner meanwhile; the caller then retries. */
   async #tryAcquire(tempLockPath: string): Promise<boolean> {
-    const { fileSystem, process } = this.#options
+    const { fileSystem, directory } = this.#options
     const deadOwners: LockOwner[] = []
     let name = this.#path
     while (!(await this.#tryHardLink(tempLockPath, name))) {
       const owner = await this.#read(name)
       if (owner === null) return false
-      if (process.isRunning(owner)) throw await this.#lockedError(owner)
+      if (isOwnerAlive(this.#options, directory, owner)) throw await this.#lockedError(owner)
       deadOwners.push(owner)
       name = this.#staleLockReplacementPath(owner)
     }
@@ -101,7 +121,10 @@ export class DirectoryLock {
       return false
     }
     await fileSystem.rename(name, this.#path)
-    for (const owner of deadOwners) await removeIfPresent(fileSystem, this.#staleLockReplacementPath(owner))
+    for (const owner of deadOwners) {
+      await removeIfPresent(fileSystem, this.#staleLockReplacementPath(owner))
+      if (fileSystem.holds !== undefined) await removeIfPresent(fileSystem, holdPath(directory, owner))
+    }
     return true
   }
 
@@ -110,8 +133,16 @@ export class DirectoryLock {
       await this.#options.fileSystem.link(tempLockPath, name)
       return true
     } catch (error) {
-      if (fileErrorCodeOf(error) === 'EEXIST') return false
-      throw error
+      const code = fileErrorCodeOf(error)
+      if (code === 'EEXIST') return false
+      // How Linux, macOS and Windows report a volume without hard links.
+      if (code !== 'EPERM' && code !== 'ENOTSUP' && code !== 'EISDIR') throw error
+      throw new VltavaError(
+        'STORAGE_ERROR',
+        `The data directory ${this.#options.directory} cannot be locked, because a hard link was refused (${code}). FAT, exFAT ` +
+          'and some shared folders have no hard links; use a directory on a local ext4, XFS, APFS or NTFS volume.',
+        { cause: error },
+      )
     }
   }
 
@@ -165,6 +196,23 @@ export class DirectoryLock {
   }
 }
 
+function holdPath(directory: string, { id }: LockOwner): string {
+  return joinPath(directory, `${LOCK_NAME}.${id}`)
+}
+
+/** In doubt the owner counts as alive. */
+function isOwnerAlive(
+  { fileSystem: { holds }, process }: LockReader,
+  directory: string,
+  owner: LockOwner,
+): boolean {
+  if (!process.isRunning(owner)) return false
+  if (holds?.isHeld(holdPath(directory, owner)) !== false) return true
+  // Nobody holds the file in a copy of the directory, but a copy must not start unnoticed beside its original.
+  const original = owner.directory ?? directory
+  return original !== directory && holds.isHeld(holdPath(original, owner)) === true
+}
+
 export function parseLockOwner(json: string): LockOwner | null {
   let content: unknown
   try {
@@ -186,11 +234,8 @@ export function isLockName(name: string): boolean {
 }
 
 /** @returns the pid of the running process that holds the lock, or null. */
-export async function readLockOwnerPid(
-  dependencies: FileDependencies & { readonly process: Pick<Process, 'isRunning'> },
-  dataPath: string,
-): Promise<number | null> {
+export async function readLockOwnerPid(dependencies: LockReader, dataPath: string): Promise<number | null> {
   const bytes = await readSmallFile(dependencies.fileSystem, joinPath(dataPath, LOCK_NAME))
   const owner = bytes === null ? null : parseLockOwner(dependencies.cpu.decodeUtf8(bytes))
-  return owner !== null && dependencies.process.isRunning(owner) ? owner.pid : null
+  return owner !== null && isOwnerAlive(dependencies, dataPath, owner) ? owner.pid : null
 }

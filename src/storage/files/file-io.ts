@@ -5,6 +5,7 @@ import {
   type FileSystem,
   fileErrorCodeOf,
   isNotFound,
+  joinPath,
   type ReadableFile,
 } from './file-system.ts'
 
@@ -128,7 +129,7 @@ export async function makeDurableDirectory(fileSystem: FileSystem, path: string)
   // Sync even if the directory exists: an earlier process may have crashed between mkdir and fsync.
   const created = [path]
   let parent = directoryOf(path)
-  while (!(await fileSystem.exists(parent))) {
+  while (!(await fileSystem.exists(parent)) && directoryOf(parent) !== parent) {
     created.push(parent)
     parent = directoryOf(parent)
   }
@@ -143,7 +144,8 @@ export async function syncAncestors(fileSystem: FileSystem, path: string): Promi
       await fileSystem.syncDirectory(directoryOf(at))
     } catch (error) {
       const code = fileErrorCodeOf(error)
-      if (code === 'EACCES' || code === 'EPERM') return
+      // EROFS: the root of macOS is a read-only volume.
+      if (code === 'EACCES' || code === 'EPERM' || code === 'EROFS') return
       throw error
     }
   }
@@ -152,7 +154,7 @@ export async function syncAncestors(fileSystem: FileSystem, path: string): Promi
 export async function removeTree(fileSystem: FileSystem, path: string): Promise<void> {
   try {
     for (const entry of await fileSystem.list(path)) {
-      const child = `${path}/${entry.name}`
+      const child = joinPath(path, entry.name)
       await (entry.isDirectory ? removeTree(fileSystem, child) : removeIfPresent(fileSystem, child))
     }
     await fileSystem.removeDirectory(path)

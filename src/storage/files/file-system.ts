@@ -10,8 +10,11 @@
 // - After a failed sync it is unknown which bytes reached the disk, and a later successful sync proves nothing: the kernel may
 //   have dropped the bytes and marked them clean (STO-12).
 //
-// Every method rejects with an Error whose `code` is the POSIX name (ENOENT, EIO and so on). Paths use '/'. Calls on one handle
-// may overlap and then take effect in any order.
+// Every method rejects with an Error whose `code` is the POSIX name (ENOENT, EIO and so on). Calls on one handle may overlap and
+// then take effect in any order. Paths use '/', or are absolute Windows paths; take them apart only with the functions of this file.
+//
+// Callers must also keep to the rules of Windows (windows-rules.ts): never rename over an open file, never reuse the name of a
+// removed file that is still open, and fsync only handles that may write.
 import { isError } from '../../base/type-checks.ts'
 
 /** The unit that a power loss keeps or loses whole. It is part of the journal's format. */
@@ -58,7 +61,17 @@ export interface DirectoryIdentity {
   readonly createdAt: string
 }
 
+/** A hold on a file shows that a process is alive: the kernel ends it with the process, however that ends. */
+export interface FileHolds {
+  /** Creates the file, and holds it until the result is called. Returns null, and leaves no file, if the volume has no holds. */
+  hold(path: string): (() => void) | null
+  /** Only false is proof, because another program may have the file open. Null if the file is missing or cannot be probed. */
+  isHeld(path: string): boolean | null
+}
+
 export interface FileSystem {
+  /** Not implemented on Linux, where the start time of a process reveals a reused pid. */
+  readonly holds?: FileHolds | undefined
   open(path: string, mode: OpenMode): Promise<FileHandle>
   /**
    * Opens an existing file so that each write is durable when it returns (O_DSYNC), which saves the separate `sync` call. That says
@@ -70,7 +83,7 @@ export interface FileSystem {
   exists(path: string): Promise<boolean>
   /** Creates a hard link. Rejects with EEXIST if `newPath` exists, so at most one of several callers succeeds. */
   link(path: string, newPath: string): Promise<void>
-  /** Renames a file or directory within its directory, replacing an existing file. */
+  /** Renames a file or directory within its directory, replacing an existing file, which must not be open. */
   rename(path: string, newPath: string): Promise<void>
   /** Unlinks a file; open handles keep it until they are closed. */
   remove(path: string): Promise<void>
@@ -116,12 +129,34 @@ export function isNotFound(thrown: unknown): boolean {
   return fileErrorCodeOf(thrown) === 'ENOENT'
 }
 
-export function joinPath(directory: string, name: string): string {
-  return directory.endsWith('/') ? `${directory}${name}` : `${directory}/${name}`
+/** A drive letter or a UNC share. In any other path a backslash is an ordinary character, as on Linux. */
+const WINDOWS_ROOT = /^([A-Za-z]:[\\/]|\\\\[^\\/]+\\[^\\/]+\\?)/
+
+/** `C:\`, `\\server\share\`, `/`, or nothing for a relative path. */
+function rootOf(path: string): string {
+  return path.startsWith('/') ? '/' : (WINDOWS_ROOT.exec(path)?.[0] ?? '')
 }
 
+function lastSeparatorOf(path: string): number {
+  return Math.max(path.lastIndexOf('/'), WINDOWS_ROOT.test(path) ? path.lastIndexOf('\\') : -1)
+}
+
+export function joinPath(directory: string, name: string): string {
+  const separator = rootOf(directory).includes('\\') ? '\\' : '/'
+  return directory.endsWith(separator) ? `${directory}${name}` : `${directory}${separator}${name}`
+}
+
+/** A root is its own parent. */
 export function directoryOf(path: string): string {
-  const slash = path.lastIndexOf('/')
-  if (slash < 0) return '.'
-  return slash === 0 ? '/' : path.slice(0, slash)
+  return path.slice(0, Math.max(lastSeparatorOf(path), rootOf(path).length)) || '.'
+}
+
+export function baseNameOf(path: string): string {
+  return path.slice(lastSeparatorOf(path) + 1)
+}
+
+/** The names below the root. */
+export function pathComponents(path: string): string[] {
+  const names = path.slice(rootOf(path).length).split(WINDOWS_ROOT.test(path) ? /[\\/]/ : '/')
+  return names.filter((name) => name !== '' && name !== '.')
 }

@@ -31,6 +31,7 @@ export function guardFileSystemFsyncs(fileSystem: FileSystem, guard: FsyncGuard)
       }
     })
   return {
+    holds: fileSystem.holds,
     async open(path, mode) {
       return guardHandleFsyncs(await fileSystem.open(path, mode), guardedSync)
     },

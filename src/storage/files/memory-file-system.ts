@@ -3,10 +3,13 @@
 // so on) bypass `onOperation` and are not counted as operations.
 import type { Random } from '../../base/random.ts'
 import type { DirectoryEntry, DiskSpace, FileHandle, FileSystem, OpenMode } from './file-system.ts'
-import { directoryOf, SECTOR_BYTES } from './file-system.ts'
+import { baseNameOf, directoryOf, pathComponents, SECTOR_BYTES } from './file-system.ts'
 import { type FilePowerLoss, MemoryFile, type SectorOutcome } from './memory-file.ts'
+import { WindowsRules, windowsRefusal } from './windows-rules.ts'
 
-export type FileOperationKind = keyof FileHandle | Exclude<keyof FileSystem, 'openWriteThrough' | 'identify'>
+export type FileOperationKind =
+  | keyof FileHandle
+  | Exclude<keyof FileSystem, 'openWriteThrough' | 'identify' | 'holds'>
 
 export interface FileOperation {
   readonly kind: FileOperationKind
@@ -18,7 +21,11 @@ export interface FileOperation {
 /** An Error makes the operation fail without effect; `writeBytes` makes a write short. */
 export type InjectedFault = Error | { readonly writeBytes: number } | undefined
 
+export type FileRules = 'posix' | 'windows'
+
 export interface MemoryFileSystemOptions {
+  /** With 'windows', calls that Windows refuses fail with EPERM. Default: 'posix', or after a crash the rules before it. */
+  readonly rules?: FileRules | undefined
   /** Runs before each operation takes effect. A returned promise delays it; one that never resolves simulates a crash there. */
   readonly onOperation?: (operation: FileOperation) => InjectedFault | Promise<InjectedFault>
 }
@@ -90,6 +97,7 @@ const FILE_MAX_BYTES = 2 ** 30
 
 export class MemoryFileSystem implements FileSystem {
   readonly #onOperation: MemoryFileSystemOptions['onOperation']
+  readonly #windows: WindowsRules | null
   #root = new MemoryDirectory()
   readonly #handleCountByFile = new Map<MemoryFile, number>()
   #operationCount = 0
@@ -108,6 +116,7 @@ export class MemoryFileSystem implements FileSystem {
 
   constructor(options: MemoryFileSystemOptions = {}) {
     this.#onOperation = options.onOperation
+    this.#windows = options.rules === 'windows' ? new WindowsRules() : null
   }
 
   /** The number of operations started so far. */
@@ -191,7 +200,8 @@ export class MemoryFileSystem implements FileSystem {
 
   #afterCrash(options: MemoryFileSystemOptions, root: MemoryDirectory): MemoryFileSystem {
     this.halt()
-    const successor = new MemoryFileSystem(options)
+    const rules = options.rules ?? (this.#windows === null ? 'posix' : 'windows')
+    const successor = new MemoryFileSystem({ ...options, rules })
     successor.#root = root
     successor.capacityBytes = this.capacityBytes
     successor.descriptorsMax = this.descriptorsMax
@@ -200,26 +210,32 @@ export class MemoryFileSystem implements FileSystem {
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
     await this.gate('open', path)
+    this.#windows?.checkNotPending(path)
     this.#requireFreeDescriptor(path)
     const directory = this.#directory(directoryOf(path))
-    let node = directory.entriesByName.get(baseName(path))
+    let node = directory.entriesByName.get(baseNameOf(path))
     if (node === undefined && mode === 'create') {
       this.#requireFreeSector(path)
+      this.#windows?.checkNewName(baseNameOf(path), directory.entriesByName.keys())
       node = new MemoryFile()
-      directory.change([[baseName(path), node]])
+      directory.change([[baseNameOf(path), node]])
     }
     if (node === undefined) throw posixError('ENOENT', path)
     if (node instanceof MemoryDirectory) throw posixError('EISDIR', path)
     const file = node
     this.#openDescriptors++
     this.#handleCountByFile.set(file, (this.#handleCountByFile.get(file) ?? 0) + 1)
+    const untrack = this.#windows?.onOpen(path)
     const onClose = (): void => {
+      untrack?.()
       this.#openDescriptors--
       const left = this.#handleCountByFile.get(file)! - 1
       if (left > 0) this.#handleCountByFile.set(file, left)
       else this.#handleCountByFile.delete(file)
     }
-    return new MemoryFileHandle({ fileSystem: this, file, path, writable: mode !== 'read', onClose })
+    const writable = mode !== 'read'
+    const canSync = writable || this.#windows === null
+    return new MemoryFileHandle({ fileSystem: this, file, path, writable, canSync, onClose })
   }
 
   /** Each write counts as two operations, a write and a sync, and makes only its own sectors durable. */
@@ -235,41 +251,49 @@ export class MemoryFileSystem implements FileSystem {
     const entries = [...this.#directory(directory).entriesByName]
     return entries
       .map(([name, node]) => ({ name, isDirectory: node instanceof MemoryDirectory }))
+      .concat(this.#windows?.pendingNamesIn(directory).map((name) => ({ name, isDirectory: false })) ?? [])
       .sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
   async exists(path: string): Promise<boolean> {
     await this.gate('exists', path)
-    return this.#find(path) !== undefined
+    return this.#find(path) !== undefined || this.#windows?.isDeletePending(path) === true
   }
 
   async link(path: string, newPath: string): Promise<void> {
     await this.gate('link', newPath)
     const file = this.#file(path)
     const directory = this.#directory(directoryOf(newPath))
-    if (directory.entriesByName.has(baseName(newPath))) throw posixError('EEXIST', newPath)
-    directory.change([[baseName(newPath), file]])
+    if (directory.entriesByName.has(baseNameOf(newPath))) throw posixError('EEXIST', newPath)
+    this.#windows?.checkNotPending(newPath)
+    this.#windows?.checkNewName(baseNameOf(newPath), directory.entriesByName.keys())
+    directory.change([[baseNameOf(newPath), file]])
   }
 
   async rename(path: string, newPath: string): Promise<void> {
     await this.gate('rename', path)
+    this.#windows?.checkNotPending(path)
     if (directoryOf(path) !== directoryOf(newPath)) throw posixError('EXDEV', newPath)
     const directory = this.#directory(directoryOf(path))
-    const node = directory.entriesByName.get(baseName(path))
+    const node = directory.entriesByName.get(baseNameOf(path))
     if (node === undefined) throw posixError('ENOENT', path)
-    const target = directory.entriesByName.get(baseName(newPath))
+    const target = directory.entriesByName.get(baseNameOf(newPath))
+    this.#windows?.checkNewName(baseNameOf(newPath), directory.entriesByName.keys())
+    this.#windows?.onRename(path, { path: newPath, isDirectory: target instanceof MemoryDirectory })
     if (target instanceof MemoryDirectory && target.entriesByName.size > 0)
       throw posixError('ENOTEMPTY', newPath)
     directory.change([
-      [baseName(path), null],
-      [baseName(newPath), node],
+      [baseNameOf(path), null],
+      [baseNameOf(newPath), node],
     ])
   }
 
   async remove(path: string): Promise<void> {
     await this.gate('remove', path)
+    this.#windows?.checkNotPending(path)
     this.#file(path)
-    this.#directory(directoryOf(path)).change([[baseName(path), null]])
+    this.#windows?.onRemove(path)
+    this.#directory(directoryOf(path)).change([[baseNameOf(path), null]])
   }
 
   async makeDirectory(path: string): Promise<void> {
@@ -279,6 +303,7 @@ export class MemoryFileSystem implements FileSystem {
       let next = directory.entriesByName.get(name)
       if (next === undefined) {
         this.#requireFreeSector(path)
+        this.#windows?.checkNewName(name, directory.entriesByName.keys())
         next = new MemoryDirectory()
         directory.change([[name, next]])
       }
@@ -289,8 +314,10 @@ export class MemoryFileSystem implements FileSystem {
 
   async removeDirectory(path: string): Promise<void> {
     await this.gate('removeDirectory', path)
-    if (this.#directory(path).entriesByName.size > 0) throw posixError('ENOTEMPTY', path)
-    this.#directory(directoryOf(path)).change([[baseName(path), null]])
+    const pendingNames = this.#windows?.pendingNamesIn(path) ?? []
+    if (this.#directory(path).entriesByName.size + pendingNames.length > 0)
+      throw posixError('ENOTEMPTY', path)
+    this.#directory(directoryOf(path)).change([[baseNameOf(path), null]])
   }
 
   async syncDirectory(path: string): Promise<void> {
@@ -374,6 +401,7 @@ class MemoryFileHandle implements FileHandle {
   readonly #file: MemoryFile
   readonly #path: string
   readonly #writable: boolean
+  readonly #canSync: boolean
   readonly #onClose: () => void
   #closed = false
 
@@ -382,6 +410,7 @@ class MemoryFileHandle implements FileHandle {
     file: MemoryFile
     path: string
     writable: boolean
+    canSync: boolean
     onClose: () => void
   }) {
     this.#onClose = options.onClose
@@ -389,6 +418,7 @@ class MemoryFileHandle implements FileHandle {
     this.#file = options.file
     this.#path = options.path
     this.#writable = options.writable
+    this.#canSync = options.canSync
   }
 
   async read(target: Uint8Array, position: number): Promise<number> {
@@ -423,6 +453,7 @@ class MemoryFileHandle implements FileHandle {
   }
 
   async #sync(range?: { readonly start: number; readonly end: number }): Promise<void> {
+    if (!this.#canSync) throw windowsRefusal(this.#path, 'a read-only handle cannot be fsynced')
     const snapshot = this.#file.beginSync(range)
     const fault = await this.#beginOperation('sync')
     if (!(fault instanceof Error)) return this.#file.completeSync(snapshot)
@@ -474,14 +505,6 @@ function collectTreeNodes(directory: MemoryDirectory, nodes: Set<FileTreeNode>):
 
 function hangForever(): Promise<never> {
   return new Promise(() => {})
-}
-
-function pathComponents(path: string): string[] {
-  return path.split('/').filter((name) => name !== '' && name !== '.')
-}
-
-function baseName(path: string): string {
-  return path.slice(path.lastIndexOf('/') + 1)
 }
 
 function copyTree(directory: MemoryDirectory, copies: Map<FileTreeNode, FileTreeNode>): MemoryDirectory {

@@ -31,9 +31,12 @@ import type {
   DirectoryIdentity,
   DiskSpace,
   FileHandle,
+  FileHolds,
   FileSystem,
   OpenMode,
 } from './file-system.ts'
+import { retryWhileBusy } from './node-busy-files.ts'
+import { NODE_FILE_HOLDS } from './node-file-holds.ts'
 
 const chmodAsync = promisify(chmod)
 const closeAsync = promisify(close)
@@ -114,6 +117,7 @@ class NodeFileHandle implements FileHandle {
 }
 
 export class NodeFileSystem implements FileSystem {
+  readonly holds: FileHolds | undefined = NODE_FILE_HOLDS
   readonly #blockSizes: BlockSizeCache
 
   constructor(
@@ -126,7 +130,7 @@ export class NodeFileSystem implements FileSystem {
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
     // The files hold records and user credentials. Group read access is for backups (SEC-24).
-    return new NodeFileHandle(await openAsync(path, OPEN_FLAGS[mode], 0o640))
+    return new NodeFileHandle(await retryWhileBusy(() => openAsync(path, OPEN_FLAGS[mode], 0o640)))
   }
 
   /** Linux only: on macOS, O_DSYNC leaves the bytes in the drive's cache. */
@@ -151,21 +155,23 @@ export class NodeFileSystem implements FileSystem {
       access(path, constants.F_OK, (error) => {
         if (error === null) resolve(true)
         else if (error.code === 'ENOENT') resolve(false)
+        // A removed file that is still open: its name is taken.
+        else if (error.code === 'EPERM' && process.platform === 'win32') resolve(true)
         else reject(error)
       })
     })
   }
 
   link(path: string, newPath: string): Promise<void> {
-    return linkAsync(path, newPath)
+    return retryWhileBusy(() => linkAsync(path, newPath))
   }
 
   rename(path: string, newPath: string): Promise<void> {
-    return renameAsync(path, newPath)
+    return retryWhileBusy(() => renameAsync(path, newPath))
   }
 
   remove(path: string): Promise<void> {
-    return unlinkAsync(path)
+    return retryWhileBusy(() => unlinkAsync(path))
   }
 
   makeDirectory(path: string): Promise<void> {
@@ -180,17 +186,18 @@ export class NodeFileSystem implements FileSystem {
 
   async identify(directory: string): Promise<DirectoryIdentity> {
     const { ino, birthtimeNs, ctimeNs } = await stat(directory, { bigint: true })
-    // Without a creation time, Node reports 0 or the time of the last change.
-    const isKnown = birthtimeNs > 0n && birthtimeNs !== ctimeNs
+    // Without a creation time, Node reports 0 or the time of the last change. On macOS and Windows a copy can keep the
+    // creation time of its original, so only the inode tells them apart.
+    const isKnown = process.platform === 'linux' && birthtimeNs > 0n && birthtimeNs !== ctimeNs
     return { inode: String(ino), createdAt: isKnown ? String(birthtimeNs) : '' }
   }
 
   removeDirectory(path: string): Promise<void> {
-    return rmdirAsync(path)
+    return retryWhileBusy(() => rmdirAsync(path))
   }
 
   async syncDirectory(path: string): Promise<void> {
-    // Windows cannot fsync a directory; NTFS journals directory changes in order.
+    // Windows documents no fsync for directories. NTFS journals their changes in order, but power loss can undo the latest.
     if (process.platform === 'win32') return
     const fd = await openAsync(path, constants.O_RDONLY)
     try {

@@ -2,10 +2,12 @@
 // journal and recover the logs with the code that a start uses, and leave the disk as it was.
 import { readFully } from './file-io.ts'
 import {
+  baseNameOf,
   type DirectoryEntry,
   type DiskSpace,
   directoryOf,
   type FileHandle,
+  type FileHolds,
   type FileSystem,
   type OpenMode,
 } from './file-system.ts'
@@ -34,12 +36,14 @@ class OverlayError extends Error {
 
 /** Renames only files, not directories. */
 export class OverlayFileSystem implements FileSystem {
+  readonly holds: FileHolds | undefined
   readonly #base: FileSystem
   /** By directory and name. */
   readonly #entries = new Map<string, Map<string, Entry>>()
 
   constructor(base: FileSystem) {
     this.#base = base
+    this.holds = base.holds && { ...base.holds, hold: () => null }
   }
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
@@ -99,12 +103,12 @@ export class OverlayFileSystem implements FileSystem {
   }
 
   #get(path: string): Entry | undefined {
-    return this.#entries.get(directoryOf(path))?.get(nameOf(path))
+    return this.#entries.get(directoryOf(path))?.get(baseNameOf(path))
   }
 
   #set(path: string, entry: Entry): void {
     const directory = directoryOf(path)
-    this.#entries.set(directory, (this.#entries.get(directory) ?? new Map()).set(nameOf(path), entry))
+    this.#entries.set(directory, (this.#entries.get(directory) ?? new Map()).set(baseNameOf(path), entry))
   }
 
   async #file(path: string): Promise<OverlayFile> {
@@ -207,8 +211,4 @@ function* pagesOf(position: number, rangeBytes: number): Generator<PagePart> {
     yield { index: Math.floor((position + inRange) / PAGE_BYTES), inPage, inRange, length }
     inRange += length
   }
-}
-
-function nameOf(path: string): string {
-  return path.slice(path.lastIndexOf('/') + 1)
 }

@@ -47,10 +47,10 @@ export function isTransientFailure(thrown: unknown): boolean {
   return isTransientError(thrown) || (thrown instanceof VltavaError && isTransientError(thrown.cause))
 }
 
-/** Whether an operator can fix the cause without a restart: disk space, descriptors or permissions. */
+/** Whether an operator can fix the cause without a restart: disk space, descriptors, permissions, or a program that uses the files. */
 export function isOperatorFixable(thrown: unknown): boolean {
   const code = fileErrorCodeOf(thrown instanceof VltavaError ? thrown.cause : thrown)
-  return isTransientFailure(thrown) || code === 'EACCES' || code === 'EPERM'
+  return isTransientFailure(thrown) || code === 'EACCES' || code === 'EPERM' || code === 'EBUSY'
 }
 
 export function storageError(thrown: unknown): unknown {

@@ -3,7 +3,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../model/ids.ts'
 import { isLockName } from '../directory/directory-lock.ts'
 import { isPartitionName, isTopicId } from '../directory/topic-directories.ts'
-import { directoryOf, type FileSystem, joinPath } from '../files/file-system.ts'
+import { baseNameOf, directoryOf, type FileSystem, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile } from '../segment/segment-files.ts'
 import { isJournalName } from './journal-inspection.ts'
 import { isStateFile } from './state-files.ts'
@@ -85,10 +85,10 @@ export async function logDirectoryLayout(fileSystem: FileSystem, path: string): 
     foreign: [],
   }
   const parent = directoryOf(path)
-  const name = path.slice(parent.length + 1)
+  const name = baseNameOf(path)
   if (name === 'metadata')
     return attachDataDirectoryIfExists(fileSystem, { standalone, dataPath: parent, key: METADATA_LOG_KEY })
-  const topic = parent.slice(directoryOf(parent).length + 1)
+  const topic = baseNameOf(parent)
   if (!isPartitionName(name) || !isTopicId(topic)) return standalone
   const dataPath = directoryOf(directoryOf(parent))
   return attachDataDirectoryIfExists(fileSystem, {

@@ -11,6 +11,7 @@ import { isLockName } from '../directory/directory-lock.ts'
 import { AtomicFile, type FileDependencies } from '../files/atomic-file.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import {
+  baseNameOf,
   directoryOf,
   type FileHandle,
   type FileSystem,
@@ -66,8 +67,8 @@ export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
     return
   }
   const directory = directoryOf(path)
-  const name = path.slice(path.lastIndexOf('/') + 1)
-  const plainName = name.replace(/\.(tmp|corrupt|deleted)$/, '')
+  const name = baseNameOf(path)
+  const plainName = name.replace(/\.(tmp|corrupt|(\d+\.)?deleted)$/, '')
   const segment = /^(\d{20})\.(log|index|timeindex|txnindex)$/.exec(plainName)
   const baseOffset = Number(segment?.[1])
   if (segment?.[2] === 'log') yield* dumpSegment({ ...options, fileSystem }, baseOffset)

@@ -8,6 +8,7 @@ class ReadOnlyError extends Error {
 
 export function readOnlyFileSystem(fileSystem: FileSystem): FileSystem {
   return {
+    holds: fileSystem.holds && { ...fileSystem.holds, hold: () => null },
     async open(path, mode) {
       if (mode !== 'read') return rejectReadOnly(`open of ${path} for writing`)
       return readOnlyHandle(await fileSystem.open(path, 'read'), path)
