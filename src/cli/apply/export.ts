@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path'
 import type { Command } from 'commander'
 import { VltavaError } from '../../model/errors.ts'
 import { APPLY_FILE_MAX_BYTES } from '../../model/limits.ts'
+import { retryWhileBusy } from '../../storage/files/node-busy-files.ts'
 import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { examples } from '../terminal/help-text.ts'
@@ -78,7 +79,7 @@ async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
   try {
     await writeFile(temporary, bytes, { flag: 'wx', flush: true, mode: existing === null ? 0o666 : 0o600 })
     if (existing !== null) await chmod(temporary, existing.mode)
-    await rename(temporary, target)
+    await retryWhileBusy(() => rename(temporary, target))
   } finally {
     await rm(temporary, { force: true })
   }

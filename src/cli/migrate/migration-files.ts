@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync 
 import { join, resolve } from 'node:path'
 import { VltavaError } from '../../model/errors.ts'
 import { formatKafkaAddress } from '../../model/kafka-address.ts'
+import { retryWhileBusySync } from '../../storage/files/node-busy-files.ts'
 import { expandHome } from '../terminal/secret-file.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { type MirrorCluster, mirrorProperties } from './mirror-properties.ts'
@@ -78,7 +79,7 @@ export class MigrationFiles {
       mkdirSync(this.#directory, { recursive: true })
       rmSync(`${path}.tmp`, { force: true })
       writeFileSync(`${path}.tmp`, text, { mode: 0o600, flag: 'wx' })
-      renameSync(`${path}.tmp`, path)
+      retryWhileBusySync(() => renameSync(`${path}.tmp`, path))
       return path
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException

@@ -7,5 +7,6 @@ export function makeTemporaryDirectory(prefix: string): Promise<string> {
 }
 
 export function removeTemporaryDirectory(path: string): Promise<void> {
-  return rm(path, { recursive: true, force: true })
+  // On Windows, a virus scanner may still have a file open.
+  return rm(path, { recursive: true, force: true, maxRetries: 5 })
 }

@@ -9,6 +9,7 @@ import type { Bytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { retryWhileBusy } from '../../storage/files/node-busy-files.ts'
 import type {
   ByteRange,
   ListOptions,
@@ -60,7 +61,11 @@ export class DirectoryStore implements ObjectStore {
     try {
       this.#root = resolve(fileURLToPath(url))
     } catch (error) {
-      throw new VltavaError('INVALID_CONFIG', `${url} names no directory: ${messageWithCauses(error)}.`)
+      const remedy = process.platform === 'win32' ? ' Name the drive, as in file:///C:/vltava-store.' : ''
+      throw new VltavaError(
+        'INVALID_CONFIG',
+        `${url} names no directory: ${messageWithCauses(error)}.${remedy}`,
+      )
     }
     this.#incoming = join(this.#root, '.incoming')
     this.#clock = clock
@@ -79,7 +84,7 @@ export class DirectoryStore implements ObjectStore {
         } finally {
           await this.#onThread(() => file.close())
         }
-        await io(() => moveIntoPlace(temporary, path))
+        await io(() => retryWhileBusy(() => moveIntoPlace(temporary, path)))
       } catch (error) {
         await this.#onThread(() => unlink(temporary)).catch(() => {})
         throw error
@@ -90,7 +95,7 @@ export class DirectoryStore implements ObjectStore {
 
   get(key: string, range?: ByteRange): Promise<Bytes | null> {
     return this.#run('get', key, async (io) => {
-      const file = await io(() => open(join(this.#root, key), 'r').catch(nullIfMissing))
+      const file = await io(() => retryWhileBusy(() => open(join(this.#root, key), 'r')).catch(nullIfMissing))
       if (file === null) return this.#requireRoot(io)
       try {
         const stats = await io(() => file.stat())
@@ -120,7 +125,7 @@ export class DirectoryStore implements ObjectStore {
   delete(key: string): Promise<void> {
     return this.#run('delete', key, async (io) => {
       const path = join(this.#root, key)
-      await io(() => unlink(path).catch(nullIfMissing))
+      await io(() => retryWhileBusy(() => unlink(path)).catch(nullIfMissing))
       await this.#requireRoot(io)
       await syncParents(io, path, dirname(path))
       // Prunes directories up to the first that is not empty.
@@ -157,7 +162,7 @@ export class DirectoryStore implements ObjectStore {
     { after, shallow }: { readonly after: string; readonly shallow: boolean },
   ): AsyncGenerator<string> {
     const found = await io(() =>
-      readdir(join(this.#root, prefix), { withFileTypes: true }).catch(nullIfMissing),
+      retryWhileBusy(() => readdir(join(this.#root, prefix), { withFileTypes: true })).catch(nullIfMissing),
     )
     const entries = (found ?? [])
       .filter(({ name }) => isValidKey(name))
@@ -171,7 +176,7 @@ export class DirectoryStore implements ObjectStore {
   }
 
   async #info(io: Io, key: string): Promise<ObjectInfo | null> {
-    const stats = await io(() => stat(join(this.#root, key)).catch(nullIfMissing))
+    const stats = await io(() => retryWhileBusy(() => stat(join(this.#root, key))).catch(nullIfMissing))
     return stats?.isFile() === true ? { key, sizeBytes: stats.size } : null
   }
 

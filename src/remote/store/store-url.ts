@@ -25,6 +25,8 @@ export function readStoreUrl(text: string): StoreLocation | { readonly problem: 
   const [, name = '', rest = ''] = /^(\w+):\/\/(.*?)\/*$/.exec(text.trim()) ?? []
   const scheme = name.toLowerCase()
   const url = `${scheme}://${rest}`
+  if (/^(file:\/\/)?[a-z]:[\\/]/i.test(text.trim()))
+    return { problem: 'must have three slashes before a drive letter, as in file:///C:/vltava-store' }
   if (scheme === 'file') {
     if (/[?#]|%(?![\da-f]{2})/i.test(rest)) return { problem: 'must write ?, # and % as %3F, %23 and %25' }
     if (rest.startsWith('/')) return { scheme, url }
@@ -55,6 +57,7 @@ export function parseStoreUrl(text: string): StoreLocation {
 
 /** Whether the system may erase the store, by age or at a reboot, while it keeps the data directory. */
 export function isTemporaryStore(url: string, dataPath: string): boolean {
-  const temporary = /^(\/private)?\/(tmp|var\/tmp|dev\/shm|run(?!\/media\/))(\/|$)/
+  const temporary =
+    /^(\/private)?\/(tmp|var\/(tmp|folders)|dev\/shm|run(?!\/media\/))(\/|$)|AppData[\\/]Local[\\/]Temp([\\/]|$)/
   return url.startsWith('file://') && temporary.test(url.slice('file://'.length)) && !temporary.test(dataPath)
 }

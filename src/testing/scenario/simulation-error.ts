@@ -58,13 +58,18 @@ function formatReproductionCall(options: SimulateOptions): string {
   return `simulate({ ${texts.join(', ')} }, scenario)`
 }
 
-/** This package's directory (src or dist) as it appears in stack traces. */
-const PACKAGE_DIRECTORY = decodeURIComponent(new URL('../..', import.meta.url).pathname)
+/** This package's directory (src or dist) as it appears in stack traces: in a URL, or as a path such as C:/app/. */
+const PACKAGE_URL_PATH = new URL('../..', import.meta.url).pathname
+const PACKAGE_DIRECTORY = decodeURIComponent(PACKAGE_URL_PATH).replace(/^\/(?=[A-Za-z]:)/, '')
+
+function isInPackage(frame: string): boolean {
+  return frame.includes(PACKAGE_URL_PATH) || frame.replaceAll('\\', '/').includes(PACKAGE_DIRECTORY)
+}
 
 /** The first stack frame outside this package and Node, as `file:line:column`; null if there is none. */
 export function userCodeLocation(error: Error): string | null {
   for (const line of (error.stack ?? '').split('\n')) {
-    if (!/^\s+at /.test(line) || line.includes(PACKAGE_DIRECTORY) || /\bnode:/.test(line)) continue
+    if (!/^\s+at /.test(line) || isInPackage(line) || /\bnode:/.test(line)) continue
     const location = /\(?((?:file:\/\/)?[^\s()]+:\d+:\d+)\)?$/.exec(line)?.[1]
     if (location !== undefined) return location
   }

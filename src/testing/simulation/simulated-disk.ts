@@ -3,8 +3,10 @@ import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import {
   type FileOperation,
+  type FileRules,
   type InjectedFault,
   MemoryFileSystem,
+  type MemoryFileSystemOptions,
   posixError,
   randomPowerLoss,
 } from '../../storage/files/memory-file-system.ts'
@@ -42,6 +44,7 @@ export type DiskFaultName = 'short-write' | 'failed-sync' | 'disk-full'
 export interface SimulatedDiskOptions {
   readonly random: Random
   readonly speed: DiskSpeed
+  readonly rules?: FileRules | undefined
   readonly onEvent: (text: string) => void
   readonly onFault: (name: DiskFaultName) => void
 }
@@ -61,13 +64,17 @@ export class SimulatedDisk {
   /** Added to the time of each operation. Unlike `faults`, it outlasts the end of all faults. */
   extraDelayMs: (kind: FileOperation['kind']) => number = () => 0
   readonly #options: SimulatedDiskOptions
-  readonly #fileSystemOptions = { onOperation: (operation: FileOperation) => this.#onOperation(operation) }
+  readonly #fileSystemOptions: MemoryFileSystemOptions
   #fileSystem: MemoryFileSystem
   /** The clock of the node process that uses this disk; null before the first start. */
   #clock: Clock | null = null
 
   constructor(options: SimulatedDiskOptions) {
     this.#options = options
+    this.#fileSystemOptions = {
+      rules: options.rules,
+      onOperation: (operation) => this.#onOperation(operation),
+    }
     this.#fileSystem = new MemoryFileSystem(this.#fileSystemOptions)
   }
 
