@@ -24,7 +24,16 @@ async function contentOf(handle: FileHandle): Promise<string> {
   return new TextDecoder().decode(content)
 }
 
-export function fileSystemContract(name: string, create: () => Promise<FileSystemUnderTest>): void {
+export interface FileSystemTraits {
+  readonly isWindows?: boolean
+  readonly isReal?: boolean
+}
+
+export function fileSystemContract(
+  name: string,
+  create: () => Promise<FileSystemUnderTest>,
+  { isWindows = false, isReal = false }: FileSystemTraits = {},
+): void {
   describe(`file system: ${name}`, () => {
     let fileSystem: FileSystem
     let directory: string
@@ -152,23 +161,27 @@ export function fileSystemContract(name: string, create: () => Promise<FileSyste
         expect(await failure(handle.close())).toBe('EBADF')
       })
 
-      it('positions beyond 2^32 -> what was written is there, or EFBIG and nothing changed', async () => {
-        const position = 2 ** 32 + 5
-        const outcome = await failure(handle.write([bytes('far')], position))
-        if (outcome === 'EFBIG') {
-          expect(await handle.size()).toBe(0)
-          return
-        }
-        expect(outcome).toBe('no error')
-        expect(await handle.size()).toBe(position + 3)
-        const target = new Uint8Array(8)
-        expect(await handle.read(target, position - 2)).toBe(5)
-        expect([...target.subarray(0, 5)]).toEqual([0, 0, ...bytes('far')])
-        await handle.truncate(position + 1)
-        expect(await handle.read(target, position)).toBe(1)
-        expect(await handle.read(target, 5)).toBe(8)
-        expect([...target]).toEqual(new Array(8).fill(0))
-      })
+      // NTFS would write the whole gap.
+      it.skipIf(isWindows && isReal)(
+        'positions beyond 2^32 -> what was written is there, or EFBIG and nothing changed',
+        async () => {
+          const position = 2 ** 32 + 5
+          const outcome = await failure(handle.write([bytes('far')], position))
+          if (outcome === 'EFBIG') {
+            expect(await handle.size()).toBe(0)
+            return
+          }
+          expect(outcome).toBe('no error')
+          expect(await handle.size()).toBe(position + 3)
+          const target = new Uint8Array(8)
+          expect(await handle.read(target, position - 2)).toBe(5)
+          expect([...target.subarray(0, 5)]).toEqual([0, 0, ...bytes('far')])
+          await handle.truncate(position + 1)
+          expect(await handle.read(target, position)).toBe(1)
+          expect(await handle.read(target, 5)).toBe(8)
+          expect([...target]).toEqual(new Array(8).fill(0))
+        },
+      )
 
       it('truncate to more, then write in the gap -> only what was written differs from zero', async () => {
         await handle.truncate(2_000)
@@ -218,10 +231,10 @@ export function fileSystemContract(name: string, create: () => Promise<FileSyste
       it('list -> sorted, with what is a directory', async () => {
         await put('b', '')
         await put('a', '')
-        await put('B', '')
+        await put('D', '')
         await fileSystem.makeDirectory(at('c'))
         expect(await fileSystem.list(directory)).toEqual([
-          { name: 'B', isDirectory: false },
+          { name: 'D', isDirectory: false },
           { name: 'a', isDirectory: false },
           { name: 'b', isDirectory: false },
           { name: 'c', isDirectory: true },
@@ -282,6 +295,7 @@ export function fileSystemContract(name: string, create: () => Promise<FileSyste
         await put('b', 'old')
         const old = await fileSystem.open(at('b'), 'read')
         const renamed = await fileSystem.open(at('a'), 'read-write')
+        await fileSystem.rename(at('b'), at('c'))
         await fileSystem.rename(at('a'), at('b'))
         expect(await contentOf(old)).toBe('old')
         await renamed.write([bytes('NEW')], 0)
@@ -290,14 +304,40 @@ export function fileSystemContract(name: string, create: () => Promise<FileSyste
         await renamed.close()
       })
 
-      it('rename while the new name is opened again and again -> the old or the new file, never none', async () => {
+      it('rename over an open file -> refused on Windows; its handle keeps the old content', async () => {
+        await put('a', 'new')
         await put('b', 'old')
-        for (let i = 0; i < 20; i++) {
-          await put('a', 'new')
-          const [content] = await Promise.all([get('b'), fileSystem.rename(at('a'), at('b'))])
-          expect(['old', 'new']).toContain(content)
-        }
+        const old = await fileSystem.open(at('b'), 'read')
+        expect(await failure(fileSystem.rename(at('a'), at('b')))).toBe(isWindows ? 'EPERM' : 'no error')
+        expect([await contentOf(old), await get('b')]).toEqual(['old', isWindows ? 'old' : 'new'])
+        await old.close()
       })
+
+      it('rename of a directory over an empty one -> refused on Windows', async () => {
+        await fileSystem.makeDirectory(at('d'))
+        await fileSystem.makeDirectory(at('e'))
+        expect(await failure(fileSystem.rename(at('d'), at('e')))).toBe(isWindows ? 'EPERM' : 'no error')
+      })
+
+      it('sync of a file opened for read -> refused on Windows', async () => {
+        await put('a', 'text')
+        const handle = await fileSystem.open(at('a'), 'read')
+        expect(await failure(handle.sync())).toBe(isWindows ? 'EPERM' : 'no error')
+        await handle.close()
+      })
+
+      // Only the real file system waits for the reader.
+      it.skipIf(isWindows && !isReal)(
+        'rename while the new name is opened again and again -> the old or the new file, never none',
+        async () => {
+          await put('b', 'old')
+          for (let i = 0; i < 20; i++) {
+            await put('a', 'new')
+            const [content] = await Promise.all([get('b'), fileSystem.rename(at('a'), at('b'))])
+            expect(['old', 'new']).toContain(content)
+          }
+        },
+      )
 
       it('rename of a directory over one with files -> refused, both as they were', async () => {
         await fileSystem.makeDirectory(at('d'))
@@ -324,22 +364,27 @@ export function fileSystemContract(name: string, create: () => Promise<FileSyste
         await put('a', 'text')
         const handle = await fileSystem.open(at('a'), 'read')
         await fileSystem.remove(at('a'))
-        expect(await names()).toEqual([])
+        // On Windows, the version of Node decides whether the name stays until the file is closed.
+        if (!isWindows) expect(await names()).toEqual([])
         expect(await contentOf(handle)).toBe('text')
         await handle.close()
+        expect(await names()).toEqual([])
         expect(await failure(fileSystem.remove(at('a')))).toBe('ENOENT')
       })
 
-      it('remove of a file that is open for writing, its name taken again -> two files', async () => {
-        await put('a', 'old')
-        const old = await fileSystem.open(at('a'), 'read-write')
-        await fileSystem.remove(at('a'))
-        await put('a', 'new')
-        await old.write([bytes('OLD')], 0)
-        expect(await contentOf(old)).toBe('OLD')
-        expect(await get('a')).toBe('new')
-        await old.close()
-      })
+      it.skipIf(isWindows)(
+        'remove of a file that is open for writing, its name taken again -> two files',
+        async () => {
+          await put('a', 'old')
+          const old = await fileSystem.open(at('a'), 'read-write')
+          await fileSystem.remove(at('a'))
+          await put('a', 'new')
+          await old.write([bytes('OLD')], 0)
+          expect(await contentOf(old)).toBe('OLD')
+          expect(await get('a')).toBe('new')
+          await old.close()
+        },
+      )
 
       it('makeDirectory -> also those above; again -> nothing', async () => {
         await fileSystem.makeDirectory(at('d/e/f'))
@@ -378,7 +423,7 @@ export function fileSystemContract(name: string, create: () => Promise<FileSyste
         await put('a', '')
         await fileSystem.syncDirectory(directory)
         expect(await names()).toEqual(['a'])
-        expect(await failure(fileSystem.syncDirectory(at('none')))).toBe('ENOENT')
+        if (!(isWindows && isReal)) expect(await failure(fileSystem.syncDirectory(at('none')))).toBe('ENOENT')
       })
     })
   })

@@ -16,11 +16,25 @@ fileSystemContract('memory', async () => {
   return { fileSystem, directory: '/data' }
 })
 
-fileSystemContract('node', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'vltava-files-'))
-  onTestFinished(() => rm(directory, { recursive: true, force: true }))
-  return { fileSystem: new NodeFileSystem(), directory }
-})
+fileSystemContract(
+  'node',
+  async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'vltava-files-'))
+    onTestFinished(() => rm(directory, { recursive: true, force: true }))
+    return { fileSystem: new NodeFileSystem(), directory }
+  },
+  { isReal: true, isWindows: process.platform === 'win32' },
+)
+
+fileSystemContract(
+  "memory, with Windows's rules",
+  async () => {
+    const fileSystem = new MemoryFileSystem({ rules: 'windows' })
+    await fileSystem.makeDirectory('/data')
+    return { fileSystem, directory: '/data' }
+  },
+  { isWindows: true },
+)
 
 fileSystemContract('memory, guarded', async () => {
   const guard = { failure: new StorageFailure(), limiter: new FlushLimiter(1) }

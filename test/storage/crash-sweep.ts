@@ -2,8 +2,9 @@
 // power loss that loses all that was not synced, and after ones that lose parts of it by chance.
 import { deferred } from '../../src/base/async/deferred.ts'
 import { seededRandom } from '../../src/base/random.ts'
-import { MemoryFileSystem, randomPowerLoss } from '../../src/storage/files/memory-file-system.ts'
+import { type MemoryFileSystem, randomPowerLoss } from '../../src/storage/files/memory-file-system.ts'
 import { settled } from './append/gated-disk.ts'
+import { memoryDisk } from './memory-disk.ts'
 
 export interface CrashSweep<State> {
   /** Makes the disk that every run begins with. */
@@ -19,7 +20,7 @@ export interface CrashSweep<State> {
 
 /** @returns how many operations the whole run has. */
 export async function sweepCrashes<State>(sweep: CrashSweep<State>): Promise<number> {
-  const prepared = new MemoryFileSystem()
+  const prepared = memoryDisk()
   await sweep.prepare?.(prepared)
   for (let crashAt = 1; ; crashAt++) {
     const crashed = deferred<'crashed'>()

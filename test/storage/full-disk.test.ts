@@ -4,7 +4,7 @@ import { partitionKey } from '../../src/model/ids.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../src/storage/append/log-settings.ts'
 import {
   type FileOperation,
-  MemoryFileSystem,
+  type MemoryFileSystem,
   posixError,
 } from '../../src/storage/files/memory-file-system.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectory } from '../../src/storage/log-directory.ts'
@@ -24,6 +24,7 @@ import {
   PATH,
 } from './directory-fixtures.ts'
 import { batchOf, joined, openTestLog, stamped, textsOf } from './fixtures.ts'
+import { memoryDisk } from './memory-disk.ts'
 
 const SMALL = {
   create: true,
@@ -114,7 +115,7 @@ async function refusedSecondAndThird(): Promise<{
   readonly log: PartitionLog
 }> {
   let isFull = false
-  const disk = new MemoryFileSystem({
+  const disk = memoryDisk({
     onOperation: ({ kind, path }) =>
       isFull && kind === 'write' && path.endsWith('.log') ? posixError('ENOSPC', path) : undefined,
   })
@@ -138,7 +139,7 @@ describe('full disk', () => {
         let isArmed = false
         let hasRoomAgain = false
         let isCutting = false
-        const disk = new MemoryFileSystem({
+        const disk = memoryDisk({
           onOperation({ kind, path }) {
             // A truncation goes on with the descriptor of the segment that it has just closed.
             const isFree =
@@ -231,7 +232,7 @@ describe('full disk', () => {
   })
 
   it('STO-16: a disk that fills up -> DISK_FULL some way before its end, reads and the metadata log go on', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     disk.capacityBytes = 200_000
     const clock = new ManualClock()
     const log = new RecordingLog()
@@ -272,7 +273,7 @@ describe('full disk', () => {
   })
 
   it('STO-16: not one sector is free -> the deletion of a topic frees some, without writing anything first', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory, failures } = await openDirectory(disk)
     const doomed = { topicId: OTHER_TOPIC_ID, partition: 0 }
     for (const partition of [P0, doomed]) {
@@ -303,7 +304,7 @@ describe('full disk', () => {
   })
 
   it('STO-16: a hard limit in the middle of a write -> cut back durably, DISK_FULL, the next one at the same offset', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const clock = new ManualClock()
     const settings = { ...LOG_DIRECTORY_SETTINGS_DEFAULT.disk, maxPercent: 100, warnPercent: 100 }
     const { directory, failures } = await openDirectory(disk, {
@@ -376,7 +377,7 @@ describe('full disk', () => {
   })
 
   it('STO-17: the directory of a log is removed while it is open -> the directory has failed; the next start knows it is lost', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk({ rules: 'posix' })
     const { directory, failures } = await openDirectory(disk)
     const log = await directory.openPartition(P0, SMALL)
     await append(log, 'a')

@@ -2,9 +2,10 @@
 // what this one wrote (STO-44). A new version gets samples of its own beside these.
 import { describe, expect, it } from 'vitest'
 import { LOG_SETTINGS_DEFAULT } from '../../src/storage/append/log-settings.ts'
-import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { openDirectory, P0, PATH } from './directory-fixtures.ts'
 import { batchOf, readAll, writeFile } from './fixtures.ts'
+import { memoryDisk } from './memory-disk.ts'
 
 const LOG = `${PATH}/topics/AAAAAAAAAAAAAAAAAAAAAA/0`
 const SETTINGS = { ...LOG_SETTINGS_DEFAULT, segmentBytes: 160, indexIntervalBytes: 0 }
@@ -38,7 +39,7 @@ const ADDED: Readonly<Record<string, string>> = {
 }
 
 async function written(): Promise<MemoryFileSystem> {
-  const disk = new MemoryFileSystem()
+  const disk = memoryDisk()
   const { directory } = await openDirectory(disk)
   await directory.adoptClusterId('CCCCCCCCCCCCCCCCCCCCCC')
   await directory.setBrokerEpoch(17)
@@ -73,7 +74,7 @@ describe('files of version 1', () => {
 
   it('STO-44: the samples -> read as what they were, with and without their indexes', async () => {
     for (const withIndexes of [true, false]) {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       await disk.makeDirectory(LOG)
       for (const [path, content] of Object.entries(GOLDEN)) {
         const isHex = /\.(log|index|timeindex)$/.test(path)

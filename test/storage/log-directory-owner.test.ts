@@ -6,17 +6,17 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
 import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { AtomicFile } from '../../src/storage/files/atomic-file.ts'
-import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { NodeFileSystem } from '../../src/storage/files/node-file-system.ts'
 import { MemoryMachine, MemoryProcess } from '../../src/testing/process/memory-process.ts'
 import { sweepCrashes } from './crash-sweep.ts'
 import { fill, names, openDirectory as open, PATH } from './directory-fixtures.ts'
 import { cpu, readFile, writeFile } from './fixtures.ts'
+import { memoryDisk } from './memory-disk.ts'
 
 describe('log directory: lock', () => {
   it('STO-22: a second process -> refused, with the pid and the path', async () => {
     const machine = new MemoryMachine()
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const first = new MemoryProcess({ machine })
     const { directory } = await open(disk, { process: first })
     const second = new MemoryProcess({ machine })
@@ -30,7 +30,7 @@ describe('log directory: lock', () => {
 
   it('STO-22: kill -9, a reboot, or a pid that was given to another process -> the lock does not block', async () => {
     const machine = new MemoryMachine()
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const killed = new MemoryProcess({ machine })
     await open(disk, { process: killed })
     killed.kill()
@@ -45,7 +45,7 @@ describe('log directory: lock', () => {
   it('STO-22: several starters at once, with and without a stale lock -> exactly one gets it', async () => {
     for (const isStale of [false, true]) {
       const machine = new MemoryMachine()
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const first = new MemoryProcess({ machine })
       const { directory } = await open(disk, { process: first })
       if (isStale) first.kill()
@@ -66,7 +66,8 @@ describe('log directory: lock', () => {
     for (let seed = 1; seed <= 150; seed++) {
       const random = seededRandom(seed)
       const machine = new MemoryMachine()
-      const stale = new MemoryFileSystem()
+      // On Windows a takeover waits for those who read the lock, which only the real file system does.
+      const stale = memoryDisk({ rules: 'posix' })
       const dead = new MemoryProcess({ machine })
       await open(stale, { process: dead })
       dead.kill()
@@ -117,7 +118,7 @@ describe('log directory: lock', () => {
 
   it('a copy of a directory in use -> said to be a copy, without the process that uses the original', async () => {
     const machine = new MemoryMachine()
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const first = new MemoryProcess({ machine })
     await open(disk, { process: first })
     disk.plant('/copy/lock', await readFile(disk, `${PATH}/lock`))
@@ -150,7 +151,7 @@ describe('log directory: lock', () => {
   })
 
   it('a damaged lock file -> refused with what to do', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await disk.makeDirectory(PATH)
     await writeFile(disk, `${PATH}/lock`, cpu.encodeUtf8('{"pid":'))
     await expect(open(disk)).rejects.toThrow(
@@ -161,7 +162,7 @@ describe('log directory: lock', () => {
 
 describe('log directory: whose it is', () => {
   it('STO-23: another node id -> refused with both ids, nothing changed', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await (await open(disk, { nodeId: 3 })).directory.close({ cleanBrokerEpoch: 7 })
     const before = await readFile(disk, `${PATH}/meta.json`)
     await expect(open(disk, { nodeId: 4 })).rejects.toMatchObject({
@@ -174,7 +175,7 @@ describe('log directory: whose it is', () => {
   })
 
   it('STO-23: a newer format version -> refused with both versions, nothing rewritten', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await disk.makeDirectory(PATH)
     const path = `${PATH}/meta.json`
     const later = new AtomicFile({ fileSystem: disk, cpu, path, format: 'data-directory', version: 9 })
@@ -188,7 +189,7 @@ describe('log directory: whose it is', () => {
   })
 
   it('the metadata become newer -> version 2, which 0.1.0 refuses; newer than this release reads -> refused with both', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const path = `${PATH}/meta.json`
     const { directory } = await open(disk)
     const asFirstRelease = new AtomicFile({
@@ -214,7 +215,7 @@ describe('log directory: whose it is', () => {
   })
 
   it('STO-23: another cluster id -> refused with both; none yet -> adopted for good', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     expect(directory.clusterId).toBeNull()
     directory.expectClusterId('any')
@@ -233,7 +234,7 @@ describe('log directory: whose it is', () => {
   })
 
   it('the cluster id adopted by two roles at the same moment -> written once, no failure', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     await Promise.all([1, 2, 3].map(() => directory.adoptClusterId('cluster-a')))
     expect(directory.clusterId).toBe('cluster-a')
@@ -244,7 +245,7 @@ describe('log directory: whose it is', () => {
   it.each(['', '{"crc32c":"00000000","format"', 'garbage'])(
     'STO-15: meta.json is %j -> refused, not made anew',
     async (content) => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       await (await open(disk)).directory.close({ cleanBrokerEpoch: null })
       await writeFile(disk, `${PATH}/meta.json`, cpu.encodeUtf8(content))
       await expect(open(disk)).rejects.toMatchObject({ code: 'STORAGE_ERROR', retriable: false })
@@ -253,7 +254,7 @@ describe('log directory: whose it is', () => {
   )
 
   it('STO-15: meta.json is missing although there are logs -> refused', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     await fill(directory, ['a'])
     await directory.close({ cleanBrokerEpoch: null })
@@ -263,14 +264,14 @@ describe('log directory: whose it is', () => {
   })
 
   it('two new directories -> different ids', async () => {
-    const first = await open(new MemoryFileSystem(), { random: seededRandom(1) })
-    const second = await open(new MemoryFileSystem(), { random: seededRandom(2) })
+    const first = await open(memoryDisk(), { random: seededRandom(1) })
+    const second = await open(memoryDisk(), { random: seededRandom(2) })
     expect(first.directory.directoryId).toMatch(/^[A-Za-z0-9_-]{22}$/)
     expect(first.directory.directoryId).not.toBe(second.directory.directoryId)
   })
 
   it('the broker epoch -> durable', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     expect(directory.lastBrokerEpoch).toBeNull()
     await directory.setBrokerEpoch(12)

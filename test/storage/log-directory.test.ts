@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { partitionKey } from '../../src/model/ids.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../src/storage/append/log-settings.ts'
-import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { NodeFileSystem } from '../../src/storage/files/node-file-system.ts'
 import type { LogDirectory } from '../../src/storage/log-directory.ts'
 import { CorruptLogError } from '../../src/storage/segment/batch-scan.ts'
@@ -26,10 +26,11 @@ import {
   PATH,
 } from './directory-fixtures.ts'
 import { batchOf, cpu, TOPIC_ID, textsOf, writeFile } from './fixtures.ts'
+import { memoryDisk } from './memory-disk.ts'
 
 describe('log directory: clean stop', () => {
   it('STO-20: a clean stop -> the next start knows its broker epoch and rescans nothing', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     await fill(directory, ['a', 'b'])
     await directory.close({ cleanBrokerEpoch: 42 })
@@ -50,7 +51,7 @@ describe('log directory: clean stop', () => {
   })
 
   it('STO-20: no clean stop -> null; the mark is good for one start only', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await (await open(disk)).directory.close({ cleanBrokerEpoch: null })
     const { directory } = await open(disk)
     expect(directory.cleanShutdownBrokerEpoch).toBeNull()
@@ -61,7 +62,7 @@ describe('log directory: clean stop', () => {
   })
 
   it('STO-20: the mark is removed durably before anything is written to a log', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     await fill(directory, ['a'])
     await directory.close({ cleanBrokerEpoch: 42 })
@@ -215,7 +216,7 @@ describe('log directory: checkpoints', () => {
   })
 
   it('high watermarks -> kept for all partitions, also those not named again', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     await fill(directory, ['a', 'b'])
     await fill(directory, ['a'], P1)
@@ -235,7 +236,7 @@ describe('log directory: checkpoints', () => {
     'STO-15: %s damaged -> rebuilt from the logs',
     async (name) => {
       for (const content of ['', '{', 'x'.repeat(500)]) {
-        const disk = new MemoryFileSystem()
+        const disk = memoryDisk()
         const { directory } = await open(disk)
         await fill(directory, ['a'])
         await directory.close({ cleanBrokerEpoch: 1 })
@@ -259,7 +260,7 @@ describe('log directory: checkpoints', () => {
 
 describe('log directory: partitions', () => {
   it('created, found again, opened again', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     await fill(directory, ['a'])
     await fill(directory, ['b'], { topicId: OTHER_TOPIC_ID, partition: 12 })
@@ -302,7 +303,7 @@ describe('log directory: partitions', () => {
   })
 
   it('one that does not exist -> UNKNOWN_TOPIC_OR_PARTITION, nothing made', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     await expect(directory.openPartition(P0, EXISTING)).rejects.toMatchObject({
       code: 'UNKNOWN_TOPIC_OR_PARTITION',
@@ -312,7 +313,7 @@ describe('log directory: partitions', () => {
   })
 
   it('one whose files are gone although it had records -> the message says so', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     await fill(directory, ['a', 'b'])
     await directory.close({ cleanBrokerEpoch: 1 })
@@ -326,7 +327,7 @@ describe('log directory: partitions', () => {
   it.each(['deletePartition', 'closePartition'] as const)(
     'a checkpoint while %s is under way -> the directory goes on',
     async (end) => {
-      const { directory } = await open(new MemoryFileSystem())
+      const { directory } = await open(memoryDisk())
       await directory.openPartition(P0, CREATE)
       await Promise.all([directory[end](P0), directory.checkpoint(new Map())])
       const log = await directory.openPartition(P1, CREATE)
@@ -336,7 +337,7 @@ describe('log directory: partitions', () => {
   )
 
   it('deleted -> gone for good, also its checkpoints; made again -> empty', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     await fill(directory, ['a', 'b'])
     await fill(directory, ['c'], P1)
@@ -365,7 +366,7 @@ describe('log directory: partitions', () => {
     }
 
     it('a partition is deleted -> its files stay so long under another name, then they go', async () => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const clock = new ManualClock()
       await deleted(disk, clock)
       clock.advance(59_999)
@@ -379,7 +380,7 @@ describe('log directory: partitions', () => {
     })
 
     it('a start in between -> it removes them when their time is over', async () => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const clock = new ManualClock()
       await deleted(disk, clock)
       clock.advance(20_000)
@@ -395,7 +396,7 @@ describe('log directory: partitions', () => {
     })
 
     it('the partition comes back meanwhile -> a log of its own, which stays', async () => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const clock = new ManualClock()
       const directory = await deleted(disk, clock)
       const log = await directory.openPartition(P0, DELAYED)
@@ -408,7 +409,7 @@ describe('log directory: partitions', () => {
     })
 
     it('STO-16: the disk becomes full, or is -> nothing waits', async () => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const clock = new ManualClock()
       const directory = await deleted(disk, clock)
       await directory.openPartition(P1, DELAYED)
@@ -456,7 +457,7 @@ describe('log directory: partitions', () => {
   })
 
   it('creations and deletions of one topic at once -> do not get in each other’s way', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     const partitions = Array.from({ length: 8 }, (_, partition) => ({ topicId: TOPIC_ID, partition }))
     for (let round = 0; round < 5; round++) {
@@ -469,7 +470,7 @@ describe('log directory: partitions', () => {
   })
 
   it('closed by itself -> can be opened again', async () => {
-    const { directory } = await open(new MemoryFileSystem())
+    const { directory } = await open(memoryDisk())
     await fill(directory, ['a'])
     await directory.closePartition(P0)
     const log = await directory.openPartition(P0, EXISTING)
@@ -477,7 +478,7 @@ describe('log directory: partitions', () => {
   })
 
   it('STO-24: unknown directories and files -> left alone and logged', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     await fill(directory, ['a'])
     await directory.close({ cleanBrokerEpoch: 1 })
@@ -495,7 +496,7 @@ describe('log directory: partitions', () => {
   })
 
   it('STO-24: the metadata log -> apart from topics, with its own recovery point; damaged, it is not opened', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await open(disk)
     const log = await directory.openMetadataLog({ settings: LOG_SETTINGS_DEFAULT })
     await log.appendAsLeader(batchOf({ text: 'entry' }), 3).written

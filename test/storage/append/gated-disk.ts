@@ -1,11 +1,12 @@
 // An in-memory disk whose operations a test holds back, lets go and makes fail, one by one.
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
-import {
-  type FileOperation,
-  type FileOperationKind,
-  type InjectedFault,
+import type {
+  FileOperation,
+  FileOperationKind,
+  InjectedFault,
   MemoryFileSystem,
 } from '../../../src/storage/files/memory-file-system.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 export interface OperationPattern {
   readonly kind: FileOperationKind
@@ -28,7 +29,7 @@ export class GatedDisk {
   #faults: { readonly pattern: OperationPattern; readonly fault: InjectedFault; left: number }[] = []
 
   constructor() {
-    this.disk = new MemoryFileSystem({ onOperation: (operation) => this.#onOperation(operation) })
+    this.disk = memoryDisk({ onOperation: (operation) => this.#onOperation(operation) })
   }
 
   /** From now on operations like this wait for `release`. */

@@ -6,10 +6,11 @@ import {
   LogDerivedStateManager,
 } from '../../../src/storage/append/log-derived-state.ts'
 import { AtomicFile } from '../../../src/storage/files/atomic-file.ts'
-import { MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
+import { posixError } from '../../../src/storage/files/memory-file-system.ts'
 import type { LogSegments } from '../../../src/storage/segment/log-segment.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { batchOf, cpu } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 describe('the snapshots of derived state', () => {
   it.each(['encoding', 'writing'])(
@@ -30,7 +31,7 @@ describe('the snapshots of derived state', () => {
         restore: () => true,
         clear() {},
       }
-      const fileSystem = new MemoryFileSystem({
+      const fileSystem = memoryDisk({
         onOperation: ({ path }) => (failing === 'writing' ? posixError('ENOSPC', path) : undefined),
       })
       const file = new AtomicFile({ fileSystem, cpu, path: '/snapshot', format: 'snapshot', version: 1 })

@@ -4,7 +4,7 @@ import { ProducerBudget } from '../../../src/log/producer-budget.ts'
 import { decodeProducers } from '../../../src/storage/append/producer-snapshot.ts'
 import {
   type FileOperation,
-  MemoryFileSystem,
+  type MemoryFileSystem,
   posixError,
 } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
@@ -22,6 +22,7 @@ import {
   textsOf,
   writeFile,
 } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import { GatedDisk, settled } from './gated-disk.ts'
 
 const SNAPSHOT = `${LOG_PATH}/producer-state`
@@ -57,7 +58,7 @@ async function fiveBatches(disk: MemoryFileSystem, options: TestLogOptions = {})
 
 /** A follower that has never seen the client. */
 async function copyOf(leader: PartitionLog): Promise<PartitionLog> {
-  const follower = await open(new MemoryFileSystem())
+  const follower = await open(memoryDisk())
   await follower.truncateFullyAndStartAt(leader.logStartOffset)
   while (follower.logEndOffset < leader.logEndOffset) {
     await follower.appendAsFollower(joined(await batchAt(leader, follower.logEndOffset))).written
@@ -71,7 +72,7 @@ async function batchAt(log: PartitionLog, offset: number): Promise<Uint8Array[]>
 
 describe('the producers of a log', () => {
   it('TXN-03: a follower becomes leader -> it knows the retry, with the offset and epoch of the original', async () => {
-    const promoted = await copyOf(await fiveBatches(new MemoryFileSystem()))
+    const promoted = await copyOf(await fiveBatches(memoryDisk()))
     await promoted.beginEpoch(2)
     expect(await send(promoted, 3, { leaderEpoch: 2 })).toBe('duplicate of 3 in 1')
     expect(await send(promoted, 5, { leaderEpoch: 2 })).toBe('new at 5')
@@ -84,7 +85,7 @@ describe('the producers of a log', () => {
   ])(
     'TXN-03, STO-35: power loss, and the snapshot is %s -> retries before and behind it are known',
     async (_name, spoil) => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       await (await fiveBatches(disk)).close()
       await send(await open(disk), 5)
       const after = disk.afterPowerLoss()
@@ -105,7 +106,7 @@ describe('the producers of a log', () => {
   ])(
     'STO-35: an old snapshot, and the log %s -> lost batches are no duplicates',
     async (_name, cutAt, others) => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       await (await fiveBatches(disk)).close()
       const snapshot = await readFile(disk, SNAPSHOT)
       const log = await open(disk)
@@ -119,7 +120,7 @@ describe('the producers of a log', () => {
   )
 
   it('a segment is rolled -> a snapshot at its end, and a startup replays only the batches after it', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await open(disk)
     for (let sequence = 0; sequence < 5; sequence++) {
       await send(log, sequence)
@@ -166,14 +167,14 @@ describe('the producers of a log', () => {
   })
 
   it('a truncation below the only snapshot -> batches that retention has deleted stay known, which no replay could achieve', async () => {
-    const log = await fiveBatches(new MemoryFileSystem())
+    const log = await fiveBatches(memoryDisk())
     await log.deleteRecordsBefore(2)
     await log.truncateTo(3)
     expect([await send(log, 1), await send(log, 3)]).toEqual(['duplicate of 1 in 1', 'new at 3'])
   })
 
   it('TXN-03: a truncated batch is sent again -> it is appended; the one before it is not', async () => {
-    const log = await fiveBatches(new MemoryFileSystem())
+    const log = await fiveBatches(memoryDisk())
     await log.truncateTo(3)
     expect([await send(log, 2), await send(log, 3)]).toEqual(['duplicate of 2 in 1', 'new at 3'])
   })
@@ -190,7 +191,7 @@ describe('the producers of a log', () => {
   ])(
     'a follower %s at the end of its snapshot -> no retry counts as stored, also after a restart',
     async (_name, change) => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       await (await fiveBatches(disk)).close()
       await change(await open(disk))
       expect(await send(await open(disk.afterPowerLoss()), 4)).toBe('new at 5')
@@ -198,7 +199,7 @@ describe('the producers of a log', () => {
   )
 
   it('TXN-04: retention has deleted the batch -> its first offset, also after a restart; a new replica takes any sequence', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await (await fiveBatches(disk)).deleteRecordsBefore(5)
     const log = await open(disk.afterPowerLoss())
     expect(await send(log, 2)).toBe('duplicate of 2 in 1')
@@ -206,7 +207,7 @@ describe('the producers of a log', () => {
   })
 
   it('TXN-03: compaction has removed the records -> a replica that copies the log still knows the last five batches', async () => {
-    const log = await fiveBatches(new MemoryFileSystem())
+    const log = await fiveBatches(memoryDisk())
     for (let sequence = 0; sequence < 4; sequence++) await send(log, sequence, { producerId: 8 })
     const run = {
       highWatermark: 9,
@@ -224,7 +225,7 @@ describe('the producers of a log', () => {
   })
 
   it('a start cannot read a batch -> its repair brings it back, for good', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await fiveBatches(disk)
     const after = disk.afterKill()
     await after.remove(SNAPSHOT)
@@ -240,7 +241,7 @@ describe('the producers of a log', () => {
   it('a retry comes while the write of the original fails -> both fail, and the next retry is appended', async () => {
     const faults: Error[] = []
     const log = await fiveBatches(
-      new MemoryFileSystem({ onOperation: ({ kind }) => (kind === 'write' ? faults.pop() : undefined) }),
+      memoryDisk({ onOperation: ({ kind }) => (kind === 'write' ? faults.pop() : undefined) }),
     )
     faults.push(posixError('ENOSPC', LOG_PATH))
     const both = await Promise.allSettled([send(log, 5), send(log, 5)])
@@ -250,7 +251,7 @@ describe('the producers of a log', () => {
   })
 
   it('TXN-05: idle time adds up across a restart -> the producer expires', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const clock = new ManualClock()
     const before = await fiveBatches(disk, { clock })
     clock.advance(600)
@@ -264,7 +265,7 @@ describe('the producers of a log', () => {
   })
 
   it('SEC-43: a producer is evicted and its batch deleted -> its retry is refused, also after a restart', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await fiveBatches(disk, { producerBudget: new ProducerBudget(0) })
     for (let producerId = 8; producerId <= 28; producerId++) await send(log, 0, { producerId })
     await log.deleteRecordsBefore(26)
@@ -296,7 +297,7 @@ describe('the producers of a log', () => {
   })
 
   it('a long log -> it has a snapshot without a stop; without that file a start reads only the last 64 MiB', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await open(disk, { settings: {} })
     for (let producerId = 0; producerId < 11; producerId++) {
       await log.appendAsLeader(batchOf({ ...specOf(0, producerId), paddingBytes: 7 * 2 ** 20 }), 1).written

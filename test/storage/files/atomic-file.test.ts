@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { AtomicFile } from '../../../src/storage/files/atomic-file.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { cpu, readFile, writeFile } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 const PATH = '/data/file'
 
 async function files(version = 1, format = 'test') {
-  const disk = new MemoryFileSystem()
+  const disk = memoryDisk()
   await disk.makeDirectory('/data')
   return { disk, file: new AtomicFile({ fileSystem: disk, cpu, path: PATH, format, version }) }
 }

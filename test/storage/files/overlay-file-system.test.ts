@@ -2,8 +2,8 @@ import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import { readSmallFile, writeFully } from '../../../src/storage/files/file-io.ts'
 import { type FileSystem, fileErrorCodeOf } from '../../../src/storage/files/file-system.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { OverlayFileSystem } from '../../../src/storage/files/overlay-file-system.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 const PATHS = ['/d/a', '/d/b', '/d/c']
 
@@ -28,7 +28,7 @@ async function change(fileSystem: FileSystem, seed: number): Promise<unknown[]> 
 }
 
 async function filled(seed: number): Promise<FileSystem> {
-  const fileSystem = new MemoryFileSystem()
+  const fileSystem = memoryDisk()
   await fileSystem.makeDirectory('/d')
   await change(fileSystem, -seed)
   return fileSystem

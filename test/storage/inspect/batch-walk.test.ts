@@ -1,8 +1,9 @@
 import { expect, it } from 'vitest'
 import { concatBytes } from '../../../src/base/bytes.ts'
-import { MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
+import { posixError } from '../../../src/storage/files/memory-file-system.ts'
 import { walkBatches } from '../../../src/storage/inspect/batch-walk.ts'
 import { cpu, stamped } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 it('walkBatches: large batches, an offset gap, a bad checksum and garbage -> every byte is reported once', async () => {
   const batch = (offset: number, paddingBytes = 0): Uint8Array =>
@@ -12,7 +13,7 @@ it('walkBatches: large batches, an offset gap, a bad checksum and garbage -> eve
   const garbage = new Uint8Array(100).fill(7)
   const parts = [batch(0, 3 * 2 ** 20), batch(1, 2 * 2 ** 20), batch(9), flipped, garbage, batch(12), garbage]
   const bytes = concatBytes(parts)
-  const disk = new MemoryFileSystem()
+  const disk = memoryDisk()
   disk.plant('/segment', bytes)
   const handle = await disk.open('/segment', 'read')
   const found: unknown[] = []

@@ -1,13 +1,14 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/storage/append/log-settings.ts'
 import { type DirectoryEntry, joinPath } from '../../../src/storage/files/file-system.ts'
-import { type FileOperation, MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { FileOperation, MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { type VerifyReport, verifyDirectory } from '../../../src/storage/inspect/directory-verifier.ts'
 import type { LogDirectory } from '../../../src/storage/log-directory.ts'
 import { BAD_BATCHES, CODECS, sampleBatch } from '../../compression/samples.ts'
 import { type CountedFileSystem, countHandles } from '../counting-handles.ts'
 import { openDirectory, P0, P1, PATH } from '../directory-fixtures.ts'
 import { batchOf, cpu, readFile, segmentPath, stamped, TOPIC_ID, writeFile } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 const LOG = `${PATH}/topics/${TOPIC_ID}/0`
 const SETTINGS = { ...LOG_SETTINGS_DEFAULT, segmentBytes: 1_000, indexIntervalBytes: 150 }
@@ -19,7 +20,7 @@ let counted: CountedFileSystem
 
 beforeEach(async () => {
   operations = []
-  disk = new MemoryFileSystem({
+  disk = memoryDisk({
     onOperation: (operation) => {
       operations.push(operation)
       return undefined

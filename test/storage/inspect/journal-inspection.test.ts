@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { SECTOR_BYTES } from '../../../src/storage/files/file-system.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { verifyDirectory } from '../../../src/storage/inspect/directory-verifier.ts'
 import { dump } from '../../../src/storage/inspect/file-dump.ts'
 import { HEADER_POSITIONS, RING_POSITION } from '../../../src/storage/journal/journal-format.ts'
@@ -13,10 +13,11 @@ import {
   LARGE,
   openJournaled,
 } from '../journal/journal-fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 /** Rounds of one sector each: a, b, two fences, c, d. The last two are in no segment. */
 async function crashedDisk(): Promise<MemoryFileSystem> {
-  const disk = new MemoryFileSystem()
+  const disk = memoryDisk()
   const { open, directory } = await openJournaled(disk)
   const log = await open(P0)
   await appendEach(log, ['a', 'b'])
@@ -89,7 +90,7 @@ describe('log dump of a segment', () => {
   }
 
   it('a running node -> each acknowledged record of that log once, wherever it is', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open } = await openJournaled(disk)
     const [log, other] = [await open(P0), await open(P1)]
     await appendEach(log, ['a'])
@@ -106,7 +107,7 @@ describe('log dump of a segment', () => {
   })
 
   it('a checkpoint during the dump -> no record is missed', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open, directory } = await openJournaled(disk)
     const log = await open(P0)
     await appendEach(log, ['a'], LARGE)

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { readOnlyFileSystem } from '../../../src/storage/inspect/read-only-file-system.ts'
 import { readFile, writeFile } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 describe('a read-only file system', () => {
   it('whatever reads -> passed on', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await disk.makeDirectory('/a')
     await writeFile(disk, '/a/b', Uint8Array.of(1, 2))
     const fileSystem = readOnlyFileSystem(disk)
@@ -15,7 +15,7 @@ describe('a read-only file system', () => {
   })
 
   it('whatever writes -> EROFS, and nothing reaches the disk', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await disk.makeDirectory('/a')
     await writeFile(disk, '/a/b', Uint8Array.of(1))
     const fileSystem = readOnlyFileSystem(disk)

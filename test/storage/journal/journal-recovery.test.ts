@@ -1,12 +1,13 @@
 // What a start finds in the journal: torn rounds, corruption, fences and reused space.
 import { describe, expect, it } from 'vitest'
 import { SECTOR_BYTES } from '../../../src/storage/files/file-system.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { HEADER_POSITIONS, RING_POSITION } from '../../../src/storage/journal/journal-format.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { GatedDisk, settled } from '../append/gated-disk.ts'
 import { P0, P1 } from '../directory-fixtures.ts'
 import { batchOf, textsOf } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import {
   append,
   appendEach,
@@ -59,7 +60,7 @@ describe('replay', () => {
   })
 
   it('a whole round beyond a torn one -> not replayed by a later start either', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await appendEach(await (await openJournaled(disk, { log: { flushMessages: 100 } })).open(P0), [
       'torn',
       'whole',
@@ -72,7 +73,7 @@ describe('replay', () => {
   })
 
   it('reused space with entries from before a truncation -> never replayed', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open, directory } = await openJournaled(disk)
     const log = await open(P0)
     await appendEach(log, numbered('old', 60))
@@ -102,7 +103,7 @@ describe('replay', () => {
   })
 
   it('entries of segments that were rolled and deleted -> skipped', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await (await openJournaled(disk, { log: { segmentBytes: 150 } })).open(P0)
     await appendEach(log, numbered('r', 6))
     await log.deleteRecordsBefore(4)
@@ -110,14 +111,14 @@ describe('replay', () => {
   })
 
   it('entries of a sealed segment that is longer than the last one -> none is written into the last', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await (await openJournaled(disk, { log: { segmentBytes: 150 } })).open(P0)
     await appendEach(log, numbered('r', 3))
     expect(await recover(disk.afterPowerLoss())).toEqual({ texts: numbered('r', 3), health: 'intact' })
   })
 
   it('a segment that someone shortened below its entries -> that log is unelectable, the others are whole', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open, directory } = await openJournaled(disk)
     const logs = [await open(P0), await open(P1)]
     for (const log of logs) await appendEach(log, ['a'])
@@ -138,7 +139,7 @@ describe('fences', () => {
     ['truncateTo', (log: PartitionLog) => log.truncateTo(1), ['a']],
     ['truncateFullyAndStartAt', (log: PartitionLog) => log.truncateFullyAndStartAt(0), []],
   ])('%s, then a power loss -> truncated records do not come back', async (_, truncate, texts) => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await (await openJournaled(disk)).open(P0)
     await appendEach(log, ['a', 'b', 'c'])
     await truncate(log)
@@ -146,7 +147,7 @@ describe('fences', () => {
   })
 
   it('a recreated partition -> gets none of the entries of the deleted one', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open, directory } = await openJournaled(disk)
     await appendEach(await open(P0), ['old0', 'old1', 'old2'])
     await directory.deletePartition(P0)
@@ -155,7 +156,7 @@ describe('fences', () => {
   })
 
   it('unsynced entries, a truncation, then the sync of another log -> the flushed offset stays', async () => {
-    const { open, directory } = await openJournaled(new MemoryFileSystem(), { log: { flushMessages: 3 } })
+    const { open, directory } = await openJournaled(memoryDisk(), { log: { flushMessages: 3 } })
     const [log, other] = [await open(P0), await open(P1)]
     await appendEach(log, ['a', 'b'])
     await log.syncSegments()
@@ -171,7 +172,7 @@ describe('fences', () => {
 describe('corruption', () => {
   /** Rounds of one sector each: a, w, b, c, two fences of P0, y, z. */
   async function crashedDisk(): Promise<MemoryFileSystem> {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open } = await openJournaled(disk)
     const [truncated, other] = [await open(P0), await open(P1)]
     await appendEach(truncated, ['a'])
@@ -222,7 +223,7 @@ describe('corruption', () => {
     'the file %s -> unelectable after a crash, harmless after a clean stop; a new one is made',
     async (_, destroy) => {
       for (const isClean of [false, true]) {
-        const disk = new MemoryFileSystem()
+        const disk = memoryDisk()
         const { open, directory } = await openJournaled(disk)
         await appendEach(await open(P0), ['a'])
         if (isClean) await directory.close({ cleanBrokerEpoch: 1 })

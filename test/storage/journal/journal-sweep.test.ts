@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Random } from '../../../src/base/random.ts'
 import {
-  MemoryFileSystem,
+  type MemoryFileSystem,
   posixError,
   randomPowerLoss,
 } from '../../../src/storage/files/memory-file-system.ts'
@@ -13,6 +13,7 @@ import { settled } from '../append/gated-disk.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import { P0, P1 } from '../directory-fixtures.ts'
 import { batchOf, between, seededRandom, textsOf } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import { appendEach, JOURNAL_PATH, LARGE, numbered, openJournaled } from './journal-fixtures.ts'
 
 const PARTITIONS = [P0, P1]
@@ -150,7 +151,7 @@ describe('a directory with a journal', () => {
     'life %i, with a disk that is full from each operation on -> the same after a restart',
     async (seed) => {
       for (let fullFrom = 1, isEnded = false; !isEnded; fullFrom++) {
-        const disk = new MemoryFileSystem({
+        const disk = memoryDisk({
           onOperation: ({ kind, path, sequence }) =>
             sequence >= fullFrom && kind === 'write' && path !== JOURNAL_PATH
               ? posixError('ENOSPC', path)

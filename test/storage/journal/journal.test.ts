@@ -1,10 +1,11 @@
 // The journal of a running directory: what is shared, what waits for what, and what is bounded.
 import { describe, expect, it } from 'vitest'
 import { AtomicFile } from '../../../src/storage/files/atomic-file.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { eio, GatedDisk, settled } from '../append/gated-disk.ts'
 import { P0, P1, PATH } from '../directory-fixtures.ts'
 import { batchOf, cpu, stamped, TOPIC_ID, textsOf } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import {
   append,
   appendEach,
@@ -40,7 +41,7 @@ describe('appends through the journal', () => {
   })
 
   it('records that are only in memory -> read by offset and by time, with those in the file', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open, directory } = await openJournaled(disk)
     const log = await open(P0)
     await appendEach(log, ['a', 'b'])
@@ -54,7 +55,7 @@ describe('appends through the journal', () => {
   })
 
   it('a large batch -> written once, to its segment, after the bytes that were waiting', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open, directory } = await openJournaled(disk)
     const log = await open(P0)
     await appendEach(log, ['a'])
@@ -195,7 +196,7 @@ describe('appends through the journal', () => {
 
 describe('checkpoints and limits', () => {
   it('the interval passes -> segments are fsynced, recovery points advance, the journal is empty', async () => {
-    const { open, directory, clock } = await openJournaled(new MemoryFileSystem())
+    const { open, directory, clock } = await openJournaled(memoryDisk())
     const log = await open(P0)
     await appendEach(log, ['a', 'b'])
     clock.advance(60_000)
@@ -222,7 +223,7 @@ describe('checkpoints and limits', () => {
   })
 
   it('many times the size of the journal -> all through it, within its size and memory', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open, directory } = await openJournaled(disk)
     const log = await open(P0)
     for (const text of numbered('r', 300)) {
@@ -262,7 +263,7 @@ describe('a full disk', () => {
   }
 
   it('another process fills it -> the checkpoint uses the reserve, which returns with the space', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open, directory, clock, failures } = await openJournaled(disk)
     const log = await open(P0)
     await appendEach(log, numbered('r', 10), 400)
@@ -285,7 +286,7 @@ describe('a full disk', () => {
   })
 
   it('a crash, then a start -> replay uses the reserve', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await appendEach(await (await openJournaled(disk)).open(P0), numbered('r', 10), 400)
     const after = disk.afterPowerLoss()
     await fillDisk(after)
@@ -295,7 +296,7 @@ describe('a full disk', () => {
   })
 
   it('even the reserve is not enough -> records stay readable, and deleting a partition frees the space', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open, directory, clock, failures } = await openJournaled(disk)
     const [kept, deleted] = [await open(P0), await open(P1)]
     await appendEach(deleted, ['large'], 100_000)
@@ -311,7 +312,7 @@ describe('a full disk', () => {
   })
 
   it('too little space for a journal -> one warning, and appends go to their segments', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     disk.capacityBytes = 100_000
     const { open, directory, events } = await openJournaled(disk)
     await directory.checkpoint(new Map())
@@ -333,7 +334,7 @@ describe('the journal and other releases', () => {
     }).read()
 
   it('not enabled -> no file, and 0.2.0 reads meta.json; enabled -> it refuses', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { open, directory } = await openJournaled(disk, { isEnabled: false })
     await appendEach(await open(P0), ['a'])
     expect([disk.peek(JOURNAL_PATH), (await metaAsRelease020(disk)).status]).toEqual([null, 'ok'])
@@ -344,7 +345,7 @@ describe('the journal and other releases', () => {
   it('a clean stop -> the same segment as without a journal, and the next start replays nothing', async () => {
     const segments = []
     for (const isEnabled of [false, true]) {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const { open, directory } = await openJournaled(disk, { isEnabled })
       await appendEach(await open(P0), numbered('r', 5))
       await directory.close({ cleanBrokerEpoch: 1 })
@@ -359,7 +360,7 @@ describe('the journal and other releases', () => {
   it.each([0, 16 * 1024, 64 * 1024])(
     'a crash, then log.journal.bytes=%i -> replayed first, then resized',
     async (fileBytes) => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       await appendEach(await (await openJournaled(disk)).open(P0), ['a', 'b'])
       const after = disk.afterPowerLoss()
       const { open } = await openJournaled(after, { journal: { fileBytes } })

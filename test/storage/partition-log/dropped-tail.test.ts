@@ -1,6 +1,6 @@
 // A tail that recovery cut off may have been acknowledged, so it must be reported; also when the process stops before.
 import { describe, expect, it } from 'vitest'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import {
   batchOf,
@@ -11,13 +11,14 @@ import {
   type TestLogOptions,
   writeFile,
 } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 describe('a tail that was cut off', () => {
   const TOLERANT: TestLogOptions = { recoveryPoint: 2, toleratesCorruption: true, wasClosedCleanly: false }
 
   /** Four batches, all flushed; the recovery point is behind the second. */
   async function flushed(): Promise<MemoryFileSystem> {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await openTestLog(disk)
     for (const text of ['a', 'b', 'c', 'd']) await log.appendAsLeader(batchOf({ text }), 0).written
     await log.flush()

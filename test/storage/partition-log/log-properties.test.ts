@@ -2,10 +2,11 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { MemoryFileSystem, randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
+import { randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { settled } from '../append/gated-disk.ts'
 import { batchOf, openTestLog, type ReadRecord, readAll, recordsOf, stamped } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 type Command =
   | {
@@ -86,7 +87,7 @@ interface Settings {
 
 class ModelledLog {
   readonly #settings: Settings
-  #disk = new MemoryFileSystem()
+  #disk = memoryDisk()
   #log!: PartitionLog
   /** All that was appended and not cut off since, also what waits. */
   #records: ReadRecord[] = []

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Offset } from '../../../src/model/ids.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { LogStartCheckpoint } from '../../../src/storage/upkeep/log-start-trimmer.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { GatedDisk, settled } from '../append/gated-disk.ts'
@@ -16,6 +16,7 @@ import {
   type TestLogOptions,
   textsOf,
 } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 /** About two batches fit into a segment. */
 const SETTINGS = { segmentBytes: 160, indexIntervalBytes: 0, fileDeleteDelayMs: 0 }
@@ -54,7 +55,7 @@ const logNames = async (disk: MemoryFileSystem): Promise<string[]> =>
 
 describe('retained segments', () => {
   it('bytes from an offset on -> those of its batch and all behind it, over segments, also after a start', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await filled(disk)
     const sizes: number[] = []
     for (let offset = 0; offset < 8; offset++)
@@ -74,7 +75,7 @@ describe('retained segments', () => {
 
 describe('log trim', () => {
   it('an offset inside of a segment -> whole segments below go, the rest stays and is not read', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const moved: Offset[] = []
     const { log, checkpoint } = await filled(disk, {
       observer: { onLogStartAdvanced: (at) => moved.push(at) },
@@ -93,7 +94,7 @@ describe('log trim', () => {
   })
 
   it('an offset at or below the start -> nothing happens', async () => {
-    const { log, checkpoint } = await filled(new MemoryFileSystem())
+    const { log, checkpoint } = await filled(memoryDisk())
     await log.deleteRecordsBefore(5)
     checkpoint.failure = new Error('must not be written')
     await log.deleteRecordsBefore(5)
@@ -102,7 +103,7 @@ describe('log trim', () => {
   })
 
   it('everything -> a new, empty segment begins, and appends go on', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log, checkpoint } = await filled(disk)
     await log.deleteRecordsBefore(8)
     expect([log.logStartOffset, log.logEndOffset, checkpoint.offset]).toEqual([8, 8, 0])
@@ -116,14 +117,14 @@ describe('log trim', () => {
   })
 
   it('beyond the end -> as far as the log reaches', async () => {
-    const { log } = await filled(new MemoryFileSystem())
+    const { log } = await filled(memoryDisk())
     await log.deleteRecordsBefore(100)
     expect([log.logStartOffset, log.logEndOffset]).toEqual([8, 8])
   })
 
   it('STO-37: offsets beyond 2^32 and near 2^53 -> trimmed as others', async () => {
     for (const startOffset of [2 ** 32 - 2, 2 ** 53 - 20]) {
-      const { log } = await filled(new MemoryFileSystem(), {}, 0)
+      const { log } = await filled(memoryDisk(), {}, 0)
       await log.truncateFullyAndStartAt(startOffset)
       for (let i = 0; i < 6; i++) await log.appendAsLeader(batchOf({ text: `${i}` }), 1).written
       await log.deleteRecordsBefore(startOffset + 3)
@@ -132,7 +133,7 @@ describe('log trim', () => {
   })
 
   it('times below the start -> are not found', async () => {
-    const { log } = await filled(new MemoryFileSystem())
+    const { log } = await filled(memoryDisk())
     await log.deleteRecordsBefore(3)
     expect(await log.offsetForTimestamp({ timestampMs: 0, endOffset: 8 })).toEqual({
       offset: 3,
@@ -154,7 +155,7 @@ describe('log trim', () => {
   })
 
   it('STO-29: files stay for file.delete.delay.ms, then they go', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const clock = new ManualClock()
     const { log } = await filled(disk, { clock, settings: { fileDeleteDelayMs: 60_000 } })
     await log.deleteRecordsBefore(6)
@@ -170,7 +171,7 @@ describe('log trim', () => {
   })
 
   it('STO-29: a start after a stop within the delay -> removes what was left', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log, checkpoint } = await filled(disk, { settings: { fileDeleteDelayMs: 60_000 } })
     await log.deleteRecordsBefore(6)
     const rest = disk.afterKill()
@@ -181,7 +182,7 @@ describe('log trim', () => {
   })
 
   it('STO-16: nothing can be written -> whole segments go all the same', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log, checkpoint, failure } = await filled(disk)
     checkpoint.failure = Object.assign(new Error('no space'), { code: 'ENOSPC' })
     const before = (await logNames(disk)).length
@@ -197,7 +198,7 @@ describe('log trim', () => {
   })
 
   it('a rename that fails -> the log is as before, and tried again it succeeds', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await filled(disk)
     let failing = true
     const broken = disk.rename.bind(disk)
@@ -211,7 +212,7 @@ describe('log trim', () => {
   })
 
   it('the kept records had not been flushed and are lost -> the log is empty, and its start does not go back', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await filled(disk, {}, 3)
     await log.close()
     const checkpoint = new MemoryCheckpoint(50)
@@ -222,7 +223,7 @@ describe('log trim', () => {
   })
 
   it('REP-43: the log begins anew below a stored start -> that does not outlive it', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log, checkpoint } = await filled(disk)
     await log.deleteRecordsBefore(5)
     await log.truncateFullyAndStartAt(2)
@@ -234,7 +235,7 @@ describe('a log that begins anew with the batch in which it starts', () => {
   const BATCH = stamped({ text: 'a', records: 4, offset: 6, leaderEpoch: 3 })
 
   it('REP-44: the batch comes -> the log starts inside of it', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log, checkpoint } = await filled(disk)
     await log.deleteRecordsBefore(8)
     await log.truncateFullyAndStartAt(6, { keepsStart: true })
@@ -280,7 +281,7 @@ describe('a log of which nothing is left but deleted records', () => {
   const ONE_SEGMENT = { settings: { segmentBytes: 10_000 }, toleratesCorruption: true }
 
   it('REP-03: cut off where it starts -> what was deleted is no damage, and no dropped tail', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log, checkpoint } = await filled(disk, ONE_SEGMENT)
     await log.deleteRecordsBefore(6)
     await log.truncateTo(6)
@@ -297,7 +298,7 @@ describe('a log of which nothing is left but deleted records', () => {
 
   it('REP-03: cut off inside of the batch in which it starts -> begins there, and does not end before', async () => {
     for (const cut of [6, 7]) {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const { log, checkpoint } = await filled(disk, ONE_SEGMENT, 0)
       for (const text of ['a', 'b', 'c']) await log.appendAsLeader(batchOf({ text, records: 4 }), 1).written
       await log.deleteRecordsBefore(6)
@@ -426,7 +427,7 @@ describe('crash during a trim', () => {
   })
 
   it('a damaged file of log starts -> logs start at their first segments', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { directory } = await openDirectory(disk)
     const log = await directory.openPartition(P0, CREATE)
     for (let i = 0; i < 6; i++) await log.appendAsLeader(batchOf({ text: `${i}` }), 1).written
@@ -442,7 +443,7 @@ describe('crash during a trim', () => {
 
 describe('time and the active segment', () => {
   it('segment.ms passes -> the next append begins a segment', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const clock = new ManualClock()
     const { log } = await filled(disk, { clock, settings: { segmentBytes: 10_000, segmentMs: 1_000 } }, 2)
     clock.advance(999)
@@ -454,7 +455,7 @@ describe('time and the active segment', () => {
   })
 
   it('segment.ms passes without appends -> it begins when asked, and an empty one stays', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const clock = new ManualClock()
     const { log } = await filled(disk, { clock, settings: { segmentBytes: 10_000, segmentMs: 1_000 } }, 2)
     await log.rollIfOld()
@@ -473,7 +474,7 @@ describe('time and the active segment', () => {
       [1_000 + 3_599_999, false],
       [0, false],
     ] as const) {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const { log } = await filled(disk, { settings }, 2)
       await log.close()
       const again = await openTestLog(disk, { settings, clock: new ManualClock({ wallMs }) })
@@ -484,7 +485,7 @@ describe('time and the active segment', () => {
 
   it('flush.ms passes -> what is written is fsynced although flush.messages is not reached', async () => {
     const clock = new ManualClock()
-    const { log } = await openTestLog(new MemoryFileSystem(), {
+    const { log } = await openTestLog(memoryDisk(), {
       clock,
       settings: { flushMessages: 1_000, flushMs: 500 },
     })
@@ -502,7 +503,7 @@ describe('time and the active segment', () => {
 
   it('flush.ms is lowered -> what waits is fsynced by the new time; other settings do not begin the wait anew', async () => {
     const clock = new ManualClock()
-    const { log } = await openTestLog(new MemoryFileSystem(), {
+    const { log } = await openTestLog(memoryDisk(), {
       clock,
       settings: { flushMessages: 1_000, flushMs: 1_000_000 },
     })
@@ -521,7 +522,7 @@ describe('time and the active segment', () => {
 
 describe('the segments as retention sees them', () => {
   it('sealed and active segments -> their offsets, sizes and latest times; times only as far as they matter', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await filled(disk)
     const all = await log.retentionStats.list({ sizes: true, needsNext: () => true })
     expect(all[0]).toMatchObject({ baseOffset: 0, maxTimestampMs: 1_000 * all[0]!.endOffset })
@@ -539,7 +540,7 @@ describe('the segments as retention sees them', () => {
 
   it('STO-25: records keep coming into a segment -> it counts as known since the last of them', async () => {
     const clock = new ManualClock()
-    const { log } = await openTestLog(new MemoryFileSystem(), { clock })
+    const { log } = await openTestLog(memoryDisk(), { clock })
     const knownForMs = async (): Promise<number> => {
       const [segment] = await log.retentionStats.list({ sizes: false, needsNext: () => true })
       return clock.monotonicMs() - segment!.knownSinceMs

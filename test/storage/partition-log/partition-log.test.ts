@@ -5,7 +5,6 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { BatchBuilder } from '../../../src/record/batch-builder.ts'
 import { withCompression, writeAttributes, writeCrc } from '../../../src/record/batch-format.ts'
 import type { FileSystem } from '../../../src/storage/files/file-system.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { NodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
@@ -26,6 +25,7 @@ import {
   textsOf,
   writeFile,
 } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 interface Disk {
   readonly fileSystem: FileSystem
@@ -33,7 +33,7 @@ interface Disk {
 }
 
 const DISKS: readonly (readonly [string, () => Promise<Disk>])[] = [
-  ['memory', async () => ({ fileSystem: new MemoryFileSystem(), path: '/data/log' })],
+  ['memory', async () => ({ fileSystem: memoryDisk(), path: '/data/log' })],
   [
     'node',
     async () => {
@@ -275,7 +275,7 @@ describe('partition log: read', () => {
   })
 
   it('batches in memory -> answered at once, without a file operation', async () => {
-    const fileSystem = new MemoryFileSystem()
+    const fileSystem = memoryDisk()
     const { log } = await openTestLog(fileSystem)
     await fill(log, TEXTS)
     await log.flush()
@@ -399,7 +399,7 @@ describe('partition log: follower', () => {
 
 describe('partition log: leader epochs', () => {
   it('beginEpoch -> begins at the log end, durably with the first append', async () => {
-    const fileSystem = new MemoryFileSystem()
+    const fileSystem = memoryDisk()
     const { log } = await openTestLog(fileSystem)
     await fill(log, ['a', 'b'], 1)
     await log.beginEpoch(4)
@@ -415,20 +415,20 @@ describe('partition log: leader epochs', () => {
   })
 
   it('beginEpoch while appends wait -> begins behind them', async () => {
-    const { log } = await openTestLog(new MemoryFileSystem())
+    const { log } = await openTestLog(memoryDisk())
     log.appendAsLeader(batchOf({ text: 'a', records: 5 }), 1)
     await log.beginEpoch(2)
     expect(log.epochs.entries.at(-1)).toEqual({ epoch: 2, startOffset: 5 })
   })
 
   it('an append with an older epoch -> a bug, refused', async () => {
-    const { log } = await openTestLog(new MemoryFileSystem())
+    const { log } = await openTestLog(memoryDisk())
     await log.beginEpoch(5)
     expect(() => log.appendAsLeader(batchOf({ text: 'a' }), 4)).toThrow('leader epoch 4 after 5')
   })
 
   it('a truncation beyond the log end -> epochs without records go', async () => {
-    const { log } = await openTestLog(new MemoryFileSystem())
+    const { log } = await openTestLog(memoryDisk())
     await fill(log, ['a'], 1)
     await log.beginEpoch(5)
     await log.truncateTo(1)
@@ -440,7 +440,7 @@ describe('partition log: leader epochs', () => {
 
 describe('partition log: truncation', () => {
   it('an offset inside of a batch -> the whole batch goes', async () => {
-    const { log } = await openTestLog(new MemoryFileSystem())
+    const { log } = await openTestLog(memoryDisk())
     await log.appendAsLeader(batchOf({ text: 'a', records: 4 }), 0).written
     await log.appendAsLeader(batchOf({ text: 'b', records: 4 }), 0).written
     await log.truncateTo(6)
@@ -449,7 +449,7 @@ describe('partition log: truncation', () => {
   })
 
   it('batches that were cut off -> no longer in memory either', async () => {
-    const { log, environment } = await openTestLog(new MemoryFileSystem())
+    const { log, environment } = await openTestLog(memoryDisk())
     for (const text of ['a', 'b', 'c']) {
       await log.appendAsLeader(batchOf({ text, paddingBytes: 3000 }).slice(), 0).written
     }
@@ -461,7 +461,7 @@ describe('partition log: truncation', () => {
   })
 
   it('appends that wait -> written before, then cut off', async () => {
-    const { log } = await openTestLog(new MemoryFileSystem())
+    const { log } = await openTestLog(memoryDisk())
     await fill(log, ['a'])
     const { written } = log.appendAsLeader(batchOf({ text: 'b' }), 0)
     const truncated = log.truncateTo(1)
@@ -474,7 +474,7 @@ describe('partition log: truncation', () => {
 describe('partition log: time', () => {
   async function timedLog(tailCacheBytes = 0): Promise<PartitionLog> {
     const settings = { segmentBytes: 400, indexIntervalBytes: 100 }
-    const { log } = await openTestLog(new MemoryFileSystem(), { settings, tailCacheBytes })
+    const { log } = await openTestLog(memoryDisk(), { settings, tailCacheBytes })
     // Times go back once.
     for (const timestampMs of [100, 200, 300, 250, 260, 400, 500, 600, 700, 800]) {
       await log.appendAsLeader(batchOf({ text: `${timestampMs}`, records: 2, timestampMs }), 0).written
@@ -520,7 +520,7 @@ describe('partition log: time', () => {
 
   it('after a truncation between two index entries -> the times before it still count', async () => {
     const settings = { indexIntervalBytes: 250 }
-    const { log } = await openTestLog(new MemoryFileSystem(), { settings })
+    const { log } = await openTestLog(memoryDisk(), { settings })
     for (const timestampMs of [900, 100, 100]) {
       await log.appendAsLeader(batchOf({ text: 'a', timestampMs }), 0).written
     }
@@ -533,7 +533,7 @@ describe('partition log: time', () => {
   })
 
   it('after a truncation and a kill -> the index files say nothing about the records that were cut off', async () => {
-    const fileSystem = new MemoryFileSystem()
+    const fileSystem = memoryDisk()
     const settings = { indexIntervalBytes: 0 }
     const { log } = await openTestLog(fileSystem, { settings })
     for (let i = 0; i < 6; i++)
@@ -550,14 +550,14 @@ describe('partition log: time', () => {
   })
 
   it.each(CODECS)('a batch in %s -> the very record', async (codec) => {
-    const { log } = await openTestLog(new MemoryFileSystem())
+    const { log } = await openTestLog(memoryDisk())
     await log.appendAsLeader(sampleBatch(codec), 0).written
     const found = await log.offsetForTimestamp({ timestampMs: 1_025, endOffset: 30 })
     expect(found).toEqual({ offset: 3, timestampMs: 1_030 })
   })
 
   it('a batch that does not decompress -> its first record stands for all', async () => {
-    const { log } = await openTestLog(new MemoryFileSystem())
+    const { log } = await openTestLog(memoryDisk())
     const builder = new BatchBuilder({ cpu, maxBytes: 1000 })
     for (const timestampMs of [10, 20, 30]) builder.tryAppend({ key: null, value: null, timestampMs })
     const batch = builder.build()

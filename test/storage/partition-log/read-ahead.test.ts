@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { ReadBuffers } from '../../../src/storage/segment/read-buffers.ts'
 import { ENTRY_OVERHEAD_BYTES, TailCacheBudget } from '../../../src/storage/segment/tail-cache.ts'
 import { baseOffsetsOf, openTestLog, readFile, segmentPath, writeFile } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import { compact, keyedBatch, type Pair, produce } from '../upkeep/compaction-fixtures.ts'
 
 const KIB = 1024
@@ -27,7 +27,7 @@ function read(log: PartitionLog, offset: number, limits = {}): Uint8Array[] | Pr
 
 /** A log that is only in its files, with eight batches in each segment. Offset 12 replaces the key of offset 4. */
 async function coldLog() {
-  const fileSystem = new MemoryFileSystem()
+  const fileSystem = memoryDisk()
   const settings = { segmentBytes: 8 * BATCH_BYTES, indexIntervalBytes: 0, cleanupCompacts: true }
   const first = await openTestLog(fileSystem, { settings })
   await produce(

@@ -5,12 +5,13 @@ import { lacksRemoteEpochs } from '../../../src/log/remote-part.ts'
 import type { RemoteRange } from '../../../src/model/tiering/remote-log.ts'
 import { writeBaseOffsetAndEpoch } from '../../../src/record/batch-format.ts'
 import { decodeProducerState, ProducerTracker } from '../../../src/remote/log/producer-tracker.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { LocalStart } from '../../../src/storage/partition-log/log-truncation.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import { CREATE, openDirectory, P0, PATH } from '../directory-fixtures.ts'
 import { batchOf, cpu, seededRandom, TOPIC_ID } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import {
   abort,
   abortedOf,
@@ -94,7 +95,7 @@ describe('local deletion', () => {
   })
 
   it('beyond the end of the objects -> the log start stays, and the gap is an error', async () => {
-    const log = await filled(new MemoryFileSystem())
+    const log = await filled(memoryDisk())
     await replicate(log, [plain(), plain()], 3)
     await log.deleteRecordsBefore(5)
     expect([log.logStartOffset, log.hasGap]).toEqual([0, true])
@@ -107,7 +108,7 @@ describe('local deletion', () => {
   })
 
   it('OBJ-17: the epochs file is lost afterwards -> the epochs of the objects can be added again, durably', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const first = await filled(disk)
     await first.deleteRecordsBefore(3)
     await first.close()
@@ -152,7 +153,7 @@ describe('a start after the objects', () => {
     'no space for %s -> the log is empty, and a retry succeeds',
     async (name) => {
       let isFull = false
-      const disk = new MemoryFileSystem({
+      const disk = memoryDisk({
         onOperation({ kind, path }) {
           if (isFull && kind === 'open' && path.includes(name))
             throw Object.assign(new Error('no space'), { code: 'ENOSPC' })
@@ -170,7 +171,7 @@ describe('a start after the objects', () => {
   )
 
   it('log verify, with a transaction across the local start -> no finding', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await open(disk)
     await log.startAfterObjects(localStart())
     expect(await findingsOf(disk, DIRECTORY)).toEqual([])

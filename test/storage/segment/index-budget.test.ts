@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { baseOffsetsOf, batchOf, openTestLog, readAll, type TestLogOptions } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 const KIB = 1024
 /** Every batch gets an entry in both indexes. */
@@ -35,7 +35,7 @@ async function expectFound(log: PartitionLog): Promise<void> {
 describe('index budget', () => {
   it('an active segment outgrows it -> is rolled early; within it -> is not', async () => {
     for (const indexMaxBytes of [64 * KIB, 1024 * KIB]) {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const { log, environment } = await openTestLog(disk, {
         settings: DENSE,
         indexMaxBytes,
@@ -52,7 +52,7 @@ describe('index budget', () => {
   })
 
   it('sealed segments outgrow it -> their indexes are thinned, and reads, searches and truncation stay right', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const settings = { ...DENSE, segmentBytes: 50 * KIB }
     const options: TestLogOptions = {
       settings,

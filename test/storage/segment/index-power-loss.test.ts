@@ -1,9 +1,10 @@
 // The index files are not fsynced, so a power loss may keep any earlier version of each. None may hide a timestamp.
 import { describe, expect, it } from 'vitest'
-import { MemoryFileSystem, randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
+import { type MemoryFileSystem, randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
 import { TimeIndexCheck } from '../../../src/storage/inspect/index-check.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { batchOf, between, LOG_PATH, openTestLog, seededRandom, segmentPath } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 const settings = { indexIntervalBytes: 0, flushMessages: 1000 }
 const TIME_INDEX = segmentPath(0, 'timeindex')
@@ -46,7 +47,7 @@ describe('index files after a power loss', () => {
   ])(
     'the time index lags the offset index after %s -> the latest timestamp is kept',
     async (_what, wasClosedCleanly) => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const { log } = await openTestLog(disk, { settings })
       await append(log, [100, 100, 100])
       await flushAndIndex(log)
@@ -64,7 +65,7 @@ describe('index files after a power loss', () => {
   )
 
   it('a truncation removed the files, and a power loss follows -> they do not return', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await openTestLog(disk, { settings })
     await append(log, [100, 100, 100, 100])
     await flushAndIndex(log)
@@ -77,7 +78,7 @@ describe('index files after a power loss', () => {
   })
 
   it('the files outlive their batches, whose offsets are reused -> they are not trusted at a later start', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await openTestLog(disk, { settings })
     await append(log, [100])
     await log.flush()
@@ -93,7 +94,7 @@ describe('index files after a power loss', () => {
   })
 
   it('timestamps that never rise -> the time index says how far it reaches, so a start scans nothing again', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await openTestLog(disk, { settings })
     await append(log, [900, 100, 100, 100])
     await log.close()
@@ -108,7 +109,7 @@ describe('index files after a power loss', () => {
     for (let seed = 0; seed < 25; seed++) {
       const random = seededRandom(seed)
       const options = { settings: { ...settings, segmentBytes: 1_000 }, toleratesCorruption: true }
-      let disk = new MemoryFileSystem()
+      let disk = memoryDisk()
       let { log } = await openTestLog(disk, options)
       let timestamps: number[] = []
       for (let step = 0; step < 40; step++) {

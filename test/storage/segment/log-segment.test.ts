@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { LogSegment } from '../../../src/storage/segment/log-segment.ts'
 import { OffsetIndex } from '../../../src/storage/segment/offset-index.ts'
 import { readFromSegment } from '../../../src/storage/segment/segment-reader.ts'
 import { TimeIndex } from '../../../src/storage/segment/time-index.ts'
 import { baseOffsetsOf, batchOf, cpu, joined, openTestLog, stamped } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 describe('LogSegment', () => {
   it('an implementation without a file -> the segment reader serves it', async () => {
@@ -41,7 +41,7 @@ describe('LogSegment', () => {
 
 describe('localLogStartOffset', () => {
   it('the log start moves inside a segment, to a segment and beyond the log -> never below the log start', async () => {
-    const { log } = await openTestLog(new MemoryFileSystem(), { settings: { segmentBytes: 150 } })
+    const { log } = await openTestLog(memoryDisk(), { settings: { segmentBytes: 150 } })
     for (let i = 0; i < 5; i++) await log.appendAsLeader(batchOf({ text: 'a' }), 1).written
     expect(log.localLogStartOffset).toBe(0)
     for (const offset of [1, 2, 5]) {

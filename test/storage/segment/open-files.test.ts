@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/storage/append/log-settings.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT } from '../../../src/storage/log-directory.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { type CountedFileSystem, countHandles } from '../counting-handles.ts'
 import { openDirectory } from '../directory-fixtures.ts'
 import { batchOf, TOPIC_ID } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 const LOGS = 12
 const SEGMENTS = 6
@@ -15,7 +15,7 @@ let counted: CountedFileSystem
 let logs: PartitionLog[]
 
 beforeEach(async () => {
-  counted = countHandles(new MemoryFileSystem())
+  counted = countHandles(memoryDisk())
   const { directory } = await openDirectory(counted.fileSystem, {
     settings: { ...LOG_DIRECTORY_SETTINGS_DEFAULT, openSegmentsMax: OPEN_SEGMENTS_MAX, tailCacheBytes: 0 },
   })

@@ -1,10 +1,11 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { FlushLimiter, guardFileSystemFsyncs } from '../../../src/storage/files/fsync-guarded-file-system.ts'
-import { MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
+import { type MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
 import { StorageFailure } from '../../../src/storage/files/storage-failure.ts'
 import { SegmentRemovedError } from '../../../src/storage/segment/pooled-file.ts'
 import { FilePool } from '../../../src/storage/segment/pooled-files.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 const OPEN_FILES_MAX = 3
 
@@ -15,7 +16,7 @@ let files: FilePool
 
 beforeEach(() => {
   isSyncFailing = false
-  disk = new MemoryFileSystem({
+  disk = memoryDisk({
     onOperation: ({ kind, path }) => (isSyncFailing && kind === 'sync' ? posixError('EIO', path) : undefined),
   })
   disk.descriptorsMax = OPEN_FILES_MAX

@@ -1,7 +1,8 @@
 // Shared by the tests of recovery: one log file whose bytes a test makes up.
 import { AtomicFile } from '../../../src/storage/files/atomic-file.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { cpu, joined, LOG_PATH, segmentPath, stamped, writeFile } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 export const ACTIVE = segmentPath(0)
 export const EPOCHS = `${LOG_PATH}/leader-epochs`
@@ -11,7 +12,7 @@ export async function diskWith(
   bytes: Uint8Array,
   epochs: readonly (readonly [number, number])[] = [[0, 0]],
 ): Promise<MemoryFileSystem> {
-  const disk = new MemoryFileSystem()
+  const disk = memoryDisk()
   await disk.makeDirectory(LOG_PATH)
   for (const directory of ['/', '/data']) await disk.syncDirectory(directory)
   await writeFile(disk, ACTIVE, bytes)

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { batchSizeOf } from '../../../src/record/batch-format.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/storage/append/log-settings.ts'
 import {
-  MemoryFileSystem,
+  type MemoryFileSystem,
   type PowerLoss,
   randomPowerLoss,
 } from '../../../src/storage/files/memory-file-system.ts'
@@ -24,6 +24,7 @@ import {
   textsOf,
   writeFile,
 } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import { ACTIVE, BATCHES, diskWith, ENDS, EPOCHS, flipped, NEXT_OFFSETS, WHOLE } from './recovery-fixtures.ts'
 
 async function corruption(open: Promise<unknown>): Promise<CorruptLogError> {
@@ -59,7 +60,7 @@ describe('recovery: torn tail', () => {
   it('STO-02: any sectors of the last unsynced batch old, zero or random -> it is dropped, all before is kept', async () => {
     for (let seed = 1; seed <= 150; seed++) {
       const random = seededRandom(seed)
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const { log } = await openTestLog(disk)
       await log.appendAsLeader(batchOf({ text: 'kept', paddingBytes: random.below(1500) }), 0).written
       await log.flush()
@@ -93,7 +94,7 @@ describe('recovery: torn tail', () => {
     const dropped = new Set<number>()
     for (let seed = 1; seed <= 150; seed++) {
       const random = seededRandom(seed)
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const { log } = await openTestLog(disk, { settings: { flushMessages: 1000 } })
       await log.appendAsLeader(batchOf({ text: 'synced', paddingBytes: random.below(1000) }), 0).written
       await log.flush()
@@ -157,7 +158,7 @@ describe('recovery: torn tail', () => {
   })
 
   it('STO-04: a stale batch whose epoch contradicts the epoch file -> cut off', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await openTestLog(disk)
     await log.appendAsFollower(BATCHES[0]!.slice()).written
     await log.appendAsLeader(batchOf({ text: 'new' }), 3).written
@@ -186,7 +187,7 @@ describe('recovery: torn tail', () => {
   })
 
   it('bytes above the recovery point -> written again and synced before they count as flushed', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await openTestLog(disk, { settings: { flushMessages: 1000 } })
     await log.appendAsLeader(batchOf({ text: 'only in the page cache' }), 0).written
     const afterKill = disk.afterKill()
@@ -198,7 +199,7 @@ describe('recovery: torn tail', () => {
 
   it('bytes that a failed sync left unwritten -> recovery does not believe the page cache', async () => {
     let fails = false
-    const disk = new MemoryFileSystem({
+    const disk = memoryDisk({
       onOperation: ({ kind, path }) =>
         fails && kind === 'sync' && path === ACTIVE ? new Error('EIO') : undefined,
     })
@@ -289,7 +290,7 @@ describe('recovery: damage', () => {
   })
 
   it('no segment although records had been flushed -> damage', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const error = await corruption(openTestLog(disk, { recoveryPoint: 6 }))
     expect(error.corruption.offset).toBe(0)
   })
@@ -311,7 +312,7 @@ function shifted(
 
 describe('recovery: indexes', () => {
   async function logWithIndexes(): Promise<MemoryFileSystem> {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await openTestLog(disk)
     for (let i = 0; i < 20; i++) {
       await log.appendAsLeader(batchOf({ text: `${i}`, paddingBytes: 150, timestampMs: 1000 + i }), 0).written
@@ -366,7 +367,7 @@ describe('recovery: indexes', () => {
 
 describe('recovery: index files after a lost tail', () => {
   it('records of other times come to the offsets of the lost ones -> found by their times', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const settings = { indexIntervalBytes: 0, flushMessages: 1000 }
     const { log } = await openTestLog(disk, { settings })
     const append = async (to: PartitionLog, timestampMs: number): Promise<void> => {
@@ -399,7 +400,7 @@ describe('sealed segments: indexes', () => {
     const settings = { segmentBytes: 5000 }
     const path = segmentPath(0, 'index')
     const liar = async (): Promise<PartitionLog> => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const { log } = await openTestLog(disk, { settings })
       for (let i = 0; i < 40; i++) {
         await log.appendAsLeader(batchOf({ text: `${i}`, paddingBytes: 150, timestampMs: 1000 + i }), 0)
@@ -430,7 +431,7 @@ describe('sealed segments: indexes', () => {
 describe('sealed segments: time indexes', () => {
   it('STO-09: any bit of a time index flipped -> records are found by their times, and no segment seems older', async () => {
     const settings = { segmentBytes: 2500 }
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await openTestLog(disk, { settings })
     for (let i = 0; i < 20; i++) {
       await log.appendAsLeader(batchOf({ text: `${i}`, paddingBytes: 150, timestampMs: 1000 + i }), 0).written
@@ -471,7 +472,7 @@ describe('recovery: leader epochs', () => {
   ]
 
   async function logWithEpochs(segmentBytes: number): Promise<MemoryFileSystem> {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await openTestLog(disk, { settings: { segmentBytes } })
     for (const epoch of [1, 1, 4, 4, 4, 5]) {
       await log.appendAsLeader(batchOf({ text: `${epoch}`, paddingBytes: 200 }), epoch).written

@@ -4,12 +4,13 @@ import { concatBytes } from '../../../src/base/bytes.ts'
 import { ABORTS_PER_FILE, RECENT_ABORTS_MIN } from '../../../src/log/aborted-index.ts'
 import { updateCrc, writeAttributes } from '../../../src/record/batch-format.ts'
 import { emptyBatch } from '../../../src/record/empty-batch.ts'
-import { MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
+import { type MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { eio, GatedDisk, settled } from '../append/gated-disk.ts'
 import { CREATE, openDirectory, P0 } from '../directory-fixtures.ts'
 import { batchOf, cpu, LOG_PATH, readFile, segmentPath } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import {
   abort,
   abortedOf,
@@ -31,7 +32,7 @@ const emptyAt = (baseOffset: number): Uint8Array =>
   emptyBatch({ baseOffset, nextOffset: baseOffset + 1, leaderEpoch: 1 }, cpu)
 
 /** Everything is flushed, and covered by the snapshot. */
-async function logOf(batches: readonly Uint8Array[], disk = new MemoryFileSystem()): Promise<PartitionLog> {
+async function logOf(batches: readonly Uint8Array[], disk = memoryDisk()): Promise<PartitionLog> {
   const log = await open(disk)
   await replicate(log, batches)
   await log.flush()
@@ -42,7 +43,7 @@ async function logOf(batches: readonly Uint8Array[], disk = new MemoryFileSystem
 
 /** Each batch gets a segment of its own. */
 async function segmentsOf(batches: readonly Uint8Array[]): Promise<MemoryFileSystem> {
-  const disk = new MemoryFileSystem()
+  const disk = memoryDisk()
   const log = await open(disk, { settings: { segmentBytes: 1 } })
   for (const batch of batches) await replicate(log, [batch])
   await log.close()
@@ -99,7 +100,7 @@ describe('appends', () => {
   })
 
   it('no transaction -> no new file, and no new field in the snapshot', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await logOf([batchOf({ text: 'a', producer: [1, 0, 0] })], disk)
     expect(disk.peekNames(LOG_PATH).slice(1)).toEqual(['leader-epochs', 'producer-state'])
     const { version, data } = JSON.parse(cpu.decodeUtf8(disk.peek(SNAPSHOT)!))
@@ -122,7 +123,7 @@ describe('truncation', () => {
   ])(
     'TX-22: a marker and %i later transactions are cut, old snapshot: %s -> open until the marker comes again',
     async (laterCount, hasOldSnapshot) => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       let log = await logOf(
         [...aborts(1, 2), data(1), plain(), abort(1, { epoch: 1 }), ...aborts(laterCount, 2)],
         disk,
@@ -147,7 +148,7 @@ describe('truncation', () => {
   })
 
   it('a follower starts anew inside a transaction -> it begins at its first remaining batch', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await logOf([...aborts(700), data(2)], disk)
     await log.truncateFullyAndStartAt(2_000)
     await replicate(log, [abort(3), data(1, { sequence: 9 }), abort(1)])
@@ -165,7 +166,7 @@ describe('deletion', () => {
   const logStartAt = (offset: number) => ({ logStart: { offset, save: async () => {} } })
 
   it('of all records of an open transaction -> it stays open, also after a restart', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await (await logOf([data(1), plain(), plain()], disk)).deleteRecordsBefore(2)
     const log = await open(disk.afterPowerLoss(), logStartAt(2))
     expect(stableOffset(log)).toBe(2)
@@ -182,7 +183,7 @@ describe('deletion', () => {
   })
 
   it('during a read -> an error rather than no aborts; the index files go', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await logOf(aborts(700), disk)
     await log.deleteRecordsBefore(1_398)
     await settled()
@@ -191,7 +192,7 @@ describe('deletion', () => {
   })
 
   it('is undone by the loss of log-start-offsets -> the records that reappear are still aborted', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await logOf(aborts(2), disk)
     await log.deleteRecordsBefore(2)
     await log.producers.snapshotManager.saveNow()
@@ -215,7 +216,7 @@ describe('the aborted-transaction index', () => {
     [
       'is intact, but of other records',
       async ({ disk }) => {
-        const other = new MemoryFileSystem()
+        const other = memoryDisk()
         await logOf(aborts(700, 2), other)
         disk.plant(FIRST_INDEX_FILE, other.peek(FIRST_INDEX_FILE)!)
       },
@@ -230,7 +231,7 @@ describe('the aborted-transaction index', () => {
   })
 
   it('TX-17: a file and one of its batches are corrupt -> an error rather than no aborts', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await logOf(aborts(700), disk)
     const after = disk.afterKill()
     const log = await open(after)
@@ -261,7 +262,7 @@ describe('the aborted-transaction index', () => {
 
 describe('a start', () => {
   it('TX-17: without a snapshot, 64 MiB after a transaction began -> finds it, and the aborts before it', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const before = await open(disk, { settings: { segmentBytes: 1 } })
     await replicate(before, [...aborts(1), data(2)])
     const large = batchOf({ text: 'a', paddingBytes: 6.5 * 2 ** 20 })
@@ -273,7 +274,7 @@ describe('a start', () => {
   })
 
   it('after a clean stop -> an open transaction keeps its age', async () => {
-    const [disk, clock] = [new MemoryFileSystem(), new ManualClock()]
+    const [disk, clock] = [memoryDisk(), new ManualClock()]
     const startedAtMs = clock.wallMs()
     const log = await open(disk, { clock })
     await replicate(log, [data(1)])
@@ -283,7 +284,7 @@ describe('a start', () => {
   })
 
   it('with a snapshot from before compaction removed a marker -> its transaction does not hang', async () => {
-    const [old, disk] = [new MemoryFileSystem(), new MemoryFileSystem()]
+    const [old, disk] = [memoryDisk(), memoryDisk()]
     await logOf([data(1)], old)
     await (await logOf([emptyAt(0), emptyAt(1), ...aborts(1, 2)], disk)).compaction.recordLeaderCompaction({
       compactedBelow: 2,
@@ -401,7 +402,7 @@ describe('log verify', () => {
     ['aborted, but the index lacks it', commit, abort],
     ['committed, but the index lists it as aborted', abort, commit],
   ])('a transaction was %s -> damage', async (what, indexed, stored) => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const [before, after] = [indexed, stored].map((end) => [data(1), end(1), ...aborts(700), data(1), end(1)])
     await logOf(before!, disk)
     expect(await findingsOf(disk)).toEqual([])
@@ -415,7 +416,7 @@ describe('log verify', () => {
   })
 
   it('a control batch that is no marker -> damage', async () => {
-    const [disk, batch] = [new MemoryFileSystem(), data(1)]
+    const [disk, batch] = [memoryDisk(), data(1)]
     writeAttributes(batch, 0, 0x30)
     await logOf([updateCrc(batch, cpu)], disk)
     expect(await findingsOf(disk)).toEqual([expect.stringMatching(/^damage: the control batch at offset 0/)])

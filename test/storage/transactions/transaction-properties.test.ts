@@ -1,11 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import type { Random } from '../../../src/base/random.ts'
 import { baseOffsetOf, batchSizeOf } from '../../../src/record/batch-format.ts'
-import { MemoryFileSystem, randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
+import { type MemoryFileSystem, randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import { P0, PATH } from '../directory-fixtures.ts'
 import { between, LOG_PATH, seededRandom } from '../fixtures.ts'
 import { openJournaled } from '../journal/journal-fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import { build, expectToMatch, type ModelBatch, open, replicate } from './transaction-fixtures.ts'
 import { findingsOf } from './verify-findings.ts'
 
@@ -51,7 +52,7 @@ describe('the transactions of a log', () => {
         isEnabled: seed % 4 < 2,
         log: { segmentBytes: 30_000, flushMessages: seed % 2 === 0 ? 1 : 100_000 },
       }
-      let disk = new MemoryFileSystem()
+      let disk = memoryDisk()
       let log = await (await openJournaled(disk, options)).open(P0)
       let leaderEpoch = 1
       const model: ModelBatch[] = []

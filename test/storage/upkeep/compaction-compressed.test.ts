@@ -3,11 +3,11 @@ import { concatBytes } from '../../../src/base/bytes.ts'
 import type { Compress } from '../../../src/base/codec.ts'
 import { compressBatch } from '../../../src/record/batch-compression.ts'
 import { compressionOf, HEADER_BYTES } from '../../../src/record/batch-format.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { decodeCompaction } from '../../../src/storage/upkeep/compaction-state.ts'
 import { BAD_BATCHES, CODECS, sampleBatch } from '../../compression/samples.ts'
 import { cpu, openTestLog } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import {
   batchesOf,
   COMPACTING,
@@ -22,7 +22,7 @@ import {
 /** A log with these batches in sealed segments. */
 async function logOf(batches: readonly Uint8Array[], segmentBytes = 100): Promise<PartitionLog> {
   const settings = { ...COMPACTING, segmentBytes, deleteRetentionMs: 0 }
-  const { log } = await openTestLog(new MemoryFileSystem(), { tailCacheBytes: 0, settings })
+  const { log } = await openTestLog(memoryDisk(), { tailCacheBytes: 0, settings })
   for (const batch of batches) await log.appendAsLeader(batch, 1).written
   await produce(log, [[['end', '.'.repeat(segmentBytes)]]])
   return log

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import { batchSizeOf } from '../../../src/record/batch-format.ts'
 import type { LogObserver } from '../../../src/storage/append/log-settings.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { verifyLog } from '../../../src/storage/inspect/log-verifier.ts'
 import { VerificationIssueList } from '../../../src/storage/inspect/verification-issues.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
@@ -20,6 +20,7 @@ import {
   type TestLogOptions,
   writeFile,
 } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import { batchesOf, COMPACTING, compact, produce, rounds, shown } from './compaction-fixtures.ts'
 
 const COUNT = 12
@@ -39,7 +40,7 @@ const reopen = (disk: MemoryFileSystem, options: TestLogOptions = {}) =>
   open(disk, { recoveryPoint: COUNT, ...options, settings: { ...LARGE, ...options.settings } })
 
 async function writtenDisk(): Promise<MemoryFileSystem> {
-  const disk = new MemoryFileSystem()
+  const disk = memoryDisk()
   const { log } = await open(disk)
   await produce(log, rounds(COUNT))
   await log.close()
@@ -170,7 +171,7 @@ describe('damage in a compacted log', () => {
     const written = await writtenDisk()
     const { log: peer } = await reopen(await compactedDisk())
     // A copy of what was not compacted, in one segment that is written to.
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await open(disk, { settings: { segmentBytes: 100_000 } })
     const { log: source } = await open(written, { recoveryPoint: COUNT })
     for (const { bytes } of await batchesOf(source)) await log.appendAsFollower(bytes).written

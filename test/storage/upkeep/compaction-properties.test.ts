@@ -3,10 +3,11 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import { seededRandom } from '../../../src/base/random.ts'
-import { MemoryFileSystem, randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
+import { randomPowerLoss } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { settled } from '../append/gated-disk.ts'
 import { openTestLog } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import {
   batchesOf,
   COMPACTING,
@@ -65,7 +66,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
 )
 
 class History {
-  #disk = new MemoryFileSystem()
+  #disk = memoryDisk()
   #log!: PartitionLog
   /** Every record that was ever written, by offset. */
   readonly #written = new Map<number, KeyedRecord>()

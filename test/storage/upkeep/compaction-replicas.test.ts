@@ -1,10 +1,11 @@
 // Three replicas copy from each other, compact, crash and are repaired, beside a log that is never compacted.
 import { describe, expect, it } from 'vitest'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { randomChance, randomElement } from '../../../src/testing/process/random-choices.ts'
 import { LOG_PATH, openTestLog, readFile, writeFile } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import { COMPACTING, compact, keyedBatch, type Pair } from './compaction-fixtures.ts'
 import {
   append,
@@ -24,7 +25,7 @@ interface Replica {
   log: PartitionLog
 }
 
-async function open(segmentBytes: number, disk = new MemoryFileSystem()): Promise<Replica> {
+async function open(segmentBytes: number, disk = memoryDisk()): Promise<Replica> {
   const settings = { ...COMPACTING, segmentBytes, deleteRetentionMs: 0 }
   return {
     disk,

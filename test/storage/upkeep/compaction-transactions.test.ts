@@ -2,9 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { compressBatch } from '../../../src/record/batch-compression.ts'
 import { isTransactional } from '../../../src/record/batch-format.ts'
 import type { LogSettings } from '../../../src/storage/append/log-settings.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { cpu, LOG_PATH, openTestLog, readFile, segmentPath, writeFile } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import { batchesOf, COMPACTING, compact, keyedBatch, type Pair, shown } from './compaction-fixtures.ts'
 import {
   append,
@@ -21,10 +22,7 @@ const EXPIRY_MS = 10_100
 const EXPIRED = { nowMs: () => EXPIRY_MS }
 
 /** Each batch gets its own segment, so the last batch of a log is never compacted. */
-async function open(
-  disk = new MemoryFileSystem(),
-  settings: Partial<LogSettings> = {},
-): Promise<PartitionLog> {
+async function open(disk = memoryDisk(), settings: Partial<LogSettings> = {}): Promise<PartitionLog> {
   const all = { ...COMPACTING, segmentBytes: 100, deleteRetentionMs: 100, ...settings }
   return (await openTestLog(disk, { settings: all, tailCacheBytes: 0, toleratesCorruption: true })).log
 }
@@ -36,7 +34,7 @@ describe('compaction of transactions', () => {
   it.each(['commit', 'abort'] as const)(
     'TX-18: a kill inside a transaction, and one after its %s -> the last committed value stays',
     async (outcome) => {
-      let disk = new MemoryFileSystem()
+      let disk = memoryDisk()
       const producer = new TransactionalBatches(7)
       await append(
         await open(disk),
@@ -121,7 +119,7 @@ describe('compaction of transactions', () => {
 
   it('TX-19: the key map fills up between aborted transactions -> each pass keeps the committed values', async () => {
     const producer = new TransactionalBatches(7)
-    const log = await open(new MemoryFileSystem(), { segmentBytes: 1_500_000, deleteRetentionMs: 0 })
+    const log = await open(memoryDisk(), { segmentBytes: 1_500_000, deleteRetentionMs: 0 })
     for (let i = 0; i < 40; i++) {
       const key = `${i}`.padEnd(60_000, '.')
       await append(
@@ -144,7 +142,7 @@ describe('compaction of transactions', () => {
 
   it('TX-19: a segment with more offsets than one load of aborted transactions -> all aborted records go', async () => {
     const producer = new TransactionalBatches(7)
-    const log = await open(new MemoryFileSystem(), { segmentBytes: 1_000_000 })
+    const log = await open(memoryDisk(), { segmentBytes: 1_000_000 })
     const many = keyedBatch(Array.from({ length: 60_000 }, (): Pair => ['a', '1']))
     await append(
       log,
@@ -162,7 +160,7 @@ describe('compaction of transactions', () => {
 
   it('the log starts inside an aborted batch, after another abort -> its records go', async () => {
     const producer = new TransactionalBatches(7)
-    const log = await open(new MemoryFileSystem(), { segmentBytes: 400 })
+    const log = await open(memoryDisk(), { segmentBytes: 400 })
     await append(
       log,
       producer.data(['a', 'x']),
@@ -200,7 +198,7 @@ describe('compaction of transactions', () => {
 
 describe('removal of tombstones and markers', () => {
   /** Offset 2 deletes offset 0, and offset 3 aborts offset 1. */
-  async function written(disk = new MemoryFileSystem()): Promise<PartitionLog> {
+  async function written(disk = memoryDisk()): Promise<PartitionLog> {
     const producer = new TransactionalBatches(7)
     const log = await open(disk)
     await append(
@@ -233,7 +231,7 @@ describe('removal of tombstones and markers', () => {
   ])(
     'TX-20: an idle log restarts, the others have compacted below %i -> offsets %j stay, and nothing more is due',
     async (cleanedByAllBelow, expected) => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       await compact(await written(disk))
       const log = await open(disk.afterKill())
       expect(
@@ -265,7 +263,7 @@ describe('removal of tombstones and markers', () => {
   it.each([0, 1])(
     'TX-20: a repair brings back the record at offset %i -> it is compacted again before anything expires',
     async (offset) => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const log = await written(disk)
       await compact(log)
       await damage(disk, log, offset)
@@ -290,7 +288,7 @@ describe('removal of tombstones and markers', () => {
   ])(
     'TX-20: repair of offset $offset, log and source compacted $passes times -> refusal: $problem',
     async ({ offset, passes, problem }) => {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const [log, source] = [await written(disk), await written()]
       for (const [i, replica] of [log, source].entries())
         for (const run of [{}, EXPIRED].slice(0, passes[i])) await compact(replica, run)
@@ -313,7 +311,7 @@ describe('removal of tombstones and markers', () => {
   })
 
   it('TX-20: a crash leaves the compaction file of an emptied log -> it reports no progress', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const log = await written(disk)
     await compact(log)
     const file = await readFile(disk, `${LOG_PATH}/compaction`)

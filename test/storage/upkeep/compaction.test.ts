@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { leaderEpochOf, recordsCountOf, writeBaseOffsetAndEpoch } from '../../../src/record/batch-format.ts'
 import { emptyBatch } from '../../../src/record/empty-batch.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/storage/append/log-settings.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import {
@@ -15,6 +15,7 @@ import {
   type TestLogOptions,
   writeFile,
 } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import { batchesOf, COMPACTING, compact, keyedBatch, produce, rounds, shown } from './compaction-fixtures.ts'
 
 const open = (disk: MemoryFileSystem, options: TestLogOptions = {}) =>
@@ -26,7 +27,7 @@ async function namesIn(disk: MemoryFileSystem, suffix: string): Promise<string[]
 
 describe('compaction of a log', () => {
   it('STO-33: many values of few keys -> the last of each below the active segment, with its offset', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await open(disk)
     await produce(log, rounds(20))
     const before = await shown(log)
@@ -45,7 +46,7 @@ describe('compaction of a log', () => {
   })
 
   it('STO-33: nothing at or beyond the high watermark, nor in the active segment, changes', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await open(disk)
     await produce(log, rounds(20))
     const before = await batchesOf(log)
@@ -58,7 +59,7 @@ describe('compaction of a log', () => {
   })
 
   it('STO-33: a batch of which some records survive, or none -> its offsets stay', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await open(disk, { settings: { segmentBytes: 150 } })
     await produce(log, [
       [
@@ -102,7 +103,7 @@ describe('compaction of a log', () => {
   })
 
   it('STO-33: tombstones -> they stay for delete.retention.ms after the compaction that met them, then go', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const settings = { deleteRetentionMs: 5_000 }
     const { log } = await open(disk, { settings })
     await produce(log, [
@@ -126,7 +127,7 @@ describe('compaction of a log', () => {
   })
 
   it('STO-25: the clock is in doubt -> keys are compacted, tombstones stay, and the time of that compaction counts for nothing', async () => {
-    const { log } = await open(new MemoryFileSystem(), { settings: { deleteRetentionMs: 5_000 } })
+    const { log } = await open(memoryDisk(), { settings: { deleteRetentionMs: 5_000 } })
     const more = rounds(40).filter(([pair]) => pair![0] !== 'a')
     const tombstone = '3 a=null'
     await produce(log, [...rounds(3), [['a', null]], ...more.slice(0, 8)])
@@ -142,7 +143,7 @@ describe('compaction of a log', () => {
   })
 
   it('every record of the compacted part goes -> the log can still be read to its end', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await open(disk, { settings: { segmentBytes: 100, deleteRetentionMs: 0 } })
     await produce(log, [[['a', '1']], [['a', null]], [['b', '2']], [['b', null]]])
     await compact(log)
@@ -154,7 +155,7 @@ describe('compaction of a log', () => {
   })
 
   it('the keys do not fit into memory -> the run does a part, and the next ones the rest', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await open(disk, { settings: { segmentBytes: 1024 * 1024 } })
     const key = (i: number): string => `${i}`.padStart(60_000, 'k')
     for (let i = 0; i < 60; i++) await produce(log, [[[key(i % 30), `${i}`]]])
@@ -170,7 +171,7 @@ describe('compaction of a log', () => {
   })
 
   it('STO-05: a damaged batch -> the compaction stops and changes nothing', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await open(disk)
     await produce(log, rounds(12))
     const bytes = await readFile(disk, segmentPath(0))
@@ -183,7 +184,7 @@ describe('compaction of a log', () => {
 
   it('a truncation, a stop and a close while it runs -> it gives up', async () => {
     for (const interrupt of ['truncate', 'stop', 'close'] as const) {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const { log } = await open(disk)
       await produce(log, rounds(20))
       let pieces = 0
@@ -203,7 +204,7 @@ describe('compaction of a log', () => {
   })
 
   it('a reader under way -> it gets the same records, from the old or the new files', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await open(disk, { openSegmentsMax: 0 })
     await produce(log, rounds(30))
     const last = (await shown(log)).at(-1)
@@ -218,7 +219,7 @@ describe('compaction of a log', () => {
   })
 
   it('a truncation below the mark -> the log is empty and counts as never compacted', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await open(disk)
     await produce(log, rounds(20))
     await compact(log)
@@ -231,7 +232,7 @@ describe('compaction of a log', () => {
   })
 
   it('a truncation above the mark -> only the tail goes', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log } = await open(disk)
     await produce(log, rounds(20))
     await compact(log)
@@ -251,7 +252,7 @@ describe('the files after a compaction', () => {
   }
 
   it('STO-33: batches of several leader epochs go, in one run or in two -> one empty batch for each epoch', async () => {
-    const { log } = await open(new MemoryFileSystem(), { settings: { segmentBytes: 300 } })
+    const { log } = await open(memoryDisk(), { settings: { segmentBytes: 300 } })
     for (const epoch of [1, 2, 2, 4, 4, 4]) await produce(log, rounds(3), epoch)
     const ranges = async () =>
       (await batchesOf(log)).map(({ bytes, baseOffset, nextOffset }) => [
@@ -272,7 +273,7 @@ describe('the files after a compaction', () => {
   })
 
   it('STO-15: the file of the mark is lost -> the same batches; the log counts as never compacted', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const before = await compacted(disk)
     await disk.remove(`${LOG_PATH}/compaction`)
     const { log } = await open(disk)
@@ -281,7 +282,7 @@ describe('the files after a compaction', () => {
   })
 
   it('STO-15: the file of the mark is damaged -> the log as it is counts as compacted, and nothing beyond', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const before = await compacted(disk)
     await writeFile(disk, `${LOG_PATH}/compaction`, new TextEncoder().encode('{'))
     const { log } = await open(disk)
@@ -293,7 +294,7 @@ describe('the files after a compaction', () => {
   })
 
   it('a later release wrote the mark -> the log is not opened', async () => {
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     await compacted(disk)
     const { AtomicFile } = await import('../../../src/storage/files/atomic-file.ts')
     const path = `${LOG_PATH}/compaction`
@@ -302,12 +303,12 @@ describe('the files after a compaction', () => {
   })
 
   it('a follower copies a compacted log -> the same batches; a gap is refused', async () => {
-    const { log: leader } = await open(new MemoryFileSystem())
+    const { log: leader } = await open(memoryDisk())
     await produce(leader, rounds(20))
     await produce(leader, rounds(4), 2)
     await compact(leader)
     const batches = await batchesOf(leader)
-    const disk = new MemoryFileSystem()
+    const disk = memoryDisk()
     const { log: follower } = await open(disk)
     const append = async (): Promise<void> => {
       for (const { bytes } of batches.filter(({ baseOffset }) => baseOffset >= follower.logEndOffset))
@@ -327,7 +328,7 @@ describe('the files after a compaction', () => {
   })
 
   it('STO-37: more than 2^31 offsets in what a follower gets -> it takes a part, and the rest into another segment', async () => {
-    const { log } = await open(new MemoryFileSystem())
+    const { log } = await open(memoryDisk())
     const far = 2 ** 31 - 1
     const gone = emptyBatch({ baseOffset: 0, nextOffset: far, leaderEpoch: 1 }, cpu)
     const batchAt = (baseOffset: number): Uint8Array => {

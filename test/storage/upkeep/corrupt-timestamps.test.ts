@@ -2,10 +2,11 @@
 import { describe, expect, it } from 'vitest'
 import { isExpired } from '../../../src/log/retention-plan.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import { batchOf, openTestLog, readFile, segmentPath, stamped, writeFile } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 import { flipped } from '../segment/recovery-fixtures.ts'
 
 /** Two segments of eight batches, with an index entry at every third. One has its max timestamp early, the other at its end. */
@@ -15,7 +16,7 @@ const SETTINGS = { segmentBytes: 8 * BATCH_BYTES }
 const MAX_TIMESTAMP_LOW_BYTE = 42
 
 async function writtenLog() {
-  const disk = new MemoryFileSystem()
+  const disk = memoryDisk()
   const { log } = await openTestLog(disk, { settings: SETTINGS })
   for (const timestampMs of TIMES) await log.appendAsLeader(batchOf({ text: 'a', timestampMs }), 0).written
   await log.close()

@@ -5,7 +5,7 @@ import { silentLog } from '../../../src/base/log.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { batchSizeOf } from '../../../src/record/batch-format.ts'
 import type { LogObserver } from '../../../src/storage/append/log-settings.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import type { FetchRepairBatches } from '../../../src/storage/upkeep/log-repair.ts'
 import { LogScrub } from '../../../src/storage/upkeep/log-scrub.ts'
@@ -26,6 +26,7 @@ import {
   textsOf,
   writeFile,
 } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 const TEXTS = ['a', 'b', 'c', 'd', 'e', 'f', 'g']
 const END = TEXTS.length
@@ -40,7 +41,7 @@ const OPTIONS: TestLogOptions = {
 const SEGMENTS = [0, 2, 4, 6]
 
 /** A log of four segments, closed in order, in two leader epochs. */
-async function writtenLog(disk = new MemoryFileSystem()): Promise<MemoryFileSystem> {
+async function writtenLog(disk = memoryDisk()): Promise<MemoryFileSystem> {
   const { log } = await openTestLog(disk, { settings: { segmentBytes: 160 } })
   for (const [i, text] of TEXTS.entries()) {
     await log.appendAsLeader(batchOf({ text, timestampMs: 1000 + i }), i < 3 ? 1 : 4).written
@@ -169,7 +170,7 @@ describe('a flipped bit', () => {
 
   it('STO-05: two at once in one segment, with the framing broken -> both in one range, both repaired', async () => {
     const oneSegment = async (): Promise<MemoryFileSystem> => {
-      const made = new MemoryFileSystem()
+      const made = memoryDisk()
       const { log: first } = await openTestLog(made)
       for (const text of TEXTS) await first.appendAsLeader(batchOf({ text }), 1).written
       await first.close()
@@ -465,7 +466,7 @@ describe('damage about the log start', () => {
   const START = 6
 
   /** Three batches of four records in one segment; the log starts inside of the second. */
-  async function trimmedLog(disk = new MemoryFileSystem()): Promise<PartitionLog> {
+  async function trimmedLog(disk = memoryDisk()): Promise<PartitionLog> {
     const settings = { segmentBytes: 10_000 }
     const { log } = await openTestLog(disk, { settings, tailCacheBytes: 0, toleratesCorruption: true })
     for (const text of ['a', 'b', 'c']) await log.appendAsLeader(batchOf({ text, records: 4 }), 1).written
@@ -475,7 +476,7 @@ describe('damage about the log start', () => {
   }
 
   it('STO-05: any byte up to the batch in which the log starts -> repaired by replicas that start there as well', async () => {
-    const intact = new MemoryFileSystem()
+    const intact = memoryDisk()
     const other = await trimmedLog(intact)
     const source: FetchRepairBatches = async (offset) => {
       const parts = await other.read({ offset, endOffset: 12, maxBytes: 1, atLeastOneBatch: true })
@@ -488,7 +489,7 @@ describe('damage about the log start', () => {
       batchSizeOf(bytes, 0) + batchSizeOf(bytes, batchSizeOf(bytes, 0)),
     ] as const
     for (let position = 0; position < ends[1]; position++) {
-      const disk = new MemoryFileSystem()
+      const disk = memoryDisk()
       const log = await trimmedLog(disk)
       await flip(disk, path, position, position % 8)
       await log.health.scrub(noPause)

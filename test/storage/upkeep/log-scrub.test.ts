@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
-import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import { LogScrub } from '../../../src/storage/upkeep/log-scrub.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { openTestLog } from '../fixtures.ts'
+import { memoryDisk } from '../memory-disk.ts'
 
 it('the scrub: a log cannot be read -> it is listed until a retry succeeds, long before the next pass', async () => {
-  const { log } = await openTestLog(new MemoryFileSystem())
+  const { log } = await openTestLog(memoryDisk())
   const clock = new ManualClock()
   const settings = { intervalMs: 3_600_000, bytesPerSecond: 1_000 }
   const scrub = new LogScrub({ clock, log: silentLog, settings, logs: () => [log] })
