@@ -8,6 +8,7 @@ import { createNodeClientCpu } from '../platform/node/node-cpu.ts'
 import { createNodeRandom } from '../platform/node/node-crypto.ts'
 import { createNodeHashing } from '../platform/node/node-hashing.ts'
 import { requireOptional } from '../platform/node/optional-package.ts'
+import { findTestClock } from '../platform/node/test-clocks.ts'
 import { isTracingSdkRegistered } from '../platform/web/open-telemetry-sdk.ts'
 import { warnOnConsole } from '../platform/web/web-console.ts'
 import { Client } from './client.ts'
@@ -51,7 +52,7 @@ export function createClient(options: CreateClientOptions): Client {
   })
   const transport = new WsTransport(clock)
   const environment = {
-    clock,
+    clock: findTestClock(bootstrap) ?? clock,
     random: createNodeRandom(),
     log,
     cpu: createNodeClientCpu(),

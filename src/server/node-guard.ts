@@ -1,3 +1,4 @@
+import { unskippedClock } from '../base/time-skips.ts'
 import type { BrokerNode } from '../broker/broker-node.ts'
 import { Authorizer } from '../guard/acl/authorizer.ts'
 import { Authenticator } from '../guard/authentication/authenticator.ts'
@@ -31,9 +32,10 @@ export function makeSecurityServices(options: SecurityOptions): SecurityServices
 }
 
 function makeAuthenticator(
-  { environment, config, secret, broker }: SecurityOptions,
+  { environment: given, config, secret, broker }: SecurityOptions,
   shared: Pick<SecurityServices, 'metadata' | 'audit'>,
 ): Authenticator {
+  const environment = { ...given, clock: unskippedClock(given.clock) }
   const { provider, ...settings } = readLoginConfig(config)
   return new Authenticator({
     ...settings,

@@ -1,5 +1,6 @@
 // Applies a node's TLS settings to its transport and to each of its listeners.
 
+import { unskippedClock } from '../base/time-skips.ts'
 import type { MetadataCache } from '../guard/common/metadata-cache.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeFinding } from '../model/problems.ts'
@@ -28,7 +29,8 @@ export async function secureNetwork(
   environment: Environment,
   config: NodeConfig,
 ): Promise<SecuredNetwork | null> {
-  const { clock, log, frameListeners } = environment
+  const { log, frameListeners } = environment
+  const clock = unskippedClock(environment.clock)
   const tlsConfig = readTlsConfig(config)
   const caFile = config.texts['ssl.ca.location']
   // Without TLS, the CA file is only for the identity provider. Validate it now, to fail at startup and not at the first login.

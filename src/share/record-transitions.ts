@@ -28,14 +28,18 @@ export function failed(range: RecordRange, reason: FailureReason, policy: QueueP
 
 export function released(
   range: RecordRange,
-  { reason, nowMs }: { readonly reason: FailureReason; readonly nowMs: number },
+  {
+    reason,
+    nowMs,
+    isExact,
+  }: { readonly reason: FailureReason; readonly nowMs: number; readonly isExact?: boolean },
   policy: QueuePolicy,
 ): RecordRange | null {
   if (range.deliveryCount >= policy.deliveryCountLimit) return failed(range, reason, policy)
   const available = { ...unlocked(range), wasAbandoned: false }
   const backoffMs = backoffMsAfter(range.deliveryCount, policy)
   if (backoffMs === 0) return available
-  const stepMs = Math.max(BACKOFF_STEP_MIN_MS, Math.floor(backoffMs / BACKOFF_STEPS))
+  const stepMs = isExact ? 1 : Math.max(BACKOFF_STEP_MIN_MS, Math.floor(backoffMs / BACKOFF_STEPS))
   return { ...available, state: 'backoff', dueMs: Math.ceil((nowMs + backoffMs) / stepMs) * stepMs }
 }
 

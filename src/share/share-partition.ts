@@ -81,6 +81,8 @@ const REJECTED_ERROR = 'The consumer rejected the record.'
 
 export class SharePartition {
   policy: QueuePolicy
+  /** Set in a test cluster, where a skip of exactly the backoff must end it. Due times are otherwise rounded up. */
+  hasExactBackoffs = false
   readonly #ranges = new RecordRanges()
   readonly #counts: RecordCounts
   #endOffset: Offset
@@ -241,6 +243,15 @@ export class SharePartition {
     })
   }
 
+  /** Shortens the backoffs, but not the locks. A stored backoff counts from a wall time, so it needs no update. */
+  skipBackoffs(skippedMs: number, nowMs: number): void {
+    this.#ranges.updateAll((range) => {
+      if (range.state !== 'backoff') return range
+      const dueMs = range.dueMs - skippedMs
+      return dueMs <= nowMs ? unlocked(range) : this.#scheduled({ ...range, dueMs })
+    })
+  }
+
   /** Gives up the records that the log has lost. Members keep what they hold, and pending dead letters are still written. */
   onLogStart(logStartOffset: Offset): void {
     if (logStartOffset <= this.#startOffset) return
@@ -342,7 +353,8 @@ export class SharePartition {
         }
       case 'release': {
         const reason = { error: error ?? RELEASED_ERROR, cause }
-        return (range) => this.#countFailure('released', range, released(range, { reason, nowMs }, policy))
+        const release = { reason, nowMs, isExact: this.hasExactBackoffs }
+        return (range) => this.#countFailure('released', range, released(range, release, policy))
       }
       case 'reject': {
         const reason = { error: error ?? REJECTED_ERROR, cause }

@@ -33,3 +33,4 @@ export {
 export type { Simulation, UntilOptions } from './scenario/simulation.ts'
 export type { SimulationClock } from './scenario/simulation-clock.ts'
 export { SimulationError } from './scenario/simulation-error.ts'
+export type { AdvanceTimeOptions, WhenIdleOptions } from './time/time-options.ts'

@@ -142,7 +142,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['kafka-wire', ['codec', 'apis']],
   ['kafka', ['serving', 'data', 'admin', 'groups', 'share', 'transactions', 'policies', 'listener']],
   ['server', ['listeners', 'metrics', 'problems', 'security', 'yaml', '.', 'recovery']],
-  ['testing', ['network', 'process', 'recording', 'cluster', 'simulation', 'scenario', '.']],
+  ['testing', ['network', 'process', 'recording', 'time', 'cluster', 'simulation', 'scenario', '.']],
   [
     'cli',
     [

@@ -5,6 +5,7 @@ import { AssertionError } from '../assert.ts'
 import { type Backoff, backoffDelayMs } from '../backoff.ts'
 import type { Clock, Timer } from '../clock.ts'
 import type { Process } from '../process.ts'
+import { type SkipListener, timeSkipsOf } from '../time-skips.ts'
 import { type Deferred, deferred } from './deferred.ts'
 import { InterruptibleSleep } from './interruptible-sleep.ts'
 import { type TaskMonitor, TaskRun } from './task-monitor.ts'
@@ -28,6 +29,8 @@ export interface Task<E> {
   readonly name: string
   /** What happens if the work throws. `fatal` ends the process. */
   readonly onError: 'fatal' | RetryPolicy<E>
+  /** Marks a loop that removes data by its age. It also runs when a test skips time. */
+  readonly isCleanup?: true
 }
 
 type Work<T> = (run: TaskRun) => T | Promise<T>
@@ -88,6 +91,12 @@ export class TaskScope {
     if (this.isStopped) resource.cancel()
     else this.#owned.add(resource)
     return resource
+  }
+
+  /** Listens until this scope stops. Does nothing outside of a test cluster. */
+  listenToSkips(listener: SkipListener): void {
+    const skips = timeSkipsOf(this.#environment.clock)
+    if (skips !== undefined) this.own(skips.listen(listener))
   }
 
   /** Resolves early if this scope is woken or stopped. */
@@ -224,6 +233,11 @@ export class TaskScope {
         this.monitor.failing.delete(run)
       },
     })
+    if (task.isCleanup)
+      this.listenToSkips({
+        cleanUp: wake,
+        activity: () => (isRunning ? { what: `${task.name} runs` } : null),
+      })
     return { wake, runNow, runAfter }
   }
 

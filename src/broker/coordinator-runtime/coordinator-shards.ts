@@ -35,6 +35,9 @@ export class CoordinatorShards<S extends Shard> {
   constructor(options: CoordinatorShardsOptions<S>) {
     this.#options = options
     this.#loadWaiters = options.tasks.child()
+    options.tasks.listenToSkips({
+      activity: () => (this.hasUnavailablePartition ? { what: `${options.topic.name} is not loaded` } : null),
+    })
   }
 
   get size(): number {

@@ -5,6 +5,7 @@ import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { type Activity, timeSkipsOf } from '../../base/time-skips.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
@@ -112,6 +113,14 @@ export class SharePartitionHost implements PartitionWatcher {
     this.#setMemoryBytes(MEMORY_BYTES_PER_ITEM.sharePartition)
     this.#armUnloadTimer()
     options.highWatermarkWaiters.watch(this)
+    this.#tasks.listenToSkips({
+      activity: () => this.#activity(),
+      dueInMs: () => this.#firstBackoffEndMs() - clock.monotonicMs(),
+      onSkip: (skippedMs) => {
+        this.#loaded?.core.skipBackoffs(skippedMs, clock.monotonicMs())
+        this.onChange()
+      },
+    })
     const onFailure = (error: VltavaError): void => this.#onLoadFailed(error)
     this.#tasks.spawn(
       { name: 'queue-state-load', onError: { retry: VltavaError, backoff: LOAD_RETRY_MS, onFailure } },
@@ -301,6 +310,25 @@ export class SharePartitionHost implements PartitionWatcher {
     return { cpu, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() }
   }
 
+  #firstBackoffEndMs(): number {
+    const backoffs = this.#loaded?.core.state.ranges.filter(({ state }) => state === 'backoff') ?? []
+    return Math.min(...backoffs.map(({ dueMs }) => dueMs))
+  }
+
+  #activity(): Activity | null {
+    const { groupId, topicId, partition } = this.id
+    if (this.#loaded === null || !this.#loaded.stateWriter.isIdle)
+      return { what: `queue ${groupId} waits for its coordinator` }
+    const { core } = this.#loaded
+    if (core.hasDeadLetters) return { what: `queue ${groupId} has dead letters to write` }
+    const waitingCount = this.#sessionCount > 0 ? core.deliverableCount(this.#readableEndOffset) : 0
+    if (core.summary.acquiredCount + waitingCount === 0) return null
+    return {
+      what: `queue ${groupId} has unfinished jobs`,
+      progress: `${topicId} ${partition} ${this.#activeAtMs} ${waitingCount}`,
+    }
+  }
+
   #findCause(waitsFor: FetchWait | null): string | null {
     const core = this.#loaded?.core
     if (core === undefined || waitsFor === 'coordinator' || this.stateError !== null)
@@ -361,6 +389,7 @@ export class SharePartitionHost implements PartitionWatcher {
         to: state.endOffset,
       })
     const core = new SharePartition(state, policy, counts)
+    core.hasExactBackoffs = timeSkipsOf(environment.clock) !== undefined
     const stateWriter = new ShareStateWriter({
       environment,
       tasks: this.#tasks,

@@ -2,6 +2,7 @@
 // the clock is in doubt: a timer may be late, but never early (Q-26). The controllers are asked only when a timer needs the time.
 
 import { type Backoff, backoffDelayMs } from '../../base/backoff.ts'
+import { timeSkipsOf } from '../../base/time-skips.ts'
 import type { VoterWallClockReply } from '../../log/wall-clock-validator.ts'
 import { quorumTimeBounds, type TimeBounds } from '../../timers/quorum-time.ts'
 import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
@@ -41,6 +42,7 @@ export class TimerClock {
   /** A time that has certainly been reached; null if there is no verified one. Call `refresh` regularly to keep it so. */
   nowMs(): number | null {
     const { clock } = this.#options.environment
+    if (timeSkipsOf(clock)?.isControlled) return clock.wallMs()
     const readings = this.#currentReadings()
     if (!this.#isTrusted || readings.length === 0) return null
     const offsetMs = Math.max(...readings.map(({ lowerOffsetMs }) => lowerOffsetMs))
@@ -53,6 +55,8 @@ export class TimerClock {
    */
   delayStartMs(): number | null {
     const { clock } = this.#options.environment
+    // The nodes of a test cluster share one clock, and a skip of exactly the delay must reach the due time.
+    if (timeSkipsOf(clock) !== undefined) return clock.wallMs()
     const offsets = this.#currentReadings().map(({ upperOffsetMs }) => upperOffsetMs)
     if (offsets.length > 0) return Math.ceil(clock.monotonicMs() + Math.min(...offsets))
     if (this.#lastReading === null) return null
@@ -67,6 +71,7 @@ export class TimerClock {
   /** Verifies the time, unless that was just done. Returns the verification that is in progress, if any. */
   refresh(): Promise<void> | null {
     const { clock } = this.#options.environment
+    if (timeSkipsOf(clock)?.isControlled) return null
     const hasJumped = this.#readings.length > 0 && !this.hasReading
     if (this.#refreshing !== null || (!hasJumped && clock.monotonicMs() < this.#nextRefreshAtMs))
       return this.#refreshing

@@ -5,6 +5,7 @@ import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER } from '../../base/async/task-scope.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import type { Activity } from '../../base/time-skips.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId } from '../../model/ids.ts'
@@ -71,6 +72,14 @@ export class TimerDispatcher {
     this.#pool = new PublisherPool(options, log.role.partition, () => this.wake())
     this.#wakeTimer = options.tasks.own(new WakeTimer(environment.clock, () => this.#dispatch()))
     this.#warnings = new RateLimitedLog(environment)
+    options.tasks.listenToSkips({
+      activity: () => this.#activity(),
+      dueInMs: () => this.#firstReadyMs() - environment.clock.wallMs(),
+      onSkip: () => {
+        this.#notBeforeMs = 0
+        this.wake(this.#firstReadyMs())
+      },
+    })
   }
 
   /** Also aborts what the previous leader left open, which would otherwise hold its timers until the transaction times out. */
@@ -93,6 +102,19 @@ export class TimerDispatcher {
 
   blockedReason(topicId: TopicId): string | null {
     return this.#troubled.get(topicId)?.backoff.reason ?? null
+  }
+
+  #firstReadyMs(): number {
+    return Math.min(...Array.from(this.#log.index.tables.values(), ({ firstReadyMs }) => firstReadyMs))
+  }
+
+  #activity(): Activity | null {
+    const { tables, openPublishers } = this.#log.index
+    for (const [topicId, { blockedCount }] of tables)
+      if (blockedCount > 0) return { what: `delayed records are blocked (${this.blockedReason(topicId)})` }
+    return this.#inFlight.rounds + openPublishers.length > 0
+      ? { what: 'delayed records are being published' }
+      : null
   }
 
   #wakeAfter(delayMs: number): void {

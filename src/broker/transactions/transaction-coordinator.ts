@@ -2,6 +2,7 @@
 // __transaction_state that this broker leads. It is protocol-neutral: native-transactions.ts and kafka/transactions translate.
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import { NEVER, type PeriodicTask } from '../../base/async/task-scope.ts'
+import { skippedMs } from '../../base/time-skips.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, PartitionIndex, TopicPartition } from '../../model/ids.ts'
 import { TRANSACTIONS_TOPIC } from '../../model/topic-name.ts'
@@ -254,7 +255,9 @@ export class TransactionCoordinator {
   async #expireIds(run: TaskRun): Promise<void> {
     const { wallMs, isTrusted } = await this.#options.clockCheck.now()
     if (!isTrusted) return run.skip()
-    for (const shard of this.#shards.active()) shard.expireIds(wallMs)
+    // Time that a test has skipped must not end the session of an idle producer.
+    const nowMs = wallMs - skippedMs(this.#options.environment.clock)
+    for (const shard of this.#shards.active()) shard.expireIds(nowMs)
   }
 }
 

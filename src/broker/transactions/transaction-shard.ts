@@ -82,6 +82,9 @@ export class TransactionShard {
     })
     // Process pending I/O first: after an event loop stall, commits are still unread.
     this.#timeoutTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#checkTimeouts()))
+    loader.tasks.listenToSkips({
+      activity: () => (this.#markerWaiters.size > 0 ? { what: 'a transaction is ending' } : null),
+    })
   }
 
   get coordinatorEpoch(): number {

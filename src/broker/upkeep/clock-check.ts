@@ -1,6 +1,7 @@
 // Provides the time by which retention and compaction delete records, and whether the wall clock can be trusted (decided by
 // log/wall-clock-validator.ts). Logs each change of that trust.
 import { AssertionError } from '../../base/assert.ts'
+import { timeSkipsOf } from '../../base/time-skips.ts'
 import { utcText } from '../../base/utc-text.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'
 import {
@@ -37,6 +38,11 @@ export class ClockCheck {
   }
 
   async now(): Promise<RetentionClockReading> {
+    if (timeSkipsOf(this.#options.environment.clock)?.isControlled) {
+      // This loads the timestamps by which a test cluster plans its skips.
+      await this.#updateNewestTimestamp()
+      return { ...this.#readClocks(), isTrusted: true }
+    }
     const monotonicMs = this.#options.environment.clock.monotonicMs()
     const trusted = this.#lastTrustedTime
     if (trusted !== null && monotonicMs - trusted.monotonicMs < WALL_CLOCK_RECHECK_MS)

@@ -52,7 +52,12 @@ export class LogCleaner {
   constructor(options: LogCleanerOptions) {
     this.#options = options
     this.#tasks = options.tasks.child()
-    this.#loop = this.#tasks.whenWoken({ name: 'log-compaction', onError: 'fatal' }, (run) =>
+    this.#tasks.listenToSkips({
+      cleanUp: () => {
+        this.#polledAtMs = Number.NEGATIVE_INFINITY
+      },
+    })
+    this.#loop = this.#tasks.whenWoken({ name: 'log-compaction', onError: 'fatal', isCleanup: true }, (run) =>
       this.#cleanNext(run),
     )
   }

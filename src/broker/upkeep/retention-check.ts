@@ -33,7 +33,7 @@ export class RetentionCheck {
   start(): void {
     const { tasks, settings } = this.#options
     this.#task = tasks.every(
-      { name: 'log-retention', onError: 'fatal' },
+      { name: 'log-retention', onError: 'fatal', isCleanup: true },
       () => settings.retentionCheckIntervalMs,
       (run) => this.#check(run),
     )

@@ -3,6 +3,7 @@
 // - ConsumerCoordinator: group membership, rebalances, offset commits, startup and shutdown.
 // - PollLoop or HandlerScheduler: delivery to a `for await` loop or to the handlers of `run`.
 import { ASYNC_DISPOSE } from '../../base/async/dispose.ts'
+import { timeSkipsOf } from '../../base/time-skips.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
@@ -30,6 +31,7 @@ import { HandlerScheduler } from './handler-scheduler.ts'
 import { describePartition, type TopicPosition } from './owned-partition.ts'
 import { PollLoop, type PollLoopOptions } from './poll-loop.ts'
 import { type RecordHandler, type RunOptions, resolveRunOptions } from './run-options.ts'
+import { workerSkipListener } from './worker-skip-listener.ts'
 
 /** The options of `consumer.commit()`. */
 export interface CommitOptions extends AbortOptions {
@@ -62,6 +64,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   readonly #assignment: Assignment
   readonly #coordinator: ConsumerCoordinator
   #loop: Pick<PollLoop<unknown>, 'current'> | null = null
+  #scheduler: HandlerScheduler | null = null
   #removeAbortListener: (() => void) | null = null
 
   /** Internal; use `client.consumer()`. */
@@ -71,8 +74,15 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     const fail = (error: unknown): void => this.#coordinator.fail(error)
     this.#context = { client, options, clock, log, cpu, changeNotifier: new ChangeNotifier(clock), fail }
     this.#assignment = new Assignment(this.#context, session, () => this.#coordinator.scheduleAutoCommit())
+    const skipListening = timeSkipsOf(clock)?.listen(
+      workerSkipListener(this.#context, this.#assignment, () => ({
+        coordinator: this.#coordinator,
+        scheduler: this.#scheduler,
+      })),
+    )
     this.#coordinator = new ConsumerCoordinator(this.#context, this.#assignment, () => {
       this.#removeAbortListener?.()
+      skipListening?.cancel()
       consumer.onClosed(this)
     })
     const { signal } = options
@@ -141,6 +151,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       hasEnded: () => this.#coordinator.hasConsumptionEnded(),
     })
     this.#coordinator.beginReading()
+    this.#scheduler = scheduler
     try {
       // A dead letter that the consumer read again would fail again, and circle for ever.
       const { deadLetterTopic } = runOptions.retry
@@ -149,6 +160,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     } finally {
       // Commit now: if `run` throws, the process may exit before the next auto-commit.
       await this.#coordinator.commitFinal()
+      this.#scheduler = null
       this.#coordinator.endReading()
     }
   }

@@ -1,5 +1,6 @@
 // Calls the user's handler for a record, and decides what follows if it throws: a retry, a dead letter, or failing `run`.
 
+import { timeSkipsOf } from '../../base/time-skips.ts'
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
@@ -96,6 +97,8 @@ export class HandlerInvoker {
   backoffMs(attempt: number): number {
     const { backoffMs, backoffMaxMs } = this.#retryOptions
     const baseMs = Math.max(backoffMs, Math.min(backoffMaxMs, backoffMs * 2 ** Math.min(attempt - 1, 30)))
+    // In a test cluster, a skip of exactly the backoff must end it.
+    if (timeSkipsOf(this.#context.clock) !== undefined) return baseMs
     return baseMs + this.#context.client.environment.random.below(1 + Math.floor(baseMs / 5))
   }
 

@@ -45,6 +45,14 @@ export class HandlerScheduler {
     this.#queue = new JobQueue(context, assignment, { readAhead: this.#readAheadLimiter, isConcurrent })
   }
 
+  get isBusy(): boolean {
+    return this.#runningHandlerCount > 0 || this.#queue.hasReadyJobs
+  }
+
+  get takesRecords(): boolean {
+    return !this.isBusy && this.#failure === null && this.#readAheadLimiter.hasSpace
+  }
+
   /** Resolves when the consumer has closed. After an error it waits for the running handlers, then rejects. */
   async run(): Promise<void> {
     const { changeNotifier } = this.#context

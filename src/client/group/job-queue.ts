@@ -1,6 +1,7 @@
 // Takes records from the assignment and decides which may start next. A job waits for earlier records with its key, for its retry
 // backoff and, with `causal`, for its dependencies. None of these waits occupies a concurrency slot.
 import type { Timer } from '../../base/clock.ts'
+import { timeSkipsOf } from '../../base/time-skips.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { murmur2 } from '../../record/key-partition.ts'
@@ -73,7 +74,9 @@ export class JobQueue {
       this.end(job, false)
       return
     }
-    const timer = clock.setTimer(backoffMs, () => {
+    // The service behind an unavailable codec recovers in real time.
+    const timers = (job.codecOutage === undefined && timeSkipsOf(clock)) || clock
+    const timer = timers.setTimer(backoffMs, () => {
       this.#retryTimers.delete(job)
       this.#readyJobs.push(job)
       changeNotifier.notify()

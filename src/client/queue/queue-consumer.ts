@@ -4,7 +4,9 @@
 // - ShareFetcher: the fetches, and a ShareSession at each leader, which renews locks and sends acknowledgements.
 // - HandlerPool: the running handlers.
 import { deferred } from '../../base/async/deferred.ts'
+import type { Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
+import { type SkipListener, timeSkipsOf } from '../../base/time-skips.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
@@ -44,6 +46,7 @@ export class QueueConsumer {
   readonly #createdAtMs: number
   readonly #closing = new AbortController()
   readonly #closed = deferred<VltavaError | null>()
+  readonly #skipListening: Timer | undefined
   #removeAbortListener: (() => void) | null = null
   #isPrepared = false
   #prepareRetryState: RetryState | null = null
@@ -86,6 +89,7 @@ export class QueueConsumer {
     this.#createdAtMs = clock.monotonicMs()
     this.#stallCheckAtMs = this.#createdAtMs + STALLED_AFTER_MS
     this.#loop.wakeAt(this.#stallCheckAtMs)
+    this.#skipListening = timeSkipsOf(clock)?.listen(this.#skipListener())
     const { signal } = options
     if (signal?.aborted === true) this.#beginClosing()
     else if (signal !== null)
@@ -140,6 +144,22 @@ export class QueueConsumer {
   async close(timeoutMs?: number): Promise<void> {
     this.#beginClosing(timeoutMs)
     await this.closed
+  }
+
+  #skipListener(): SkipListener {
+    const { group, topics } = this.#context.options
+    return {
+      activity: () => {
+        if (!this.isClosing && !this.#partitions.haveAllStarted)
+          return { what: `a worker has not joined queue ${group}` }
+        if (this.#fetcher.unconfirmedCount > 0)
+          return { what: `a worker of queue ${group} is acknowledging jobs` }
+        const progress = `${this.#membership.member.memberId} ${this.#pool.startedCount}`
+        return this.#pool.isIdle ? null : { what: `a handler of queue ${group} is running`, progress }
+      },
+      subscription: () =>
+        this.#pool.freeSlots > 0 ? { group, topics: topics.map(({ topic }) => topic), owned: null } : null,
+    }
   }
 
   #beginClosing(timeoutMs: number = this.#context.options.shutdownTimeoutMs): void {
@@ -209,6 +229,7 @@ export class QueueConsumer {
     this.#removeAbortListener?.()
     while (this.#pool.runningCount > 0) await this.#changes.next()
     await this.#changes.until(() => this.#fetcher.unconfirmedCount === 0, CONFIRMATION_WAIT_MS)
+    this.#skipListening?.cancel()
     this.#loop.close()
     this.#pool.close()
     this.#changes.notify()

@@ -1,5 +1,6 @@
 // Decides when the active segment is full or old enough, and rolls it. No call may overlap with a write to the log.
 import type { Clock } from '../../base/clock.ts'
+import { agingTimeMs } from '../../base/time-skips.ts'
 import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readRange } from '../files/file-io.ts'
@@ -32,7 +33,7 @@ export class SegmentRoller {
   }
 
   onFirstAppend(): void {
-    this.#firstAppendAtMs = this.#options.clock.monotonicMs()
+    this.#firstAppendAtMs = agingTimeMs(this.#options.clock)
   }
 
   mustRollBefore(addedBytes: number, endOffset: Offset, { segmentBytes, segmentMs }: LogSettings): boolean {
@@ -49,7 +50,7 @@ export class SegmentRoller {
 
   /** Whether the first record of the active segment is known to be this old. */
   isOlderThan(ms: number): boolean {
-    return this.#firstAppendAtMs !== null && this.#options.clock.monotonicMs() - this.#firstAppendAtMs >= ms
+    return this.#firstAppendAtMs !== null && agingTimeMs(this.#options.clock) - this.#firstAppendAtMs >= ms
   }
 
   /** After a restart, estimates the age once from the first batch's timestamp. A timestamp in the future counts as age 0. */
@@ -61,7 +62,7 @@ export class SegmentRoller {
     const batch = parseBatchHeader({ bytes: header, at: 0, position: 0 })
     const timestampMs = typeof batch === 'string' ? -1 : batch.maxTimestampMs
     const ageMs = timestampMs < 0 ? 0 : Math.max(0, clock.wallMs() - timestampMs)
-    this.#firstAppendAtMs = clock.monotonicMs() - ageMs
+    this.#firstAppendAtMs = agingTimeMs(clock) - ageMs
   }
 
   async roll(baseOffset: Offset): Promise<void> {

@@ -29,11 +29,20 @@ export class SegmentRetentionStats {
 
   /** The max timestamp of the active segment, or of the previous one if the active one is empty; -1 if none is known. */
   async newestTimestampMs(): Promise<number> {
-    const { active } = this.#segments
-    const isEmpty = active.baseOffset === active.endOffset
-    const last = isEmpty ? (this.#segments.all.at(-2) ?? active) : active
-    const { maxTimestampMs } = await this.#loadRetentionInfo(last, { size: false, time: true })
+    const { maxTimestampMs } = await this.#loadRetentionInfo(this.#newestSegment, { size: false, time: true })
     return isKnown(maxTimestampMs) ? maxTimestampMs : -1
+  }
+
+  /** Like `newestTimestampMs`, but without I/O: a sealed segment counts only if its timestamp has been loaded. */
+  get knownNewestTimestampMs(): number {
+    const segment = this.#newestSegment
+    const maxTimestampMs = (segment.activeView ?? this.#stats.get(segment))?.maxTimestampMs ?? null
+    return isKnown(maxTimestampMs) ? maxTimestampMs : -1
+  }
+
+  get #newestSegment(): LogSegment {
+    const { active, all } = this.#segments
+    return active.baseOffset === active.endOffset ? (all.at(-2) ?? active) : active
   }
 
   /**

@@ -4,6 +4,7 @@ import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { openNodeStore } from '../../remote/node/open-store.ts'
@@ -13,6 +14,7 @@ import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
 import type { PowerLoss } from '../../storage/files/memory-file-system.ts'
 import type { ProcessFailure } from '../process/memory-process.ts'
+import type { ClusterTime } from '../time/cluster-time.ts'
 import type { KafkaPort } from './kafka-port.ts'
 import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from './node-lifecycle.ts'
 import type { NodeStorage } from './node-storage.ts'
@@ -21,6 +23,7 @@ import type { KillableEndpoint, PartitionableNetwork } from './partitionable-net
 export interface ClusterNodeOptions {
   readonly id: NodeId
   readonly clock: Clock
+  readonly time: ClusterTime | undefined
   readonly random: Random
   readonly log: Log
   readonly network: PartitionableNetwork
@@ -69,6 +72,11 @@ export class ClusterNode {
     const { server } = this.#requireRunning()
     if (server === null) throw new VltavaError('INVALID_ARGUMENT', `node ${this.id} is starting`)
     return server
+  }
+
+  /** null while the node is down or starting. */
+  get broker(): BrokerNode | null {
+    return this.#lifecycle.run?.server?.broker ?? null
   }
 
   get isReady(): boolean {
@@ -139,7 +147,7 @@ export class ClusterNode {
   }
 
   #startServer(run: NodeIncarnation & IncarnationState): Promise<NodeServer> {
-    const { id, random, secret, config, log, kafkaPort, buckets, clock } = this.#options
+    const { id, random, secret, config, log, kafkaPort, buckets, clock, time } = this.#options
     return startServer(run, {
       environment: {
         random,
@@ -150,7 +158,7 @@ export class ClusterNode {
                 url,
                 buckets,
                 clock: run.haltableClock,
-                bucketClock: clock,
+                bucketClock: time?.clockFor(clock) ?? clock,
                 random,
                 nodeId: id,
               })
@@ -164,6 +172,7 @@ export class ClusterNode {
       },
       flags: { ...config, 'node.id': id, 'log.dir': this.storage.path },
       secret,
+      time,
       software: 'vltava-testing',
     })
   }

@@ -11,6 +11,7 @@ import type { Environment } from '../../server/node-environment.ts'
 import { NodeServer, type NodeServerOptions } from '../../server/node-server.ts'
 import { HaltableClock } from '../process/haltable-clock.ts'
 import { MemoryMachine, MemoryProcess, type ProcessFailure } from '../process/memory-process.ts'
+import type { ClusterTime } from '../time/cluster-time.ts'
 
 export interface NodeIncarnation {
   /** 1 for the node's first start, incremented by each restart. */
@@ -52,19 +53,22 @@ export const SMALL_JOURNAL = {
 
 type ServerOptions = Pick<NodeServerOptions, 'secret' | 'software'> & {
   readonly flags: ConfigSource
+  /** Without it, the node's clock is like that of production: it cannot skip. */
+  readonly time?: ClusterTime | undefined
   readonly environment: Omit<Environment, 'clock' | 'process' | 'cpu' | 'hashing' | 'mac'>
 }
 
 export function startServer(
   run: NodeIncarnation,
-  { flags, environment, ...rest }: ServerOptions,
+  { flags, environment, time, ...rest }: ServerOptions,
 ): Promise<NodeServer> {
+  const owner = { nodeId: Number(flags['node.id']), isAlive: () => !run.haltableClock.isHalted }
   return NodeServer.start({
     ...rest,
     config: readConfig({ flags: { ...SMALL_JOURNAL, ...flags }, environment: {}, file: null }),
     environment: {
       ...environment,
-      clock: run.haltableClock,
+      clock: time?.clockFor(run.haltableClock, owner) ?? run.haltableClock,
       process: run.process,
       cpu: createNodeCpu(),
       hashing: createSyncHashing(),

@@ -77,5 +77,10 @@ export async function startCluster(options: StartClusterOptions = {}): Promise<T
     defaults: SHORT_TIMEOUT_SETTINGS,
   })
   checkRealTimers('startCluster')
-  return await TestCluster.start({ ...resolved, settings, log: toLog(resolved.log ?? null) })
+  return await TestCluster.start({
+    ...resolved,
+    settings,
+    canSkipTime: true,
+    log: toLog(resolved.log ?? null),
+  })
 }

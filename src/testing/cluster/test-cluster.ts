@@ -1,6 +1,8 @@
-import type { Clock } from '../../base/clock.ts'
+import { assert } from '../../base/assert.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import { type Log, silentLog } from '../../base/log.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
+import type { Duration } from '../../base/units.ts'
 import type { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -13,6 +15,7 @@ import type { ListenerFactory, Transport } from '../../net/transport.ts'
 import { createNodeClock } from '../../platform/node/node-clock.ts'
 import { createNodeRandom } from '../../platform/node/node-crypto.ts'
 import { makeTemporaryDirectory, removeTemporaryDirectory } from '../../platform/node/temporary-directory.ts'
+import { offerTestClock } from '../../platform/node/test-clocks.ts'
 import { MemoryBuckets } from '../../remote/store/memory-bucket.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
@@ -20,6 +23,10 @@ import { parseOrigins } from '../../server/setting-readers.ts'
 import type { FileSystem } from '../../storage/files/file-system.ts'
 import type { MemoryFileSystemOptions, PowerLoss } from '../../storage/files/memory-file-system.ts'
 import { NodeFileSystem } from '../../storage/files/node-file-system.ts'
+import type { RunningBrokers } from '../time/cluster-survey.ts'
+import { ClusterTime } from '../time/cluster-time.ts'
+import { TimeAdvancer } from '../time/time-advancer.ts'
+import type { AdvanceTimeOptions, WhenIdleOptions } from '../time/time-options.ts'
 import { ClusterNode } from './cluster-node.ts'
 import { KafkaPort } from './kafka-port.ts'
 import { nodeName } from './node-lifecycle.ts'
@@ -31,6 +38,8 @@ import { createTestClient, type TestClientOptions } from './test-client.ts'
 
 const READY_POLL_MS = 2
 const READY_TIMEOUT_MS = 30_000
+/** Covers the failover from a broker that is cut off. */
+const IDLE_TIMEOUT_MS = 15_000
 const SECRET_BYTES = 32
 const HOST = '127.0.0.1'
 /** The port of every node on the in-memory network. */
@@ -56,6 +65,8 @@ export interface TestClusterConfig {
   readonly buckets?: MemoryBuckets
   /** Default: the system clock. */
   readonly clock?: Clock
+  /** Enables `advanceTime` and `whenIdle`. By default, nodes and clients keep time exactly as in production. */
+  readonly canSkipTime?: boolean
   /** Disk faults that apply until a node's first restart. In-memory storage only. */
   readonly disk?: (id: NodeId) => MemoryFileSystemOptions
 }
@@ -78,7 +89,7 @@ export interface TestClusterConfig {
  * ```
  */
 export class TestCluster {
-  /** The real-time clock that nodes and clients use. */
+  /** The real-time clock, which `advanceTime` does not move. `now()` returns the time of the cluster. */
   readonly clock: Clock
   /** The broker URLs, comma-separated. With `sockets: true` they also work from other processes, such as the CLI. */
   readonly bootstrap: string
@@ -92,6 +103,9 @@ export class TestCluster {
   readonly #nodes: readonly ClusterNode[]
   readonly #ports: readonly NodePort[]
   readonly #clients: Client[] = []
+  readonly #clientClock: Clock
+  readonly #clockOffer: Timer | undefined
+  readonly #advancer: TimeAdvancer | undefined
   #stopping: Promise<void> | null = null
 
   private constructor(resources: ClusterResources) {
@@ -101,6 +115,12 @@ export class TestCluster {
     this.#config = config
     this.#random = random
     this.#ports = ports
+    const time = config.canSkipTime ? new ClusterTime(clock) : undefined
+    this.#clientClock = time?.clockFor(clock) ?? clock
+    this.#advancer =
+      time && new TimeAdvancer({ time, brokers: () => this.#runningBrokers(), timeoutMs: IDLE_TIMEOUT_MS })
+    const portNumbers = ports.map(({ port }) => port)
+    this.#clockOffer = time && config.sockets ? offerTestClock(portNumbers, this.#clientClock) : undefined
     const ids = Array.from({ length: nodeCount(config) }, (_, i) => i + 1)
     const addresses = ids.map((id) => nodeAddress(resources, id))
     const urls = addresses.map(({ host, port }) => `ws://${host}:${port}`)
@@ -121,6 +141,7 @@ export class TestCluster {
         new ClusterNode({
           id,
           clock,
+          time,
           random,
           secret,
           buckets,
@@ -172,7 +193,7 @@ export class TestCluster {
       bootstrap: this.bootstrap,
       nodeSettings: this.#config.settings,
       defaultAuth: this.operator,
-      clock: this.clock,
+      clock: this.#clientClock,
       random: this.#random,
       transport: () => this.#network.endpoint(CLIENTS_HOST_NAME),
     })
@@ -249,11 +270,7 @@ export class TestCluster {
     const deadlineMs = this.clock.monotonicMs() + timeoutMs
     for (;;) {
       this.#checkOpen()
-      const failed = this.#nodes.find(({ isRunning, failures }) => !isRunning && failures.length > 0)
-      if (failed !== undefined) {
-        const detail = `Node ${failed.id} has ended by itself: ${failed.failures.join('; ')}`
-        throw new VltavaError('UNKNOWN_SERVER_ERROR', detail)
-      }
+      this.#checkNoNodeFailed()
       const notReady = this.#nodes.filter(({ isRunning, isReady }) => isRunning && !isReady)
       if (notReady.length === 0) return
       if (this.clock.monotonicMs() > deadlineMs) {
@@ -262,6 +279,44 @@ export class TestCluster {
       }
       await new Promise<void>((resolve) => this.clock.setTimer(READY_POLL_MS, resolve))
     }
+  }
+
+  /**
+   * Moves the cluster's time forward, so that delays, retry backoffs and retention come due at once. It stops at each due time,
+   * and resolves when brokers and workers have done what came due. Sessions, locks, timeouts and tokens stay on real time.
+   * Concurrent calls run one after another.
+   * @param duration milliseconds, or a duration such as `'1h'`; at most `'3650d'`
+   * @throws VltavaError INVALID_ARGUMENT for an invalid argument, after 2,000 due times, or if only a minority of the nodes runs;
+   * INVALID_TIMESTAMP if retention would delete records too early; REQUEST_TIMED_OUT if the cluster stays busy; CLOSED after
+   * `stop`. The time may then have moved part of the way.
+   * @example
+   * ```ts
+   * import { text } from 'vltava/client'
+   * import { startCluster } from 'vltava/testing'
+   *
+   * await using cluster = await startCluster({ brokers: 1 })
+   * const reminders = cluster.client().topic('reminders', { value: text() })
+   * await reminders.create()
+   * await reminders.send('Your trial ends tomorrow', { delay: '13d' })
+   * await cluster.advanceTime('13d') // The record is now in the topic.
+   * ```
+   */
+  advanceTime(duration: Duration, options: AdvanceTimeOptions = {}): Promise<void> {
+    return this.#requireAdvancer().advance(duration, options)
+  }
+
+  /**
+   * Resolves when the workers of `work` and `consume` have handled every record that is due, including those that their handlers
+   * sent. It does not wait for a delay or a backoff to end; `advanceTime` ends those.
+   * @throws VltavaError REQUEST_TIMED_OUT, which names what is still busy; INVALID_ARGUMENT; CLOSED after `stop`
+   */
+  whenIdle(options: WhenIdleOptions = {}): Promise<void> {
+    return this.#requireAdvancer().whenIdle(options)
+  }
+
+  /** The time of the cluster in milliseconds since 1970: like `Date.now()`, plus all that `advanceTime` has added. */
+  now(): number {
+    return this.#clientClock.wallMs()
   }
 
   /** Closes the clients, kills all nodes and deletes the temporary directory. Safe to call more than once. */
@@ -293,7 +348,31 @@ export class TestCluster {
     return this.#node(id).failures
   }
 
+  #requireAdvancer(): TimeAdvancer {
+    assert(this.#advancer !== undefined, 'the cluster was started without canSkipTime')
+    return this.#advancer
+  }
+
+  #runningBrokers(): RunningBrokers {
+    this.#checkOpen()
+    this.#checkNoNodeFailed()
+    const running = this.#nodes.filter(({ isRunning }) => isRunning)
+    if (running.length > 0 && 2 * running.length <= this.#nodes.length) {
+      const detail = `With ${running.length} of ${this.#nodes.length} nodes running, the cluster cannot finish its work. Restart a majority first.`
+      throw new VltavaError('INVALID_ARGUMENT', detail)
+    }
+    return new Map(running.map(({ id, broker }) => [id, broker]))
+  }
+
+  #checkNoNodeFailed(): void {
+    const failed = this.#nodes.find(({ isRunning, failures }) => !isRunning && failures.length > 0)
+    if (failed === undefined) return
+    const detail = `Node ${failed.id} has ended by itself: ${failed.failures.join('; ')}`
+    throw new VltavaError('UNKNOWN_SERVER_ERROR', detail)
+  }
+
   async #stop(): Promise<void> {
+    this.#clockOffer?.cancel()
     this.#network.heal()
     await Promise.allSettled(
       this.#clients.map((client) => client.close({ timeoutMs: CLIENT_CLOSE_TIMEOUT_MS })),

@@ -16,6 +16,10 @@ export class HaltableClock implements Clock {
     return this.#timers.size
   }
 
+  get isHalted(): boolean {
+    return this.#isHalted
+  }
+
   halt(): void {
     this.#isHalted = true
     for (const timer of this.#timers) timer.cancel()

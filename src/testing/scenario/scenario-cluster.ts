@@ -1,11 +1,18 @@
+import type { Duration } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { checkDisjointGroups } from '../cluster/test-cluster.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { SimulationEnvironment } from '../simulation/simulation-environment.ts'
+import type { RunningBrokers } from '../time/cluster-survey.ts'
+import { TimeAdvancer } from '../time/time-advancer.ts'
+import type { AdvanceTimeOptions, WhenIdleOptions } from '../time/time-options.ts'
 
 /** The simulated host on which the clients from `sim.client()` run. */
 export const SCENARIO_HOST = 'scenario'
+
+/** Virtual time; it covers the longest faults and timeouts. */
+const IDLE_TIMEOUT_MS = 180_000
 
 export interface ScenarioClusterOptions {
   readonly environment: SimulationEnvironment
@@ -16,10 +23,14 @@ export interface ScenarioClusterOptions {
 export class ScenarioCluster {
   readonly #environment: SimulationEnvironment
   readonly #processNames: () => readonly string[]
+  readonly #advancer: TimeAdvancer | undefined
 
   constructor({ environment, processNames }: ScenarioClusterOptions) {
     this.#environment = environment
     this.#processNames = processNames
+    const { time } = environment
+    this.#advancer =
+      time && new TimeAdvancer({ time, brokers: () => this.#brokers(), timeoutMs: IDLE_TIMEOUT_MS })
   }
 
   /** The number of brokers. Their ids start at 1. */
@@ -84,6 +95,37 @@ export class ScenarioCluster {
   heal(): void {
     this.#environment.log('heal')
     this.#environment.network.heal()
+  }
+
+  /**
+   * Skips time like `advanceTime` of `startCluster()`, whereas `sim.sleep()` simulates every heartbeat on the way. The skipped time
+   * shows in `sim.clock.wallMs()`. It ends no `sleep`, and does not count towards `limitMs`.
+   * @throws VltavaError INVALID_ARGUMENT for an invalid argument, or with the fault `clock`; REQUEST_TIMED_OUT
+   */
+  async advanceTime(duration: Duration, options: AdvanceTimeOptions = {}): Promise<void> {
+    this.#environment.log(`advance time by ${String(duration)}`)
+    await this.#requireAdvancer('advanceTime').advance(duration, options)
+  }
+
+  /**
+   * Resolves when the running workers have handled every record that is due.
+   * @throws VltavaError like `advanceTime`
+   */
+  async whenIdle(options: WhenIdleOptions = {}): Promise<void> {
+    await this.#requireAdvancer('whenIdle').whenIdle(options)
+  }
+
+  #requireAdvancer(call: string): TimeAdvancer {
+    if (this.#advancer !== undefined) return this.#advancer
+    const detail = `${call}: the fault "clock" gives each broker a time of its own. Leave it out, or use sim.sleep() and sim.until().`
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
+
+  /** While random faults are on, a broker that is down counts as starting, because it will be restarted. */
+  #brokers(): RunningBrokers {
+    const { cluster, config } = this.#environment
+    const nodes = cluster.nodes.filter((node) => node.currentIncarnation !== null || config.faults.length > 0)
+    return new Map(nodes.map(({ id, isReady, server }) => [id, isReady ? server!.broker : null]))
   }
 
   #node(id: NodeId): SimulatedNode {

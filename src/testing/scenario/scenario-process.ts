@@ -120,7 +120,7 @@ export class ScenarioProcess {
 
   #createContext(run: ProcessRun): SimulationProcess {
     const { environment, name } = this.#dependencies
-    const clock = withSleep(run.clock)
+    const clock = withSleep(environment.time?.clockFor(run.clock) ?? run.clock)
     return {
       name,
       run: run.runNumber,

@@ -65,6 +65,7 @@ export class ScenarioRun<T> {
       this.#faultCounts[name] = (this.#faultCounts[name] ?? 0) + 1
     }
     this.#environment = new SimulationEnvironment({
+      canSkipTime: true,
       streams,
       config: scenarioEnvironmentConfig(streams, options.resolvedOptions),
       settings: settings as Readonly<Record<string, string | number>>,

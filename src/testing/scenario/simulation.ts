@@ -70,7 +70,7 @@ export class Simulation {
     this.#dependencies = dependencies
     this.#environment = environment
     this.#clock = new SimulatedClock({ kernel: environment.kernel })
-    this.clock = withSleep(this.#clock)
+    this.clock = withSleep(environment.time?.clockFor(this.#clock) ?? this.#clock)
     this.random = environment.randomStreams.stream('scenario')
     this.cluster = new ScenarioCluster({
       environment,

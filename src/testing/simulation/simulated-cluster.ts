@@ -124,11 +124,12 @@ export class SimulatedCluster {
       clock = new SimulatedClock({ kernel, onCall: () => this.#onNodeOrClientCallback(null) }),
     } = given
     const timerCountingClock = new HaltableClock(clock)
+    const owner = { nodeId: null, isAlive: () => !clock.isHalted }
     const client = createTestClient(given.options ?? {}, {
       bootstrap: given.bootstrapNodes === undefined ? this.bootstrap : bootstrapOf(given.bootstrapNodes),
       nodeSettings: this.#options.settings,
       defaultAuth: this.#options.auth ?? operatorAuth(simulatedSecret(), clock),
-      clock: timerCountingClock,
+      clock: this.#options.time?.clockFor(timerCountingClock, owner) ?? timerCountingClock,
       random: streams.stream(`client-${number}`),
       transport: () => network.endpoint({ name, clock }),
     })

@@ -9,6 +9,7 @@ import type { NodeServer } from '../../server/node-server.ts'
 import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from '../cluster/node-lifecycle.ts'
 import type { SimulatedNetwork } from '../network/simulated-network.ts'
 import type { MemoryMachine, ProcessFailure } from '../process/memory-process.ts'
+import type { ClusterTime } from '../time/cluster-time.ts'
 import type { RandomStreams } from './random-streams.ts'
 import { SimulatedClock, type SimulatedClockOptions } from './simulated-clock.ts'
 import { type DiskFaultName, type DiskSpeed, SimulatedDisk } from './simulated-disk.ts'
@@ -24,6 +25,7 @@ export interface SimulatedNodeOptions {
   readonly streams: RandomStreams
   readonly network: SimulatedNetwork
   readonly diskSpeed: DiskSpeed
+  readonly time?: ClusterTime | undefined
   readonly onTrace: (line: string) => void
   /** Called when a node crashes by itself (not by an injected kill), or fails to start or stop. */
   readonly onFailure: (failure: ProcessFailure & { readonly node: NodeId }) => void
@@ -103,6 +105,7 @@ export class SimulatedNode {
     network.onPoweredOn(this.name)
     const endpoint = network.endpoint({ name: this.name, clock })
     this.#trace(`starts run ${run.number}`)
+    const bucketClock = new SimulatedClock({ kernel })
     startServer(run, {
       environment: {
         random: streams.stream(`${this.name}/run-${run.number}`),
@@ -112,7 +115,7 @@ export class SimulatedNode {
             url,
             buckets: this.#options.buckets,
             clock: run.haltableClock,
-            bucketClock: new SimulatedClock({ kernel }),
+            bucketClock: this.#options.time?.clockFor(bucketClock) ?? bucketClock,
             random: streams.stream(`${this.name}/run-${run.number}/${url}`),
             nodeId: id,
           }),
@@ -127,6 +130,7 @@ export class SimulatedNode {
       },
       flags: { ...this.#options.config, ...this.settings },
       secret: simulatedSecret(),
+      time: this.#options.time,
       software: 'vltava-simulation',
     }).then(
       (server) => {

@@ -4,8 +4,10 @@ import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createNodeDigest } from '../../platform/node/node-crypto.ts'
 import { createMacrotaskRunner } from '../../platform/node/node-fence.ts'
 import { SimulatedNetwork } from '../network/simulated-network.ts'
+import { ClusterTime } from '../time/cluster-time.ts'
 import { type FaultHooks, type FaultInjectionConfig, Nemesis } from './nemesis.ts'
 import type { RandomStreams } from './random-streams.ts'
+import { SimulatedClock } from './simulated-clock.ts'
 import { SimulatedCluster, type SimulatedClusterOptions } from './simulated-cluster.ts'
 import type { DiskSpeed } from './simulated-disk.ts'
 import { SimulationKernel, type SimulationKernelOptions } from './simulation-kernel.ts'
@@ -34,6 +36,8 @@ export interface SimulationEnvironmentOptions
   readonly streams: RandomStreams
   readonly config: EnvironmentConfig
   readonly faultHooks: FaultHooks
+  /** Enables `advanceTime`, unless the fault `clock` gives each node a time of its own. */
+  readonly canSkipTime?: boolean
   readonly onTraceLine: ((line: string) => void) | undefined
 }
 
@@ -41,6 +45,7 @@ export class SimulationEnvironment {
   readonly config: EnvironmentConfig
   readonly randomStreams: RandomStreams
   readonly kernel: SimulationKernel
+  readonly time: ClusterTime | undefined
   readonly trace: Trace
   readonly network: SimulatedNetwork
   readonly cluster: SimulatedCluster
@@ -53,6 +58,7 @@ export class SimulationEnvironment {
     streams,
     config,
     faultHooks,
+    canSkipTime = false,
     onTraceLine,
     onTurn,
     onStray,
@@ -78,11 +84,14 @@ export class SimulationEnvironment {
     this.randomStreams = streams
     this.kernel = kernel
     this.network = network
+    const hasOneClock = !config.faults.includes('clock')
+    this.time = canSkipTime && hasOneClock ? new ClusterTime(new SimulatedClock({ kernel })) : undefined
     this.trace = new Trace({ digest: createNodeDigest(), nowMs: () => kernel.nowMs, onLine: onTraceLine })
     this.cluster = new SimulatedCluster({
       ...clusterOptions,
       ...shared,
       streams,
+      time: this.time,
       nodes: config.nodes,
       voters: config.voters,
       racks: config.racks ?? null,

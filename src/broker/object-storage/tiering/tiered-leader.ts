@@ -5,6 +5,7 @@ import { AssertionError } from '../../../base/assert.ts'
 import type { TaskRun } from '../../../base/async/task-monitor.ts'
 import { type Backoff, backoffDelayMs } from '../../../base/backoff.ts'
 import type { RateLimitedLog } from '../../../base/rate-limited-log.ts'
+import { agingTimeMs } from '../../../base/time-skips.ts'
 import { type ConfigMap, isTiered, isUploadEnabled } from '../../../metadata/settings/topic-configs.ts'
 import { toVltavaError, VltavaError } from '../../../model/errors.ts'
 import type { Offset } from '../../../model/ids.ts'
@@ -197,7 +198,7 @@ export class TieredLeader {
     const { cleanupDeletes, retentionMs, retentionBytes } = log.settings
     if (this.role.hasEnded || !cleanupDeletes) return
     const { range } = this.#writer.current
-    const known = updateKnownObjects(this.#knownObjects, range, this.#nowMs)
+    const known = updateKnownObjects(this.#knownObjects, range, environment.clock.monotonicMs())
     this.#knownObjects = known
     const dataObjects = range.manifest === null ? [] : reader.dataObjects(this.#writer.objects, range)
     const plan = await planTieredRetention(
@@ -260,7 +261,7 @@ export class TieredLeader {
   }
 
   get #nowMs(): number {
-    return this.#services.environment.clock.monotonicMs()
+    return agingTimeMs(this.#services.environment.clock)
   }
 }
 

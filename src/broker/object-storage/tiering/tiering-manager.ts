@@ -46,14 +46,17 @@ export class TieringManager {
   constructor(options: TieringManagerOptions) {
     this.#options = options
     this.#checks = options.tasks.every(
-      { name: 'tiering-check', onError: 'fatal' },
+      { name: 'tiering-check', onError: 'fatal', isCleanup: true },
       () => this.#checkIntervalMs,
       (run) => this.#checkPartitions(run),
     )
     this.#localDeletions = options.tasks.whenWoken(
-      { name: 'tiering-local-retention', onError: 'fatal' },
+      { name: 'tiering-local-retention', onError: 'fatal', isCleanup: true },
       (run) => this.#deleteExpired(run),
     )
+    options.tasks.listenToSkips({
+      activity: () => (this.#runningSteps > 0 ? { what: 'a tiered topic waits for the object store' } : null),
+    })
     this.#services = {
       ...options,
       commit: createRemoteLogCommitter(options),

@@ -1,0 +1,63 @@
+// How `advanceTime` of vltava/testing reaches brokers and clients (ADR 77). A skip moves the wall clock, but neither the monotonic
+// clock nor its timers, so no session or timeout notices it. Only the clocks of vltava/testing have skips.
+import type { Clock, Timer } from './clock.ts'
+
+/** Work that must end before time moves on. */
+export interface Activity {
+  /** A clause for an error message, such as "delayed records are being published". */
+  readonly what: string
+  /** Set if the work depends on the application, which may hold it up on purpose. It changes whenever the work makes progress. */
+  readonly progress?: string
+}
+
+/** What a worker reads. Only the brokers know whether records wait for it. */
+export interface Subscription {
+  readonly group: string | null
+  readonly topics: readonly string[]
+  /** null for a queue. `nextOffset` is null while the worker takes no records from the partition. */
+  readonly owned:
+    | readonly { readonly topic: string; readonly partition: number; readonly nextOffset: number | null }[]
+    | null
+}
+
+export interface SkipListener {
+  activity?(): Activity | null
+  subscription?(): Subscription | null
+  /** The time until the next delay or backoff ends, which is where a skip stops; Infinity if there is none. */
+  dueInMs?(): number
+  onSkip?(skippedMs: number): void
+  /** Starts a periodic cleanup, such as retention, ahead of its interval. */
+  cleanUp?(): void
+}
+
+export interface TimeSkips {
+  readonly totalMs: number
+  /** Whether a test has taken control of the wall clock, which all nodes share. It is then right by definition. */
+  readonly isControlled: boolean
+  readonly unskippedClock: Clock
+  listen(listener: SkipListener): Timer
+  /** Like `Clock.setTimer`, but skipped time counts towards the delay. */
+  setTimer(delayMs: number, callback: () => void): Timer
+}
+
+export interface SkippableClock extends Clock {
+  readonly timeSkips?: TimeSkips
+}
+
+export function timeSkipsOf(clock: SkippableClock): TimeSkips | undefined {
+  return clock.timeSkips
+}
+
+export function skippedMs(clock: SkippableClock): number {
+  return clock.timeSkips?.totalMs ?? 0
+}
+
+/** Monotonic time for the age of data, which includes skipped time. */
+export function agingTimeMs(clock: SkippableClock): number {
+  return clock.monotonicMs() + skippedMs(clock)
+}
+
+/** For tokens and certificates: their issuers know nothing of skips, and an expiry would end sessions. */
+export function unskippedClock(clock: SkippableClock): Clock {
+  return clock.timeSkips?.unskippedClock ?? clock
+}

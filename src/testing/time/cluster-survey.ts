@@ -1,0 +1,111 @@
+// One synchronous look at all brokers, for the work in progress that no single broker or worker can see: failovers, replication,
+// and records on their way to a worker.
+import type { Activity, Subscription } from '../../base/time-skips.ts'
+import type { BrokerNode } from '../../broker/broker-node.ts'
+import type { LeaderRole } from '../../broker/partition/leader-role.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
+import { type NodeId, partitionKey } from '../../model/ids.ts'
+import { isInternalTopicName, TIMERS_TOPIC } from '../../model/topic-name.ts'
+
+/** The running nodes by id; null for one that is starting. */
+export type RunningBrokers = ReadonlyMap<NodeId, BrokerNode | null>
+
+export interface LedPartition {
+  readonly topic: string
+  readonly broker: BrokerNode
+  readonly role: LeaderRole
+}
+
+export class ClusterSurvey {
+  /** Leaves out a broker that the others have fenced, which may be cut off for as long as the test likes. */
+  readonly serving = new Map<NodeId, BrokerNode>()
+  readonly #running: RunningBrokers
+  readonly #image: ClusterImage | undefined
+
+  constructor(running: RunningBrokers) {
+    this.#running = running
+    this.#image = [...running.values()]
+      .flatMap((broker) => broker?.services.newestImage ?? [])
+      .sort((a, b) => b.metadataOffset - a.metadataOffset)[0]
+    for (const [id, broker] of running)
+      if (broker?.isReady && this.#image?.brokers.get(id)?.fenced === false) this.serving.set(id, broker)
+  }
+
+  /** The partitions of the application's topics that have a leader. */
+  *ledPartitions(): Iterable<LedPartition> {
+    for (const topic of this.#image?.topics.values() ?? []) {
+      if (isInternalTopicName(topic.name)) continue
+      for (const partition of topic.partitions) {
+        const led = this.#findLeader(topic, partition)
+        if (led !== null) yield led
+      }
+    }
+  }
+
+  *brokerActivities(): Iterable<Activity> {
+    if (this.serving.size === 0) yield { what: 'no broker is ready' }
+    for (const [id, broker] of this.serving)
+      if (broker.image.metadataOffset < this.#image!.metadataOffset)
+        yield { what: `broker ${id} lacks the latest metadata` }
+    for (const topic of this.#image?.topics.values() ?? []) {
+      for (const partition of topic.partitions) {
+        const state = this.#unsettledState(topic, partition)
+        if (state !== null) yield { what: `partition ${partition.partition} of ${topic.name} ${state}` }
+      }
+    }
+  }
+
+  *workerActivities(subscriptions: readonly Subscription[]): Iterable<Activity> {
+    for (const { topic, broker, role } of this.ledPartitions()) {
+      const { topicId, partition } = role
+      const name = `partition ${partition} of ${topic}`
+      const nextOffsetOf = ({ owned }: Subscription): number | null | undefined =>
+        owned?.find((one) => one.topic === topic && one.partition === partition)?.nextOffset
+      const readers = subscriptions.filter(({ topics }) => topics.includes(topic))
+      for (const reader of readers) {
+        const { group } = reader
+        if (reader.owned === null) {
+          const isLoaded = [...broker.services.shares.loadedPartitions()].some(
+            (one) => one.groupId === group && one.topicId === topicId && one.partition === partition,
+          )
+          if (!isLoaded) yield { what: `no worker of queue ${group} has reached ${name}` }
+        } else if ((nextOffsetOf(reader) ?? Number.POSITIVE_INFINITY) < role.bounds.lastStableOffset) {
+          yield { what: `a worker of group ${group} has yet to read ${name}` }
+        } else if (!readers.some((one) => one.group === group && nextOffsetOf(one) !== undefined)) {
+          // Either the group is rebalancing, or the owner runs in another process.
+          yield { what: `no worker of group ${group} in this process owns ${name}`, progress: '' }
+        }
+      }
+    }
+  }
+
+  #findLeader({ name, topicId }: TopicImage, { partition, leader }: PartitionImage): LedPartition | null {
+    const broker = leader === null ? undefined : this.serving.get(leader)
+    const role = broker?.registry.find(partitionKey(topicId, partition))?.leader
+    return broker && role ? { topic: name, broker, role } : null
+  }
+
+  #unsettledState(topic: TopicImage, partition: PartitionImage): string | null {
+    const role = this.#findLeader(topic, partition)?.role
+    if (role === undefined) {
+      const isReplicaStarting = partition.replicas.some(
+        (id) => this.#running.has(id) && !this.serving.has(id),
+      )
+      const staysOffline = partition.leader === null && !isReplicaStarting
+      return staysOffline && topic.name !== TIMERS_TOPIC ? null : 'has no leader'
+    }
+    const { log, bounds, stateMachine } = role
+    if (stateMachine.isBelowMinIsr) return null
+    // Followers serve reads too, and each compacts only below its own high watermark.
+    const isCompacted = log.compaction.isEnabled && !isInternalTopicName(topic.name)
+    const isFollowerBehind = partition.isr.some((id) => {
+      const replica = this.serving.get(id)?.registry.find(partitionKey(topic.topicId, partition.partition))
+      if (!replica) return false
+      return (
+        replica.log.logStartOffset < log.logStartOffset ||
+        (isCompacted && replica.highWatermark < bounds.highWatermark)
+      )
+    })
+    return bounds.highWatermark < log.logEndOffset || isFollowerBehind ? 'is being replicated' : null
+  }
+}

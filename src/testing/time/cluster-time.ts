@@ -1,0 +1,121 @@
+// The time that the nodes and clients of one test cluster share, and the clocks through which they see it.
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { SkipListener, SkippableClock, TimeSkips } from '../../base/time-skips.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+
+/** Allows for corrections of the system clock, and for the fake time that a test runner adds while it polls. */
+const DATE_DRIFT_MAX_MS = 5_000
+
+export interface ClockOwner {
+  /** null for a client. */
+  readonly nodeId: NodeId | null
+  /** A killed process cannot cancel its listeners. */
+  readonly isAlive: () => boolean
+}
+
+export class ClusterTime {
+  /** The underlying real or virtual clock, without skips. */
+  readonly clock: Clock
+  readonly #start: { readonly wallMs: number; readonly monotonicMs: number }
+  readonly #listeners = new Map<SkipListener, ClockOwner>()
+  /** Wall time minus monotonic time, fixed by `takeControl`. */
+  #wallOffsetMs: number | null = null
+  #totalMs = 0
+
+  constructor(clock: Clock) {
+    this.clock = clock
+    this.#start = { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
+  }
+
+  get totalMs(): number {
+    return this.#totalMs
+  }
+
+  get isControlled(): boolean {
+    return this.#wallOffsetMs !== null
+  }
+
+  wallMs(): number {
+    if (this.#wallOffsetMs === null) return this.clock.wallMs()
+    return Math.floor(this.clock.monotonicMs() + this.#wallOffsetMs) + this.#totalMs
+  }
+
+  /** Stops following `Date`, so that a test can set a faked one to the cluster's time without moving the cluster again. */
+  takeControl(): void {
+    if (this.isControlled) return
+    const wallMs = this.clock.wallMs()
+    const monotonicMs = this.clock.monotonicMs()
+    const movedMs = wallMs - this.#start.wallMs
+    if (movedMs < -DATE_DRIFT_MAX_MS || movedMs > monotonicMs - this.#start.monotonicMs + DATE_DRIFT_MAX_MS)
+      throw new VltavaError(
+        'INVALID_ARGUMENT',
+        'advanceTime: Date has been moved since the cluster started, and the brokers have moved with it. Set the fake time before startCluster(), or call advanceTime(0) before you move it.',
+      )
+    this.#wallOffsetMs = Math.ceil(wallMs - monotonicMs)
+  }
+
+  skip(ms: number): void {
+    this.#totalMs += ms
+    for (const listener of this.listeners()) listener.onSkip?.(ms)
+  }
+
+  /** The listeners of all clients, and of the nodes that pass the filter. */
+  listeners(includesNode: (id: NodeId) => boolean = () => true): SkipListener[] {
+    const found: SkipListener[] = []
+    for (const [listener, { nodeId, isAlive }] of this.#listeners) {
+      if (!isAlive()) this.#listeners.delete(listener)
+      else if (nodeId === null || includesNode(nodeId)) found.push(listener)
+    }
+    return found
+  }
+
+  /** Adds the skips to the clock of a process. */
+  clockFor(clock: Clock, owner: ClockOwner = { nodeId: null, isAlive: () => true }): SkippableClock {
+    return {
+      monotonicMs: () => clock.monotonicMs(),
+      wallMs: () => this.wallMs(),
+      setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
+      afterPendingIo: (callback) => clock.afterPendingIo(callback),
+      timeSkips: createTimeSkips(this, clock, (listener) => {
+        this.#listeners.set(listener, owner)
+        return { cancel: () => void this.#listeners.delete(listener) }
+      }),
+    }
+  }
+}
+
+function createTimeSkips(time: ClusterTime, clock: Clock, listen: TimeSkips['listen']): TimeSkips {
+  return {
+    get totalMs() {
+      return time.totalMs
+    },
+    get isControlled() {
+      return time.isControlled
+    },
+    unskippedClock: clock,
+    listen,
+    setTimer(delayMs, callback): Timer {
+      const dueMs = clock.monotonicMs() + time.totalMs + delayMs
+      const dueInMs = (): number => dueMs - clock.monotonicMs() - time.totalMs
+      const fire = (): void => {
+        listening.cancel()
+        callback()
+      }
+      let timer = clock.setTimer(delayMs, fire)
+      const listening = listen({
+        dueInMs,
+        onSkip() {
+          timer.cancel()
+          timer = clock.setTimer(dueInMs(), fire)
+        },
+      })
+      return {
+        cancel() {
+          timer.cancel()
+          listening.cancel()
+        },
+      }
+    },
+  }
+}

@@ -1,0 +1,89 @@
+// Waits until the brokers and workers of a cluster have nothing left to do at the current time. One instance serves one call.
+import type { Activity, SkipListener } from '../../base/time-skips.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { ClusterSurvey, type RunningBrokers } from './cluster-survey.ts'
+import type { ClusterTime } from './cluster-time.ts'
+
+const POLL_MIN_MS = 1
+const POLL_MAX_MS = 20
+const REPORTED_ACTIVITIES_MAX = 3
+
+export interface IdleWaitOptions {
+  /** The method's name, for error messages. */
+  readonly call: string
+  readonly time: ClusterTime
+  /** Throws if waiting is pointless, as when the cluster has been stopped. */
+  readonly brokers: () => RunningBrokers
+  readonly timeoutMs: number
+  /** Infinity: a handler that does not finish fails the wait. */
+  readonly handlerWaitMs: number
+}
+
+export class IdleWait {
+  readonly #options: IdleWaitOptions
+  /** For each activity of the application, how long it has made no progress. A held job thus delays a call only once. */
+  #stalledMs = new Map<string, number>()
+
+  constructor(options: IdleWaitOptions) {
+    this.#options = options
+  }
+
+  /** Resolves with the listeners of the clients and the serving brokers. */
+  async wait(): Promise<readonly SkipListener[]> {
+    const { time, brokers, timeoutMs, handlerWaitMs } = this.#options
+    const { clock } = time
+    const startMs = clock.monotonicMs()
+    const deadlineMs = startMs + timeoutMs + (Number.isFinite(handlerWaitMs) ? handlerWaitMs : 0)
+    for (;;) {
+      const pollMs = Math.min(POLL_MIN_MS + Math.floor((clock.monotonicMs() - startMs) / 10), POLL_MAX_MS)
+      await new Promise<void>((resolve) => clock.setTimer(pollMs, () => clock.afterPendingIo(resolve)))
+      const running = brokers()
+      if (running.size === 0) return []
+      const survey = new ClusterSurvey(running)
+      const listeners = time.listeners((id) => survey.serving.has(id))
+      const activities = this.#withoutStalled(findActivities(survey, listeners), pollMs)
+      if (activities.length === 0) return listeners
+      if (clock.monotonicMs() >= deadlineMs) throw this.#timeoutError(activities)
+    }
+  }
+
+  /** Counts poll intervals instead of elapsed time, so that a frozen process does not use up a handler's time. */
+  #withoutStalled(activities: readonly Activity[], pollMs: number): readonly Activity[] {
+    const before = this.#stalledMs
+    const isClusterBusy = activities.some(({ progress }) => progress === undefined)
+    this.#stalledMs = new Map()
+    return activities.filter(({ what, progress }) => {
+      if (progress === undefined) return true
+      const key = `${what} ${progress}`
+      // A handler may be waiting for the cluster, as during a failover.
+      const stalledMs = (before.get(key) ?? 0) + (isClusterBusy ? 0 : pollMs)
+      this.#stalledMs.set(key, stalledMs)
+      return stalledMs < this.#options.handlerWaitMs
+    })
+  }
+
+  #timeoutError(activities: readonly Activity[]): VltavaError {
+    const { call, timeoutMs } = this.#options
+    const reasons = [...new Set(activities.map(({ what }) => what))].slice(0, REPORTED_ACTIVITIES_MAX)
+    return new VltavaError(
+      'REQUEST_TIMED_OUT',
+      `${call}: the cluster is still busy after ${timeoutMs} ms: ${reasons.join('; ')}. Remove the cause, or raise the option "timeout".`,
+    )
+  }
+}
+
+function findActivities(survey: ClusterSurvey, listeners: readonly SkipListener[]): Activity[] {
+  return [
+    ...survey.brokerActivities(),
+    ...listeners.flatMap((listener) => listener.activity?.() ?? []),
+    ...survey.workerActivities(listeners.flatMap((listener) => listener.subscription?.() ?? [])),
+    ...(nextDueInMs(listeners) <= 0 ? [{ what: 'a delayed record or a retry is due' }] : []),
+  ]
+}
+
+export function nextDueInMs(listeners: readonly SkipListener[]): number {
+  return listeners.reduce(
+    (ms, listener) => Math.min(ms, listener.dueInMs?.() ?? ms),
+    Number.POSITIVE_INFINITY,
+  )
+}

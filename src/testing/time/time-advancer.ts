@@ -1,0 +1,91 @@
+// Implements `advanceTime` and `whenIdle` (ADR 77). Time moves from one due time to the next, and only while the cluster is idle,
+// so that whatever a handler schedules counts from the time at which its record was due.
+import type { Duration } from '../../base/units.ts'
+import { resolveOptions } from '../../client/common/options.ts'
+import { toMs } from '../../client/common/unit-options.ts'
+import { VltavaError } from '../../model/errors.ts'
+import { ClusterSurvey } from './cluster-survey.ts'
+import { IdleWait, type IdleWaitOptions, nextDueInMs } from './idle-wait.ts'
+import { LogAges } from './log-ages.ts'
+import {
+  ADVANCE_TIME_OPTIONS,
+  type AdvanceTimeOptions,
+  resolveAdvanceMs,
+  WHEN_IDLE_OPTIONS,
+  type WhenIdleOptions,
+} from './time-options.ts'
+
+/** Ends an endless chain of retries within seconds, and allows an hourly job for two months. */
+const STEPS_MAX = 2_000
+/** Each round enables the next: roll a segment, compact it, ask the other replicas to compact too, and remove tombstones. */
+const CLEANUP_ROUNDS = 4
+
+export type TimeAdvancerOptions = Pick<IdleWaitOptions, 'time' | 'brokers' | 'timeoutMs'>
+
+export class TimeAdvancer {
+  readonly #options: TimeAdvancerOptions
+  readonly #logAges: LogAges
+  #lastAdvance: Promise<void> = Promise.resolve()
+
+  constructor(options: TimeAdvancerOptions) {
+    this.#options = options
+    this.#logAges = new LogAges(options.time)
+  }
+
+  async advance(duration: Duration, options: AdvanceTimeOptions): Promise<void> {
+    const ms = resolveAdvanceMs(duration)
+    const { timeout, handlerWait, jump } = resolveOptions(ADVANCE_TIME_OPTIONS, options, 'advanceTime')
+    this.#options.time.takeControl()
+    const idle = this.#idleWait('advanceTime', timeout, toMs(handlerWait))
+    const advanced = this.#lastAdvance.then(() => this.#advance(ms, idle, jump))
+    this.#lastAdvance = advanced.catch(() => {})
+    await advanced
+  }
+
+  async whenIdle(options: WhenIdleOptions): Promise<void> {
+    const { timeout } = resolveOptions(WHEN_IDLE_OPTIONS, options, 'whenIdle')
+    await this.#lastAdvance
+    await this.#idleWait('whenIdle', timeout, Number.POSITIVE_INFINITY).wait()
+  }
+
+  async #advance(ms: number, idle: IdleWait, isJump: boolean): Promise<void> {
+    const { time } = this.#options
+    await idle.wait()
+    this.#logAges.checkTimestamps(this.#survey(), ms)
+    let cleanedAtMs = await this.#cleanUp(idle)
+    for (let leftMs = ms, steps = 0; leftMs > 0; steps++) {
+      if (steps === STEPS_MAX)
+        throw new VltavaError(
+          'INVALID_ARGUMENT',
+          `advanceTime: stopped at ${STEPS_MAX} due times, with ${leftMs} ms left. A job may be retrying or rescheduling itself without end. Advance by less, or pass { jump: true }.`,
+        )
+      const dueInMs = nextDueInMs(await idle.wait())
+      const compactionInMs = this.#logAges.nextCompactionAtMs(this.#survey(), cleanedAtMs) - time.wallMs()
+      const stepMs = isJump ? leftMs : Math.max(0, Math.ceil(Math.min(leftMs, dueInMs, compactionInMs)))
+      time.skip(stepMs)
+      leftMs -= stepMs
+      if (leftMs === 0 || stepMs >= compactionInMs) cleanedAtMs = await this.#cleanUp(idle)
+    }
+    this.#logAges.onAdvanced(this.#survey())
+  }
+
+  /** Resolves with the wall time up to which retention and compaction have been applied. */
+  async #cleanUp(idle: IdleWait): Promise<number> {
+    let listeners = await idle.wait()
+    const startMs = this.#options.time.wallMs()
+    for (let round = 0; round < CLEANUP_ROUNDS; round++) {
+      for (const listener of listeners) listener.cleanUp?.()
+      listeners = await idle.wait()
+    }
+    return startMs
+  }
+
+  #idleWait(call: string, timeout: Duration | null, handlerWaitMs: number): IdleWait {
+    const timeoutMs = toMs(timeout ?? this.#options.timeoutMs)
+    return new IdleWait({ ...this.#options, call, timeoutMs, handlerWaitMs })
+  }
+
+  #survey(): ClusterSurvey {
+    return new ClusterSurvey(this.#options.brokers())
+  }
+}

@@ -1,0 +1,101 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { describe, expect, it } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
+import { silentLog } from '../../../src/base/log.ts'
+import { timeSkipsOf } from '../../../src/base/time-skips.ts'
+import { createNodeEnvironment } from '../../../src/server/node-environment.ts'
+import { startCluster } from '../../../src/testing/index.ts'
+import { createTopic, HOUR_MS, MINUTE_MS, storedValues } from './topics.ts'
+
+describe('advanceTime', () => {
+  it('delays and absolute times, also after an advance -> published when due, and not before', async () => {
+    await using cluster = await startCluster({ brokers: 1 })
+    const jobs = await createTopic(cluster.client())
+    for (let year = 0; year < 2; year++) {
+      await jobs.send('delay', { delay: '1h' })
+      await jobs.send('at', { at: cluster.now() + 2 * HOUR_MS })
+      await jobs.send('now')
+      await cluster.advanceTime('59m')
+      expect(await storedValues(jobs)).toEqual(['now'])
+      await cluster.advanceTime('1m')
+      expect(await storedValues(jobs)).toEqual(['now', 'delay'])
+      await Promise.all([cluster.advanceTime('30m'), cluster.advanceTime(30 * MINUTE_MS)])
+      expect(await storedValues(jobs)).toEqual(['now', 'delay', 'at'])
+      await cluster.advanceTime('365d')
+      expect(await storedValues(jobs)).toEqual([])
+    }
+  })
+
+  it.each([
+    ['work', 1],
+    ['consume', 1],
+    ['consume', 4],
+  ] as const)(
+    '%s with concurrency %i, a slow handler that throws -> each retry runs at its time',
+    async (method, concurrency) => {
+      await using cluster = await startCluster({ brokers: 1 })
+      const client = cluster.client()
+      const jobs = await createTopic(client)
+      await jobs.sendAll([{ value: 'bad' }, { value: 'good' }])
+      const startMs = cluster.now()
+      const minutes: number[] = []
+      const handler = async ({ value }: { value: string | null }): Promise<void> => {
+        await sleep(10)
+        if (value === 'good') return
+        minutes.push(Math.floor((cluster.now() - startMs) / MINUTE_MS))
+        throw new Error('down')
+      }
+      const retry = { attempts: 4, backoff: '10m', maxBackoff: '1h' } as const
+      jobs[method]('mailer', handler, { from: 'beginning', concurrency, deadLetter: true, retry })
+      await cluster.advanceTime('9m')
+      expect(minutes).toEqual([0])
+      await cluster.advanceTime('1m')
+      expect(minutes).toEqual([0, 10])
+      await cluster.advanceTime('1h')
+      expect(minutes).toEqual([0, 10, 30, 70])
+      expect((await client.deadLetters.list({ topic: 'jobs', group: 'mailer' })).letters).toHaveLength(1)
+
+      await client.deadLetters.replay({ topic: 'jobs', group: 'mailer' })
+      await cluster.advanceTime('1d', { jump: true })
+      expect(minutes.slice(4)).toEqual([70, 70 + 24 * 60])
+    },
+  )
+
+  it('invalid arguments, or a stopped cluster -> rejects, and time stays', async () => {
+    await using cluster = await startCluster({ brokers: 1 })
+    for (const bad of [undefined, null, -1, 0.5, Number.NaN, '', '5', '-1h', 'soon', new Date(), Date.now()])
+      await expect(cluster.advanceTime(bad as never)).rejects.toThrow('advanceTime: needs milliseconds or a')
+    await expect(cluster.advanceTime('1h', { jmp: true } as never)).rejects.toThrow('jmp')
+    await expect(cluster.whenIdle({ timeout: 0 })).rejects.toThrow('timeout')
+    const interrupted = cluster.advanceTime('1h').catch((error: unknown) => error)
+    await cluster.stop()
+    expect(await interrupted).toMatchObject({ code: 'CLOSED' })
+    expect(cluster.now() - Date.now()).toBeLessThan(MINUTE_MS)
+  })
+
+  it('the production environment -> cannot skip', () => {
+    expect(timeSkipsOf(createNodeEnvironment(silentLog).clock)).toBeUndefined()
+  })
+})
+
+describe('whenIdle', () => {
+  it('a consumer that feeds a queue -> waits for both, and names a handler that hangs', async () => {
+    await using cluster = await startCluster({ brokers: 1 })
+    const client = cluster.client()
+    const orders = await createTopic(client, { partitions: 3 }, 'orders')
+    const jobs = await createTopic(client, { partitions: 3 })
+    const release = deferred<void>()
+    const done: unknown[] = []
+    orders.consume('planner', ({ value, tx }) => jobs.send(value, { tx }), {
+      from: 'beginning',
+      exactlyOnce: true,
+    })
+    jobs.work('mailer', ({ value }) => (value === 'hangs' ? release.promise : done.push(value)))
+    await orders.sendAll(Array.from({ length: 20 }, (_, i) => ({ key: `${i}`, value: `${i}` })))
+    await cluster.whenIdle()
+    expect(done).toHaveLength(20)
+    await jobs.send('hangs')
+    await expect(cluster.whenIdle({ timeout: 50 })).rejects.toThrow('queue mailer')
+    release.resolve()
+  })
+})
