@@ -85,6 +85,23 @@ describe('the client API reference', () => {
     )
   })
 
+  it('a method that is printed as a call on admin: exists under that path', () => {
+    const { checker } = api
+    const client = checker.getDeclaredTypeOfSymbol(exports.find(({ name }) => name === 'Client')!.symbol)
+    const exists = (path: string): boolean => {
+      let type = client
+      for (const name of path.split('.')) {
+        const member = type.getProperty(name)
+        if (member === undefined) return false
+        type = checker.getTypeOfSymbol(member)
+      }
+      return true
+    }
+    const calls = [...reference.pages.values()].join('\n').match(/\badmin(?:\.\w+)+(?=\()/g)!
+    expect(calls).toContain('admin.restores.start')
+    expect([...new Set(calls)].filter((path) => !exists(path))).toEqual([])
+  })
+
   it('internal constructors, private members and the machinery of option tables: on no page', () => {
     const text = [...reference.pages.values()].join('\n')
     expect(

@@ -4,8 +4,9 @@ import { code, table } from '../markdown.ts'
 import { docOfMember, docOfSymbol, firstSentence, mainDoc } from './doc-comment.ts'
 import { type Context, fieldsOf, fieldTable, isMethod, isPublic, isWorthALink, memberName } from './fields.ts'
 import { heading, linkTo, type Target } from './links.ts'
-import { type Page, RECEIVERS } from './pages.ts'
+import type { Page } from './pages.ts'
 import type { Export } from './public-api.ts'
+import { receiverName } from './receivers.ts'
 import { codeBlock, exampleBlocks, LINE_WIDTH, renderSignature } from './signatures.ts'
 import { annotationOf } from './type-text.ts'
 
@@ -145,7 +146,7 @@ export class PageWriter {
         `${receiver}.${memberName(member)}`.replace('.[', '['),
         checker.getNonNullableType(checker.getTypeOfSymbol(member)).getCallSignatures(),
       )
-    const ofInstances = members.map(of(RECEIVERS[name] ?? /[A-Z][a-z]*$/.exec(name)![0].toLowerCase()))
+    const ofInstances = members.map(of(receiverName(this.#context, name)))
     if (!isValue) return ofInstances
     const statics = checker.getTypeOfSymbol(symbol)
     return [
