@@ -88,6 +88,9 @@ const CONSUMING: Readonly<Record<string, Check>> = {
     await fill(run.client, 'orders', ORDERS)
     await prints('o-1\no-2\n')(run)
   },
+}
+
+const LOW_LEVEL: Readonly<Record<string, Check>> = {
   'Read several topics': async ({ client, start }) => {
     await fill(client, 'orders', ['first'])
     const consumer = start()
@@ -111,6 +114,7 @@ const CONSUMING: Readonly<Record<string, Check>> = {
     await consumer.printed(/booked/)
     expect(await consumer.terminate()).toMatchObject({ code: 0, stdout: 'booked offset 1\n' })
   },
+  'Send as fast as possible': stores('readings', 10_000),
   'Read as fast as possible': async (run) => {
     await fill(run.client, 'orders', [ORDERS[0]!, 'no JSON'])
     await prints('offset 1 is not a JSON object\n')(run)
@@ -127,14 +131,14 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     'Send many records': prints('1000 records stored\n'),
     'Handle errors': prints('UNKNOWN_TOPIC_OR_PARTITION was not stored\n'),
     'Configure the producer': stores('logs', 1),
-    'Send bytes with the plain producer': stores('images', 1),
-    'Increase throughput and apply backpressure': stores('readings', 10_000),
   },
   'docs/guides/delayed-delivery.md': {
     'Delay a record': leavesTimers({ reminders: 1 }),
     'Replace or cancel a timer': leavesTimers({}),
     'Delay many records': leavesTimers({ digests: 6 }),
     'Delay a record in a transaction': leavesTimers({ 'overdue-invoices': 1 }),
+  },
+  'docs/reference/timers.md': {
     'Delay a record from a Kafka producer': async (run) => {
       await run.client.admin.createTopic({ name: 'reminders' })
       const start = () => startProgram(run.text, run.cluster.kafka[0]!)
@@ -142,6 +146,7 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     },
   },
   'docs/guides/consuming.md': CONSUMING,
+  'docs/guides/low-level-api.md': LOW_LEVEL,
   'docs/guides/transactions.md': {
     'Use transactions and exactly-once processing': prints(/^(ada -500\nbob 500|bob 500\nada -500)\n$/),
   },
