@@ -253,6 +253,11 @@ export class Membership {
     return this.#members.get(memberId)
   }
 
+  /** The id of the member that owns the partition, or will once the group has reconciled. */
+  targetOwnerOf(key: PartitionKey): string | undefined {
+    return this.#targetAssignment.get(key)
+  }
+
   /** Whether a join with this identity would replace a member instead of adding one. */
   includes({ memberId, instanceId }: MemberIdentity): boolean {
     return this.#members.has(memberId) || this.#findOtherWithInstanceId(memberId, instanceId) !== undefined

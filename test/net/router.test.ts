@@ -335,6 +335,8 @@ describe('router', () => {
         'leave-group': client,
         'commit-positions': client,
         'fetch-positions': client,
+        'await-offsets': client,
+        'offsets-awaited': client,
         'measure-lag': client,
         'survey-broker': client,
         'survey-topics': client,

@@ -43,6 +43,7 @@ import { heartbeatDelayMs } from './heartbeat-delay.ts'
 import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup } from './log-end-lookup.ts'
 import { type MemberConnection, memberKey } from './member-connection-tracker.ts'
+import { AWAITED_OFFSETS_MAX, type OffsetWait, type WaitingConnection } from './offset-waiters.ts'
 import { ShareGroupCoordinator } from './share-group-coordinator.ts'
 
 /** A healthy transaction ends milliseconds after it commits offsets. A longer wait would delay a Kafka connection's heartbeats. */
@@ -71,6 +72,7 @@ export class GroupCoordinator {
 
   constructor(options: GroupCoordinatorOptions) {
     const { environment, registry, settings, verifier } = options
+    const waitBudget = { freeOffsets: AWAITED_OFFSETS_MAX }
     this.#options = options
     this.#finder = new CoordinatorFinder(GROUP_COORDINATOR_TOPIC, options)
     this.#shards = new CoordinatorShards({
@@ -84,6 +86,7 @@ export class GroupCoordinator {
           verifier,
           counts: this.counts,
           memory: this.memory,
+          waitBudget,
           restoredEpoch: restoredEpochOf(partitionOf(registry.appliedImage, loader.role)?.remoteLog),
           catalog: () => this.#catalog,
           settingsFor: (groupId) => this.settingsFor(groupId),
@@ -262,6 +265,17 @@ export class GroupCoordinator {
         `An open transaction has a pending offset of group ${groupId} for partition ${unstable.partition} of ${unstable.topic}. Try again, or find it with: vltava transaction list`,
       )
     })
+  }
+
+  /** Waits until the group commits one of the offsets, at most for `maxWaitMs`. Resolves to its replicated committed offsets. */
+  async awaitOffsets(request: OffsetWait, connection: WaitingConnection): Promise<readonly OffsetView[]> {
+    const { groupId, topicId, offsets } = request
+    await this.#shards.forKey(groupId).offsetWaiters.wait(request, connection)
+    this.refuseShareGroup(groupId)
+    if (this.#catalog.byId(topicId) === null)
+      throw new VltavaError('UNKNOWN_TOPIC_ID', `No topic has the id ${topicId}; it may have been deleted.`)
+    const partitions = offsets.map(({ partition }) => partition)
+    return await this.fetchOffsets(groupId, [{ topicId, partitions }], false)
   }
 
   /** Like `readGroup`, but first waits briefly while any of the partitions (null: all) has a pending offset. */

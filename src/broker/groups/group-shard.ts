@@ -38,6 +38,7 @@ import type { GroupMemory } from './group-memory.ts'
 import { GroupReplay } from './group-replay.ts'
 import { type MemberConnection, MemberConnectionTracker } from './member-connection-tracker.ts'
 import { OffsetTransactions, type OffsetTransactionsOptions } from './offset-transactions.ts'
+import { OffsetWaiters, type OffsetWaitersOptions } from './offset-waiters.ts'
 import { ShareGroupShard } from './share-group-shard.ts'
 import { WaitingRequests } from './waiting-requests.ts'
 
@@ -64,6 +65,7 @@ export interface GroupShardOptions extends Pick<OffsetTransactionsOptions, 'veri
   readonly settingsFor: (groupId: string) => GroupSettings
   readonly counts: GroupCounts
   readonly memory: GroupMemory
+  readonly waitBudget: OffsetWaitersOptions['budget']
   /** Records of earlier leader epochs come from a backup. */
   readonly restoredEpoch: LeaderEpoch | undefined
 }
@@ -74,6 +76,7 @@ export class GroupShard {
   readonly role: LeaderRole
   readonly transactions: OffsetTransactions
   readonly shareGroups: ShareGroupShard
+  readonly offsetWaiters: OffsetWaiters
   readonly #options: GroupShardOptions
   readonly #groups = new Map<string, Group>()
   /** The groups of which only the progress in retry topics is left. Clients do not see them. */
@@ -117,6 +120,14 @@ export class GroupShard {
       scheduleMemberExpiry: (dueMs) => this.#scheduleMemberExpiry(dueMs),
       apply: (groupId, operation) => this.apply(groupId, operation),
       applyAndConfirm: (groupId, operation) => this.#applyAndConfirm(groupId, operation),
+    })
+    this.offsetWaiters = new OffsetWaiters({
+      clock,
+      budget: options.waitBudget,
+      catalog: options.catalog,
+      find: (groupId) => this.find(groupId),
+      notify: (groupId, memberId, offsets) =>
+        this.#memberConnections.notifyAwaited(groupId, memberId, offsets),
     })
     this.#stabilityWaiters = new InterruptibleSleep(clock)
     // Process pending I/O first: after an event loop stall, heartbeats are still unread.
@@ -164,6 +175,7 @@ export class GroupShard {
       this.#groups.set(groupId, group)
       this.#memberConnections.attach(groupId, memberId, connection)
       this.#scheduleMemberExpiry(group.members.nextExpiryMs(memberId))
+      this.offsetWaiters.onHeartbeat(groupId, memberId)
       return result
     })
   }
@@ -250,6 +262,7 @@ export class GroupShard {
   stop(): void {
     this.#expiryTimer.cancel()
     this.#stabilityWaiters.stop()
+    this.offsetWaiters.stop()
     this.#memberConnections.detachAll()
     this.#waitingRequests.rejectAll()
     for (const group of [...this.groups, ...this.#deletedGroups.values()]) this.#options.memory.release(group)
@@ -356,6 +369,7 @@ export class GroupShard {
       else if (type === 'epoch' && value !== null) counts.rebalances++
     }
     this.#waitingRequests.complete(replies)
+    this.offsetWaiters.onGroupChanged(groupId)
     for (const memberId of notified) this.#memberConnections.notify(groupId, memberId)
     for (const { memberId, reason } of removed) {
       environment.log.info('group-member-removed', { groupId, memberId, reason })

@@ -1,7 +1,11 @@
+import type { AwaitedOffsets } from '../../protocol/groups/await-offsets.ts'
+
 /** A protocol-neutral handle for a member's connection. */
 export interface MemberConnection {
   /** Asks the member to heartbeat now. Absent for Kafka clients, whose protocol has no server push. */
   notify?(groupId: string, memberId: string): void
+  /** Asks the member to commit as soon as it reaches one of the offsets. Also absent for Kafka clients. */
+  notifyAwaited?(groupId: string, memberId: string, offsets: AwaitedOffsets): void
   /** Calls back at once if the connection is already closed. Returns a function that unsubscribes. */
   onClose(callback: () => void): () => void
 }
@@ -38,6 +42,12 @@ export class MemberConnectionTracker {
 
   notify(groupId: string, memberId: string): void {
     this.#trackedMembers.get(memberKey(groupId, memberId))?.connection.notify?.(groupId, memberId)
+  }
+
+  notifyAwaited(groupId: string, memberId: string, offsets: AwaitedOffsets): void {
+    this.#trackedMembers
+      .get(memberKey(groupId, memberId))
+      ?.connection.notifyAwaited?.(groupId, memberId, offsets)
   }
 
   detach(groupId: string, memberId: string): void {

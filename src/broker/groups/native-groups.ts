@@ -1,6 +1,7 @@
 import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import type { Connection } from '../../net/connection.ts'
 import { wireErrorOrNone } from '../../protocol/error-schema.ts'
+import { awaitOffsets, offsetsAwaited } from '../../protocol/groups/await-offsets.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
 import {
   findCoordinator,
@@ -50,6 +51,9 @@ export function addGroupHandlers(
     const positions = await groups.fetchOffsets(body.groupId, body.topics, body.requireStable)
     return { body: { positions, hasRetryProgress } }
   })
+  router.handle(awaitOffsets, async ({ body, connection }) => ({
+    body: { positions: await groups.awaitOffsets(body, connection) },
+  }))
   router.handle(listGroups, async ({ body }) => ({ body: { groups: await groups.list(body.partition) } }))
   router.handle(describeGroup, async ({ body }) => {
     groups.refuseShareGroup(body.groupId)
@@ -65,6 +69,10 @@ export function addGroupHandlers(
 function toMemberConnection(connection: Connection): MemberConnection {
   return {
     notify: (groupId, memberId) => void connection.notify(groupChanged, { groupId, memberId }),
+    notifyAwaited: (groupId, memberId, offsets) => {
+      if (connection.supports(offsetsAwaited))
+        connection.notify(offsetsAwaited, { groupId, memberId, offsets })
+    },
     onClose: (callback) => connection.onClose(callback),
   }
 }

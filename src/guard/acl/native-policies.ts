@@ -10,6 +10,7 @@ import { deleteRecords } from '../../protocol/delete-records.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { fetch, read } from '../../protocol/fetch.ts'
+import { awaitOffsets } from '../../protocol/groups/await-offsets.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import { findCoordinator, groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
@@ -162,6 +163,15 @@ const GROUP_POLICIES: readonly Policy[] = [
     if (body.topics !== null)
       for (const { topicId } of positions) throwIfDenied(permissions.checkById('describe', topicId))
     return { body: { ...rest, positions: positions.filter(({ topic }) => permissions.mayDescribe(topic)) } }
+  }),
+  policy(awaitOffsets, ACTIONS.describeGroup, async ({ body, check, permissions, serve }) => {
+    const authorize = (): void =>
+      throwIfDenied(check(body.groupId) ?? permissions.checkById('describe', body.topicId))
+    authorize()
+    const served = await serve()
+    // Check again: an ACL may have been removed while the request was waiting.
+    authorize()
+    return served
   }),
   policy(listGroups, ACTIONS.anyone, async ({ permissions, serve }) => ({
     body: { groups: (await serve()).body.groups.filter(({ groupId }) => permissions.mayListGroup(groupId)) },

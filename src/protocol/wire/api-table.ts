@@ -10,6 +10,7 @@ import { deleteRecords } from '../delete-records.ts'
 import { describeReplicas } from '../describe-replicas.ts'
 import { electLeaders } from '../elect-leaders.ts'
 import { fetch, read } from '../fetch.ts'
+import { awaitOffsets, offsetsAwaited } from '../groups/await-offsets.ts'
 import { createOffsetsTopic, deleteGroup, describeGroup, listGroups } from '../groups/group-admin.ts'
 import { measureLag } from '../groups/measure-lag.ts'
 import { findCoordinator, groupChanged, groupHeartbeat, leaveGroup } from '../groups/membership.ts'
@@ -129,6 +130,8 @@ export const APIS: readonly AnyApi[] = [
   leaveGroup,
   commitPositions,
   fetchPositions,
+  awaitOffsets,
+  offsetsAwaited,
   measureLag,
   surveyBroker,
   surveyTopics,

@@ -96,6 +96,11 @@ export function nativeCases(topicId: string): readonly Case[] {
       ['read group', 'write transactional-id'],
       { groupId, member: null, initial: false, positions: [stored], transaction: producer },
     ],
+    [
+      'await-offsets',
+      ['describe group', 'describe topic'],
+      { groupId, topicId, offsets: [stored], maxWaitMs: 0 },
+    ],
     ...queueCases(topicId),
     ['abort-transaction', ['alter cluster'], { target: { type: 'hanging', ...place, firstOffset: 0 } }],
     ['identify-transactions', [], { transactions: [{ ...place, ...producer }], statePartitions: null }],

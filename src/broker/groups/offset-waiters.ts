@@ -1,0 +1,141 @@
+// The requests that wait for the groups of one shard to commit an offset (ADR 76). This only decides when a wait ends, from state
+// that may not be replicated yet. The response is a separate read, which waits for replication.
+
+import { deferred } from '../../base/async/deferred.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { groupBy } from '../../base/group-by.ts'
+import type { TopicCatalog } from '../../groups/context.ts'
+import type { Group } from '../../groups/group.ts'
+import type { PartitionKey } from '../../model/ids.ts'
+import type { RequestOf } from '../../protocol/api.ts'
+import type { AwaitedOffsets, awaitOffsets } from '../../protocol/groups/await-offsets.ts'
+import type { MemberConnection } from './member-connection-tracker.ts'
+
+/** The offsets that all waiting requests of a broker may hold, about 10 MB. Further requests do not wait. */
+export const AWAITED_OFFSETS_MAX = 50_000
+/** A waiting request takes about as much memory as this many of its offsets. */
+const REQUEST_COST_IN_OFFSETS = 10
+
+export type OffsetWait = RequestOf<typeof awaitOffsets>
+export type WaitingConnection = Pick<MemberConnection, 'onClose'>
+
+export interface OffsetWaitersOptions {
+  readonly clock: Clock
+  /** Shared by the shards of a broker. */
+  readonly budget: { freeOffsets: number }
+  readonly catalog: () => TopicCatalog
+  readonly find: (groupId: string) => Group | undefined
+  readonly notify: (groupId: string, memberId: string, offsets: AwaitedOffsets) => void
+}
+
+interface Waiter {
+  readonly request: OffsetWait
+  readonly connection: WaitingConnection
+  readonly end: () => void
+}
+
+interface AwaitedGroup {
+  readonly waiters: Set<Waiter>
+  /** The latest notification of each member, as JSON, so that it is not repeated. */
+  notified: Map<string, string>
+  checkTimer: Timer | null
+}
+
+export class OffsetWaiters {
+  readonly #options: OffsetWaitersOptions
+  readonly #groups = new Map<string, AwaitedGroup>()
+
+  constructor(options: OffsetWaitersOptions) {
+    this.#options = options
+  }
+
+  /** Resolves when the request should get its response, for whatever reason. Never rejects. */
+  async wait(request: OffsetWait, connection: WaitingConnection): Promise<void> {
+    const { clock, budget } = this.#options
+    const { groupId, topicId, offsets, maxWaitMs } = request
+    for (const earlier of this.#groups.get(groupId)?.waiters ?? [])
+      if (earlier.connection === connection && earlier.request.topicId === topicId) earlier.end()
+    const cost = REQUEST_COST_IN_OFFSETS + offsets.length
+    if (maxWaitMs === 0 || cost > budget.freeOffsets || this.#isOver(request)) return
+
+    const awaited: AwaitedGroup = this.#groups.get(groupId) ?? {
+      waiters: new Set(),
+      notified: new Map(),
+      checkTimer: null,
+    }
+    const ended = deferred<void>()
+    const waiter: Waiter = { request, connection, end: () => ended.resolve() }
+    const timer = clock.setTimer(maxWaitMs, waiter.end)
+    const unsubscribe = connection.onClose(waiter.end)
+    budget.freeOffsets -= cost
+    awaited.waiters.add(waiter)
+    this.#groups.set(groupId, awaited)
+    this.onGroupChanged(groupId)
+    await ended.promise
+
+    timer.cancel()
+    unsubscribe()
+    budget.freeOffsets += cost
+    awaited.waiters.delete(waiter)
+    if (awaited.waiters.size > 0) return
+    awaited.checkTimer?.cancel()
+    this.#groups.delete(groupId)
+  }
+
+  /** The changes of one turn of the event loop share a check. */
+  onGroupChanged(groupId: string): void {
+    const awaited = this.#groups.get(groupId)
+    if (awaited === undefined) return
+    awaited.checkTimer ??= this.#options.clock.afterPendingIo(() => {
+      awaited.checkTimer = null
+      this.#check(groupId, awaited)
+    })
+  }
+
+  /** A member forgets the awaited offsets with each heartbeat, so it is notified again. */
+  onHeartbeat(groupId: string, memberId: string): void {
+    this.#groups.get(groupId)?.notified.delete(memberId)
+  }
+
+  stop(): void {
+    for (const { waiters } of this.#groups.values()) for (const { end } of waiters) end()
+  }
+
+  #isOver({ groupId, topicId, offsets }: OffsetWait): boolean {
+    const topic = this.#options.catalog().byId(topicId)
+    const group = this.#options.find(groupId)
+    if (topic === null || group?.share) return true
+    return offsets.some(({ partition, offset }) => {
+      const committed = group?.offsets.get(topic.name, partition)
+      return committed?.topicId === topicId && committed.offset >= offset
+    })
+  }
+
+  #check(groupId: string, awaited: AwaitedGroup): void {
+    const { catalog, find, notify } = this.#options
+    const lowest = new Map<PartitionKey, AwaitedOffsets[number]>()
+    for (const { request, end } of awaited.waiters) {
+      if (this.#isOver(request)) {
+        end()
+        continue
+      }
+      const { name: topic, partitions } = catalog().byId(request.topicId)!
+      for (const { partition, offset } of request.offsets) {
+        const key = partitions[partition]?.key
+        if (key !== undefined && offset < (lowest.get(key)?.offset ?? Number.POSITIVE_INFINITY))
+          lowest.set(key, { topic, partition, offset })
+      }
+    }
+    const members = find(groupId)?.members
+    const notifiedBefore = awaited.notified
+    awaited.notified = new Map()
+    // During a rebalance only the next owner needs to know, because the previous one commits when it gives the partition up.
+    for (const [memberId, entries] of groupBy([...lowest], ([key]) => members?.targetOwnerOf(key))) {
+      if (memberId === undefined) continue
+      const offsets = entries.map(([, entry]) => entry)
+      const json = JSON.stringify(offsets)
+      awaited.notified.set(memberId, json)
+      if (json !== notifiedBefore.get(memberId)) notify(groupId, memberId, offsets)
+    }
+  }
+}
