@@ -17,6 +17,7 @@ import {
   type ResolvedGroupOptions,
   resolveGroupOptions,
 } from './group/group-options.ts'
+import { GroupWaits } from './group-wait/group-waits.ts'
 import { CLOSE_OPTIONS, Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
 import { LastAttemptGate } from './queue/last-attempt-gate.ts'
@@ -90,6 +91,7 @@ export class Client {
       createGroupConsumer: (options, onClosed) => this.#createGroupConsumer(options, null, onClosed),
       addQueueConsumer: (create) => this.#addQueueConsumer(create),
       lastAttemptGate: new LastAttemptGate(),
+      groupWaits: new GroupWaits(this.#context, this.admin),
     }
   }
 
@@ -249,6 +251,7 @@ export class Client {
     const flushMs = Math.max(0, Math.round(deadlineMs - clock.monotonicMs()))
     this.#isOpen = false
     this.#oneShotReader.close()
+    this.#topicClient.groupWaits.close()
     const closing = [...this.#consumers].map((consumer) => consumer.close())
     for (const producer of this.#producers) closing.push(producer.close({ timeoutMs: flushMs }))
     await Promise.all(closing)

@@ -1,5 +1,6 @@
 import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../model/limits.ts'
+import type { AwaitedOffsets } from '../../protocol/groups/await-offsets.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import type { AnyBrokerSender } from './any-broker.ts'
@@ -31,6 +32,7 @@ export interface ClientContext {
 export interface MemberListener {
   applyMetadataChange(change: MetadataChange): void
   heartbeatNow(): void
+  onOffsetsAwaited(offsets: AwaitedOffsets): void
 }
 
 /** Allocates fetch session ids, which must be unique among the consumers that share a connection. */

@@ -9,6 +9,7 @@ import { type HelloResponse, type OpenedConnection, openConnection } from '../..
 import { Router } from '../../net/router.ts'
 import { StuckConnectionReplacer } from '../../net/stuck-connection-replacer.ts'
 import { metadataChanged } from '../../protocol/cluster-metadata.ts'
+import { type AwaitedOffsets, offsetsAwaited } from '../../protocol/groups/await-offsets.ts'
 import { groupChanged } from '../../protocol/groups/membership.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
@@ -25,6 +26,7 @@ export interface ConnectionsOptions {
   readonly clusterId: () => ClusterId | null
   readonly onMetadataChange: (change: MetadataChange) => void
   readonly onGroupChanged: (memberId: string) => void
+  readonly onOffsetsAwaited: (memberId: string, offsets: AwaitedOffsets) => void
 }
 
 /** The connection state of one broker address. It is never removed from the pool. */
@@ -61,6 +63,10 @@ export class Connections {
     })
     this.#router.handle(groupChanged, ({ body }) => {
       options.onGroupChanged(body.memberId)
+      return null
+    })
+    this.#router.handle(offsetsAwaited, ({ body }) => {
+      options.onOffsetsAwaited(body.memberId, body.offsets)
       return null
     })
   }

@@ -29,6 +29,8 @@ export function createClientContext(init: ClientInit, pool?: ConnectionPool): Cl
         for (const coordinator of context.transactionCoordinators) coordinator.applyMetadataChange(change)
       },
       onGroupChanged: (memberId) => context.groupMemberListeners.get(memberId)?.heartbeatNow(),
+      onOffsetsAwaited: (memberId, offsets) =>
+        context.groupMemberListeners.get(memberId)?.onOffsetsAwaited(offsets),
     })
   const anyBroker = new AnyBrokerSender({ clock, random, connections, view, bootstrapUrls })
   const metadata = new MetadataCache({ clock, random, log, settings, anyBroker, view })

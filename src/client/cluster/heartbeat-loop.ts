@@ -6,6 +6,7 @@ import { settledWithin } from '../../base/async/settled-within.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
+import type { AwaitedOffsets } from '../../protocol/groups/await-offsets.ts'
 import { type Attempt, Call } from './call.ts'
 import type { ClientContext, MemberListener } from './client-context.ts'
 import type { MetadataChange } from './cluster-view.ts'
@@ -23,6 +24,7 @@ export interface HeartbeatSender<Response> {
   readonly onResponse: (response: Response) => void
   /** Returns the number of consecutive failures. Throws if retrying cannot help, which ends the loop. */
   readonly onFailure: (error: VltavaError) => number
+  readonly onOffsetsAwaited?: (offsets: AwaitedOffsets) => void
 }
 
 export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: number }>
@@ -57,6 +59,10 @@ export class HeartbeatLoop<Response extends { readonly heartbeatIntervalMs: numb
   heartbeatNow(): void {
     this.#isDue = true
     this.#sleeper.wake()
+  }
+
+  onOffsetsAwaited(offsets: AwaitedOffsets): void {
+    if (!this.#sleeper.isStopped) this.#sender.onOffsetsAwaited?.(offsets)
   }
 
   applyMetadataChange(change: MetadataChange): void {

@@ -33,6 +33,8 @@ const POSITION_PATTERN = /^[0-9a-z]{1,11}(-[0-9a-z]{1,11}){3}$/
 
 const hashClusterId = (clusterId: ClusterId): string => encodedCrc(clusterId).slice(-4)
 
+export const hashTopicName = encodedCrc
+
 export function topicIdentity(
   clusterId: ClusterId,
   topic: { readonly topicId: TopicId; readonly name: string },

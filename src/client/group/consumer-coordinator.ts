@@ -8,6 +8,7 @@ import { Call } from '../cluster/call.ts'
 import { closedError } from '../common/options.ts'
 import type { OpenTransaction } from '../transactions/open-transaction.ts'
 import type { Assignment } from './assignment.ts'
+import { EarlyCommits } from './early-commits.ts'
 import { ExactlyOnceCommitter } from './exactly-once-committer.ts'
 import type { GroupContext, RetryState } from './group-context.ts'
 import { type GroupConsumerHealth, groupHealth } from './group-health.ts'
@@ -25,6 +26,7 @@ export class ConsumerCoordinator {
   readonly #assignment: Assignment
   readonly #topicWatcher: TopicWatcher
   readonly #rebalancer: Rebalancer
+  readonly #earlyCommits: EarlyCommits
   /** null if the consumer has no group, as are the next three. */
   readonly #membership: Membership | null
   readonly #committer: OffsetCommitter | ExactlyOnceCommitter | null
@@ -74,6 +76,7 @@ export class ConsumerCoordinator {
     this.#topicWatcher = topicWatcher
     this.#membership = membership
     this.#committer = committer
+    this.#earlyCommits = new EarlyCommits(context.clock, assignment, () => committer?.autoCommitNow())
     this.#startOffsetResolver = startOffsetResolver
     this.#rebalancer = new Rebalancer(context, {
       assignment,
@@ -199,6 +202,7 @@ export class ConsumerCoordinator {
 
   scheduleAutoCommit(): void {
     this.#committer?.scheduleAutoCommit()
+    this.#earlyCommits.onProgress()
   }
 
   /**
@@ -287,6 +291,7 @@ export class ConsumerCoordinator {
         this.#rebalancer.assign(partitions)
       },
       onMembershipLost: () => this.#rebalancer.loseAllPartitions(),
+      onOffsetsAwaited: (offsets) => this.#earlyCommits.setAwaited(offsets),
     })
   }
 
@@ -328,6 +333,7 @@ export class ConsumerCoordinator {
     if (this.#committer instanceof ExactlyOnceCommitter) await this.#committer.close()
     else this.#committer?.close()
     await this.#membership?.leave()
+    this.#earlyCommits.close()
     this.#hasClosed = true
     this.#context.changeNotifier.notify()
     this.#onClosed()

@@ -89,6 +89,10 @@ export class ExactlyOnceCommitter {
     })
   }
 
+  autoCommitNow(): void {
+    this.#requestCommit()
+  }
+
   /** Commits when partitions are revoked or the worker stops. Never rejects: what is not committed is processed again. */
   async commitFinal(partitions: readonly OwnedPartition[]): Promise<void> {
     const { options, log, changeNotifier } = this.#context

@@ -4,6 +4,7 @@ import { messageWithCauses } from '../../base/error-causes.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
+import type { AwaitedOffsets } from '../../protocol/groups/await-offsets.ts'
 import { groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
 import { COORDINATOR_TIMEOUT_MS, type Coordinator } from '../cluster/coordinator.ts'
 import { HeartbeatLoop } from '../cluster/heartbeat-loop.ts'
@@ -17,6 +18,8 @@ export interface MembershipListener {
   onAssignment(partitions: readonly AssignedPartition[], missingTopics: readonly string[]): void
   /** Called when the group has removed the member. After this call, `ownedPartitions` must return nothing. */
   onMembershipLost(): void
+  /** Replaces the offsets that clients wait for this member to commit. */
+  onOffsetsAwaited(offsets: AwaitedOffsets): void
   readonly rebalanceTimeoutMs: number
 }
 
@@ -46,6 +49,7 @@ export class Membership {
       leave: ({ send }) => send(leaveGroup, { groupId, memberId: this.memberId, willReturn }),
       onResponse: (response) => this.#handleResponse(response),
       onFailure: (error) => this.#handleFailure(error),
+      onOffsetsAwaited: (offsets) => listener.onOffsetsAwaited(offsets),
     })
     this.groupId = groupId
     this.memberId = this.#heartbeats.memberId
@@ -91,6 +95,8 @@ export class Membership {
       rebalanceTimeoutMs: this.#listener.rebalanceTimeoutMs,
       owned: groupByTopic(this.#listener.ownedPartitions()),
     }
+    // The coordinator repeats the offsets that are still awaited after each heartbeat.
+    this.#listener.onOffsetsAwaited([])
     const limitMs = this.#heartbeatTimeoutCapMs
     const times = { timeoutMs: Math.min(timeoutMs, limitMs), limitMs }
     return (await connection.request(groupHeartbeat, request, times)).body

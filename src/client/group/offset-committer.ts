@@ -53,9 +53,15 @@ export class OffsetCommitter {
     if (this.#autoCommitTimer !== null || !options.autoCommit || this.#isClosed) return
     this.#autoCommitTimer = clock.setTimer(options.autoCommitIntervalMs, () => {
       this.#autoCommitTimer = null
-      // Skip partitions being assigned or revoked: `onAssigned` may still seek, and `onRevoked` may still fail.
-      this.#requestCommit(this.#assignment.partitions().filter(({ phase }) => phase === 'reading'))
+      this.autoCommitNow()
     })
+  }
+
+  /** Without `autoCommit` it does nothing, since only the application knows what it has finished. */
+  autoCommitNow(): void {
+    if (!this.#context.options.autoCommit || this.#isClosed) return
+    // Skip partitions being assigned or revoked: `onAssigned` may still seek, and `onRevoked` may still fail.
+    this.#requestCommit(this.#assignment.partitions().filter(({ phase }) => phase === 'reading'))
   }
 
   /** Commits the processed offsets. Throws the coordinator's rejection; on timeout the latest error, while retries go on. */

@@ -56,6 +56,11 @@ export class BatchReceipt implements Receipt {
     }
   }
 
+  /** Returns undefined for a copy of a receipt, such as one that went through JSON. */
+  static topicIdOf(receipt: object): TopicId | undefined {
+    return #details in receipt ? receipt.#details?.topicId : undefined
+  }
+
   get replicas(): readonly ReceiptReplica[] {
     return this.#details?.replicas.map(({ id, flushed }) => ({ id, flushed })) ?? []
   }

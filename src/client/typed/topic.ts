@@ -11,6 +11,12 @@ import type { Consumer } from '../consumer/consumer.ts'
 import { CONSUMER_OPTIONS, type ConsumerOptions } from '../consumer/consumer-options.ts'
 import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { ResolvedGroupOptions } from '../group/group-options.ts'
+import type { GroupWaits } from '../group-wait/group-waits.ts'
+import {
+  type AwaitedRecord,
+  resolveWaitArguments,
+  type WaitForGroupOptions,
+} from '../group-wait/wait-arguments.ts'
 import { Producer } from '../producer/producer.ts'
 import type { Delayed, DelayOptions, MaybeDelayed, NotDelayed } from '../producer/timer-record.ts'
 import type { LastAttemptGate } from '../queue/last-attempt-gate.ts'
@@ -34,7 +40,12 @@ import {
   toRecordHandler,
   type WorkerHandler,
 } from './worker-handler.ts'
-import { type ExactlyOnceWorkerOptions, resolveWorkerOptions, type WorkerOptions } from './worker-options.ts'
+import {
+  type ExactlyOnceWorkerOptions,
+  requireGroupName,
+  resolveWorkerOptions,
+  type WorkerOptions,
+} from './worker-options.ts'
 
 /** The options of `client.topic()`. Only `value` is required. */
 export interface TopicOptions<
@@ -81,6 +92,7 @@ export interface TopicClient {
   /** Creates the consumer unless the client is closing, and closes it with the client. */
   readonly addQueueConsumer: (create: () => QueueConsumer) => QueueConsumer
   readonly lastAttemptGate: LastAttemptGate
+  readonly groupWaits: GroupWaits
 }
 
 /**
@@ -287,6 +299,26 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
       runOptions: resolved.run,
       abortListeners: context.abortListeners,
     })
+  }
+
+  /** Waits until the group has committed past every record that is in the topic now. */
+  waitForGroup(group: string, options?: WaitForGroupOptions): Promise<void>
+  /**
+   * Waits until a group of `consume()`, in any process, has committed past the records. A worker commits as soon as it has finished
+   * them, without waiting for its commit interval. A record that was skipped or became a dead letter also counts as passed.
+   * @param receipts what `send` or `sendAll` returned, also after JSON, or a receipt's `token`. With undefined, it waits for the end.
+   * @throws VltavaError REQUEST_TIMED_OUT, with the committed offset and the likely cause; INCONSISTENT_GROUP_PROTOCOL for a queue;
+   * UNKNOWN_TOPIC_ID if the topic was deleted; UNKNOWN_TOPIC_OR_PARTITION, GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED,
+   * INVALID_ARGUMENT, INVALID_GROUP_ID, INVALID_TOKEN, SERVER_BUSY, ABORTED, CLOSED
+   */
+  waitForGroup(
+    group: string,
+    receipts: AwaitedRecord | readonly AwaitedRecord[] | undefined,
+    options?: WaitForGroupOptions,
+  ): Promise<void>
+  async waitForGroup(group: string, receiptsOrOptions?: unknown, options?: unknown): Promise<void> {
+    requireGroupName(group, 'waitForGroup')
+    await this.#client.groupWaits.wait(resolveWaitArguments(this.name, group, receiptsOrOptions, options))
   }
 
   /**

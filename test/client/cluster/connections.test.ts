@@ -36,6 +36,7 @@ async function setUp(brokers = 2) {
     software: 'test',
     clusterId: () => null,
     onGroupChanged: () => {},
+    onOffsetsAwaited: () => {},
     onMetadataChange: (hint) => hints.push(hint),
   })
   return { clock, network, cluster, connections, dials, hints }

@@ -26,7 +26,7 @@ const BACKGROUND_APIS = [
 const OTHER_METHODS = [
   ['client', Client, 'topic producer consumer read session close'],
   ['producer', Producer, 'health writable flush close'],
-  ['topic', Topic, 'listTimers consume work records'],
+  ['topic', Topic, 'listTimers consume waitForGroup work records'],
   [
     'consumer',
     GroupConsumer,

@@ -53,7 +53,7 @@ export const PAGES: readonly Page[] = [
     title: 'Typed topic',
     purpose: 'Create a topic, and send and read typed values.',
     intro: `A typed topic encodes and validates values with [a codec](codecs.md). For a walkthrough, see ${guide('Producing', 'producing')}.`,
-    sources: /^src\/client\/typed\//,
+    sources: /^src\/client\/(?:typed|group-wait)\//,
     main: ['Topic', 'TopicOptions'],
   },
   {
