@@ -12,6 +12,7 @@ import { benchmarkCoordinator } from './groups/coordinator.js'
 import { benchmarkIdle } from './groups/idle.js'
 import { benchmarkMemory } from './groups/memory.js'
 import { benchmarkRebalance } from './groups/rebalance.js'
+import { benchmarkWait } from './groups/wait.js'
 import { benchmarkKafka } from './kafka/kafka.js'
 import { benchmarkTransactions } from './kafka/transactions.js'
 import { benchmarkLogin } from './login.js'
@@ -50,6 +51,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   'groups-idle': benchmarkIdle,
   'groups-memory': benchmarkMemory,
   'groups-rebalance': benchmarkRebalance,
+  'groups-wait': benchmarkWait,
   login: benchmarkLogin,
   memory: benchmarkBrokerMemory,
   partitions: benchmarkPartitions,
