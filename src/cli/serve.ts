@@ -12,6 +12,7 @@ import { NodeServer } from '../server/node-server.ts'
 import { environmentVariable } from '../server/setting-names.ts'
 import { holdLaunchPipe } from './launch/launch-pipe.ts'
 import { whenStopRequested } from './launch/stop-file.ts'
+import { wouldShadowListener } from './local/port-probe.ts'
 import { examples } from './terminal/help-text.ts'
 import { collectRepeatedOption } from './terminal/repeated-options.ts'
 import { parseSetOptions } from './terminal/set-option.ts'
@@ -161,7 +162,7 @@ async function runNode(
     secret: readClusterSecret(config, log),
     software: `vltava/${VERSION}`,
     threadPoolSize: Number(terminal.env['UV_THREADPOOL_SIZE'] ?? 4) || 4,
-    defaultKafkaPort: defaultKafkaPortOf(config),
+    defaultKafkaPort: await defaultKafkaPortOf(config),
   })
   const listeners = server.listeners.filter(({ name }) => name !== null)
   const addresses = { url: server.url, kafka: server.kafka, ...(listeners.length > 0 && { listeners }) }
@@ -173,13 +174,14 @@ async function runNode(
   return EXIT.done
 }
 
-/** Disabled (-1) if the node has peers; otherwise 9092, or any free port (0) if the node's own port is near 9092. */
-function defaultKafkaPortOf(config: NodeConfig): number {
+/** Disabled (-1) if the node has peers; otherwise 9092, or any free port (0) if 9092 is taken or near the node's own port. */
+async function defaultKafkaPortOf(config: NodeConfig): Promise<number> {
   if (config.peers !== null) return -1
   const isNear = planListeners(config, 'native').some(
     ({ port }) => Math.abs(port - KAFKA_PORT) < NEARBY_PORT_RANGE,
   )
-  return isNear ? 0 : KAFKA_PORT
+  if (isNear) return 0
+  return !config.named.has('kafka.listener.port') && (await wouldShadowListener(KAFKA_PORT)) ? 0 : KAFKA_PORT
 }
 
 function whenAborted(signal: AbortSignal): Promise<void> {

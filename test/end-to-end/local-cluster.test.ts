@@ -21,7 +21,7 @@ const lines = async (port: number): Promise<string> =>
 const kafkaPortOf = (dataDir: string): number | null => LocalCluster.load(place(dataDir)).node(1).kafkaPort
 
 afterAll(async () => {
-  for (const name of ['original', 'copy', 'renamed', 'refused', 'site']) {
+  for (const name of ['original', 'copy', 'renamed', 'refused', 'site', 'app/.vltava']) {
     if (LocalCluster.exists(place(name))) await LocalCluster.load(place(name)).stop(10_000)
   }
   removeDirectory(scratch)
@@ -66,6 +66,30 @@ describe('cluster up', () => {
     expect(logs.stdout.toString().split('\n')).toEqual(logged.slice(-3))
   })
 
+  it('--kafka-port and --tls -> refuses ports that cannot work, and commands in its directory find it', async () => {
+    const cwd = place('app')
+    mkdirSync(cwd)
+    const [port, kafka, other] = (await freePorts(3)) as [number, number, number]
+    const vltava = (line: string, env = {}): Promise<CommandResult> =>
+      runCommand(line.split(' '), { cwd, env })
+    const start = `cluster up -d --tls --brokers 1 --base-port ${port} --kafka-port`
+    expect((await vltava(`${start} ${port}`)).stderr).toContain('already the WebSocket port')
+    expect(readdirSync(cwd)).toEqual([])
+    expect((await vltava(`${start} ${kafka}`)).stderr).toContain(`connect to 127.0.0.1:${kafka}\n`)
+    expect((await vltava(`${start} ${other}`)).stderr).toContain('other Kafka ports; stop it first')
+    const second = `cluster up -d --data-dir second --brokers 1 --base-port ${other} --kafka-port ${kafka}`
+    expect((await vltava(second)).stderr).toMatch(/is in use.*--kafka-port/)
+
+    const target = async (env = {}): Promise<string> =>
+      (await vltava('profile current --json', env)).stdout.toString()
+    expect(await target()).toContain(`"127.0.0.1:${port}"`)
+    expect(await target({ VLTAVA_BOOTSTRAP: 'named:1' })).toContain('"named:1"')
+    for (const line of ['topic list', 'health', 'cluster down'])
+      expect(await vltava(line)).toMatchObject({ code: 0 })
+    // Without --yes, the command names its target and does not connect.
+    expect((await vltava('topic delete orders')).stderr).toMatch(/no running broker.*Using 127.0.0.1:7101/)
+  })
+
   it('a port that answers for another program -> exit 1, and nothing is laid out', async () => {
     const server = createServer((_request, response) => response.end('{}'))
     await new Promise<void>((listening) => server.listen(0, '127.0.0.1', listening))
@@ -82,6 +106,7 @@ describe('cluster up', () => {
 
   it.each<[string, readonly string[], Record<string, string>]>([
     ['log.level: must be', ['--set', 'log.level=loud'], {}],
+    ['--kafka-port', ['--kafka-port', 'many'], {}],
     ['meet at 127.0.0.1', ['--set', 'listener.host=::1'], {}],
     ['cannot share one address', [], { VLTAVA_ADVERTISED_URL: 'ws://127.0.0.1:1' }],
     ['cannot share one address', ['--set', 'kafka.advertised.port=1'], {}],

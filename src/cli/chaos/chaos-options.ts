@@ -67,10 +67,20 @@ export function parseChaosOptions(given: RawChaosOptions): ChaosOptions {
   }
 }
 
-export function parseFaults(text: string): readonly ChaosFaultName[] {
+/** These faults need SIGSTOP, which Windows does not have. */
+const PAUSING_FAULTS: readonly string[] = ['pause', 'pause-kill']
+
+export function parseFaults(
+  text: string,
+  platform: NodeJS.Platform = process.platform,
+): readonly ChaosFaultName[] {
   const aliases = new Map<string, string>(Object.entries(FAULT_ALIASES))
   const names = new Set(splitList(text).map((name) => aliases.get(name) ?? name))
-  if (names.has('all')) return CHAOS_FAULT_NAMES
+  const unsupported = platform === 'win32' ? PAUSING_FAULTS : []
+  const refused = unsupported.find((name) => names.has(name))
+  if (refused !== undefined)
+    throw new UsageError(`--faults: ${refused} needs SIGSTOP, which Windows lacks; leave it out, or use WSL`)
+  if (names.has('all')) return CHAOS_FAULT_NAMES.filter((name) => !unsupported.includes(name))
   for (const name of names.size === 0 ? [''] : names) {
     if ((CHAOS_FAULT_NAMES as readonly string[]).includes(name)) continue
     throw new UsageError(

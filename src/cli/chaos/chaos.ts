@@ -1,5 +1,5 @@
 // vltava chaos run: puts a cluster of real processes under load and faults, and checks what its clients observed.
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
@@ -7,6 +7,7 @@ import { silentLog } from '../../base/log.ts'
 import { expandTilde } from '../../server/config.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
+import { removeTree } from '../local/own-files.ts'
 import { examples } from '../terminal/help-text.ts'
 import { formatColumns, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
@@ -52,6 +53,7 @@ function helpText(): string {
 ${faults}
 
 --faults also accepts the names of vltava/testing: break for reset, slow-link for slow.
+Windows has no SIGSTOP, so pause and pause-kill are not available there.
 
 The exit code is 0 only if the run was clean: nothing acknowledged was lost, nothing was read that was not written, order
 and offsets were kept, all replicas came back with the same bytes, all partitions took records again, and no node
@@ -85,7 +87,7 @@ async function chaos(given: RawChaosOptions, terminal: Terminal): Promise<number
     return chaosExitCode(report)
   } finally {
     if (keepsDataDir) printToStderr(terminal, `The data and the logs of the nodes are in ${dataDir}`)
-    else rmSync(dataDir, { recursive: true, force: true })
+    else removeTree(dataDir)
     if (existsSync(historyFile)) {
       printToStderr(terminal, `The history is in ${historyFile}`)
       printToStderr(terminal, `Judge it again with: vltava verify ${historyFile}`)

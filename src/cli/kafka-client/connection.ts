@@ -124,7 +124,7 @@ export class KafkaConnection {
     else if (/alert (certificate required|bad certificate|unknown ca|certificate unknown)/.test(message))
       this.#fail(`needs a client certificate that it trusts. Give one with ${cert}.`, false)
     else if (/CERT/.test(code)) this.#fail(`has an invalid certificate: ${message}.`, false)
-    else if (/^(ECONNRESET|EPIPE|EPROTO|ERR_SSL)/.test(code))
+    else if (/^(ECONNRESET|ECONNABORTED|EPIPE|EPROTO|ERR_SSL)/.test(code))
       this.#fail(`broke off the connection (${code}). ${this.#protocolHint()}`)
     else this.#fail(`cannot be reached (${code || message}).`)
   }

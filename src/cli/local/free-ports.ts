@@ -4,6 +4,7 @@ import { createSocket } from 'node:dgram'
 import { type EventEmitter, once } from 'node:events'
 import { createServer } from 'node:net'
 import { VltavaError } from '../../model/errors.ts'
+import { wouldShadowListener } from './port-probe.ts'
 
 const FIRST_PORT = 10_100
 const PORT_COUNT = 8_900
@@ -29,7 +30,9 @@ export async function reservePort(port: number): Promise<boolean> {
   const lock = createSocket('udp4').unref()
   const probe = createServer((socket) => socket.destroy())
   const isFree =
-    (await isBound(lock.bind(port, '127.0.0.1'))) && (await isBound(probe.listen(port, '127.0.0.1')))
+    (await isBound(lock.bind(port, '127.0.0.1'))) &&
+    !(await wouldShadowListener(port)) &&
+    (await isBound(probe.listen(port, '127.0.0.1')))
   await once(isFree ? probe.close() : lock.close(), 'close')
   return isFree
 }

@@ -26,15 +26,29 @@ export function authSettings(dataDir: string): Readonly<Record<string, string>> 
   return requiresAuth(dataDir) ? { login: 'required', authorizer: 'on', 'super.users': 'User:admin' } : {}
 }
 
-export function loginInstructions({
-  dataDir,
-  bootstrap,
-}: {
-  readonly dataDir: string
-  readonly bootstrap: string
-}): string {
+export function loginInstructions(
+  {
+    dataDir,
+    bootstrap,
+  }: {
+    readonly dataDir: string
+    readonly bootstrap: string
+  },
+  platform: NodeJS.Platform = process.platform,
+): string {
+  const intro =
+    "Clients need a login (Kafka's: security.protocol=SASL_SSL) and rules. Make the super user once, and log in"
+  if (platform === 'win32') {
+    const quote = (text: string): string => `'${text.replaceAll("'", "''")}'`
+    return [
+      `${intro} (PowerShell):`,
+      `  $env:VLTAVA_BOOTSTRAP = ${quote(bootstrap)}; $env:VLTAVA_CA = ${quote(localCaFileOf(dataDir))}`,
+      `  vltava user create admin --cluster-secret-file ${quote(secretFilePath(dataDir))} | Out-File -NoClobber -Encoding ascii admin.password`,
+      `  $env:VLTAVA_USER = 'admin'; $env:VLTAVA_PASSWORD_FILE = "$PWD\\admin.password"`,
+    ].join('\n')
+  }
   return [
-    "Clients need a login (Kafka's: security.protocol=SASL_SSL) and rules. Make the super user once, and log in:",
+    `${intro}:`,
     `  export VLTAVA_BOOTSTRAP=${bootstrap} VLTAVA_CA=${JSON.stringify(localCaFileOf(dataDir))}`,
     `  (umask 077; set -C; vltava user create admin --cluster-secret-file ${JSON.stringify(secretFilePath(dataDir))} > admin.password)`,
     '  export VLTAVA_USER=admin VLTAVA_PASSWORD_FILE=$PWD/admin.password',

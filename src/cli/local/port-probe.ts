@@ -19,12 +19,15 @@ export async function expectFreePorts(ports: readonly number[], option = '--base
 }
 
 export async function isInUse(port: number): Promise<boolean> {
-  if (await isBound(port)) return true
-  // macOS and Windows let a server bind 127.0.0.1 although another one listens on 0.0.0.0, and it would take that one's clients.
-  return process.platform !== 'linux' && (await acceptsConnections(port))
+  return (await isBound(port)) || (await wouldShadowListener(port))
 }
 
-function acceptsConnections(port: number): Promise<boolean> {
+/** macOS and Windows let a server bind 127.0.0.1 although another one listens on 0.0.0.0, and it would take that one's clients. */
+export function wouldShadowListener(
+  port: number,
+  platform: NodeJS.Platform = process.platform,
+): Promise<boolean> {
+  if (platform === 'linux') return Promise.resolve(false)
   return new Promise((resolve) => {
     const socket = connect({ host: HOST, port, timeout: RESPONSE_TIMEOUT_MS })
     const finish = (accepts: boolean) => (): void => {

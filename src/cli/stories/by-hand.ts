@@ -7,7 +7,7 @@ export interface ManualReproductionSteps {
   readonly topicOptions?: string
 }
 
-/** A shell command that sets $pid to broker 3's pid. Examples stop that broker, because the CLI bootstraps from broker 1. */
+/** A shell command that sets $pid to broker 3's pid. */
 export const FIND_BROKER_PID_COMMAND = "pid=$(vltava cluster status | awk '$1==3 {print $3}')"
 
 /** Starts a local cluster without preferred leader rebalancing, which would soon undo a manual election. */

@@ -59,7 +59,7 @@ function scenarioResultLines(
     checks.every(assertionPasses) ? 'Verdict: it holds.' : 'Verdict: it does NOT hold.',
     ...checks.map(formatAssertion),
     '',
-    `Try it by hand: ${manualSteps.purpose}`,
+    `Try it by hand${process.platform === 'win32' ? ', in a POSIX shell such as that of WSL' : ''}: ${manualSteps.purpose}`,
     ...shellCommands(name, manualSteps).map((command) => `  ${command}`),
   ]
 }

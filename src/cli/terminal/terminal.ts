@@ -75,9 +75,12 @@ export function printJson(terminal: Terminal, value: unknown): void {
   terminal.stdout.write(jsonForOutput(terminal, `${JSON.stringify(value)}\n`))
 }
 
-/** Whether stdout's reader went away: EPIPE from a closed pipe, or EIO from a closed terminal. EIO on a file is a disk error. */
+/**
+ * Whether stdout's reader went away: EPIPE from a closed pipe, for which Node 20 on Windows may report EOF, or EIO from a closed
+ * terminal. EIO on a file is a disk error.
+ */
 export function isBrokenPipe(code: string | undefined, isTty: boolean): boolean {
-  return code === 'EPIPE' || (code === 'EIO' && isTty)
+  return code === 'EPIPE' || code === 'EOF' || (code === 'EIO' && isTty)
 }
 
 export function processTerminal(): Terminal {

@@ -68,7 +68,7 @@ function listenError(error: Error, { host, port }: HostPort): VltavaError {
 
 const LISTEN_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   EADDRINUSE: 'is in use; choose another one, or stop what listens there.',
-  EACCES: 'needs more rights than this process has; choose a port from 1024 on.',
+  EACCES: 'is reserved by the system, or needs more privileges; choose another port, from 1024 on.',
   EADDRNOTAVAIL: 'cannot be listened on: the address is none of this machine.',
   ENOTFOUND: 'cannot be listened on: the host name is not known.',
 }

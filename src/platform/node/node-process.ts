@@ -68,7 +68,12 @@ function readDescriptorsMax(procDirectory: string): number {
 
 function fdLimitFromProcessReport(): unknown {
   if (process.platform === 'win32') return undefined
-  const report = process.report.getReport() as { readonly userLimits?: Record<string, { soft: unknown }> }
+  // By default the report looks up the host name of every open socket, which blocks for as long as DNS takes.
+  const settings: { excludeNetwork?: boolean } & typeof process.report = process.report
+  const { excludeNetwork = false } = settings
+  settings.excludeNetwork = true
+  const report = settings.getReport() as { readonly userLimits?: Record<string, { soft: unknown }> }
+  settings.excludeNetwork = excludeNetwork
   return report.userLimits?.['open_files']?.soft
 }
 

@@ -76,12 +76,18 @@ describe('parseDuration', () => {
 
 describe('parseFaults', () => {
   it('all -> every fault there is', () => {
-    expect(parseFaults('all')).toEqual(CHAOS_FAULT_NAMES)
-    expect(parseFaults('kill,all')).toEqual(CHAOS_FAULT_NAMES)
+    expect(parseFaults('all', 'linux')).toEqual(CHAOS_FAULT_NAMES)
+    expect(parseFaults('kill,all', 'darwin')).toEqual(CHAOS_FAULT_NAMES)
+  })
+
+  it('on Windows -> all leaves out the pauses, and naming one is refused', () => {
+    expect(parseFaults('all', 'win32')).toEqual(['kill', 'kill-all', 'partition', 'reset', 'slow', 'restart'])
+    for (const text of ['pause', 'all,pause-kill'])
+      expect(() => parseFaults(text, 'win32')).toThrow('needs SIGSTOP')
   })
 
   it('names with commas -> those, in the order of the table, each once', () => {
-    expect(parseFaults('partition,kill, pause,,kill')).toEqual(['kill', 'pause', 'partition'])
+    expect(parseFaults('partition,kill, pause,,kill', 'linux')).toEqual(['kill', 'pause', 'partition'])
   })
 
   it('the names of the simulation -> the same faults under their released names', () => {

@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
+import { loginInstructions } from '../../../src/cli/local/local-lock.ts'
 import { runCommand } from '../../../src/cli/main.ts'
 import { freeBasePort } from '../../docs/programs/tour.ts'
 import { destroyCluster, makeDirectory } from '../../end-to-end/command.ts'
@@ -10,6 +11,12 @@ const vltava = async (...args: readonly string[]): Promise<string> =>
   (await capture((terminal) => runCommand(args, terminal))).text
 
 describe('cluster up --locked', { timeout: 120_000 }, () => {
+  it('on Windows -> instructions for PowerShell, with its quoting', () => {
+    const text = loginInstructions({ dataDir: "C:\\O'Neil", bootstrap: 'wss://a,wss://b' }, 'win32')
+    expect(text).toContain("$env:VLTAVA_BOOTSTRAP = 'wss://a,wss://b'; $env:VLTAVA_CA = 'C:\\O''Neil")
+    expect(text).not.toMatch(/export|umask/)
+  })
+
   it('a running cluster -> refused; a stopped one -> locked at all later starts, also with empty settings', async () => {
     const dataDir = makeDirectory('lock')
     const port = await freeBasePort()

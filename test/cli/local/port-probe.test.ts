@@ -1,9 +1,11 @@
 // The programs that answer at the ports of a local cluster.
+
+import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
 import { freePorts } from '../../../src/cli/local/free-ports.ts'
-import { expectFreePorts } from '../../../src/cli/local/port-probe.ts'
+import { expectFreePorts, wouldShadowListener } from '../../../src/cli/local/port-probe.ts'
 
 const servers: Server[] = []
 const sockets = new Set<Socket>()
@@ -60,5 +62,15 @@ describe('ports of a local cluster', () => {
       code: 'CONNECTION_FAILED',
       message: expect.stringMatching(new RegExp(`^Port ${port} is in use: ${told}.*--base-port`)) as string,
     })
+  })
+})
+
+describe('wouldShadowListener', () => {
+  it('on macOS -> true while a server accepts connections at the port', async () => {
+    const [port] = (await freePorts(1)) as [number]
+    expect(await wouldShadowListener(port, 'darwin')).toBe(false)
+    const server = createServer().listen(port, '127.0.0.1')
+    await once(server, 'listening')
+    expect(await wouldShadowListener(port, 'darwin').finally(() => server.close())).toBe(true)
   })
 })

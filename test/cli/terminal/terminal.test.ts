@@ -4,6 +4,7 @@ import { isBrokenPipe } from '../../../src/cli/terminal/terminal.ts'
 describe('a write to stdout that fails', () => {
   it.each([
     ['EPIPE', false, true],
+    ['EOF', false, true],
     ['EIO', true, true],
     ['EIO', false, false],
     ['ENOSPC', false, false],
