@@ -2,6 +2,7 @@
 // directory can be renamed or copied. The nodes of a copied directory count as stopped.
 
 import { renameSync, writeFileSync } from 'node:fs'
+import { retryWhileBusySync } from '../../storage/files/node-busy-files.ts'
 import {
   type ClusterJson,
   clusterFilePath,
@@ -57,5 +58,5 @@ export function writeClusterFile(dataDir: string, nodes: readonly LocalNode[]): 
   const file = clusterFilePath(dataDir)
   const content: ClusterJson = { formatVersion: 1, directory: directoryIdentity(dataDir), nodes }
   writeFileSync(`${file}.tmp`, `${JSON.stringify(content, null, 2)}\n`)
-  renameSync(`${file}.tmp`, file)
+  retryWhileBusySync(() => renameSync(`${file}.tmp`, file))
 }
