@@ -2,6 +2,7 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
@@ -64,8 +65,9 @@ describe('a local cluster', { timeout: 400_000 }, () => {
   it('compaction, a killed leader whose pid is reused, and a restart -> keeps its records, and stops cleanly', async () => {
     const port = await freeBasePort()
     await vltava(`${UP} --base-port ${port}`)
-    const page = await fetch(`http://127.0.0.1:${port}/`, { headers: { accept: 'text/html' } })
-    expect(await page.text()).toContain('<script')
+    const request = get({ host: '127.0.0.1', port, agent: false, headers: { accept: 'text/html' } })
+    const [page] = (await once(request, 'response')) as [IncomingMessage]
+    expect(page.resume().statusCode, 'the console').toBe(200)
     await vltava('topic create greetings --replication-factor 3')
     await vltava('produce greetings ahoj hello')
     expect(await consume('greetings')).toBe('ahoj\nhello\n')

@@ -1,11 +1,15 @@
 // Decides whether a recorded pid still belongs to a broker. Pids are reused, so a pid alone proves nothing.
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
+import { setTimeout as delay } from 'node:timers/promises'
 import type { ProcessIdentity } from '../../base/process.ts'
 import { isPidInUse, readProcessIdentity } from '../../platform/node/node-process.ts'
 import { hasLaunchPipe } from './launch-pipe.ts'
 
 const PS_TIMEOUT_MS = 5_000
+/** Bounded, because another program may get the pid meanwhile. */
+const EXIT_POLLS_MAX = 100
+const EXIT_POLL_MS = 20
 
 export interface BrokerProcess extends ProcessIdentity {
   /** Random, and passed to the broker as --launch-id. Releases before 0.4.0 did not write this field. */
@@ -28,6 +32,12 @@ export function processState(broker: BrokerProcess, dataDir: string): ProcessSta
   const hasPipe = hasLaunchPipe({ pid, launchId })
   if (hasPipe === null) return 'unverified'
   return hasPipe ? 'running' : 'stopped'
+}
+
+/** A broker's pipe or command line disappears shortly before the system has closed its files and sockets. */
+export async function whenExitCompletes(broker: BrokerProcess): Promise<void> {
+  if (hasStartTime(broker)) return
+  for (let i = 0; i < EXIT_POLLS_MAX && isPidInUse(broker.pid); i++) await delay(EXIT_POLL_MS)
 }
 
 /** Whether the identity came from Linux's /proc. */

@@ -6,6 +6,7 @@ import { join, resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { VltavaError } from '../../model/errors.ts'
 import { clusterFilePath } from '../launch/cluster-json.ts'
+import { whenExitCompletes } from '../launch/process-state.ts'
 import { wallMs } from '../terminal/terminal.ts'
 import { BrokerProcesses, canStopGracefully, readLockOwner } from './broker-processes.ts'
 import {
@@ -185,6 +186,7 @@ export class LocalCluster {
       if (performance.now() > deadlineMs) return false
       await delay(STOP_POLL_MS)
     }
+    if (node.process !== null) await whenExitCompletes(node.process)
     return true
   }
 

@@ -1,6 +1,7 @@
 // A local cluster may share its directory with other files, as with `--data-dir .`, and must not overwrite or delete them.
 import { lstatSync, readdirSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { retryWhileBusySync } from '../../storage/files/node-busy-files.ts'
 import { clusterFilePath } from '../launch/cluster-json.ts'
 import { stopFilePath } from '../launch/stop-file.ts'
 import { UsageError } from '../terminal/terminal.ts'
@@ -41,7 +42,7 @@ export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): DeletedFil
   return { paths, isDirectoryDeleted }
 }
 
-/** Retries, because on Windows a broker that has just exited, or a virus scanner, may still have a file open. */
+/** Retries, because on Windows a virus scanner may have a file open. In Node 20, `maxRetries` misses a busy directory. */
 export function removeTree(path: string): void {
-  rmSync(path, { recursive: true, force: true, maxRetries: 5 })
+  retryWhileBusySync(() => rmSync(path, { recursive: true, force: true, maxRetries: 2 }))
 }
