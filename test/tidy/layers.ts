@@ -106,6 +106,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
       'session',
       'admin',
       'dead-letters',
+      'group-wait',
       'typed',
       'reader',
       '.',
