@@ -108,7 +108,7 @@ const GROUPS: readonly Group[] = [
       'scenarios/operations/!(reassignment|topic-settings)',
       'scenarios/{compacted-transactions,reads/causal,reads/point-reads,retention,virtual-time}',
       'simulation/**/*',
-      'testing/{cluster/start-cluster,scenario/simulate,simulation/nemesis}',
+      'testing/{cluster/start-cluster,scenario/simulate,simulation/nemesis,time/advance-time-cases}',
     ],
   },
   {

@@ -36,8 +36,8 @@ export interface TimeSkips {
   readonly isControlled: boolean
   readonly unskippedClock: Clock
   listen(listener: SkipListener): Timer
-  /** Like `Clock.setTimer`, but skipped time counts towards the delay. */
-  setTimer(delayMs: number, callback: () => void): Timer
+  /** Like `Clock.setTimer`, but skipped time counts. A skip drops the jitter, so that skipping exactly the delay fires it. */
+  setTimer(delayMs: number, jitterMs: number, callback: () => void): Timer
 }
 
 export interface SkippableClock extends Clock {

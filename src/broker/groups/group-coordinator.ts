@@ -102,7 +102,7 @@ export class GroupCoordinator {
     this.#logEndLookup = new LogEndLookup(options)
     this.#catalog = new ImageCatalog(registry.appliedImage)
     this.#offsetExpiry = options.tasks.every(
-      { name: 'offset-expiry', onError: 'fatal' },
+      { name: 'offset-expiry', onError: 'fatal', isCleanup: true },
       () => (this.#shards.size > 0 ? settings.retentionCheckIntervalMs : NEVER),
       (run) => this.#expireOffsets(run),
     )

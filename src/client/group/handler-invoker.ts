@@ -1,6 +1,5 @@
 // Calls the user's handler for a record, and decides what follows if it throws: a retry, a dead letter, or failing `run`.
 
-import { timeSkipsOf } from '../../base/time-skips.ts'
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
@@ -94,12 +93,10 @@ export class HandlerInvoker {
     }
   }
 
-  backoffMs(attempt: number): number {
+  backoff(attempt: number): { readonly baseMs: number; readonly jitterMs: number } {
     const { backoffMs, backoffMaxMs } = this.#retryOptions
     const baseMs = Math.max(backoffMs, Math.min(backoffMaxMs, backoffMs * 2 ** Math.min(attempt - 1, 30)))
-    // In a test cluster, a skip of exactly the backoff must end it.
-    if (timeSkipsOf(this.#context.clock) !== undefined) return baseMs
-    return baseMs + this.#context.client.environment.random.below(1 + Math.floor(baseMs / 5))
+    return { baseMs, jitterMs: this.#context.client.environment.random.below(1 + Math.floor(baseMs / 5)) }
   }
 
   /** The error that `consumer.run()` rejects with. It names the offset to resume at, so call this once that offset is final. */

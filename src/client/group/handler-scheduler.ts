@@ -129,7 +129,8 @@ export class HandlerScheduler {
       // The handler outlived its `run` call. Bypass that call's job queue, which could pause partitions of a later call.
       this.#assignment.endDelivery(job, false)
     } else if (outcome === 'retry') {
-      this.#queue.retry(job, this.#invoker.backoffMs(job.attempt++))
+      const { baseMs, jitterMs } = this.#invoker.backoff(job.attempt++)
+      this.#queue.retry(job, baseMs, jitterMs)
     } else if (outcome === 'postponed') {
       this.#queue.retry(job, codecPauseMs(job.codecOutage!, this.#context.clock.monotonicMs()))
     } else {

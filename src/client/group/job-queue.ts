@@ -68,19 +68,21 @@ export class JobQueue {
   }
 
   /** Requeues the job after the backoff. Later records with the same key wait too. */
-  retry(job: HandlerJob, backoffMs: number): void {
+  retry(job: HandlerJob, backoffMs: number, jitterMs = 0): void {
     const { clock, changeNotifier } = this.#context
     if (this.#isDraining || this.#isObsolete(job)) {
       this.end(job, false)
       return
     }
     // The service behind an unavailable codec recovers in real time.
-    const timers = (job.codecOutage === undefined && timeSkipsOf(clock)) || clock
-    const timer = timers.setTimer(backoffMs, () => {
+    const skips = job.codecOutage === undefined ? timeSkipsOf(clock) : undefined
+    const requeue = (): void => {
       this.#retryTimers.delete(job)
       this.#readyJobs.push(job)
       changeNotifier.notify()
-    })
+    }
+    const timer =
+      skips?.setTimer(backoffMs, jitterMs, requeue) ?? clock.setTimer(backoffMs + jitterMs, requeue)
     this.#retryTimers.set(job, timer)
     this.#markDelayed(job)
     changeNotifier.notify()

@@ -2,6 +2,7 @@
 
 import { duration } from '../../base/number-text.ts'
 import type { Random } from '../../base/random.ts'
+import { skippedMs, unskippedClock } from '../../base/time-skips.ts'
 import { isDate, isUint8Array } from '../../base/type-checks.ts'
 import { DURATION_FORMS, type Duration } from '../../base/units.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -59,7 +60,7 @@ export interface TimerAddress {
   readonly timerId: string
 }
 
-export type TimerEnvironment = Pick<ClientEnvironment, 'clock' | 'random' | 'cpu'>
+export type TimerEnvironment = Pick<ClientEnvironment, 'clock' | 'random' | 'cpu' | 'log'>
 
 export interface Schedule {
   readonly timerId: string
@@ -90,6 +91,7 @@ export function resolveSchedule(
   if (delay !== undefined && at !== undefined) throw invalidError(call, 'give "delay" or "at", not both')
   if (delay === undefined && at === undefined)
     throw invalidError(call, 'a timer needs "delay" or "at". To publish at once, give delay: 0')
+  if (at !== undefined) warnIfSkipped(at, environment)
   return {
     dueHeader:
       at === undefined
@@ -98,6 +100,17 @@ export function resolveSchedule(
     timerId:
       timerId === undefined ? randomTimerId(environment.random) : requireTimerId(timerId, environment, call),
   }
+}
+
+/** Such a time was probably computed from `Date`, which `advanceTime` of a test cluster does not move. */
+function warnIfSkipped(at: Date | number, { clock, log }: TimerEnvironment): void {
+  if (skippedMs(clock) === 0) return
+  const dueMs = Number(at)
+  if (dueMs > unskippedClock(clock).wallMs() && dueMs < clock.wallMs())
+    log.warn('due-time-skipped', {
+      detail:
+        'advanceTime has passed the time in "at", so the record is due at once. Compute it from cluster.now(), or use "delay".',
+    })
 }
 
 /** Rounds up, because a delay with jitter is often a fraction, and a record must not come early. */

@@ -95,14 +95,14 @@ function createTimeSkips(time: ClusterTime, clock: Clock, listen: TimeSkips['lis
     },
     unskippedClock: clock,
     listen,
-    setTimer(delayMs, callback): Timer {
+    setTimer(delayMs, jitterMs, callback): Timer {
       const dueMs = clock.monotonicMs() + time.totalMs + delayMs
       const dueInMs = (): number => dueMs - clock.monotonicMs() - time.totalMs
       const fire = (): void => {
         listening.cancel()
         callback()
       }
-      let timer = clock.setTimer(delayMs, fire)
+      let timer = clock.setTimer(delayMs + jitterMs, fire)
       const listening = listen({
         dueInMs,
         onSkip() {
