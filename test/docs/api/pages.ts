@@ -213,7 +213,7 @@ export const PAGES: readonly Page[] = [
   {
     file: 'testing.md',
     title: 'Test cluster',
-    purpose: 'Run a cluster inside a test, and kill or cut off its brokers.',
+    purpose: 'Run a cluster inside a test, advance its time, and kill or cut off its brokers.',
     intro: `These are exports of \`vltava/testing\`. For a walkthrough, see ${guide('Testing', 'testing')}.`,
     sources: /^src\/testing\//,
     main: ['startCluster', 'TestCluster'],
