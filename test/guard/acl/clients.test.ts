@@ -1,6 +1,7 @@
 // The native client under rules, in virtual time.
 import { describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
+import { text } from '../../../src/index.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { OFFSETS_TOPIC } from '../../../src/model/group-names.ts'
 import { simulate } from '../../../src/testing/scenario/simulate.ts'
@@ -214,3 +215,22 @@ describe('a native client under rules', () => {
       expect(await send()).toEqual(before)
     }))
 })
+
+it('waitForGroup: needs describe on the group and the topic, and nothing else', () =>
+  play(async ({ root, user }) => {
+    const ordersOf = (client: Client) => client.topic(topic, { value: text() })
+    ordersOf(root).consume(group, () => {}, { from })
+    const { token } = await ordersOf(root).send('a')
+    const allowed = ordersOf(await user('both', ['describe topic', 'describe group']))
+    const withoutGroup = ordersOf(await user('topic', ['describe topic']))
+    const withoutTopic = ordersOf(await user('group', ['describe group']))
+    for (const record of [token, undefined]) {
+      await allowed.waitForGroup(group, record)
+      await expect(withoutGroup.waitForGroup(group, record)).rejects.toMatchObject({
+        code: 'GROUP_AUTHORIZATION_FAILED',
+      })
+      await expect(withoutTopic.waitForGroup(group, record)).rejects.toMatchObject({
+        code: 'TOPIC_AUTHORIZATION_FAILED',
+      })
+    }
+  }))
