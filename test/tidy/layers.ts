@@ -147,6 +147,7 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   [
     'cli',
     [
+      'launch',
       'terminal',
       'local',
       'moves',
@@ -183,7 +184,13 @@ export const RESTRICTED_IMPORTS: readonly {
     files: /^src\/cli\/(chaos|stories)\//,
     reason: 'only chaos runs and stories drive testing',
   },
-  ...['kafka-wire', 'access', 'net', 'platform'].map((to) => ({
+  {
+    from: 'cli',
+    to: 'platform',
+    files: /^src\/cli\/(kafka-client|migrate|launch)\//,
+    reason: 'only a migration and the local cluster work without the client',
+  },
+  ...['kafka-wire', 'access', 'net'].map((to) => ({
     from: 'cli',
     to,
     files: /^src\/cli\/(kafka-client|migrate)\//,
