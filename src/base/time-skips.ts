@@ -21,6 +21,8 @@ export interface Subscription {
 }
 
 export interface SkipListener {
+  /** Called repeatedly while a test waits. Starts work that only waits for its interval, such as a commit. */
+  flush?(): void
   activity?(): Activity | null
   subscription?(): Subscription | null
   /** The time until the next delay or backoff ends, which is where a skip stops; Infinity if there is none. */

@@ -76,7 +76,7 @@ export class ConsumerCoordinator {
     this.#topicWatcher = topicWatcher
     this.#membership = membership
     this.#committer = committer
-    this.#earlyCommits = new EarlyCommits(context.clock, assignment, () => committer?.autoCommitNow())
+    this.#earlyCommits = new EarlyCommits(context.clock, assignment, () => this.autoCommitNow())
     this.#startOffsetResolver = startOffsetResolver
     this.#rebalancer = new Rebalancer(context, {
       assignment,
@@ -198,6 +198,10 @@ export class ConsumerCoordinator {
     } catch (thrown) {
       throw this.isClosing ? (this.#fatalError ?? closedError('consumer')) : thrown
     }
+  }
+
+  autoCommitNow(): void {
+    this.#committer?.autoCommitNow()
   }
 
   scheduleAutoCommit(): void {

@@ -4,13 +4,25 @@ import type { Assignment } from './assignment.ts'
 import type { ConsumerCoordinator } from './consumer-coordinator.ts'
 import type { GroupContext } from './group-context.ts'
 import type { HandlerScheduler } from './handler-scheduler.ts'
+import type { OwnedPartition } from './owned-partition.ts'
 
 export function workerSkipListener(
-  { options: { group, isWorker } }: GroupContext,
+  { options: { group, isWorker, autoCommit } }: GroupContext,
   assignment: Assignment,
   parts: () => { readonly coordinator: ConsumerCoordinator; readonly scheduler: HandlerScheduler | null },
 ): SkipListener {
+  const uncommitted = (): readonly OwnedPartition[] => {
+    const { coordinator, scheduler } = parts()
+    if (scheduler === null || group === null || !(autoCommit || coordinator.exactlyOnce !== null)) return []
+    return assignment
+      .partitions()
+      .filter((one) => one.phase === 'reading' && one.hasUncommittedProgress && one.commitError === null)
+  }
   return {
+    // Without a commit, the group would look stalled after a skip, and retention could pass its offsets.
+    flush() {
+      if (uncommitted().some((one) => !one.hasUncommittedOffset)) parts().coordinator.autoCommitNow()
+    },
     activity() {
       const { coordinator, scheduler } = parts()
       if (scheduler === null && !isWorker) return null
@@ -24,17 +36,7 @@ export function workerSkipListener(
       if (coordinator.isClosing) return null
       if (scheduler === null || (group !== null && coordinator.health().memberEpoch === 0))
         return { what: `a worker has not joined group ${group}` }
-      const hasOutput =
-        coordinator.exactlyOnce !== null && assignment.partitions().some((one) => one.hasUncommittedProgress)
-      return hasOutput
-        ? {
-            what: `a worker of group ${group} has yet to commit`,
-            progress: assignment
-              .partitions()
-              .map((one) => one.readOffset)
-              .join(),
-          }
-        : null
+      return uncommitted().length > 0 ? { what: `a worker of group ${group} has yet to commit` } : null
     },
     subscription() {
       const { coordinator, scheduler } = parts()

@@ -41,6 +41,7 @@ export class IdleWait {
       if (running.size === 0) return []
       const survey = new ClusterSurvey(running)
       const listeners = time.listeners((id) => survey.serving.has(id))
+      for (const listener of listeners) listener.flush?.()
       const activities = this.#withoutStalled(findActivities(survey, listeners), pollMs)
       if (activities.length === 0) return listeners
       if (clock.monotonicMs() >= deadlineMs) throw this.#timeoutError(activities)

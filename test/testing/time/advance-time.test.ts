@@ -91,9 +91,10 @@ describe('whenIdle', () => {
       exactlyOnce: true,
     })
     jobs.work('mailer', ({ value }) => (value === 'hangs' ? release.promise : done.push(value)))
-    await orders.sendAll(Array.from({ length: 20 }, (_, i) => ({ key: `${i}`, value: `${i}` })))
+    await orders.sendAll(Array.from({ length: 20 }, (_, i) => ({ key: `${i}`, value: `${i}`, delay: 0 })))
     await cluster.whenIdle()
     expect(done).toHaveLength(20)
+    expect((await client.admin.groups.describe('planner')).lag).toBe(0)
     await jobs.send('hangs')
     await expect(cluster.whenIdle({ timeout: 50 })).rejects.toThrow('queue mailer')
     release.resolve()
