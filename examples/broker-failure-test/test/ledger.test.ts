@@ -15,7 +15,8 @@ test('every payment is booked once, although the leader is killed', async () => 
   const ledger: Ledger = { balance: 0, booked: new Set() }
   await using bookkeeper = startBookkeeper(client, ledger)
   await payments.sendAll(tenCentsEach(0, 50))
-  await expect.poll(() => ledger.balance).toBe(500)
+  await payments.waitForGroup('bookkeeper')
+  expect(ledger.balance).toBe(500)
 
   // Kill the leader while payments are in flight. The client sends them again, to the new leader.
   const leader = await findLeader()
@@ -24,7 +25,8 @@ test('every payment is booked once, although the leader is killed', async () => 
 
   expect(await findLeader()).not.toBe(leader)
   expect(last.offset).toBe(100) // No payment was lost or stored twice.
-  await expect.poll(() => ledger.booked.size).toBe(101)
+  await payments.waitForGroup('bookkeeper', last)
+  expect(ledger.booked.size).toBe(101)
   expect(ledger.balance).toBe(1010)
   expect(bookkeeper.health().live).toBe(true)
 })

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { createClient } from 'vltava/client'
+import { createClient, VltavaError } from 'vltava/client'
 import { z } from 'zod'
 import { Order, openOrders } from './orders.ts'
 import { bootstrap, listen, shutdownSignal } from './process.ts'
@@ -14,7 +14,8 @@ await using client = createClient({ bootstrap, clientId: 'orders-server' })
 const orders = await openOrders(client)
 
 async function handle(request: IncomingMessage): Promise<[status: number, body: object]> {
-  if (request.method !== 'POST' || request.url !== '/orders') return [404, { error: 'Use POST /orders.' }]
+  const [path, query] = (request.url ?? '').split('?')
+  if (request.method !== 'POST' || path !== '/orders') return [404, { error: 'Use POST /orders.' }]
   if (!(Number(request.headers['content-length']) <= BODY_MAX_BYTES))
     return [413, { error: `Send a Content-Length of at most ${BODY_MAX_BYTES}.` }]
 
@@ -22,11 +23,20 @@ async function handle(request: IncomingMessage): Promise<[status: number, body: 
   if (!parsed.success) return [400, { error: z.prettifyError(parsed.error) }]
 
   // The key keeps the orders of one customer in order.
-  const { partition, offset } = await orders.send(parsed.data, {
+  const receipt = await orders.send(parsed.data, {
     key: parsed.data.customer,
     signal: AbortSignal.timeout(SEND_TIMEOUT_MS),
   })
-  return [202, { partition, offset }]
+  const stored = { partition: receipt.partition, offset: receipt.offset }
+  if (query !== 'wait') return [202, stored]
+  try {
+    // Afterwards, the caller can read whatever the worker has written for this order.
+    await orders.waitForGroup('billing', receipt, { timeout: '5s' })
+    return [200, stored]
+  } catch (error) {
+    if (error instanceof VltavaError && error.code === 'REQUEST_TIMED_OUT') return [202, stored]
+    throw error
+  }
 }
 
 const server = createServer((request, response) => {

@@ -48,7 +48,7 @@ describe('the examples', () => {
     const bodies = readDocument('examples/web-service/README.md').match(/(?<= -d ').*(?=')/g)!
     const responses = []
     for (const body of [bodies[0], ...bodies]) responses.push(await post(body))
-    expect(responses.map(({ status }) => status)).toEqual([202, 202, 400, 202, 202])
+    expect(responses.map(({ status }) => status)).toEqual([202, 202, 400, 202, 202, 202])
     expect(responses[2]!.text).toContain('cents')
     expect(await post('no JSON')).toMatchObject({ status: 400 })
     expect(await post('x'.repeat(10_001))).toMatchObject({ status: 413 })
@@ -56,6 +56,7 @@ describe('the examples', () => {
 
     await worker.printed(/timed out -> retry[\s\S]*charged flaky 700 cents for o-3/)
     await worker.printed(/negative amount -> dead-letter/)
+    expect(await post(bodies.at(-1)!, '/orders?wait')).toMatchObject({ status: 200 })
     expect((await fetch(`${await worker.printed(ADDRESS)}/health`)).status).toBe(200)
 
     expect(await server.terminate()).toMatchObject({ code: 0, stderr: '' })
@@ -65,6 +66,28 @@ describe('the examples', () => {
     const client = cluster.client()
     expect(await client.admin.groups.describe('billing')).toMatchObject({ lag: 0, members: [] })
     expect((await client.read({ topic: 'dlq.orders.billing' })).records).toHaveLength(1)
+  })
+
+  it('job-queue: its tests pass, and its program retries, shuts down and keeps the delayed job', async () => {
+    const project = await build('job-queue')
+    const first = new NodeProcess(['dist/src/main.js', 'ada@example.com'], project)
+    await first.printed(/sent "Welcome" to ada/)
+    const { code, stdout, stderr } = await first.terminate()
+    expect(code).toBe(0)
+    expect(stderr).toContain('the mail server is busy')
+
+    expect(await new NodeProcess([VITEST, 'run'], project, { NO_COLOR: '1' }).succeeded()).toMatch(
+      /Tests +2 passed/,
+    )
+
+    // On a very slow machine, the job came due during the first run.
+    if (stdout.includes('trial')) return
+    const second = new NodeProcess(['dist/src/main.js'], project)
+    await second.printed(/sent .*\n/)
+    expect(await second.terminate()).toMatchObject({
+      code: 0,
+      stdout: 'sent "Your trial has ended" to ada@example.com\n',
+    })
   })
 
   it('broker-failure-test: its test passes', async () => {

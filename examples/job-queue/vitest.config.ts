@@ -1,0 +1,11 @@
+import { defineConfig } from 'vitest/config'
+
+export default defineConfig({
+  test: {
+    dir: 'test',
+    // This is a deadline against hangs.
+    testTimeout: 120_000,
+    // Only needed while Vltava is linked with "file:": Vitest would compile all of its files again.
+    server: { deps: { external: [/\/dist\//] } },
+  },
+})
