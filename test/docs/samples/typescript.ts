@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import ts from 'typescript'
 import { REPOSITORY_ROOT } from '../../tidy/real-tree.ts'
 import { ENTRIES } from '../entries.ts'
+import { FRAMEWORK_DECLARATIONS, RECIPE_PAGES } from './frameworks.ts'
 import { problemAt, type Sample } from './sample.ts'
 
 export const COMPILER_OPTIONS: ts.CompilerOptions = {
@@ -25,6 +26,22 @@ export const COMPILER_OPTIONS: ts.CompilerOptions = {
   noEmit: true,
 }
 
+/** Frameworks use imports without extensions, decorators and parameter properties. */
+const RECIPE_OPTIONS: ts.CompilerOptions = {
+  ...COMPILER_OPTIONS,
+  module: ts.ModuleKind.Preserve,
+  experimentalDecorators: true,
+  erasableSyntaxOnly: false,
+}
+
+const FRAMEWORKS: Sample = {
+  path: RECIPE_PAGES[0]!,
+  line: 0,
+  language: 'ts',
+  mark: null,
+  text: `// frameworks.d.ts${FRAMEWORK_DECLARATIONS}`,
+}
+
 /** Only these get the DOM, whose globals (`name`, `event`, `status`) would hide an undeclared variable in the others. */
 function isForBrowsers({ path, text }: Sample): boolean {
   return (
@@ -34,7 +51,9 @@ function isForBrowsers({ path, text }: Sample): boolean {
 }
 
 /** A sample is a module beside its page, so the README of an example can import the example's files. */
-function moduleName({ path, line, language }: Sample): string {
+function moduleName({ path, line, language, text }: Sample): string {
+  const file = RECIPE_PAGES.includes(path) ? /^\/\/ (\S+)\n/.exec(text)?.[1] : undefined
+  if (file !== undefined) return join(REPOSITORY_ROOT, `${path}.project`, file)
   return join(REPOSITORY_ROOT, `${path}.${line}.m${language}`)
 }
 
@@ -48,6 +67,7 @@ function compile(
   const host = ts.createCompilerHost(options)
   host.jsDocParsingMode = ts.JSDocParsingMode.ParseForTypeErrors
   host.fileExists = (path) => modules.has(path) || ts.sys.fileExists(path)
+  host.directoryExists = (path) => path.includes('.md.project') || ts.sys.directoryExists(path)
   host.readFile = (path) => modules.get(path)?.text ?? ts.sys.readFile(path)
   const parse = host.getSourceFile.bind(host)
   host.getSourceFile = (path, version) => {
@@ -68,10 +88,12 @@ function compile(
   })
 }
 
-/** Compiles each sample as a module of its own. */
-export function problemsOfPrograms(samples: readonly Sample[]): readonly string[] {
+/** Compiles each sample as a module of its own. Only the files of a recipe can import each other. */
+export function problemsOfPrograms(all: readonly Sample[]): readonly string[] {
+  const recipes = all.filter(({ path }) => RECIPE_PAGES.includes(path))
+  const samples = all.filter((sample) => !recipes.includes(sample))
   const withDom = { ...COMPILER_OPTIONS, lib: [...COMPILER_OPTIONS.lib!, 'lib.dom.d.ts'] }
-  // Both programs import most of src.
+  // All programs import most of src.
   const parsed = new Map<string, ts.SourceFile | undefined>()
   return [
     ...compile(
@@ -80,5 +102,6 @@ export function problemsOfPrograms(samples: readonly Sample[]): readonly string[
       parsed,
     ),
     ...compile(samples.filter(isForBrowsers), withDom, parsed),
+    ...compile(recipes.length === 0 ? [] : [FRAMEWORKS, ...recipes], RECIPE_OPTIONS, parsed),
   ]
 }
