@@ -6,6 +6,7 @@ import type { MemoryBuckets } from '../../remote/store/memory-bucket.ts'
 import { MemoryObjectStore } from '../../remote/store/memory-store.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
+import type { FileRules } from '../../storage/files/memory-file-system.ts'
 import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from '../cluster/node-lifecycle.ts'
 import type { SimulatedNetwork } from '../network/simulated-network.ts'
 import type { MemoryMachine, ProcessFailure } from '../process/memory-process.ts'
@@ -25,6 +26,7 @@ export interface SimulatedNodeOptions {
   readonly streams: RandomStreams
   readonly network: SimulatedNetwork
   readonly diskSpeed: DiskSpeed
+  readonly fileRules?: FileRules
   readonly time?: ClusterTime | undefined
   readonly onTrace: (line: string) => void
   /** Called when a node crashes by itself (not by an injected kill), or fails to start or stop. */
@@ -64,6 +66,7 @@ export class SimulatedNode {
     this.disk = new SimulatedDisk({
       random: options.streams.stream(`${this.name}/disk`),
       speed: options.diskSpeed,
+      rules: options.fileRules,
       onEvent: (text) => this.#trace(text),
       onFault: (fault) => options.onDiskFault?.(this.id, fault),
     })

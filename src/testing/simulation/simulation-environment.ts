@@ -31,7 +31,14 @@ export interface SimulationEnvironmentOptions
   extends Pick<SimulationKernelOptions, 'onTurn' | 'onStray'>,
     Pick<
       SimulatedClusterOptions,
-      'settings' | 'auth' | 'buckets' | 'onFailure' | 'onDiskFault' | 'onLoggedError' | 'onLogEvent'
+      | 'settings'
+      | 'auth'
+      | 'buckets'
+      | 'fileRules'
+      | 'onFailure'
+      | 'onDiskFault'
+      | 'onLoggedError'
+      | 'onLogEvent'
     > {
   readonly streams: RandomStreams
   readonly config: EnvironmentConfig

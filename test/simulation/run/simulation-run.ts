@@ -493,6 +493,7 @@ class SimulationRun {
     return new SimulationEnvironment({
       streams: this.#streams,
       config: this.#plan,
+      fileRules: this.#options.seed % 2 === 1 ? 'windows' : 'posix',
       faultHooks: this.#faultHooks(),
       onTraceLine: this.#options.onLine,
       onTurn: this.#options.onTurn,
@@ -521,7 +522,9 @@ class SimulationRun {
         const isFound = hasFlips && /^log-damaged|^compaction-failed .*CorruptLogError/.test(text)
         // Metadata can be staler than the collector's short grace period. LOST-OBJECT catches the objects that still count.
         const isCollected = /^remote-producer-state-lost .* is missing/.test(text)
-        if (!isFound && !isCollected && !this.#world.hasRecentDiskFault(node))
+        // A read or a compaction can outlive its log for a moment, and the broker retries the deletion.
+        const isPinned = /^partition-not-deleted .*the directory of an open file/.test(text)
+        if (!isFound && !isCollected && !isPinned && !this.#world.hasRecentDiskFault(node))
           this.#fail(new Error(`JEP-4: node ${node} logged an error: ${text}`))
       },
     })
