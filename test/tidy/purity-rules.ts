@@ -64,6 +64,8 @@ const PLATFORM_ADAPTERS: readonly string[] = [
   'src/net/node/',
   'src/net/web/',
   'src/remote/node/',
+  'src/storage/files/node-busy-files.ts',
+  'src/storage/files/node-file-holds.ts',
   'src/storage/files/node-file-system.ts',
 ]
 

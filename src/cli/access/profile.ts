@@ -41,7 +41,7 @@ interface AddOptions extends CommonOptions {
 }
 
 const FILE_HELP =
-  '\nThe profiles are in ~/.config/vltava/profiles.ini, or below XDG_CONFIG_HOME. VLTAVA_PROFILES_FILE names another file.'
+  '\nThe profiles are in ~/.config/vltava/profiles.ini, or below XDG_CONFIG_HOME or APPDATA. VLTAVA_PROFILES_FILE names another file.'
 
 export function addProfileCommands(profile: Command, terminal: Terminal, run: RunAction): void {
   profile.addHelpText('after', FILE_HELP)

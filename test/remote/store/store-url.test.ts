@@ -17,6 +17,7 @@ test.each([
   ['url', 's3://bucket/../hidden', 'no leading dots'],
   ['url', 's3://', 'must have a bucket'],
   ['url', 'file://hidden/store', 'three slashes'],
+  ['url', 'C:\\hidden', 'file:///C:/'],
   ['url', 'file:///hidden#1', '%23'],
   ['url', '/hidden', 'file:///absolute/directory'],
   ['s3.endpoint', 'https://id:hidden@store.invalid', 'without credentials'],
