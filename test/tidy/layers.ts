@@ -229,7 +229,9 @@ export const PACKAGE_TABLE: ReadonlyMap<string, readonly string[]> = new Map([
     'node:',
     [
       'src/platform/node/',
-      'src/storage/files/node-',
+      'src/storage/files/node-busy-files.ts',
+      'src/storage/files/node-file-holds.ts',
+      'src/storage/files/node-file-system.ts',
       'src/net/node/',
       'src/remote/node/',
       'src/server/',
@@ -259,7 +261,9 @@ export const REAL_ADAPTERS: readonly string[] = [
   'src/net/node/',
   'src/net/web/',
   'src/remote/node/',
-  'src/storage/files/node-',
+  'src/storage/files/node-busy-files.ts',
+  'src/storage/files/node-file-holds.ts',
+  'src/storage/files/node-file-system.ts',
 ]
 
 export const COMPOSITION_ROOTS: readonly string[] = [
