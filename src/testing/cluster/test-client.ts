@@ -1,13 +1,17 @@
 import type { Clock } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
+import { createLog } from '../../base/logger-adapter.ts'
 import type { Random } from '../../base/random.ts'
 import { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
 import { type CreateClientOptions, resolveCreateClientOptions } from '../../client/common/client-options.ts'
+import { createDefaultLog } from '../../client/common/default-log.ts'
 import type { Transport } from '../../net/transport.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createSyncHashing } from '../../platform/node/node-hashing.ts'
 import { requireOptional } from '../../platform/node/optional-package.ts'
 import { isTracingSdkRegistered } from '../../platform/web/open-telemetry-sdk.ts'
+import { warnOnConsole } from '../../platform/web/web-console.ts'
 
 /** The options of `createClient`, without `bootstrap`, which the cluster supplies. */
 export type TestClientOptions = Omit<CreateClientOptions, 'bootstrap'>
@@ -17,21 +21,36 @@ interface TestClientContext {
   readonly nodeSettings: Readonly<Record<string, unknown>> | undefined
   /** Used if the nodes require authentication and the options have no `auth`. */
   readonly defaultAuth: Auth
+  /** Used if the options have no `log`. Default: no logging. */
+  readonly defaultLog?: Log
   readonly clock: Clock
   readonly random: Random
   /** Called only after the options are validated. */
   readonly transport: () => Transport
 }
 
+/** The warnings about a mistake in the application or its test. No injected failure causes them. */
+const MISTAKE_EVENTS: ReadonlySet<string> = new Set(['group-starts-at-end', 'due-time-skipped'])
+
+export function createMistakeLog(clock: Clock): Log {
+  const log = createDefaultLog(clock, warnOnConsole)
+  return createLog((level, event, fields) => {
+    if (MISTAKE_EVENTS.has(event)) log[level](event, fields)
+  })
+}
+
 export function createTestClient(options: TestClientOptions, context: TestClientContext): Client {
   const { nodeSettings, defaultAuth, clock, random } = context
   const needsAuth = String(nodeSettings?.['login']).trim().toLowerCase() === 'required'
   const { auth = needsAuth ? defaultAuth : null } = options
-  const { bootstrap, settings, log, tracing } = resolveCreateClientOptions({
-    ...options,
-    auth,
-    bootstrap: context.bootstrap,
-  })
+  const { bootstrap, settings, log, tracing } = resolveCreateClientOptions(
+    {
+      ...options,
+      auth,
+      bootstrap: context.bootstrap,
+    },
+    context.defaultLog,
+  )
   const platform = {
     cpu: createNodeCpu(),
     hashing: createSyncHashing(),

@@ -34,7 +34,7 @@ import { NodePort } from './node-port.ts'
 import { DirectoryStorage, MemoryStorage, type NodeStorage } from './node-storage.ts'
 import { operatorAuth } from './operator-auth.ts'
 import { PartitionableNetwork } from './partitionable-network.ts'
-import { createTestClient, type TestClientOptions } from './test-client.ts'
+import { createMistakeLog, createTestClient, type TestClientOptions } from './test-client.ts'
 
 const READY_POLL_MS = 2
 const READY_TIMEOUT_MS = 30_000
@@ -183,8 +183,8 @@ export class TestCluster {
   }
 
   /**
-   * Creates a client of this cluster; `stop` closes it. With the setting `login: 'required'`, `auth` defaults to `operator`. It
-   * logs nothing unless you pass `log`, because tests cause failures on purpose.
+   * Creates a client of this cluster; `stop` closes it. With the setting `login: 'required'`, `auth` defaults to `operator`.
+   * Tests cause failures on purpose, so without `log` it warns only of likely mistakes, such as a new group that skips records.
    * @throws VltavaError INVALID_ARGUMENT for an invalid option; CLOSED after `stop`
    */
   client(options: TestClientOptions = {}): Client {
@@ -193,6 +193,7 @@ export class TestCluster {
       bootstrap: this.bootstrap,
       nodeSettings: this.#config.settings,
       defaultAuth: this.operator,
+      defaultLog: createMistakeLog(this.clock),
       clock: this.#clientClock,
       random: this.#random,
       transport: () => this.#network.endpoint(CLIENTS_HOST_NAME),
