@@ -86,7 +86,7 @@ export class PartitionHistory {
         return this.#isThisPartition(record) ? this.#describeChange(record) : []
       case 'broker-registered':
         return this.#isReplica(record.brokerId)
-          ? [`Broker ${record.brokerId} registered a new run, at ${record.url}.`]
+          ? [`Broker ${record.brokerId} started and registered at ${record.url}.`]
           : []
       case 'broker-fencing-changed':
         return this.#isReplica(record.brokerId) ? [describeFencingChange(record)] : []
@@ -234,7 +234,7 @@ export function describeFencingChange(record: MetadataRecordOf<'broker-fencing-c
   const { brokerId, fenced, shuttingDown, metadataVersion } = record
   if (metadataVersion !== null) return `Broker ${brokerId} runs a newer release than before.`
   if (fenced) return `Broker ${brokerId} was fenced.`
-  return shuttingDown ? `Broker ${brokerId} asked for leave to stop.` : `Broker ${brokerId} was unfenced.`
+  return shuttingDown ? `Broker ${brokerId} began a controlled shutdown.` : `Broker ${brokerId} was unfenced.`
 }
 
 function brokersText(ids: readonly NodeId[]): string {

@@ -114,10 +114,10 @@ describe('PartitionHistory', () => {
       '4: Broker 3 left the in-sync set, which is 2 now.',
       '5: Broker 2 leads no more, and no broker does: the partition waits for 2.',
       '6: Broker 2 leads in leader epoch 3; no broker led before.',
-      '7: Broker 1 registered a new run, at ws://b1:1.',
+      '7: Broker 1 started and registered at ws://b1:1.',
       '8: Broker 1 was unfenced.',
       '9: Brokers 1, 3 joined the in-sync set, which is 2, 1, 3 now.',
-      '10: Broker 2 asked for leave to stop.',
+      '10: Broker 2 began a controlled shutdown.',
       '10: Broker 1 leads in leader epoch 4, in place of broker 2. Broker 2 left the in-sync set, which is 1, 3 now.',
       '11: Topic orders was deleted.',
     ])

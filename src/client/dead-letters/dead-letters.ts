@@ -212,7 +212,7 @@ async function findDeadLetterTopic(call: DeadLetterCall, name: string): Promise<
   } catch (thrown) {
     const cause = toVltavaError(thrown)
     if (cause.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw cause
-    const detail = `The dead-letter topic "${name}" does not exist. A worker with the option deadLetter creates it; "vltava dlq list" shows those that exist.`
+    const detail = `The dead-letter topic "${name}" does not exist. Queues, and workers with the option deadLetter, create one named dlq.<topic>.<group>; "vltava dlq list" shows those that exist.`
     throw new VltavaError(cause.code, detail, { cause })
   }
 }

@@ -113,8 +113,12 @@ export class HandlerInvoker {
       `${stripPeriod(describeThrown(cause))}. ${describeResumeOffset(position, offset)}`
     if (deadLetterError === null) {
       const skip = position === offset ? `, seek to offset ${offset + 1} to skip the record,` : ''
+      const reset =
+        position === offset
+          ? ` To skip the record, stop the group and move this partition to offset ${offset + 1} with "vltava group reset".`
+          : ''
       const remedy = this.#context.options.isWorker
-        ? 'Fix the cause and start the worker again, or set the option deadLetter.'
+        ? `Fix the cause and start the worker again, or set the option deadLetter.${reset}`
         : `Fix the handler${skip} or set retry.deadLetterTopic.`
       return new VltavaError('HANDLER_FAILED', `${failed} ${remedy}`, { cause })
     }

@@ -270,7 +270,7 @@ function decideShutdown(
   }
   const { brokerId } = broker
   const brokers = brokerEligibilityWithOverride(context.image, { brokerId, serves: false, mayLead: false })
-  const cause = causeOf(context, 'controlled-shutdown', `broker ${brokerId} asked for leave to stop`)
+  const cause = causeOf(context, 'controlled-shutdown', `broker ${brokerId} began a controlled shutdown`)
   const records = [fencingRecord(broker, { shuttingDown: true, cause })]
   for (const target of partitionsOf(context.image)) {
     if (!target.partition.isr.includes(brokerId)) continue

@@ -91,7 +91,7 @@ describe('a worker', () => {
       const error = await errorOf(worker.done)
       expect(error).toMatchObject({ code: 'HANDLER_FAILED', cause })
       expect(error!.message).toMatch(
-        /offset 1 .* in attempt 1: PermanentError: no\. .* set the option deadLetter/,
+        /offset 1 .* in attempt 1: PermanentError: no\. .* set the option deadLetter\. .* to offset 2 with "vltava group reset"/,
       )
       expect([actions, worker.isClosed]).toEqual([['stop'], true])
       expect((await stage.client.admin.groups.describe('billing')).members).toEqual([])
