@@ -5,9 +5,9 @@ import { type CommandGroup, commandName } from './command-entry.ts'
 const FIRST_STEPS = `
 Start here:
   vltava cluster up --detach       run three brokers on this machine
-  vltava topic create greetings    create a topic
-  vltava produce greetings hello   send a record
-  vltava consume greetings         read it
+  vltava topic create notes        create a topic
+  vltava produce notes hello       send a record
+  vltava consume notes             read it
   vltava help produce              show the options of a command`
 
 /**
