@@ -26,7 +26,8 @@ export function completionCommand(entries: readonly CommandEntry[]): ConfigureCo
       .addHelpText(
         'after',
         examples(
-          'source <(vltava completion bash)',
+          // The bash 3.2 of macOS cannot source a pipe.
+          'eval "$(vltava completion bash)"',
           'source <(vltava completion zsh)',
           'vltava completion fish | source',
         ),
