@@ -5,13 +5,6 @@ import { delimiter, dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 
-if (process.platform === 'win32') {
-  console.error(
-    'These checks pause processes and run shell scripts, so run them in WSL. "npm test" and "npm run check" work on Windows.',
-  )
-  process.exit(1)
-}
-
 const checkout = fileURLToPath(new URL('..', import.meta.url))
 const results = []
 
