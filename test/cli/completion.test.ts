@@ -36,7 +36,7 @@ describe('vltava completion', () => {
     const { text } = await scriptFor('bash')
     const line = words.map((word) => `'${word}'`).join(' ')
     const script = `${text}\nCOMP_WORDS=(${line}); COMP_CWORD=${words.length - 1}; _vltava; echo "\${COMPREPLY[*]}"`
-    const { stdout, stderr } = spawnSync('bash', ['-c', script], { encoding: 'utf8' })
+    const { stdout, stderr } = spawnSync('bash', { input: script, encoding: 'utf8' })
     expect([stdout.trim(), stderr]).toEqual([expected, ''])
   })
 

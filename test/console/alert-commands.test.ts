@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { type Alert, clusterAlerts } from '../../console/overview/alerts.ts'
 import { groupRemedy } from '../../src/client/admin/health/conditions.ts'
 import type { BrokerHealth, ClusterProblem } from '../../src/client/browser.ts'
+import { hasPosixShell } from '../support/system.ts'
 
 const VIEWER = { mayExplain: true, isTls: false }
 const PROBLEM: ClusterProblem = {
@@ -23,7 +24,9 @@ function card(problem: Partial<ClusterProblem>, brokers = [broker(1)], viewer = 
   return clusterAlerts(health, { ...VIEWER, ...viewer })[0]!
 }
 
-const words = ({ command }: Alert): string => execFileSync('sh', ['-c', `printf '%s|' ${command}`]).toString()
+const hasShell = hasPosixShell()
+const words = ({ command }: Alert): string =>
+  execFileSync('sh', { input: `printf '%s|' ${command}` }).toString()
 
 describe('the cards of the overview', () => {
   it('problems and notices -> one card for each, in their order', () => {
@@ -47,7 +50,7 @@ describe('the cards of the overview', () => {
     ).toBeNull()
   })
 
-  it.each<[string, BrokerHealth[], boolean, string]>([
+  it.runIf(hasShell).each<[string, BrokerHealth[], boolean, string]>([
     ['the first broker is down', [broker(1, 'down'), broker(2)], false, 'ws://b2:7101'],
     [
       'none is up',
@@ -61,11 +64,14 @@ describe('the cards of the overview', () => {
     expect(words(card({}, brokers, { isTls }))).toBe(`vltava|broker|list|--bootstrap|${url}|`)
   })
 
-  it('SEC-19: a group with signs of the shell in its name -> one word of the offered command', () => {
-    const group = `a b'; echo $(echo c) \\ "d"`
-    const command = `vltava ${groupRemedy('stalled', group).command}`
-    expect(words(card({ command }, []))).toBe(`vltava|group|describe|${group}|`)
-  })
+  it.runIf(hasShell)(
+    'SEC-19: a group with signs of the shell in its name -> one word of the offered command',
+    () => {
+      const group = `a b'; echo $(echo c) \\ "d"`
+      const command = `vltava ${groupRemedy('stalled', group).command}`
+      expect(words(card({ command }, []))).toBe(`vltava|group|describe|${group}|`)
+    },
+  )
 
   it.each(['--help', 'a\nb', 'a\u202eb'])('a group named %j -> no command that names it', (group) => {
     expect(groupRemedy('stalled', group).command).toBe('group list')

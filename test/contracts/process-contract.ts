@@ -8,7 +8,11 @@ export interface ProcessHarness {
   readonly startOther: () => Promise<{ readonly identity: ProcessIdentity; end(): Promise<void> }>
 }
 
-export function processContract(name: string, create: () => ProcessHarness): void {
+export function processContract(
+  name: string,
+  create: () => ProcessHarness,
+  { detectsPidReuse } = { detectsPidReuse: true },
+): void {
   describe(`process contract: ${name}`, () => {
     it('isRunning: itself -> true', () => {
       const { process } = create()
@@ -19,17 +23,21 @@ export function processContract(name: string, create: () => ProcessHarness): voi
       const { identity } = create().process
       expect(Number.isSafeInteger(identity.pid) && identity.pid > 0).toBe(true)
       expect(JSON.parse(JSON.stringify(identity))).toEqual(identity)
+      if (!detectsPidReuse) return
       expect(identity.bootId).not.toBe('')
       expect(identity.startTime).not.toBe('')
     })
 
-    it('isRunning: its pid with another start time -> false, the pid was given away again', () => {
-      const { process } = create()
-      const earlier = { ...process.identity, startTime: `${process.identity.startTime}0` }
-      expect(process.isRunning(earlier)).toBe(false)
-    })
+    it.runIf(detectsPidReuse)(
+      'isRunning: its pid with another start time -> false, the pid was given away again',
+      () => {
+        const { process } = create()
+        const earlier = { ...process.identity, startTime: `${process.identity.startTime}0` }
+        expect(process.isRunning(earlier)).toBe(false)
+      },
+    )
 
-    it('isRunning: a process of another boot -> false', () => {
+    it.runIf(detectsPidReuse)('isRunning: a process of another boot -> false', () => {
       const { process } = create()
       expect(process.isRunning({ ...process.identity, bootId: 'another-boot' })).toBe(false)
     })

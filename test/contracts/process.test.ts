@@ -1,10 +1,10 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { execPath } from 'node:process'
+import { execPath, platform } from 'node:process'
 import { createNodeProcess } from '../../src/platform/node/node-process.ts'
 import { MemoryMachine, MemoryProcess } from '../../src/testing/process/memory-process.ts'
-import { processContract } from './process-contract.ts'
+import { type ProcessHarness, processContract } from './process-contract.ts'
 
 processContract('memory', () => {
   const machine = new MemoryMachine()
@@ -17,7 +17,12 @@ processContract('memory', () => {
   }
 })
 
-processContract('node', () => {
+/** Boot ids and start times come from /proc. */
+const detectsPidReuse = platform === 'linux'
+
+processContract('node', nodeHarness, { detectsPidReuse })
+
+function nodeHarness(): ProcessHarness {
   const process = createNodeProcess()
   return {
     process,
@@ -25,7 +30,7 @@ processContract('node', () => {
       const child = spawn(execPath, ['-e', 'process.stdin.resume()'], { stdio: ['pipe', 'ignore', 'ignore'] })
       await once(child, 'spawn')
       // The name of the command has no parenthesis, so the plain split is right here.
-      const startTime = readFileSync(`/proc/${child.pid}/stat`, 'utf8').split(' ')[21]!
+      const startTime = detectsPidReuse ? readFileSync(`/proc/${child.pid}/stat`, 'utf8').split(' ')[21]! : ''
       return {
         identity: { bootId: process.identity.bootId, pid: child.pid!, startTime },
         async end() {
@@ -36,4 +41,4 @@ processContract('node', () => {
       }
     },
   }
-})
+}

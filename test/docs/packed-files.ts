@@ -1,8 +1,8 @@
 // Asks npm which files it would pack.
-import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { npm } from '../../scripts/npm.mjs'
 import { MANIFEST } from './entries.ts'
 
 /**
@@ -18,12 +18,13 @@ export function packedAmong(paths: readonly string[]): ReadonlySet<string> {
     }
     const { name, files } = MANIFEST
     writeFileSync(join(directory, 'package.json'), JSON.stringify({ name, version: '0.0.0', files }))
-    const output = execFileSync('npm', ['pack', '--dry-run', '--json', '--no-update-notifier'], {
+    const output = npm(['pack', '--dry-run', '--json', '--no-update-notifier'], {
       cwd: directory,
-      encoding: 'utf8',
-      shell: process.platform === 'win32',
+      stdio: 'pipe',
     })
-    const [packed] = Object.values(JSON.parse(output) as Record<string, { files: { path: string }[] }>)
+    const [packed] = Object.values(
+      JSON.parse(String(output)) as Record<string, { files: { path: string }[] }>,
+    )
     return new Set(packed!.files.map(({ path }) => path))
   } finally {
     rmSync(directory, { recursive: true })

@@ -42,7 +42,7 @@ export class SchemaComments {
   ofApi(name: string): ApiSource {
     for (const file of readdirSync(`${REPOSITORY_ROOT}src/protocol`, { recursive: true, encoding: 'utf8' })) {
       if (!file.endsWith('.ts')) continue
-      const path = `src/protocol/${file}`
+      const path = `src/protocol/${file.replaceAll('\\', '/')}`
       for (const { initializer: call } of declarationsIn(this.#file(path))) {
         if (call === undefined || !ts.isCallExpression(call) || call.expression.getText() !== 'defineApi')
           continue

@@ -1,7 +1,7 @@
 // Makes the examples of docs/operations/tools.md by running the commands on a small data directory.
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, sep } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import { runCommand } from '../../src/cli/main.ts'
@@ -59,7 +59,7 @@ async function session(command: string): Promise<string> {
     requireGracefulStop: () => {},
     isOutputClosed: () => false,
   })
-  return `$ vltava log ${command}\n${text.replaceAll(data, SHOWN_PATH)}`
+  return `$ vltava log ${command}\n${text.replaceAll(data, SHOWN_PATH).replaceAll(sep, '/')}`
 }
 
 async function example(name: string, commands: readonly string[]): Promise<string> {

@@ -2,7 +2,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
@@ -83,7 +83,8 @@ export function makeDirectory(name: string): string {
 }
 
 export function removeDirectory(path: string): void {
-  rmSync(path, { recursive: true, force: true })
+  // On Windows, the files of a process can stay open for a moment after its exit.
+  rmSync(path, { recursive: true, force: true, maxRetries: 5 })
 }
 
 /** Tests that read segment files need not wait a minute for the journal. */
@@ -119,7 +120,7 @@ export function inputFiles(): readonly { readonly name: string; readonly bytes: 
         .filter((file) => file.endsWith('.log'))
         .map((file) => join(logs, file))
     : []
-  return [shipped, ...files].map((path) => ({ name: path.split('/').at(-1)!, bytes: readFileSync(path) }))
+  return [shipped, ...files].map((path) => ({ name: basename(path), bytes: readFileSync(path) }))
 }
 
 /** The bytes `consume` must print for an input: the same, with the final delimiter that some files lack. */

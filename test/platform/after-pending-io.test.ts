@@ -2,12 +2,13 @@ import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { connect, createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
 import type { Clock } from '../../src/base/clock.ts'
 import { createNodeClock } from '../../src/platform/node/node-clock.ts'
 import { createWebClock } from '../../src/platform/web/web-clock.ts'
+import { IS_WINDOWS } from '../support/system.ts'
 
 const closers: (() => Promise<void> | void)[] = []
 let directory = ''
@@ -21,9 +22,9 @@ afterEach(async () => {
   await rm(directory, { recursive: true })
 })
 
-/** Two ends of a Unix socket: what one writes lies in the buffer of the other when `write` returns. */
+/** Two ends of a Unix socket or named pipe: what one writes lies in the buffer of the other when `write` returns. */
 async function socketPair(name: string): Promise<{ readonly near: Socket; readonly far: Socket }> {
-  const path = join(directory, name)
+  const path = IS_WINDOWS ? `\\\\.\\pipe\\${basename(directory)}-${name}` : join(directory, name)
   const server = createServer()
   const accepted = once(server, 'connection')
   server.listen(path)

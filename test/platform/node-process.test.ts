@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createNodeProcess, readProcessIdentity } from '../../src/platform/node/node-process.ts'
+import { IS_WINDOWS } from '../support/system.ts'
 
 let procDirectory = ''
 
@@ -53,9 +54,9 @@ describe('node process', () => {
     expect(createNodeProcess({ procDirectory }).descriptorsMax).toBe(expected)
   })
 
-  it('descriptorsMax: no proc file system -> what Node reports, which is the same', () => {
+  it('descriptorsMax: no proc file system -> what Node reports, which is the same; Windows has no limit', () => {
     const { descriptorsMax } = createNodeProcess({ procDirectory: '/nowhere' })
-    expect(descriptorsMax).toBe(createNodeProcess().descriptorsMax)
+    expect(descriptorsMax).toBe(IS_WINDOWS ? Number.POSITIVE_INFINITY : createNodeProcess().descriptorsMax)
   })
 
   it('isRunning: a command name with spaces and parentheses -> the fields are still found', () => {
@@ -82,8 +83,8 @@ describe('node process', () => {
     const node = createNodeProcess({ procDirectory: join(procDirectory, 'absent') })
     expect(node.identity).toEqual({ bootId: '', pid: process.pid, startTime: '' })
     expect(node.isRunning(node.identity)).toBe(true)
-    // Process 1 runs always; under another user the signal is refused, which tells as well that it runs.
-    expect(node.isRunning({ ...node.identity, pid: 1 })).toBe(true)
+    // Unix always has a process 1. Under another user the signal is refused, which also shows that it runs.
+    expect(node.isRunning({ ...node.identity, pid: IS_WINDOWS ? process.ppid : 1 })).toBe(true)
     expect(node.isRunning({ ...node.identity, pid: 2 ** 30 })).toBe(false)
   })
 

@@ -8,9 +8,13 @@ import { readBootstrapAdmin } from '../../src/server/bootstrap-admin.ts'
 import { readConfig } from '../../src/server/config.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import { VirtualCluster } from '../scenarios/virtual-cluster.ts'
+import { IS_WINDOWS } from '../support/system.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'vltava-admin-'))
 afterAll(() => rmSync(directory, { recursive: true }))
+
+/** Windows has no endless device. */
+const OVERSIZED_FILE = IS_WINDOWS ? process.execPath : '/dev/zero'
 
 let files = 0
 function settingsWith(content: string | Buffer) {
@@ -40,7 +44,7 @@ describe('the settings of the bootstrap admin', () => {
     ['\n', {}, /password-\d+ is empty/],
     ['hunter2\nhunter2', {}, /has several lines/],
     ['hunter2', { 'bootstrap.admin.password.file': 'hunter2' }, /cannot be read \(ENOENT/],
-    ['hunter2', { 'bootstrap.admin.password.file': '/dev/zero' }, /larger than the limit/],
+    ['hunter2', { 'bootstrap.admin.password.file': OVERSIZED_FILE }, /larger than the limit/],
     ['hunter2', { login: 'off' }, /set login to required/],
     ['hunter2', { 'bootstrap.admin.user': 'root' }, /^super\.users: .*add User:root/],
     ['hunter2', { 'bootstrap.admin.user': 'a\u0007' }, /^bootstrap\.admin\.user: /],

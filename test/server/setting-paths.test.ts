@@ -10,7 +10,7 @@ afterAll(() => rmSync(directory, { recursive: true }))
 describe('paths with ~', () => {
   it.each([
     ['~', homedir()],
-    ['~/vltava', join(homedir(), 'vltava')],
+    [join('~', 'vltava'), join(homedir(), 'vltava')],
     ['/data/~', '/data/~'],
     ['data', 'data'],
   ])('%s -> %s', (path, whole) => {

@@ -8,6 +8,7 @@ import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { AtomicFile } from '../../src/storage/files/atomic-file.ts'
 import { NodeFileSystem } from '../../src/storage/files/node-file-system.ts'
 import { MemoryMachine, MemoryProcess } from '../../src/testing/process/memory-process.ts'
+import { canSymlink, IS_WINDOWS } from '../support/system.ts'
 import { sweepCrashes } from './crash-sweep.ts'
 import { fill, names, openDirectory as open, PATH } from './directory-fixtures.ts'
 import { cpu, readFile, writeFile } from './fixtures.ts'
@@ -128,27 +129,32 @@ describe('log directory: lock', () => {
     expect(refused).not.toContain('pid')
   })
 
-  it('STO-22: one directory under two names, or an original that is not there -> in use', async () => {
-    const machine = new MemoryMachine()
-    const real = await mkdtemp(join(tmpdir(), 'vltava-test-lock-'))
-    try {
-      const disk = new NodeFileSystem()
-      await mkdir(join(real, 'data'))
-      await symlink('data', join(real, 'other-name'))
-      const first = new MemoryProcess({ machine })
-      const inUse = {
-        message: expect.stringContaining(`in use by the process with pid ${first.identity.pid}`) as string,
+  it.runIf(canSymlink('junction'))(
+    'STO-22: one directory under two names, or an original that is not there -> in use',
+    async () => {
+      const machine = new MemoryMachine()
+      const real = await mkdtemp(join(tmpdir(), 'vltava-test-lock-'))
+      try {
+        const disk = new NodeFileSystem()
+        await mkdir(join(real, 'data'))
+        await symlink('data', join(real, 'other-name'), 'junction')
+        const first = new MemoryProcess({ machine })
+        const inUse = {
+          message: expect.stringContaining(`in use by the process with pid ${first.identity.pid}`) as string,
+        }
+        const start = (name: string): Promise<unknown> =>
+          open(disk, { process: new MemoryProcess({ machine }), path: join(real, name) })
+        const { directory } = await open(disk, { process: first, path: join(real, 'data') })
+        await expect(start('other-name')).rejects.toMatchObject(inUse)
+        // Windows cannot rename a directory that has an open file.
+        if (IS_WINDOWS) return await directory.close({ cleanBrokerEpoch: null })
+        await rename(join(real, 'data'), join(real, 'renamed'))
+        await expect(start('renamed')).rejects.toMatchObject(inUse)
+      } finally {
+        await rm(real, { recursive: true })
       }
-      const start = (name: string): Promise<unknown> =>
-        open(disk, { process: new MemoryProcess({ machine }), path: join(real, name) })
-      await open(disk, { process: first, path: join(real, 'data') })
-      await expect(start('other-name')).rejects.toMatchObject(inUse)
-      await rename(join(real, 'data'), join(real, 'renamed'))
-      await expect(start('renamed')).rejects.toMatchObject(inUse)
-    } finally {
-      await rm(real, { recursive: true })
-    }
-  })
+    },
+  )
 
   it('a damaged lock file -> refused with what to do', async () => {
     const disk = memoryDisk()

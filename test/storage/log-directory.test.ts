@@ -8,6 +8,7 @@ import type { MemoryFileSystem } from '../../src/storage/files/memory-file-syste
 import { NodeFileSystem } from '../../src/storage/files/node-file-system.ts'
 import type { LogDirectory } from '../../src/storage/log-directory.ts'
 import { CorruptLogError } from '../../src/storage/segment/batch-scan.ts'
+import { HaltingFileSystem } from '../../src/testing/cluster/halting-file-system.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 import { MemoryMachine, MemoryProcess } from '../../src/testing/process/memory-process.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
@@ -530,11 +531,13 @@ describe('log directory on a real disk', () => {
     })
     await directory.close({ cleanBrokerEpoch: 4 })
     const second = new MemoryProcess({ machine })
-    const { directory: again } = await open(fileSystem, { path, process: second })
+    const filesOfSecond = new HaltingFileSystem(fileSystem)
+    const { directory: again } = await open(filesOfSecond, { path, process: second })
     expect(again.cleanShutdownBrokerEpoch).toBe(4)
     const log = await again.openPartition(P0, EXISTING)
     await log.appendAsLeader(batchOf({ text: 'c' }), 2).written
     second.kill()
+    await filesOfSecond.halt()
     const { directory: last } = await open(fileSystem, { path, process: new MemoryProcess({ machine }) })
     expect(await textsOf(await last.openPartition(P0, EXISTING))).toEqual(['a', 'b', 'c'])
     await last.deletePartition(P0)

@@ -18,7 +18,7 @@ export function lint(text: string): readonly string[] {
     for (const name of ['.oxlintrc.json', 'tsconfig.json', 'package.json']) {
       copyFileSync(join(REPOSITORY_ROOT, name), join(root, name))
     }
-    symlinkSync(join(REPOSITORY_ROOT, 'node_modules'), join(root, 'node_modules'), 'dir')
+    symlinkSync(join(REPOSITORY_ROOT, 'node_modules'), join(root, 'node_modules'), 'junction')
     mkdirSync(join(root, 'src'))
     writeFileSync(join(root, 'src', 'planted.ts'), text)
     const oxlint = join(REPOSITORY_ROOT, 'node_modules', 'oxlint', 'bin', 'oxlint')

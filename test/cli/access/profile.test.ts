@@ -19,6 +19,7 @@ import { runCommand } from '../../../src/cli/main.ts'
 import type { Terminal } from '../../../src/cli/terminal/terminal.ts'
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
+import { canSymlink, HAS_FILE_MODES } from '../../support/system.ts'
 import { capture } from '../capture.ts'
 
 const PASSWORD = 'hunter2 "#;='
@@ -111,7 +112,8 @@ describe('commands with a profile', () => {
 describe('vltava profile', () => {
   it('add, list, use, remove -> a private file, and no output has the password', async () => {
     const outputs = [await addProd(), await vltava('profile create dev', { VLTAVA_BOOTSTRAP: 'dev:1' })]
-    expect([statSync(file).mode & 0o777, statSync(dirname(file)).mode & 0o777]).toEqual([0o600, 0o700])
+    if (HAS_FILE_MODES)
+      expect([statSync(file).mode & 0o777, statSync(dirname(file)).mode & 0o777]).toEqual([0o600, 0o700])
     for (const line of ['list', 'list --json', 'current --json'])
       outputs.push(await vltava(`profile ${line}`))
     expect(outputs.filter(({ code, text }) => code !== 0 || text.includes('hunter2'))).toEqual([])
@@ -158,7 +160,7 @@ describe('vltava profile', () => {
     }
   })
 
-  it('a file that others can read -> refused, with the remedy', async () => {
+  it.runIf(HAS_FILE_MODES)('a file that others can read -> refused, with the remedy', async () => {
     await addProd()
     chmodSync(file, 0o644)
     expect(await vltava('topic list')).toEqual(ends(2, 'has mode 644'))
@@ -171,7 +173,7 @@ describe('vltava profile', () => {
     expect(await vltava('profile current')).toEqual({ code: 0, text: 'a\n' })
   })
 
-  it('a symbolic link -> stays one', async () => {
+  it.runIf(canSymlink('file'))('a symbolic link -> stays one', async () => {
     await addProd()
     const link = join(home, 'link')
     symlinkSync(file, link)

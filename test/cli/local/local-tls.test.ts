@@ -6,6 +6,7 @@ import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
 import { ensureLocalTls } from '../../../src/cli/local/local-tls.ts'
 import { localCaFileForBootstrap, localCaFileOf } from '../../../src/cli/terminal/tls-options.ts'
 import { DAY_MS } from '../../support/certificates.ts'
+import { HAS_FILE_MODES } from '../../support/system.ts'
 
 describe('TLS of a local cluster', () => {
   let dataDir: string
@@ -22,7 +23,8 @@ describe('TLS of a local cluster', () => {
       readFileSync(join(dataDir, 'tls', name)).includes('PRIVATE'),
     )
     expect(keys).toEqual(['client.key', 'node.key'])
-    expect(keys.map((name) => statSync(join(dataDir, 'tls', name)).mode & 0o777)).toEqual([0o600, 0o600])
+    if (HAS_FILE_MODES)
+      expect(keys.map((name) => statSync(join(dataDir, 'tls', name)).mode & 0o777)).toEqual([0o600, 0o600])
   })
 
   it('a later start -> the same authority, until it ends soon', () => {

@@ -1,10 +1,12 @@
 import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { devNull } from 'node:os'
+import { join, normalize, resolve } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { namesCluster, resolveTarget } from '../../../src/cli/terminal/client-options.ts'
 import { applyProfile, type ChosenProfile } from '../../../src/cli/terminal/profile-choice.ts'
 import { isOpenToOthers, profilesPath } from '../../../src/cli/terminal/profile-file.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
+import { IS_WINDOWS } from '../../support/system.ts'
 
 const directory = makeDirectory('profile-choice')
 const VLTAVA_PROFILES_FILE = join(directory, 'profiles.ini')
@@ -75,10 +77,11 @@ describe('the place and mode of the file', () => {
     [{ HOME: '/h' }, '/h/.config/vltava/profiles.ini'],
     [{ HOME: '/h', XDG_CONFIG_HOME: '/x' }, '/x/vltava/profiles.ini'],
     [{ HOME: '/h', XDG_CONFIG_HOME: 'relative' }, '/h/.config/vltava/profiles.ini'],
-    [{ HOME: '/h', VLTAVA_PROFILES_FILE: '/f' }, '/f'],
-    [{ HOME: '/h', VLTAVA_PROFILES_FILE: '/dev/null' }, null],
+    [{ HOME: '/h', APPDATA: '/a' }, `${IS_WINDOWS ? '/a' : '/h/.config'}/vltava/profiles.ini`],
+    [{ HOME: '/h', VLTAVA_PROFILES_FILE: '/f' }, resolve('/f')],
+    [{ HOME: '/h', VLTAVA_PROFILES_FILE: devNull }, null],
   ])('%j -> %s', (env, path) => {
-    expect(profilesPath({ env })).toBe(path)
+    expect(profilesPath({ env })).toBe(path && normalize(path))
   })
 
   it.each([

@@ -4,6 +4,7 @@ import { connect as connectTls, createServer as createTlsServer } from 'node:tls
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { SocketSendQueue } from '../../../src/net/node/socket-send-queue.ts'
 import { testAuthority } from '../../support/certificates.ts'
+import { HAS_PARTIAL_WRITES } from '../../support/system.ts'
 
 const host = '127.0.0.1'
 const MIB = 1024 * 1024
@@ -46,8 +47,10 @@ describe.each([
       if (readBytes >= limitBytes) reader.pause()
     })
     await vi.waitUntil(() => readBytes >= limitBytes, PATIENTLY)
-    expect(queue.progress).not.toBe(progress)
-    expect(sent).not.toHaveBeenCalled()
+    if (HAS_PARTIAL_WRITES) {
+      expect(queue.progress).not.toBe(progress)
+      expect(sent).not.toHaveBeenCalled()
+    }
     limitBytes = WRITTEN_BYTES
     reader.resume()
     await vi.waitUntil(() => readBytes === WRITTEN_BYTES && sent.mock.calls.length === 1, PATIENTLY)

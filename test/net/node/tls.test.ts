@@ -2,6 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
+import { normalize } from 'node:path'
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import type { VltavaError } from '../../../src/model/errors.ts'
@@ -174,7 +175,7 @@ describe('the certificate of a node', () => {
     const unchecked = /rejectUnauthorized(?!: true)|checkServerIdentity/
     // The gate judges client certificates itself, as the tests below show.
     expect(files.filter((path) => unchecked.test(readFileSync(`src/${path}`, 'utf8')))).toEqual([
-      'net/node/tls-terminator.ts',
+      normalize('net/node/tls-terminator.ts'),
     ])
   })
 })

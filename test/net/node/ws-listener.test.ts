@@ -21,6 +21,7 @@ import { createNodeClock } from '../../../src/platform/node/node-clock.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { ChannelProbe } from '../../contracts/transport-contract.ts'
+import { HAS_PARTIAL_WRITES } from '../../support/system.ts'
 import { openOptions, peerCredentials, testNode } from '../test-node.ts'
 import { clientFrame, handshake, RawSocket } from './raw-socket.ts'
 
@@ -486,22 +487,25 @@ describe('ws listener', () => {
       expect((await get('/healthz')).status).toBe(404)
     })
 
-    it('SEC-08: two clients do not read their large responses -> one is disconnected, the other gets all of it', async () => {
-      // Far more than the buffers of the kernel take.
-      const body = 'x'.repeat(32 * 1024 * 1024)
-      const httpHandler: HttpHandler = () => ({ status: 200, body, contentType: 'text/plain' })
-      await listen({ httpHandler }, { outputBuffersMaxBytes: 1024 * 1024 })
-      const url = `http://127.0.0.1:${listener.port}/metrics`
-      const responses = [await fetch(url), await fetch(url)]
-      expect(log.named('connection-output-overflow')).toHaveLength(1)
-      const lengths = responses.map((response) =>
-        response.text().then(
-          ({ length }) => length,
-          () => 0,
-        ),
-      )
-      expect(await Promise.all(lengths)).toEqual([0, body.length])
-    })
+    it.runIf(HAS_PARTIAL_WRITES)(
+      'SEC-08: two clients do not read their large responses -> one is disconnected, the other gets all of it',
+      async () => {
+        // Far more than the buffers of the kernel take.
+        const body = 'x'.repeat(32 * 1024 * 1024)
+        const httpHandler: HttpHandler = () => ({ status: 200, body, contentType: 'text/plain' })
+        await listen({ httpHandler }, { outputBuffersMaxBytes: 1024 * 1024 })
+        const url = `http://127.0.0.1:${listener.port}/metrics`
+        const responses = [await fetch(url), await fetch(url)]
+        expect(log.named('connection-output-overflow')).toHaveLength(1)
+        const lengths = responses.map((response) =>
+          response.text().then(
+            ({ length }) => length,
+            () => 0,
+          ),
+        )
+        expect(await Promise.all(lengths)).toEqual([0, body.length])
+      },
+    )
 
     it('SEC-37: a handler that fails -> 500 without the reason, which is logged', async () => {
       for (const path of ['/throws', '/rejects']) {

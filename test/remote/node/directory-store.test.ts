@@ -4,6 +4,7 @@ import {
   mkdtempSync,
   readdirSync,
   renameSync,
+  rmdirSync,
   rmSync,
   statSync,
   utimesSync,
@@ -16,6 +17,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { DirectoryStore } from '../../../src/remote/node/directory-store.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { listAll } from '../../contracts/object-store-contract.ts'
+import { HAS_FILE_MODES } from '../../support/system.ts'
 
 const BYTE = Uint8Array.of(1)
 
@@ -35,7 +37,9 @@ test('directory: does not exist -> reads say so, and a put creates it closed to 
   await expect(store.get('a')).rejects.toThrow('the directory does not exist')
   expect(existsSync(root)).toBe(false)
   await store.put('a', BYTE)
-  expect([root, join(root, 'a')].map((path) => statSync(path).mode & 0o007)).toEqual([0, 0])
+  expect(await store.get('a')).toEqual(BYTE)
+  if (HAS_FILE_MODES)
+    expect([root, join(root, 'a')].map((path) => statSync(path).mode & 0o007)).toEqual([0, 0])
 })
 
 test('directory: an empty mount point takes its place -> every call fails until it is back', async () => {
@@ -54,6 +58,7 @@ test('directory: an empty mount point takes its place -> every call fails until 
       reason: { code: 'REMOTE_STORAGE_UNAVAILABLE', message: expect.stringContaining('unmounted') },
     })
   expect(readdirSync(root)).toEqual([])
+  rmdirSync(root)
   renameSync(`${root}-away`, root)
   expect(await store.get('a')).toEqual(BYTE)
 })

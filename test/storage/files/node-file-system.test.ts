@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
 import { removeTree } from '../../../src/storage/files/file-io.ts'
 import { NodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
+import { canSymlink } from '../../support/system.ts'
 
 const disk = new NodeFileSystem()
 let root: string
@@ -22,10 +23,13 @@ it.skipIf(process.platform === 'win32')(
   },
 )
 
-it('SEC-24: a removed directory holds a symbolic link -> the files behind the link stay', async () => {
-  for (const name of ['doomed', 'outside']) await mkdir(join(root, name))
-  await writeFile(join(root, 'outside', 'file'), '')
-  await symlink('../outside', join(root, 'doomed', 'link'), 'junction')
-  await removeTree(disk, join(root, 'doomed'))
-  expect([await readdir(root), await readdir(join(root, 'outside'))]).toEqual([['outside'], ['file']])
-})
+it.runIf(canSymlink('junction'))(
+  'SEC-24: a removed directory holds a symbolic link -> the files behind the link stay',
+  async () => {
+    for (const name of ['doomed', 'outside']) await mkdir(join(root, name))
+    await writeFile(join(root, 'outside', 'file'), '')
+    await symlink('../outside', join(root, 'doomed', 'link'), 'junction')
+    await removeTree(disk, join(root, 'doomed'))
+    expect([await readdir(root), await readdir(join(root, 'outside'))]).toEqual([['outside'], ['file']])
+  },
+)

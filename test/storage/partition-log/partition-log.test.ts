@@ -117,7 +117,7 @@ describe.each(DISKS)('partition log on %s', (_name, makeDisk) => {
     const disk = await makeDisk()
     const settings = { segmentBytes: 200, indexIntervalBytes: 50 }
     for (const offset of [0, 1, 3, 4, 5, 7, 9, 10]) {
-      const path = join(disk.path, `${offset}`)
+      const path = `${disk.path}/${offset}`
       const log = await open({ ...disk, path }, { settings })
       for (const epoch of [0, 0, 0, 2, 2, 2, 2, 5, 5, 5]) await fill(log, [`${epoch}`], epoch)
       await log.flush()
@@ -193,7 +193,7 @@ describe.each(DISKS)('partition log on %s', (_name, makeDisk) => {
     await log.close()
     const foreign = ['notes.txt', '0.log', '00000000000000000001.log.bak', 'x0000000000000000000.log']
     for (const name of foreign) {
-      await writeFile(disk.fileSystem, join(disk.path, name), new Uint8Array([1]))
+      await writeFile(disk.fileSystem, `${disk.path}/${name}`, new Uint8Array([1]))
     }
     const again = await open(disk)
     expect(again.logEndOffset).toBe(1)

@@ -8,6 +8,7 @@ import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.
 import { NodeFileSystem } from '../../../src/storage/files/node-file-system.ts'
 import { HaltingFileSystem } from '../../../src/testing/cluster/halting-file-system.ts'
 import { fileSystemContract } from '../../contracts/file-system-contract.ts'
+import { IS_WINDOWS } from '../../support/system.ts'
 
 async function temporary(): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'vltava-halting-'))
@@ -15,10 +16,14 @@ async function temporary(): Promise<string> {
   return directory
 }
 
-fileSystemContract('node, halting', async () => ({
-  fileSystem: new HaltingFileSystem(new NodeFileSystem()),
-  directory: await temporary(),
-}))
+fileSystemContract(
+  'node, halting',
+  async () => ({
+    fileSystem: new HaltingFileSystem(new NodeFileSystem()),
+    directory: await temporary(),
+  }),
+  { isReal: true, isWindows: IS_WINDOWS },
+)
 
 describe('a file system that is halted', () => {
   it('written bytes stay; nothing begins any more, and nothing is told', async () => {
