@@ -31,8 +31,8 @@ test.each([
   ['file:///var/tmp/test/store', '/var/tmp/test/data', false],
   ['file:///run/media/usb', '/data', false],
   ['file:///tmpfiles', '/data', false],
-  ['file:///var/folders/x/T/store', '/Users/ann/data', true],
-  ['file:///C:/Users/ann/AppData/Local/Temp/store', 'C:\\data', true],
+  ['file:///var/folders/x/T/store', '/data', true],
+  ['file:///C:/ann/AppData/Local/Temp/store', 'C:\\data', true],
   ['s3://tmp/store', '/data', false],
 ])('a temporary store: %s beside the data in %s -> %s', (url, dataPath, expected) => {
   expect(isTemporaryStore(url, dataPath)).toBe(expected)
