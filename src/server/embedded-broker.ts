@@ -78,13 +78,21 @@ export class EmbeddedBroker {
    * @throws VltavaError STORAGE_ERROR if the logs cannot be flushed
    */
   stop(): Promise<void> {
-    this.#stopping ??= Client.closeAll([...this.#clients]).finally(() => this.#server.stop())
+    this.#stopping ??= this.#stop()
     return this.#stopping
   }
 
   /** Stops the broker at the end of an `await using` block. */
   [ASYNC_DISPOSE](): Promise<void> {
     return this.stop()
+  }
+
+  async #stop(): Promise<void> {
+    try {
+      await Client.closeAll([...this.#clients])
+    } finally {
+      await this.#server.stop()
+    }
   }
 }
 
