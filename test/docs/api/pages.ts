@@ -16,26 +16,21 @@ export interface Page {
   readonly isCompact?: true
 }
 
-/** The name of an instance in signatures, where it is not the last word of the class's name. */
+/** The name of an instance in signatures, where `receiverName` cannot derive it. */
 export const RECEIVERS: Readonly<Record<string, string>> = {
-  AclAdmin: 'admin.acls',
-  BrokerAdmin: 'admin.brokers',
-  DeadLetters: 'deadLetters',
-  BackupAdmin: 'admin.backups',
-  GroupAdmin: 'admin.groups',
-  QueueAdmin: 'admin.queues',
-  QuorumAdmin: 'admin.quorum',
-  QuotaAdmin: 'admin.quotas',
-  RestoreAdmin: 'admin.restores',
   ScenarioCluster: 'sim.cluster',
   Simulation: 'sim',
-  TimerAdmin: 'admin.timers',
-  TokenAdmin: 'admin.tokens',
   Transaction: 'tx',
-  TransactionAdmin: 'admin.transactions',
-  UserAdmin: 'admin.users',
   WorkerTransaction: 'tx',
 }
+
+/** The sections of the index. A page belongs to the last one that matches. */
+export const SECTIONS: readonly { readonly title: string; readonly files: RegExp }[] = [
+  { title: 'The main API', files: /./ },
+  { title: 'The low-level API', files: /^(?:producer|consumer|group-consumer|session)\.md$/ },
+  { title: 'Administration', files: /^admin/ },
+  { title: 'Testing and embedding', files: /^(?:test|simulation|server)/ },
+]
 
 const guide = (title: string, file: string): string => `[${title}](../../guides/${file}.md)`
 
@@ -52,7 +47,7 @@ export const PAGES: readonly Page[] = [
     file: 'topic.md',
     title: 'Typed topic',
     purpose: 'Create a topic, and send and read typed values.',
-    intro: `A typed topic encodes and validates values with [a codec](codecs.md). For a walkthrough, see ${guide('Producing', 'producing')}.`,
+    intro: `A typed topic encodes and validates values with [a codec](codecs.md). For a walkthrough, see ${guide('Typed topics', 'typed-topics')}.`,
     sources: /^src\/client\/(?:typed|group-wait)\//,
     main: ['Topic', 'TopicOptions'],
   },
@@ -92,7 +87,7 @@ export const PAGES: readonly Page[] = [
     file: 'producer.md',
     title: 'Producer',
     purpose: 'Send bytes or strings to any topic, with control over batching, acks and compression.',
-    intro: `[\`client.producer()\`](client.md#clientproducer) creates a producer, and takes [these options](#produceroptions). For a walkthrough, see ${guide('Producing', 'producing')}.`,
+    intro: `[\`client.producer()\`](client.md#clientproducer) creates a producer, and takes [these options](#produceroptions). It is part of ${guide('the low-level API', 'low-level-api')}.`,
     sources: /^src\/(?:client\/(?:producer\/|common\/records)|record\/)/,
     main: ['Producer', 'ProducerOptions'],
   },
@@ -108,7 +103,7 @@ export const PAGES: readonly Page[] = [
     file: 'consumer.md',
     title: 'Consumer',
     purpose: 'Read one topic without a group, from a position that you choose.',
-    intro: `[\`client.consumer({ topic })\`](client.md#clientconsumer) creates a standalone consumer, and takes [these options](#consumeroptions). For a walkthrough, see ${guide('Consuming', 'consuming')}.`,
+    intro: `[\`client.consumer({ topic })\`](client.md#clientconsumer) creates a standalone consumer, and takes [these options](#consumeroptions). It is part of ${guide('the low-level API', 'low-level-api')}.`,
     sources: /^src\/client\/(?:consumer\/|cluster\/start-position|common\/topic-partition)/,
     main: ['Consumer', 'ConsumerOptions'],
   },
@@ -116,7 +111,7 @@ export const PAGES: readonly Page[] = [
     file: 'group-consumer.md',
     title: 'Group consumer',
     purpose: 'Read several topics in a consumer group, with control over commits and rebalances.',
-    intro: `[\`client.consumer({ group, topics })\`](client.md#clientconsumer) creates a group consumer, and takes [these options](#groupconsumeroptions). For a walkthrough, see ${guide('Consuming', 'consuming')}.`,
+    intro: `[\`client.consumer({ group, topics })\`](client.md#clientconsumer) creates a group consumer, and takes [these options](#groupconsumeroptions). It is part of ${guide('the low-level API', 'low-level-api')}.`,
     sources: /^src\/client\/group\/(?!dead-letter-)/,
     main: ['GroupConsumer', 'GroupConsumerOptions'],
   },

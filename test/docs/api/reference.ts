@@ -2,7 +2,7 @@
 import { code, table } from '../markdown.ts'
 import { linkTo, resolveLinks } from './links.ts'
 import { PageWriter } from './page-writer.ts'
-import { PAGES, pageOf } from './pages.ts'
+import { PAGES, pageOf, SECTIONS } from './pages.ts'
 import type { Export, PublicApi } from './public-api.ts'
 import { TypePrinter } from './type-text.ts'
 
@@ -33,6 +33,15 @@ function exportList(exports: readonly Export[]): string {
   return sections.join('\n\n')
 }
 
+function pageTables(): string {
+  return SECTIONS.map((section) => {
+    const rows = PAGES.filter(
+      ({ file }) => SECTIONS.findLast(({ files }) => files.test(file)) === section,
+    ).map(({ file, title, purpose }) => [`[${title}](client/${file})`, purpose])
+    return `### ${section.title}\n\n${table(['Page', 'Use it to'], rows)}`
+  }).join('\n\n')
+}
+
 export function generateReference(api: PublicApi): Reference {
   const context = { ...api, types: new TypePrinter(api) }
   const exports = [...api.exports.values()]
@@ -43,6 +52,5 @@ export function generateReference(api: PublicApi): Reference {
   const pages = new Map(resolveLinks(new Map([...drafts, [INDEX, exportList(exports)]])))
   const list = pages.get(INDEX)!.replaceAll('](', '](client/')
   pages.delete(INDEX)
-  const rows = PAGES.map(({ file, title, purpose }) => [`[${title}](client/${file})`, purpose])
-  return { pages, pageTable: table(['Page', 'Use it to'], rows), exportList: list }
+  return { pages, pageTable: pageTables(), exportList: list }
 }
