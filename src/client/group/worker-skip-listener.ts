@@ -27,10 +27,11 @@ export function workerSkipListener(
       const { coordinator, scheduler } = parts()
       if (scheduler === null && !isWorker) return null
       if (scheduler?.isBusy) {
-        const attempts = Array.from(
-          assignment.inFlightDeliveries,
-          (job) => `${job.pending.startedAtMs}/${job.pending.readOrder}/${'attempt' in job && job.attempt}`,
-        )
+        const attempts = Array.from(assignment.inFlightDeliveries, (job) => [
+          job.pending.startedAtMs,
+          job.pending.readOrder,
+          'attempt' in job ? Number(job.attempt) : 1,
+        ])
         return { what: `a handler of group ${group} is running`, progress: attempts.join() }
       }
       if (coordinator.isClosing) return null
