@@ -32,7 +32,13 @@ await build({
   output: {
     dir: pathOf('dist/commands'),
     format: 'esm',
-    // Nearly every command needs these modules, which would otherwise be split over a dozen small chunks.
-    codeSplitting: { groups: [{ name: 'common', test: /[\\/]dist[\\/](base|model|schema)[\\/]/ }] },
+    codeSplitting: {
+      groups: [
+        // Nearly every command needs these modules, which would otherwise be split over a dozen small chunks.
+        { name: 'common', test: /[\\/]dist[\\/](base|model|schema)[\\/]/ },
+        // Every command that connects needs these to find its brokers.
+        { name: 'discovery', test: /[\\/]dist[\\/](cli[\\/]launch[\\/]|net[\\/]server-address)/ },
+      ],
+    },
   },
 })
