@@ -104,6 +104,8 @@ export function isPidInUse(pid: number): boolean {
 }
 
 function readText(path: string): string | null {
+  // On Windows, /proc is a directory of the current drive. Under Wine it can be the host's, which has other pids.
+  if (process.platform === 'win32' && path.startsWith('/proc/')) return null
   try {
     return readFileSync(path, 'utf8')
   } catch {
