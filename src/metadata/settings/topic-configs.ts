@@ -136,7 +136,7 @@ export const TOPIC_SETTINGS = {
     min: 1,
     max: NO_LIMIT,
     default: NO_LIMIT,
-    doc: 'With `compact`: a record waits for compaction no longer than this, whatever the dirty ratio is.',
+    doc: 'With `compact`: a record of this age is due for compaction, whatever the dirty ratio is. If it is in the active segment, the next retention check rolls that first.',
   },
   'delete.retention.ms': {
     type: 'integer',

@@ -202,10 +202,15 @@ export class LogWriter {
     if (this.#options.localLog.activeSegmentView.sizeBytes > 0) await this.#roller.roll(this.#endOffset)
   }
 
-  /** Rolls the active segment if it is older than `segment.ms`. Call inside `runBetweenWrites`. */
+  /**
+   * Rolls the active segment if it is older than `segment.ms`, or overdue for compaction. Appends check only the former, so that a
+   * tiny `max.compaction.lag.ms` does not create a segment per batch. Call inside `runBetweenWrites`.
+   */
   async rollIfOld(): Promise<void> {
     await this.#roller.loadActiveSegmentAge()
-    if (this.#roller.isOlderThan(this.#settings.segmentMs)) await this.roll()
+    const { segmentMs, cleanupCompacts, maxCompactionLagMs } = this.#settings
+    const maxAgeMs = cleanupCompacts ? Math.min(segmentMs, maxCompactionLagMs ?? segmentMs) : segmentMs
+    if (this.#roller.isOlderThan(maxAgeMs)) await this.roll()
   }
 
   /** Call after the leader epochs have changed other than through an append. */

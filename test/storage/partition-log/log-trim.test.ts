@@ -467,6 +467,23 @@ describe('time and the active segment', () => {
     expect(await logNames(disk)).toEqual(['00000000000000000000.log', '00000000000000000002.log'])
   })
 
+  it.each([
+    [true, 999, 1],
+    [true, 1_000, 2],
+    [false, 1_000, 1],
+  ])(
+    'max.compaction.lag.ms of 1 s, compacted: %s, checked after %i ms -> %i segments',
+    async (cleanupCompacts, ageMs, count) => {
+      const disk = memoryDisk()
+      const clock = new ManualClock()
+      const { log } = await filled(disk, { clock, settings: { segmentBytes: 10_000 } }, 2)
+      log.updateSettings({ ...log.settings, cleanupCompacts, maxCompactionLagMs: 1_000 })
+      clock.advance(ageMs)
+      await log.rollIfOld()
+      expect(await logNames(disk)).toHaveLength(count)
+    },
+  )
+
   it('a segment that was there at the start -> its first record says how old it is; a clock that is behind makes it new', async () => {
     const settings = { ...SETTINGS, segmentBytes: 10_000, segmentMs: 3_600_000 }
     for (const [wallMs, rolls] of [
