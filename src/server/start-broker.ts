@@ -9,6 +9,7 @@ import type { ControllerNode } from '../controller/controller-node.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
 import { createNodeClock } from '../platform/node/node-clock.ts'
+import { threadPoolSize } from '../platform/node/thread-pool.ts'
 import { warnOnConsole } from '../platform/web/web-console.ts'
 import { readLockOwnerPid } from '../storage/directory/directory-lock.ts'
 import { readClusterSecret } from './cluster-secret.ts'
@@ -71,13 +72,14 @@ async function startServer(environment: Environment, config: NodeConfig): Promis
       config,
       secret: readClusterSecret(config, environment.log),
       software: `vltava/${VERSION}`,
-      threadPoolSize: Number(process.env['UV_THREADPOOL_SIZE']) || 4,
+      threadPoolSize: threadPoolSize(),
       defersBrokerRole: true,
     })
   } catch (cause) {
     const path = resolve(config.texts['log.dir']!)
     const isInUse = cause instanceof VltavaError && cause.message.includes(`${path} is in use`)
-    if (!isInUse || (await readLockOwnerPid(environment, path)) !== process.pid) throw cause
+    if (!isInUse || (await readLockOwnerPid(environment, path)) !== environment.process.identity.pid)
+      throw cause
     throw new VltavaError(
       'INVALID_REQUEST',
       `The data directory ${path} is in use by another broker in this process. Await its stop() first. If a hot reload runs this code again, keep the promise of startBroker() on globalThis.`,
