@@ -4,4 +4,4 @@ export function npm(
   args: readonly string[],
   options: Omit<ExecFileSyncOptions, 'encoding' | 'stdio'> & { encoding: string; stdio: string | string[] },
 ): string
-export function npm(args: readonly string[], options?: ExecFileSyncOptions): Buffer | null
+export function npm(args: readonly string[], options?: ExecFileSyncOptions): void
