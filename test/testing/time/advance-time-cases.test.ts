@@ -125,7 +125,7 @@ describe('advanceTime: faults', () => {
       throw new Error('down')
     }
     jobs.work('mailer', fail, { retry: { backoff: '1h' } })
-    await jobs.sendAll([0, 1, 2].map((partition) => ({ value: 'job', partition, delay: '60d' })))
+    await jobs.sendAll([0, 1, 2].map((partition) => ({ value: 'job', partition, delay: '60d' as const })))
     await cluster.advanceTime('59d')
     await cluster.kill(1)
     await cluster.advanceTime('1d')
@@ -144,7 +144,7 @@ describe('advanceTime: faults', () => {
   it('a broker that is cut off -> the others deliver', async () => {
     await simulate({ seed: 2, faults: [] }, async (sim) => {
       const jobs = await createTopic(sim.client(), { partitions: 3 })
-      await jobs.sendAll([0, 1, 2].map((partition) => ({ value: 'job', partition, delay: '1h' })))
+      await jobs.sendAll([0, 1, 2].map((partition) => ({ value: 'job', partition, delay: '1h' as const })))
       sim.cluster.partition([1], [2, 3, 'scenario'])
       await sim.cluster.advanceTime('1h')
       expect(
