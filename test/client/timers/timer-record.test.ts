@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { silentLog } from '../../../src/base/log.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { resolveSchedule, toTimerRecord } from '../../../src/client/producer/timer-record.ts'
 import { type Client, text } from '../../../src/index.ts'
@@ -9,6 +10,7 @@ import { expectCleanClose, makeHarness, watch } from '../harness.ts'
 
 const NOW_MS = Date.UTC(2026, 0, 1)
 const environment = {
+  log: silentLog,
   clock: new ManualClock({ wallMs: NOW_MS }),
   random: seededRandom(1),
   cpu: createNodeCpu(),
