@@ -75,7 +75,7 @@ const EXACTLY_ONCE_OPTIONS = {
 export interface ExactlyOnceOptions extends OptionsInput<typeof EXACTLY_ONCE_OPTIONS> {}
 
 /** The commit interval is shorter than a plain worker's, because the output is invisible until its commit. */
-const EXACTLY_ONCE_GROUP_OPTIONS: typeof GROUP_OPTIONS = {
+const EXACTLY_ONCE_GROUP_OPTIONS: Readonly<typeof GROUP_OPTIONS> = {
   ...GROUP_OPTIONS,
   autoCommitIntervalMs: { ...GROUP_OPTIONS.autoCommitIntervalMs, fallback: { value: 100 } },
 }
