@@ -66,9 +66,11 @@ export class IdleWait {
   #timeoutError(activities: readonly Activity[]): VltavaError {
     const { call, timeoutMs } = this.#options
     const reasons = [...new Set(activities.map(({ what }) => what))].slice(0, REPORTED_ACTIVITIES_MAX)
+    const canMoveOn = call === 'advanceTime' && activities.every(({ progress }) => progress !== undefined)
+    const hint = canMoveOn ? ' To move on without waiting for that, set "handlerWait".' : ''
     return new VltavaError(
       'REQUEST_TIMED_OUT',
-      `${call}: the cluster is still busy after ${timeoutMs} ms: ${reasons.join('; ')}. Remove the cause, or raise the option "timeout".`,
+      `${call}: the cluster is still busy after ${timeoutMs} ms: ${reasons.join('; ')}. Remove the cause, or raise the option "timeout".${hint}`,
     )
   }
 }

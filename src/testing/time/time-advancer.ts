@@ -36,7 +36,11 @@ export class TimeAdvancer {
     const ms = resolveAdvanceMs(duration)
     const { timeout, handlerWait, jump } = resolveOptions(ADVANCE_TIME_OPTIONS, options, 'advanceTime')
     this.#options.time.takeControl()
-    const idle = this.#idleWait('advanceTime', timeout, toMs(handlerWait))
+    const idle = this.#idleWait(
+      'advanceTime',
+      timeout,
+      handlerWait === null ? Number.POSITIVE_INFINITY : toMs(handlerWait),
+    )
     const advanced = this.#lastAdvance.then(() => this.#advance(ms, idle, jump))
     this.#lastAdvance = advanced.catch(() => {})
     await advanced

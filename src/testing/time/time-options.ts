@@ -13,8 +13,8 @@ export const WHEN_IDLE_OPTIONS = {
 
 export const ADVANCE_TIME_OPTIONS = {
   ...WHEN_IDLE_OPTIONS,
-  /** How long to wait for a running handler. After that, time moves on while the handler keeps running. Default `'1s'`. */
-  handlerWait: durationOption({ min: 0, max: '1h', fallback: '1s' }),
+  /** Lets time move on once a handler has run this long, for a test that holds one up. Default: wait until handlers finish. */
+  handlerWait: durationOption({ min: 0, max: '1h', fallback: null }),
   /** Set to true to move in one step, without stopping at each due time. A chain of retries then advances by one. Default false. */
   jump: customOption<boolean>({
     fallback: false,

@@ -90,7 +90,7 @@ describe('advanceTime: sessions', () => {
       const before = await sessions()
       await client.transaction(async (tx) => {
         await jobs.send('committed', { tx })
-        await sim.cluster.advanceTime('365d')
+        await sim.cluster.advanceTime('365d', { handlerWait: '1s' })
       })
       release.resolve()
       await sim.cluster.whenIdle()
@@ -252,5 +252,21 @@ describe('advanceTime: the application', () => {
     await cluster.advanceTime('1m')
     expect(await storedValues(jobs)).toEqual(['job'])
     await expect(other.advanceTime('59m')).rejects.toThrow('Date has been moved')
+  })
+})
+
+it('advanceTime: a slow handler -> is awaited; past the timeout, the error names handlerWait', async () => {
+  await simulate({ seed: 1, brokers: 1, faults: [] }, async (sim) => {
+    const jobs = sim.client().topic('jobs', { value: text() })
+    await jobs.create()
+    const finished: string[] = []
+    jobs.work('slow', ({ value }) => sim.sleep(10_000).then(() => finished.push(value)))
+    await jobs.send('first', { delay: '1h' })
+    await jobs.send('second', { delay: '2h' })
+
+    await sim.cluster.advanceTime('1h')
+    expect(finished).toEqual(['first'])
+    const error = await sim.cluster.advanceTime('1h', { timeout: '5s' }).catch((thrown: unknown) => thrown)
+    expect(String(error)).toContain('set "handlerWait"')
   })
 })
