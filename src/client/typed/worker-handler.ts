@@ -105,6 +105,31 @@ function throwAsRetriable(thrown: unknown): never {
   throw new VltavaError(thrown.code, thrown.message, { cause: thrown.cause, retriable: true })
 }
 
+function withDecodeErrorCallback(
+  deliver: Deliver,
+  onDecodeError: ResolvedWorkerOptions['onDecodeError'],
+): Deliver {
+  if (onDecodeError === null) return deliver
+  return (source, raw, context: WorkerHandlerContext) => {
+    const skip = (thrown: unknown): unknown => {
+      // A handler can throw DECODE_FAILED too, as when it reads another topic.
+      if (
+        context.decoded !== undefined ||
+        !(thrown instanceof VltavaError) ||
+        thrown.code !== 'DECODE_FAILED'
+      )
+        throw thrown
+      return onDecodeError(thrown, source)
+    }
+    try {
+      const result = deliver(source, raw, context)
+      return isPromiseLike(result) ? result.then(undefined, skip) : result
+    } catch (thrown) {
+      return skip(thrown)
+    }
+  }
+}
+
 export function decodedFields(
   decoded: WorkerHandlerContext['decoded'],
 ): Pick<FailedAttempt, 'key' | 'value'> {
@@ -113,8 +138,8 @@ export function decodedFields(
 
 export function toRecordHandler(parts: WorkerHandlerParts): RecordHandler {
   const { options } = parts
-  const { topic, onError } = options
-  const deliver = createDeliver(parts)
+  const { topic, onDecodeError, onError } = options
+  const deliver = withDecodeErrorCallback(createDeliver(parts), onDecodeError)
   const reportAndThrow = async (
     thrown: unknown,
     source: ConsumerRecord,

@@ -129,6 +129,11 @@ export const WORKER_OPTIONS = {
   }),
   /** Whether `retry` also applies to a record that cannot be decoded, which a newer worker may understand. Default false. */
   retryDecodeErrors: booleanOption(false),
+  /**
+   * Called for a record that cannot be decoded, which is then skipped unless the callback throws. It cannot be combined with
+   * `retryDecodeErrors`. Default: none, so the record becomes a dead letter or stops the worker.
+   */
+  onDecodeError: callbackOption<(error: VltavaError, record: ConsumerRecord) => unknown>(),
   onError: callbackOption<(error: unknown, failure: FailedAttempt) => unknown>(),
   /**
    * How long `close()` and rebalances wait for running handlers. After that their `signal` aborts, and their records are delivered
@@ -169,6 +174,7 @@ export interface ResolvedWorkerOptions {
   readonly retryDecodeErrors: boolean
   /** null without the option `deadLetter`. */
   readonly failureTopics: FailureTopics | null
+  readonly onDecodeError: NonNullable<WorkerOptions['onDecodeError']> | null
   readonly onError: NonNullable<WorkerOptions['onError']> | null
 }
 
@@ -179,7 +185,12 @@ export function resolveWorkerOptions(
 ): ResolvedWorkerOptions {
   requireGroupName(group, 'consume')
   const options = resolveOptions(WORKER_OPTIONS, given, 'consume')
-  const { from, concurrency, maxAheadRecords, onError, signal } = options
+  const { from, concurrency, maxAheadRecords, onDecodeError, onError, signal } = options
+  if (onDecodeError !== null && options.retryDecodeErrors) {
+    const detail =
+      'consume: onDecodeError skips the records that retryDecodeErrors would retry. Leave one of the two out.'
+    throw new VltavaError('INVALID_ARGUMENT', detail)
+  }
   const { attempts, backoff, maxBackoff } = resolveOptions(
     WORKER_RETRY_OPTIONS,
     options.retry,
@@ -212,6 +223,7 @@ export function resolveWorkerOptions(
     attempts,
     retryDecodeErrors: options.retryDecodeErrors,
     failureTopics,
+    onDecodeError,
     onError,
   }
 }
