@@ -32,7 +32,9 @@ export function refusalBy(target: TargetTopic, timer: Timer, cpu: ChecksumsAndCo
   if (partition !== null && partition >= partitionsCount)
     return invalid(`names partition ${partition}, but ${name} has ${partitionsCount} partitions`)
   if (target.needsKeys && key === null)
-    return invalid(`has no header ${TIMER_HEADERS.key}, but ${name} is compacted and needs a key`)
+    return invalid(
+      `has no key, but ${name} is compacted and needs a key; a Kafka producer gives it in the header ${TIMER_HEADERS.key}`,
+    )
   if (recordSizeBytes({ key, value, headers, timestampMs: 0 }) + PUBLISHING_MAX_BYTES <= batchMaxBytes)
     return null
   const sizeBytes = batchBytesOf(toPublishedRecord(timer, 0, cpu), cpu)
