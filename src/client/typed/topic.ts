@@ -30,6 +30,7 @@ import { type QueueWorkerOptions, resolveQueueWorkerOptions } from './queue-work
 import { RecordDecoder } from './record-decoder.ts'
 import type { OutgoingRecord, RecordOptions, SendAllOptions, SendOptions } from './record-encoder.ts'
 import { RecordStream, type RecordsOptions } from './record-stream.ts'
+import { warnIfRetentionIsShorter } from './retention-mismatch.ts'
 import { CODEC_OPTIONS, type TopicCodecs, type TopicFormat, topicFormat } from './topic-codecs.ts'
 import { TopicSender } from './topic-sender.ts'
 import type { Tracing } from './tracing.ts'
@@ -145,7 +146,12 @@ export class Topic<Value, Key = string, ValueInput = Value, KeyInput = Key> {
    * @throws VltavaError TOPIC_ALREADY_EXISTS unless `ifNotExists` is set; otherwise as `admin.createTopic` does
    */
   async create(options: TopicCreateOptions = {}): Promise<CreatedTopic> {
-    return await this.#client.admin.createTopic(toCreateTopicOptions(this.name, options))
+    const { admin, context } = this.#client
+    const request = toCreateTopicOptions(this.name, options)
+    const created = await admin.createTopic(request)
+    if (options.ifNotExists && (options.compact || options.retention))
+      await warnIfRetentionIsShorter(request, admin, context.environment.log)
+    return created
   }
 
   /**

@@ -30,7 +30,11 @@ interface TestClientContext {
 }
 
 /** The warnings about a mistake in the application or its test. No injected failure causes them. */
-const MISTAKE_EVENTS: ReadonlySet<string> = new Set(['group-starts-at-end', 'due-time-skipped'])
+const MISTAKE_EVENTS: ReadonlySet<string> = new Set([
+  'group-starts-at-end',
+  'due-time-skipped',
+  'topic-retention-differs',
+])
 
 export function createMistakeLog(clock: Clock): Log {
   const log = createDefaultLog(clock, warnOnConsole)
