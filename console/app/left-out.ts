@@ -12,10 +12,11 @@ import type { DeadLetterHost } from '../../src/client/dead-letters/letter-scan.t
 import type { UnknownFieldWarner as RealFieldWarner } from '../../src/client/producer/unknown-field-warner.ts'
 import type { AnyApi } from '../../src/protocol/api.ts'
 import { metadataChanged } from '../../src/protocol/cluster-metadata.ts'
+import { offsetsAwaited } from '../../src/protocol/groups/await-offsets.ts'
 import { groupChanged } from '../../src/protocol/groups/membership.ts'
 
 /** The only messages that a client serves. The whole table would bring in the schemas of the requests between nodes. */
-const APIS: readonly AnyApi[] = [metadataChanged, groupChanged]
+const APIS: readonly AnyApi[] = [metadataChanged, groupChanged, offsetsAwaited]
 export const API_BY_KEY: ReadonlyMap<number, AnyApi> = new Map(APIS.map((api) => [api.key, api]))
 
 function leftOut(): never {
@@ -24,6 +25,11 @@ function leftOut(): never {
 
 /** Every client constructs these parts. */
 class WithoutCalls {}
+
+/** Only typed topics wait for a group. */
+export class GroupWaits {
+  close(): void {}
+}
 
 /** The page's consumers have no token to wait for. */
 export class ConsistencyTokenWaiter implements Pick<RealTokenWaiter, 'isValidFor' | 'mayFetchPartition'> {
