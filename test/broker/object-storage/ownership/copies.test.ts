@@ -200,6 +200,9 @@ describe('the true owner', () => {
       first!.kill()
       const findings = () => cluster.brokers.flatMap(({ featureProblems }) => featureProblems)
       await virtual.until(() => others.every(({ isReady }) => isReady) && findings().length === 2)
+      // The first check of one broker may precede the other's return. Checks repeat every 30 s.
+      await cluster.pass(31_000)
+      expect(findings()).toHaveLength(2)
       for (const { advice, command } of findings())
         expect([advice, command]).toEqual([expect.stringMatching(/^Start broker 1, or wait/), undefined])
       if (fate === 'returns') {
