@@ -20,7 +20,7 @@ describe('parseChaosOptions', () => {
     expect(parseChaosOptions(GIVEN)).toEqual({
       durationMs: 60_000,
       intervalMs: 3_000,
-      faults: CHAOS_FAULT_NAMES,
+      faults: process.platform === 'win32' ? parseFaults('all', 'win32') : CHAOS_FAULT_NAMES,
       seed: null,
       brokers: 3,
       partitions: 4,
