@@ -372,6 +372,7 @@ export function fileSystemContract(
         expect(await failure(fileSystem.remove(at('a')))).toBe('ENOENT')
       })
 
+      // On Windows, a removed file keeps its name until it is closed.
       it.skipIf(isWindows)(
         'remove of a file that is open for writing, its name taken again -> two files',
         async () => {

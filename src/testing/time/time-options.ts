@@ -1,5 +1,5 @@
 import type { Duration } from '../../base/units.ts'
-import { customOption, type OptionsInput, showValue } from '../../client/common/options.ts'
+import { booleanOption, type OptionsInput, showValue } from '../../client/common/options.ts'
 import { durationOption, toMs } from '../../client/common/unit-options.ts'
 import { VltavaError } from '../../model/errors.ts'
 
@@ -16,11 +16,7 @@ export const ADVANCE_TIME_OPTIONS = {
   /** Lets time move on once a handler has run this long, for a test that holds one up. Default: wait until handlers finish. */
   handlerWait: durationOption({ min: 0, max: '1h', fallback: null }),
   /** Set to true to move in one step, without stopping at each due time. A chain of retries then advances by one. Default false. */
-  jump: customOption<boolean>({
-    fallback: false,
-    allowed: 'true or false',
-    check: (value) => typeof value === 'boolean',
-  }),
+  jump: booleanOption(false),
 } as const
 
 /** The options of `cluster.advanceTime()`. */
