@@ -40,6 +40,7 @@ import { benchmarkNewReplica } from './tiering/new-replica.js'
 import { benchmarkUploadLatency } from './tiering/upload-latency.js'
 import { benchmarkTls } from './tls.js'
 import { benchmarkTyped } from './typed.js'
+import { benchmarkWork } from './work/work.js'
 
 const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   compaction: benchmarkCompaction,
@@ -81,7 +82,7 @@ async function main(args: readonly string[]): Promise<void> {
   const { values, positionals: names } = parseArgs({ args: [...args], options, allowPositionals: true })
   const { small } = values
   // Validate the flags before running any benchmark.
-  if (!['kafka', 'queues', 'transactions'].some((name) => names.includes(name))) planOf(values)
+  if (!['kafka', 'queues', 'transactions', 'work'].some((name) => names.includes(name))) planOf(values)
   const all: typeof BENCHMARKS = {
     ...BENCHMARKS,
     kafka: ({ print }) => benchmarkKafka(names.includes('kafka') ? values : { small }, print),
@@ -89,6 +90,7 @@ async function main(args: readonly string[]): Promise<void> {
     queues: ({ print }) => benchmarkQueues(names.includes('queues') ? values : { small }, print),
     transactions: ({ print }) =>
       benchmarkTransactions(names.includes('transactions') ? values : { small }, print),
+    work: ({ print }) => benchmarkWork(names.includes('work') ? values : { small }, print),
   }
   const unknown = names.filter((name) => !Object.keys(all).some((other) => matchesName(other, name)))
   if (unknown.length > 0)

@@ -1,0 +1,15 @@
+// Preloaded into each server. It counts while a connection to its Unix socket is open, and then responds with the counts.
+import { createServer } from 'node:net'
+import { countAllocations, countEvents } from './counters.js'
+
+const checkout = new URL(import.meta.url).searchParams.get('checkout')!
+
+createServer({ allowHalfOpen: true }, (socket) => {
+  socket.once('data', (kind) => {
+    const stop = String(kind) === 'events' ? countEvents(checkout) : countAllocations()
+    socket.write('\n')
+    socket.on('end', () => socket.end(JSON.stringify(stop())))
+  })
+})
+  .listen(`probe-${process.pid}.sock`)
+  .unref()

@@ -1,0 +1,68 @@
+// Three servers with the probe, and a client in this process.
+import { randomUUID } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { freePorts } from '../../dist/cli/local/free-ports.js'
+import type * as Library from '../../dist/client/node.js'
+import { connect as connectToPipeline } from '../peers/clients/pipeline.js'
+import type { CommandLine, Processes } from '../peers/processes.js'
+import { startPipeline } from '../peers/servers/pipeline.js'
+import { type Load, type LoadName, openLoad, sendOneAtATime, VALUE } from './loads.js'
+
+export const THIS_CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
+
+export interface System {
+  readonly checkout: string
+  readonly processes: Processes
+  open(name: LoadName): Promise<Load>
+  close(): Promise<void>
+}
+
+function probeFlag(checkout: string): string {
+  return `--import=${new URL(`probe.js?${new URLSearchParams({ checkout })}`, import.meta.url).href}`
+}
+
+/** Uses only the checkout's command and public client, so that it can be an older release. */
+export async function startCheckout(processes: Processes, checkout: string): Promise<System> {
+  const ports = await freePorts(3)
+  const addresses = ports.map((port) => `127.0.0.1:${port}`)
+  const serve: CommandLine = [
+    process.execPath,
+    probeFlag(checkout),
+    join(checkout, 'bin/vltava.cjs'),
+    'serve',
+  ]
+  const voters = addresses.map((address, index) => `${index + 1}@${address}`).join()
+  writeFileSync(join(processes.directory, 'secret'), randomUUID(), { mode: 0o600 })
+  for (const [index, port] of ports.entries())
+    processes.start([
+      ...serve,
+      `--node-id=${index + 1}`,
+      `--data-dir=node-${index + 1}`,
+      `--port=${port}`,
+      '--cluster-secret-file=secret',
+      `--set=controller.quorum.voters=${voters}`,
+    ])
+  await processes.whenLogged(/\bready\b/i)
+  const library = (await import(pathToFileURL(join(checkout, 'dist/client/node.js')).href)) as typeof Library
+  const client = library.createClient({ bootstrap: addresses })
+  return { checkout, processes, open: (name) => openLoad(client, name), close: () => client.close() }
+}
+
+/** The pipeline has no readers, so its only load is the awaited send. */
+export async function startProbedPipeline(processes: Processes): Promise<System> {
+  const { ports } = await startPipeline({ processes, fsync: true, mayDownload: false }, [
+    probeFlag(THIS_CHECKOUT),
+  ])
+  const driver = await connectToPipeline(ports)
+  const open = async (name: LoadName): Promise<Load> => {
+    await driver.create!(name, true, 6)
+    const producer = driver.producer!(name)
+    return {
+      run: (durationMs) => sendOneAtATime(() => producer.send(VALUE), durationMs),
+      close: () => driver.remove!(name),
+    }
+  }
+  return { checkout: THIS_CHECKOUT, processes, open, close: async () => {} }
+}
