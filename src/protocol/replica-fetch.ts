@@ -20,6 +20,9 @@ import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 import { sessionRequestFields, sessionResponseFields } from './fetch-session.ts'
 
+/** The longest time that `allowsLateHighWatermarks` lets a leader hold a high watermark back from a parked fetch. */
+export const HIGH_WATERMARK_DELAY_MAX_MS = 100
+
 const partitionFields = { topicId: topicIdSchema, partition: partitionIndexSchema } as const
 
 /** A follower fetch. The follower's id comes from the authenticated connection, never from the request (SEC-30). */
@@ -58,8 +61,8 @@ export const replicaFetch = defineApi({
     /** The follower's disk is full: it cannot join an ISR, and leaves any ISR that can continue without it. */
     diskFull: withFallback(boolean(), false),
     /**
-     * No consumer reads from this follower. In a fetch session, the leader may then hold a new high watermark back for a few
-     * milliseconds, so that its next response carries it instead of a notification.
+     * No consumer reads from this follower. In a fetch session, the leader may then hold a new high watermark back for up to
+     * 100 ms, so that its next response carries it instead of a notification.
      */
     allowsLateHighWatermarks: withOmittedFallback(boolean(), false),
   }),

@@ -84,7 +84,7 @@ export class FetchHandler<
       return new FetchOperation(this.#options, { request, connection, response, context }).run()
     }
     return session.enqueue(() => {
-      session.beginRequest(request)
+      session.beginRequest(request, this.#options.clock.monotonicMs())
       for (const partition of request.partitions) {
         const position = strategy.createReadPosition(partition, request, connection)
         session.update(partition, position, strategy.servingRole(position), strategy.waitListsFor(position))

@@ -1,5 +1,4 @@
 // The broker's state of fetch sessions (KIP-227): the position of a client in each partition, and which partitions changed.
-import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicPartition } from '../../model/ids.ts'
@@ -13,12 +12,10 @@ import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import { FetchSession, type SessionPartition } from '../../replication/fetch-session.ts'
 import { ParkedFetches, type PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { FetchRequest } from './fetch-strategy.ts'
+import { HighWatermarkDelay } from './high-watermark-delay.ts'
 import type { PartitionData } from './partition-data.ts'
 import { ReaderMemoryPriority } from './reader-memory-priority.ts'
 import type { FetchConnection } from './response-memory-budget.ts'
-
-/** How long a new high watermark may wait for a response to carry it. Under load the next one comes sooner. */
-export const HIGH_WATERMARK_DELAY_MAX_MS = 10
 
 /** The partitions of a fetch: those that its request names, or those of its session that may have changed. */
 export interface FetchContext<Position> {
@@ -238,11 +235,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   #queuedRequestCount = 0
   #isEnded = false
   #partitionsCountedInQuota = 0
-  /** Ends the delay of high watermarks. It keeps running when a response carries them, which is cheaper than a timer for each. */
-  readonly #highWatermarkTimer: WakeTimer
-  #isHighWatermarkTimerArmed = false
-  /** True from a request that allows it until the timer fires. */
-  #delaysHighWatermarks = false
+  readonly #highWatermarkDelay: HighWatermarkDelay | null
   #reportsLogStartMoves = false
 
   constructor(id: number, options: FetchSessionsOptions<Position>, quota: SessionCacheQuota) {
@@ -250,11 +243,9 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     this.memoryPriority = new ReaderMemoryPriority(options.servesFollowers)
     this.#options = options
     this.#quota = quota
-    this.#highWatermarkTimer = new WakeTimer(options.clock, () => {
-      this.#isHighWatermarkTimerArmed = false
-      this.#delaysHighWatermarks = false
-      this.#parkedFetches.wakeAll()
-    })
+    this.#highWatermarkDelay = options.servesFollowers
+      ? new HighWatermarkDelay(options.clock, () => this.#parkedFetches.wakeAll())
+      : null
   }
 
   get size(): number {
@@ -282,7 +273,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   }
 
   /** Validates the epoch and the size of a request, and removes its forgotten partitions. An error ends the session. */
-  beginRequest(request: FetchRequest): void {
+  beginRequest(request: FetchRequest, nowMs: number): void {
     const { session, partitions, forgotten } = request
     if (this.#isEnded) throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND')
     if (!this.#state.advanceEpoch(session!.epoch)) this.#abort(new VltavaError('INVALID_FETCH_SESSION_EPOCH'))
@@ -300,7 +291,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
       if (partition !== null) this.#unwatch(partition)
     }
     this.#updateQuotaUsage()
-    this.#delaysHighWatermarks = request.allowsLateHighWatermarks === true
+    this.#highWatermarkDelay?.onRequest(request.allowsLateHighWatermarks === true, nowMs)
     this.#reportsLogStartMoves = request.reportsLogStartMoves === true
   }
 
@@ -329,12 +320,8 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   }
 
   delayHighWatermark({ request: position }: SessionPartition<Position>): boolean {
-    const { clock, canDelayHighWatermark } = this.#options
-    if (!this.#delaysHighWatermarks || this.#isEnded || !canDelayHighWatermark(position)) return false
-    if (!this.#isHighWatermarkTimerArmed)
-      this.#highWatermarkTimer.arm(clock.monotonicMs() + HIGH_WATERMARK_DELAY_MAX_MS)
-    this.#isHighWatermarkTimerArmed = true
-    return true
+    const delay = this.#highWatermarkDelay
+    return delay !== null && this.#options.canDelayHighWatermark(position) && delay.tryDelay()
   }
 
   takeChangedNotInRequest(): readonly SessionPartition<Position>[] {
@@ -364,7 +351,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   end(): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    this.#highWatermarkTimer.cancel()
+    this.#highWatermarkDelay?.stop()
     this.#updateQuotaUsage()
     for (const partition of this.#subscriptions.keys()) this.#unwatch(partition)
     this.#parkedFetches.wakeAll()

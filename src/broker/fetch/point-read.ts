@@ -1,5 +1,6 @@
 // Handles the `read` API: waits until this replica has the records that the client's consistency token requires, then reads.
 
+import { settledWithin } from '../../base/async/settled-within.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { hasTransactionalBatch } from '../../log/aborted-batches.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
@@ -66,6 +67,9 @@ export class PointRead {
     const topicCounters = counters.topic(request.topicId)
     topicCounters.fetchRequests++
     try {
+      // A token says how fresh the result must be. Without one, a delayed high watermark must not make it staler.
+      const refreshed = request.after.length === 0 ? partition.follower?.replica.refreshHighWatermark() : null
+      if (refreshed) await settledWithin(environment.clock, [refreshed], request.maxWaitMs)
       await this.#whenReady(partition, request, connection)
       const priority = pointReadPriority(request)
       const options = { budget, connection, response, priority, maxBytes: request.maxBytes }

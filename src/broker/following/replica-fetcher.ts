@@ -1,17 +1,17 @@
 import { AssertionError } from '../../base/assert.ts'
 import { CoalescedTask } from '../../base/async/coalesced-task.ts'
+import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Timer } from '../../base/clock.ts'
 import { errorNameForCode } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
-import type { Connection } from '../../net/connection.ts'
+import type { Connection, ReceivedMessage } from '../../net/connection.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import { FetchSessionReader, type SessionRequest } from '../../protocol/fetch-session-reader.ts'
-import { flushNotification, replicaFetch } from '../../protocol/replica-fetch.ts'
+import { flushNotification, HIGH_WATERMARK_DELAY_MAX_MS, replicaFetch } from '../../protocol/replica-fetch.ts'
 import type { FetchRequest, FetchResponse } from '../../replication/partition-follower.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
@@ -78,7 +78,8 @@ export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
   readonly #sessionReader = new FetchSessionReader<FetchState>({ id: FETCH_SESSION_ID, isSameFetchState })
   readonly #followerRoles = new Map<PartitionKey, FollowerRole>()
-  readonly #fetchesInFlight = new Set<FetchInFlight>()
+  /** At most two, oldest first. */
+  readonly #fetchesInFlight: FetchInFlight[] = []
   readonly #sleeper: InterruptibleSleep
   /** The connection and broker epoch of the session. If either changes, a new session starts. */
   #session: { readonly connection: Connection; readonly brokerEpoch: BrokerEpoch } | null = null
@@ -101,6 +102,8 @@ export class ReplicaFetcher {
   #consumerReadAtMs: number | null = null
   /** Whether the leader may still be delaying high watermarks, although a consumer has begun to read. */
   #mustRevokeDelay = false
+  /** Lasts from the first consumer read until the next response. */
+  #highWatermarkWait: { readonly done: Deferred<void>; readonly timer: Timer } | null = null
 
   constructor(options: ReplicaFetcherOptions) {
     this.#options = options
@@ -116,6 +119,10 @@ export class ReplicaFetcher {
 
   get connectionLostAtMs(): number | null {
     return this.#connectionLostAtMs
+  }
+
+  get delayedHighWatermarks(): Promise<void> | null {
+    return this.#highWatermarkWait?.done.promise ?? null
   }
 
   get isIdle(): boolean {
@@ -144,6 +151,7 @@ export class ReplicaFetcher {
     this.#unreportedFlushes.clear()
     this.#backoffTimer?.cancel()
     this.#sleeper.stop()
+    this.#endHighWatermarkWait()
   }
 
   markChanged(partition: Partition): void {
@@ -158,9 +166,20 @@ export class ReplicaFetcher {
   onConsumerRead(): void {
     const isFirst = this.#consumerReadAtMs === null
     this.#consumerReadAtMs = this.#lastSentAtMs
-    if (!isFirst || this.#fetchesInFlight.size === 0 || !this.#sessionReader.isOpen) return
+    if (!isFirst || this.#fetchesInFlight.length === 0 || !this.#sessionReader.isOpen) return
     this.#mustRevokeDelay = true
+    const { clock } = this.#options.environment
+    this.#highWatermarkWait ??= {
+      done: deferred(),
+      timer: clock.setTimer(HIGH_WATERMARK_DELAY_MAX_MS, () => this.#endHighWatermarkWait()),
+    }
     this.#maybeSendFetch()
+  }
+
+  #endHighWatermarkWait(): void {
+    this.#highWatermarkWait?.timer.cancel()
+    this.#highWatermarkWait?.done.resolve()
+    this.#highWatermarkWait = null
   }
 
   /**
@@ -214,16 +233,19 @@ export class ReplicaFetcher {
 
   /** Sends a fetch, unless two are in flight or there is nothing new to send. Safe to call at any time. */
   #maybeSendFetch(): void {
-    if (this.#sleeper.isStopped || this.#isConnecting || this.#fetchesInFlight.size >= 2) return
-    const isDue = this.#fetchesInFlight.size === 0 || this.#mustRevokeDelay
-    const continuesSession = isDue && this.#sessionReader.hasActivePartitions
-    if (!continuesSession && !this.#hasChangedPartitions()) {
-      this.#fetchAfterBackoff()
-      // Check again for fetchable partitions: no timer was set for a backoff that expired just now.
-      if (!this.#hasChangedPartitions()) return
-    }
-    this.#isConnecting = true
-    this.#connectAndFetch().catch((error: unknown) => this.#failProcess(error))
+    if (this.#isFetchDue()) this.#connectAndFetch().catch((error: unknown) => this.#failProcess(error))
+  }
+
+  /** If none is due but a partition is backing off, this sets a timer for the next one. */
+  #isFetchDue(): boolean {
+    if (this.#sleeper.isStopped || this.#isConnecting || this.#fetchesInFlight.length >= 2) return false
+    const continuesSession = this.#fetchesInFlight.length === 0 || this.#mustRevokeDelay
+    if (continuesSession && this.#sessionReader.hasActivePartitions) return true
+    if (!this.#sessionReader.hasPartitionsToSend) return false
+    if (this.#hasChangedPartitions()) return true
+    this.#fetchAfterBackoff()
+    // Check again for fetchable partitions: no timer was set for a backoff that expired just now.
+    return this.#hasChangedPartitions()
   }
 
   #hasChangedPartitions(): boolean {
@@ -271,21 +293,15 @@ export class ReplicaFetcher {
 
   async #connectAndFetch(): Promise<void> {
     const { environment, leaderId } = this.#options
-    let isConnecting = true
+    let connection: Connection | null = null
+    this.#isConnecting = true
     this.#awaitingResponseSinceMs ??= environment.clock.monotonicMs()
     try {
-      const connection = await this.#options.connect()
+      connection = await this.#options.connect()
       this.#connectionLostAtMs = null
-      // Build the request only after connecting: meanwhile logs may be flushed, and this broker may stop following a partition.
-      const prepared = this.#prepareFetch(connection)
       this.#isConnecting = false
-      isConnecting = false
-      if (prepared === null) {
-        if (this.#fetchesInFlight.size === 0) this.#awaitingResponseSinceMs = null
-        return
-      }
-      this.#maybeSendFetch()
-      await this.#sendFetch(prepared)
+      // Build the request only after connecting: meanwhile logs may be flushed, and this broker may stop following a partition.
+      if ((await this.#fetchWhileDue(connection)) === 'idle') return
     } catch (thrown) {
       if (thrown instanceof AssertionError) throw thrown
       const { code, message } = toVltavaError(thrown)
@@ -294,9 +310,41 @@ export class ReplicaFetcher {
       environment.log.debug('replica-fetch-failed', { leaderId, code, reason: message })
       await this.#sleeper.sleep(FETCH_RETRY_BACKOFF_MS)
     } finally {
-      if (isConnecting) this.#isConnecting = false
+      if (connection === null) this.#isConnecting = false
     }
     this.#maybeSendFetch()
+  }
+
+  async #fetchWhileDue(connection: Connection): Promise<'idle' | 'disconnected'> {
+    do {
+      const prepared = this.#prepareFetch(connection)
+      if (prepared === null) {
+        if (this.#fetchesInFlight.length === 0) this.#awaitingResponseSinceMs = null
+        break
+      }
+      this.#maybeSendFetch()
+      let operations: readonly LogOperation[]
+      try {
+        const { body, payload } = await this.#sendFetch(prepared)
+        this.#lastResponseAtMs = this.#options.environment.clock.monotonicMs()
+        operations = this.#handleResponse(prepared.request, body, payload)
+      } catch (error) {
+        this.#sessionReader.requestFailed(prepared.request)
+        throw error
+      } finally {
+        if (this.#fetchesInFlight[0] === prepared) this.#fetchesInFlight.shift()
+        else this.#fetchesInFlight.pop()
+      }
+      this.#awaitingResponseSinceMs = this.#fetchesInFlight.at(0)?.sentAtMs ?? null
+      this.#endHighWatermarkWait()
+      if (operations.length > 0) {
+        this.#responsesBeingApplied++
+        await this.#whenApplied(operations)
+        this.#responsesBeingApplied--
+      }
+      if (!connection.isOpen) return 'disconnected'
+    } while (this.#isFetchDue())
+    return 'idle'
   }
 
   #prepareFetch(connection: Connection): FetchInFlight | null {
@@ -315,17 +363,19 @@ export class ReplicaFetcher {
       return null
     }
     const { replicaFetchWaitMaxMs } = this.#options.settings
-    const isConcurrent = request.session === null && this.#fetchesInFlight.size > 0
+    const isConcurrent = request.session === null && this.#fetchesInFlight.length > 0
     const maxWaitMs = isConcurrent
       ? Math.min(replicaFetchWaitMaxMs, CONCURRENT_FETCH_WAIT_MAX_MS)
       : replicaFetchWaitMaxMs
     const sentAtMs = this.#options.environment.clock.monotonicMs()
     const prepared: FetchInFlight = { connection, request, brokerEpoch, maxWaitMs, sentAtMs }
-    this.#fetchesInFlight.add(prepared)
+    this.#fetchesInFlight.push(prepared)
+    this.#lastSentAtMs = sentAtMs
+    this.#awaitingResponseSinceMs ??= sentAtMs
     return prepared
   }
 
-  async #sendFetch(prepared: FetchInFlight): Promise<void> {
+  #sendFetch(prepared: FetchInFlight): Promise<ReceivedMessage<ResponseOf<typeof replicaFetch>>> {
     const { connection, request, brokerEpoch, maxWaitMs } = prepared
     const windowBytes = Math.ceil(
       FETCH_SIZE_LIMIT_FRACTION * (connection.transferMonitor?.nextFetchMaxBytes ?? Number.POSITIVE_INFINITY),
@@ -334,44 +384,21 @@ export class ReplicaFetcher {
     const { session, forgotten } = request
     const diskFull = this.#options.isDiskFull()
     const allowsLateHighWatermarks = this.#consumerReadAtMs === null
-    let operations: readonly LogOperation[]
-    const { clock } = this.#options.environment
-    this.#lastSentAtMs = prepared.sentAtMs
-    try {
-      const partitions = request.updates.map(({ fetchState }) => fetchState.body)
-      const { body, payload } = await connection.request(
-        replicaFetch,
-        {
-          brokerEpoch,
-          maxWaitMs,
-          maxBytes,
-          partitions,
-          session,
-          forgotten,
-          diskFull,
-          allowsLateHighWatermarks,
-        },
-        { timeoutMs: maxWaitMs + FETCH_TIMEOUT_MARGIN_MS },
-      )
-      this.#lastResponseAtMs = clock.monotonicMs()
-      this.#awaitingResponseSinceMs = this.#otherFetchSentAtMs(prepared)
-      operations = this.#handleResponse(request, body, payload)
-    } catch (error) {
-      this.#sessionReader.requestFailed(request)
-      throw error
-    } finally {
-      this.#fetchesInFlight.delete(prepared)
-    }
-    if (operations.length === 0) return
-    this.#responsesBeingApplied++
-    const applied = operations.map((operation) => this.#fetchAfterLogOperation(operation))
-    await settledWithin(clock, applied, LOG_WRITE_WAIT_MAX_MS)
-    this.#responsesBeingApplied--
-  }
-
-  #otherFetchSentAtMs(completed: FetchInFlight): number | null {
-    for (const prepared of this.#fetchesInFlight) if (prepared !== completed) return prepared.sentAtMs
-    return null
+    const partitions = request.updates.map(({ fetchState }) => fetchState.body)
+    return connection.request(
+      replicaFetch,
+      {
+        brokerEpoch,
+        maxWaitMs,
+        maxBytes,
+        partitions,
+        session,
+        forgotten,
+        diskFull,
+        allowsLateHighWatermarks,
+      },
+      { timeoutMs: maxWaitMs + FETCH_TIMEOUT_MARGIN_MS },
+    )
   }
 
   /** Dispatches a response to its partitions. Returns the log operations that must finish before they fetch again. */
@@ -413,13 +440,24 @@ export class ReplicaFetcher {
     return operations
   }
 
-  async #fetchAfterLogOperation({ done, partitions }: LogOperation): Promise<void> {
-    try {
-      await done
-    } catch (error) {
-      this.#failProcess(error)
-      return
-    }
+  /** Resolves when all operations have finished, or after LOG_WRITE_WAIT_MAX_MS. */
+  #whenApplied(operations: readonly LogOperation[]): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#options.environment.clock.setTimer(LOG_WRITE_WAIT_MAX_MS, resolve)
+      let pendingCount = operations.length
+      for (const operation of operations) {
+        const onDone = (): void => {
+          this.#fetchAfterLogOperation(operation)
+          if (--pendingCount > 0) return
+          timer.cancel()
+          resolve()
+        }
+        operation.done.then(onDone, (error: unknown) => this.#failProcess(error))
+      }
+    })
+  }
+
+  #fetchAfterLogOperation({ partitions }: LogOperation): void {
     for (const { key, role, truncatedBefore } of partitions) {
       const records = role.truncatedRecords - truncatedBefore
       if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records

@@ -56,6 +56,8 @@ export interface LeaderLiveness {
   readonly heardAtMs: number
   /** Asks the leader to send new high watermarks without delay, because a consumer reads from this broker. */
   onConsumerRead?(): void
+  /** After `onConsumerRead`: resolves when the delayed high watermarks have arrived or are overdue; null if none are expected. */
+  readonly delayedHighWatermarks?: Promise<void> | null
 }
 
 export interface ReadableFollowerOptions {
@@ -167,6 +169,13 @@ export class ReadableFollower implements ReadableReplica {
   /** Call whenever a consumer reads from this replica, and regularly while one waits. */
   onConsumerRead(): void {
     this.#leaderLiveness.onConsumerRead?.()
+  }
+
+  /** Requests a high watermark that the leader may be holding back. Returns null if there is nothing to wait for. */
+  refreshHighWatermark(): Promise<void> | null {
+    this.onConsumerRead()
+    if (this.highWatermark >= this.log.logEndOffset) return null
+    return this.#leaderLiveness.delayedHighWatermarks ?? null
   }
 
   setServesConsumers(servesConsumers: boolean): void {

@@ -1,13 +1,13 @@
 // A leader and the fetches of its follower, with sessions and, as an older follower fetches, without.
 import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
-import { HIGH_WATERMARK_DELAY_MAX_MS } from '../../../src/broker/fetch/fetch-sessions.ts'
 import { FollowerFetch } from '../../../src/broker/fetch/follower-fetch.ts'
+import { HIGH_WATERMARK_DELAY_MIN_MS } from '../../../src/broker/fetch/high-watermark-delay.ts'
 import { ReassignmentThrottle } from '../../../src/broker/following/reassignment-throttle.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
-import type { replicaFetch } from '../../../src/protocol/replica-fetch.ts'
+import { HIGH_WATERMARK_DELAY_MAX_MS, type replicaFetch } from '../../../src/protocol/replica-fetch.ts'
 import { settled } from '../../storage/append/gated-disk.ts'
 import { batchOf, TOPIC_ID } from '../../storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
@@ -142,7 +142,7 @@ describe.each(['fetch', 'flush notification'])(
   (how) => {
     const NOTE = { partitions: [{ ...TARGET, leaderEpoch: 3, highWatermark: 5 }] }
 
-    async function committed(minInsyncReplicas: number) {
+    async function committed(minInsyncReplicas: number, pauseMs = 0) {
       const leader = await leading()
       const { fetch, flow, partition } = leader
       partition.leader!.configure({
@@ -152,6 +152,7 @@ describe.each(['fetch', 'flush notification'])(
         cleanupCompacts: false,
       })
       await fetch(5, { id: 1, epoch: 0 }, 2, true)
+      leader.clock.advance(pauseMs)
       const parked = fetch(5, { id: 1, epoch: 1 }, how === 'fetch' ? 5 : 2, true)
       const partitions = [{ ...TARGET, leaderEpoch: 3, flushedOffset: 5 }]
       flow.handleFlushNotification({ brokerEpoch: 12, partitions, diskFull: false }, 2)
@@ -169,6 +170,29 @@ describe.each(['fetch', 'flush notification'])(
       clock.advance(HIGH_WATERMARK_DELAY_MAX_MS)
       await settled()
       expect(notes).toEqual([])
+    })
+
+    it('a record every 30 ms -> only the last high watermark needs a notification', async () => {
+      const { partition, fetch, notes, clock } = await committed(1)
+      for (let epoch = 2; epoch < 12; epoch++) {
+        clock.advance(30)
+        const { written, endOffset } = partition.requireLeader().append(batchOf({ text: 'next' }), 1)
+        await written
+        partition.written(endOffset)
+        partition.flushed(endOffset)
+        await settled()
+        expect(fetch(endOffset, { id: 1, epoch }, endOffset, true)).toBeInstanceOf(Promise)
+      }
+      clock.advance(HIGH_WATERMARK_DELAY_MAX_MS)
+      await settled()
+      expect(notes).toMatchObject([{ partitions: [{ highWatermark: 15 }] }])
+    })
+
+    it('after a pause -> notified after the short delay', async () => {
+      const { notes, clock } = await committed(1, 400)
+      clock.advance(HIGH_WATERMARK_DELAY_MIN_MS)
+      await settled()
+      expect(notes).toEqual([NOTE])
     })
 
     it('nothing follows -> one notification after the delay', async () => {

@@ -29,6 +29,31 @@ describe('receipts', () => {
 })
 
 describe('client.read', () => {
+  it('the leader delays high watermarks -> the first read at a follower gets them promptly, with or without a token', () =>
+    play({}, async ({ client, send, timed, followers }) => {
+      await send('a')
+      await send('b')
+      const { token } = await send('c')
+      const [pages, elapsedMs] = await timed(
+        Promise.all([
+          client.read({ topic, readFrom: followers[0] }),
+          client.read({ topic, readFrom: followers[1], after: token }),
+        ]),
+      )
+      expect(pages.map(valuesOf)).toEqual(Array(2).fill(['a', 'b', 'c']))
+      expect(elapsedMs).toBeLessThan(50)
+    }))
+
+  it('the leader is cut off while it delays a high watermark -> a follower serves what it knows to be committed', () =>
+    play({}, async ({ client, send, starve, timed, followers: [readFrom] }) => {
+      await send('a')
+      await send('b')
+      starve(readFrom)
+      const [page, elapsedMs] = await timed(client.read({ topic, readFrom }))
+      expect(valuesOf(page)).toEqual(['a'])
+      expect(elapsedMs).toBeLessThan(150)
+    }))
+
   it('every start and limit -> the same on each replica, across batches and segments', () =>
     play({ configs: { 'segment.bytes': '16384' } }, async ({ client, leader, followers, observer }) => {
       const all = lines('v', 200)
