@@ -117,6 +117,12 @@ export class FetchSession<S> {
     return changed
   }
 
+  everyDirty(predicate: (partition: SessionPartition<S>) => boolean): boolean {
+    for (let node = this.#dirtyPartitions.first; node !== null; node = node.next)
+      if (!predicate(node.value)) return false
+    return true
+  }
+
   /** Dequeues the oldest dirty partition; null if there is none. Use `requeue` to put it back. */
   takeDirty(): SessionPartition<S> | null {
     return this.#dirtyPartitions.shift()

@@ -2,7 +2,7 @@ import { ACTIONS } from '../../guard/acl/actions.ts'
 import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { hasTransactionalBatch } from '../../log/aborted-batches.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type Offset, partitionKey } from '../../model/ids.ts'
+import type { Offset } from '../../model/ids.ts'
 import { budgetBytes } from '../../model/memory-budgets.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
@@ -20,6 +20,7 @@ import {
   ScanQueue,
   scanHiddenOffsets,
 } from '../partition/hidden-offsets.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
 import {
@@ -73,11 +74,9 @@ export class ConsumerFetch {
   readonly sessions: FetchSessions<ConsumerPosition>
   readonly waitingFetches: WaitingFetches
   readonly #handler: FetchHandler<Request, ConsumerPosition>
-  readonly #readBuffers: ReadBuffers | undefined
 
   constructor(options: ConsumerFetchOptions) {
-    const { environment, budget, readBuffers } = options
-    this.#readBuffers = readBuffers
+    const { environment, budget } = options
     this.waitingFetches = new WaitingFetches(environment)
     this.#handler = new FetchHandler({
       clock: environment.clock,
@@ -99,24 +98,9 @@ export class ConsumerFetch {
       permissions === UNRESTRICTED
         ? request
         : { ...request, partitions: request.partitions.map((entry) => ({ ...entry, permissions })) }
-    const result = this.waitingFetches.serve(guarded, connection, (bounded) =>
+    return this.waitingFetches.serve(guarded, connection, (bounded) =>
       this.#handler.handle(bounded, connection, response),
     )
-    // Only a socket copies the bytes and reports when it is done; other channels may pass the views on.
-    if (!response?.output.sendQueue) return result
-    if (result instanceof Promise)
-      result.then(
-        ({ payload }) => this.#recycleWhenSent(payload, response),
-        () => {},
-      )
-    else this.#recycleWhenSent(result.payload, response)
-    return result
-  }
-
-  #recycleWhenSent(payload: readonly Uint8Array[], response: PendingResponse): void {
-    const buffers = this.#readBuffers
-    if (buffers !== undefined && payload.some((view) => buffers.isLent(view)))
-      response.whenSent(() => buffers.recycle(payload))
   }
 }
 
@@ -138,12 +122,16 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     return partition
   }
 
-  servingRole({ topicId, partition, fromReplica }: ConsumerPosition): ReadableReplica | null {
-    return this.#registry.find(partitionKey(topicId, partition))?.readableReplica(fromReplica) ?? null
+  #find({ topicId, partition }: ConsumerPosition): Partition | null {
+    return this.#registry.find(this.#registry.keyOf(topicId, partition))
   }
 
-  waitListsFor({ topicId, partition }: ConsumerPosition): readonly ParkedFetches[] {
-    const hosted = this.#registry.find(partitionKey(topicId, partition))
+  servingRole(position: ConsumerPosition): ReadableReplica | null {
+    return this.#find(position)?.readableReplica(position.fromReplica) ?? null
+  }
+
+  waitListsFor(position: ConsumerPosition): readonly ParkedFetches[] {
+    const hosted = this.#find(position)
     return hosted === null ? [] : [hosted.highWatermarkWaiters]
   }
 
@@ -151,11 +139,10 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     const { fetchOffset: offset } = position
     let bounds = ZERO_REPLICA_BOUNDS
     let replica: ReadableReplica | undefined
-    const failed = (thrown: unknown): PartitionData => failedRead(thrown, replica, bounds)
     try {
       const error = position.permissions ? ACTIONS.fetch.check(position.permissions, position) : null
       if (error !== null) return errorResult({ error })
-      const partition = this.#registry.require(partitionKey(position.topicId, position.partition))
+      const partition = this.#registry.require(this.#registry.keyOf(position.topicId, position.partition))
       replica = partition.readableReplica(position.fromReplica) ?? partition.requireLeader()
       replica.checkEpoch(position.currentLeaderEpoch)
       bounds = replica.bounds
@@ -172,9 +159,12 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
       const read =
         position.isUnfiltered === true ? readSkippingEmptyBatches(replica, request) : replica.read(request)
       if (!(read instanceof Promise)) return this.#toData(replica, position, read)
-      return read.then((result) => this.#toData(replica!, position, result), failed)
+      return read.then(
+        (result) => this.#toData(replica!, position, result),
+        (thrown: unknown) => failedRead(thrown, replica, bounds),
+      )
     } catch (thrown) {
-      return failed(thrown)
+      return failedRead(thrown, replica, bounds)
     }
   }
 
@@ -214,6 +204,18 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     return { ...dataResult({ ...read, batches }), storedBytes: totalBytes(read.batches) }
   }
 
+  isCaughtUp(position: ConsumerPosition): boolean {
+    const { fetchOffset, currentLeaderEpoch, permissions } = position
+    const leader = this.#find(position)?.leader ?? null
+    return (
+      leader !== null &&
+      fetchOffset === leader.highWatermark &&
+      currentLeaderEpoch === leader.leaderEpoch &&
+      leader.checkPosition(position) === null &&
+      (permissions === undefined || ACTIONS.fetch.check(permissions, position) === null)
+    )
+  }
+
   hasRecordsToRead(position: ConsumerPosition): boolean {
     const { fetchOffset, isolation } = position
     const replica = this.servingRole(position)
@@ -240,13 +242,17 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     return { ...response, highWatermark: endOffset, unstableEndOffset: bounds.highWatermark, openTransaction }
   }
 
-  onResponse(
-    { topicId, partition }: ConsumerPosition,
-    { error, batches, batchesBytes }: PartitionData,
-  ): void {
+  onPayload(payload: readonly Uint8Array[], response: PendingResponse): void {
+    const buffers = this.#readBuffers
+    // Only a socket copies the bytes and reports when it is done; other channels may pass the views on.
+    if (response.output.sendQueue && buffers !== undefined && payload.some((view) => buffers.isLent(view)))
+      response.whenSent(() => buffers.recycle(payload))
+  }
+
+  onResponse(position: ConsumerPosition, { error, batches, batchesBytes }: PartitionData): void {
     // Requests for partitions that are not hosted here must not create counters.
-    if (this.#registry.find(partitionKey(topicId, partition)) === null) return
-    const counters = this.#counters.topic(topicId)
+    if (this.#find(position) === null) return
+    const counters = this.#counters.topic(position.topicId)
     counters.fetchRequests++
     counters.messagesOut += countRecords(batches)
     counters.bytesOut += batchesBytes

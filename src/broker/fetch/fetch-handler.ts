@@ -1,7 +1,8 @@
 // The fetch path of consumers and followers, in both protocols. The methods below are in the order of its steps:
 //
 // 1. Resolve the request, and its session if it has one, to the fetch positions of its partitions.
-// 2. Read the partitions within the response budget. If the budget has no memory, wait for some.
+// 2. Read the partitions within the response budget. If the budget has no memory, wait for some. A session whose partitions
+//    are all caught up skips this step.
 // 3. If there is too little data, park, and read again after partitions change, until `maxWaitMs` is over.
 // 4. Build the response.
 //
@@ -16,7 +17,7 @@ import { pendingUpdates, type SessionPartition } from '../../replication/fetch-s
 import { READ_MIN_BYTES } from '../../storage/segment/segment-reader.ts'
 import { DelayedFetch } from './delayed-fetch.ts'
 import { type FetchContext, FetchSessions, SessionlessFetchContext } from './fetch-sessions.ts'
-import type { FetchRequest, FetchStrategy, ReadPosition } from './fetch-strategy.ts'
+import type { FetchRequest, FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
 import { type PartitionData, type PartitionResponse, toPartitionResponse } from './partition-data.ts'
 import { ReaderMemoryPriority } from './reader-memory-priority.ts'
 import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
@@ -57,6 +58,7 @@ export class FetchHandler<
       clock,
       memoryLimitBytes: sessionsMaxBytes,
       servesFollowers,
+      isCaughtUp: (position) => strategy.isCaughtUp?.(position) === true,
       canDelayHighWatermark: (position) => strategy.canDelayHighWatermark?.(position) === true,
     })
   }
@@ -70,7 +72,7 @@ export class FetchHandler<
     connection: Connection,
     response: PendingResponse | null = null,
   ): FetchResult | Promise<FetchResult> {
-    const { strategy, servesFollowers } = this.#options
+    const { clock, strategy, servesFollowers } = this.#options
     const session = this.sessions.resolve(request, connection)
     if (session === null) {
       const priority =
@@ -81,17 +83,20 @@ export class FetchHandler<
         const position = strategy.createReadPosition(partition, request, connection)
         context.add(partition, position, strategy.waitListsFor(position))
       }
-      return new FetchOperation(this.#options, { request, connection, response, context }).run()
+      const call = { request, connection, response, context, closeSource: connection }
+      return new FetchOperation(this.#options, call, clock.monotonicMs()).run()
     }
     return session.enqueue(() => {
-      session.beginRequest(request, this.#options.clock.monotonicMs())
+      const nowMs = clock.monotonicMs()
+      session.beginRequest(request, nowMs)
       for (const partition of request.partitions) {
         const position = strategy.createReadPosition(partition, request, connection)
         session.update(partition, position, strategy.servingRole(position), strategy.waitListsFor(position))
       }
       for (const { request: position } of session.takeChangedNotInRequest())
         strategy.confirm?.(position, request)
-      return new FetchOperation(this.#options, { request, connection, response, context: session }).run()
+      const call = { request, connection, response, context: session, closeSource: session }
+      return new FetchOperation(this.#options, call, nowMs).run()
     })
   }
 }
@@ -101,6 +106,8 @@ interface FetchCall<Position, Connection> {
   readonly connection: Connection
   readonly response: PendingResponse | null
   readonly context: FetchContext<Position>
+  /** Reports the end of the connection to a parked fetch. */
+  readonly closeSource: Pick<FetchConnection, 'onClose'>
 }
 
 /** The outcome of reading the partitions once. The caller must release its memory reservation or send it as the response. */
@@ -130,13 +137,19 @@ class FetchOperation<
   constructor(
     options: FetchHandlerOptions<Request, Position, Connection>,
     call: FetchCall<Position, Connection>,
+    nowMs: number,
   ) {
     this.#options = options
     this.#call = call
-    this.#deadlineMs = options.clock.monotonicMs() + call.request.maxWaitMs
+    this.#deadlineMs = nowMs + call.request.maxWaitMs
   }
 
   run(): FetchResult | Promise<FetchResult> {
+    const { request, context } = this.#call
+    if (request.minBytes > 0 && context.canParkUnread()) {
+      context.memoryPriority.markCaughtUp()
+      return this.#park(true)
+    }
     const first = this.#read()
     return first instanceof Promise
       ? first.then((attempt) => this.#respondOrPark(attempt, false))
@@ -145,11 +158,15 @@ class FetchOperation<
 
   /** `isJustChecked` is false after a file read, during which a partition may have changed. */
   #respondOrPark(attempt: ReadAttempt<Position>, isJustChecked: boolean): FetchResult | Promise<FetchResult> {
-    const { request, connection, context } = this.#call
-    const { waitLists } = context
     // A fetch with no hosted partition to wait on could never be woken, so respond now.
-    if (attempt.isSatisfied || waitLists.length === 0) return this.#respond(attempt)
+    if (attempt.isSatisfied || this.#call.context.waitLists.length === 0) return this.#respond(attempt)
     attempt.reservation.release()
+    return this.#park(isJustChecked)
+  }
+
+  #park(isJustChecked: boolean): Promise<FetchResult> {
+    const { request, closeSource: connection, context } = this.#call
+    const { waitLists } = context
     const { clock } = this.#options
     const options = { clock, connection, maxWaitMs: request.maxWaitMs, waitLists, isJustChecked }
     return new DelayedFetch<FetchResult>(options, (delayed) => this.#tryComplete(delayed)).result
@@ -217,12 +234,10 @@ class FetchOperation<
     isPartial: boolean,
   ): ReadAttempt<Position> {
     const { strategy } = this.#options
-    const { request, connection, context } = this.#call
+    const { request, context } = this.#call
     const partitions: SessionPartition<Position>[] = []
     const data: PartitionData[] = []
-    const requeued: SessionPartition<Position>[] = []
-    const updates: { partition: SessionPartition<Position>; position: Position; highWatermark: number }[] = []
-    const canPush = strategy.sendHighWatermarks !== undefined
+    const unread: SessionPartition<Position>[] = []
     let isSatisfied = context.mustComplete
     let hasUnreadRecords = isPartial
     let bytes = 0
@@ -231,41 +246,61 @@ class FetchOperation<
       const result = results[i]!
       if (!partition.isActive) continue
       const position = partition.request
-      const { mustRespond, isHighWatermarkNew } = pendingUpdates(partition, result.bounds)
-      const needsNewPosition = needsNewFetchOffset(result)
-      const mustReport = needsNewPosition || mustRespond
-      const isPushed =
-        canPush && isHighWatermarkNew && !needsNewPosition && !context.delayHighWatermark(partition)
-      if (result.mustCompleteNow && mustReport) isSatisfied = true
-      if (mustReport || isHighWatermarkNew) {
-        partitions.push(partition)
-        data.push(result)
-        bytes += result.storedBytes ?? result.batchesBytes
+      if (needsNewFetchOffset(result)) {
+        isSatisfied ||= result.mustCompleteNow
+        hasUnreadRecords ||= result.batchesBytes > 0 && strategy.hasMoreAfter?.(result, position) === true
+      } else {
+        if (strategy.hasRecordsToRead(position)) {
+          unread.push(partition)
+          hasUnreadRecords ||= position.maxBytes > 0
+        }
+        const { mustRespond, isHighWatermarkNew } = pendingUpdates(partition, result.bounds)
+        if (!mustRespond && !isHighWatermarkNew) continue
+        isSatisfied ||= mustRespond && result.mustCompleteNow
       }
-      if (isPushed) updates.push({ partition, position, highWatermark: result.bounds.highWatermark })
-      if (mustReport || (isHighWatermarkNew && !isPushed) || strategy.hasRecordsToRead(position))
-        requeued.push(partition)
-      hasUnreadRecords ||= this.#hasUnreadRecords(position, result)
+      partitions.push(partition)
+      data.push(result)
+      bytes += result.storedBytes ?? result.batchesBytes
     }
-    context.requeue(requeued)
     if (!hasUnreadRecords) context.memoryPriority.markCaughtUp()
     // Waiting for `minBytes` is pointless when the memory budget has capped the response.
     const isCapped = hasUnreadRecords && reservation.maxBytes < request.maxBytes
     isSatisfied ||= bytes >= request.minBytes || (isCapped && bytes > 0)
-    if (!isSatisfied && updates.length > 0) {
-      strategy.sendHighWatermarks?.(updates, connection)
-      for (const { partition, highWatermark } of updates) context.highWatermarkSent(partition, highWatermark)
-    }
     const lacksMemory = isCapped && reservation.maxBytes === 0
+    // If this attempt becomes the response, only the records that it leaves out need another read.
+    context.requeue(isSatisfied && !lacksMemory ? unread : this.#pushHighWatermarks(read, results))
     return { partitions, data, reservation, isSatisfied, hasUnreadRecords, lacksMemory }
   }
 
-  #hasUnreadRecords(position: Position, data: PartitionData): boolean {
+  /** For a fetch that keeps waiting: sends the high watermarks that are due, and returns the partitions with more to report. */
+  #pushHighWatermarks(
+    read: readonly SessionPartition<Position>[],
+    results: readonly PartitionData[],
+  ): readonly SessionPartition<Position>[] {
     const { strategy } = this.#options
-    if (position.maxBytes === 0 || data.error !== null || data.diverging !== null) return false
-    return data.batches.length === 0
-      ? strategy.hasRecordsToRead(position)
-      : strategy.hasMoreAfter?.(data, position) === true
+    const { connection, context } = this.#call
+    const canPush = strategy.sendHighWatermarks !== undefined
+    const unreported: SessionPartition<Position>[] = []
+    const updates: HighWatermarkUpdate<Position>[] = []
+    for (let i = 0; i < read.length; i++) {
+      const partition = read[i]!
+      const result = results[i]!
+      if (!partition.isActive) continue
+      const position = partition.request
+      const { mustRespond, isHighWatermarkNew } = pendingUpdates(partition, result.bounds)
+      const needsNewPosition = needsNewFetchOffset(result)
+      const isPushed =
+        canPush && isHighWatermarkNew && !needsNewPosition && !context.delayHighWatermark(partition)
+      if (isPushed) {
+        const { highWatermark } = result.bounds
+        updates.push({ position, highWatermark })
+        context.highWatermarkSent(partition, highWatermark)
+      }
+      const mustReport = needsNewPosition || mustRespond || (isHighWatermarkNew && !isPushed)
+      if (mustReport || strategy.hasRecordsToRead(position)) unreported.push(partition)
+    }
+    if (updates.length > 0) strategy.sendHighWatermarks?.(updates, connection)
+    return unreported
   }
 
   /** If no memory is freed in time, the fetch completes without records. */
@@ -302,20 +337,25 @@ class FetchOperation<
       this.#wasWokenDuringRead = true
       return
     }
-    const completeOrWait = (attempt: ReadAttempt<Position>): void => {
-      this.#isReading = false
-      if (!delayed.isDone && (attempt.isSatisfied || delayed.isExpired)) {
-        delayed.complete(() => this.#respond(attempt))
-        return
-      }
-      attempt.reservation.release()
-      if (this.#wasWokenDuringRead) delayed.tryNow()
-    }
     this.#isReading = true
     this.#wasWokenDuringRead = false
     const attempt = this.#read()
-    if (attempt instanceof Promise) attempt.then(completeOrWait, (error: unknown) => delayed.fail(error))
-    else completeOrWait(attempt)
+    if (attempt instanceof Promise)
+      attempt.then(
+        (read) => this.#completeOrWait(delayed, read),
+        (error: unknown) => delayed.fail(error),
+      )
+    else this.#completeOrWait(delayed, attempt)
+  }
+
+  #completeOrWait(delayed: DelayedFetch<FetchResult>, attempt: ReadAttempt<Position>): void {
+    this.#isReading = false
+    if (!delayed.isDone && (attempt.isSatisfied || delayed.isExpired)) {
+      delayed.complete(() => this.#respond(attempt))
+      return
+    }
+    attempt.reservation.release()
+    if (this.#wasWokenDuringRead) delayed.tryNow()
   }
 
   #respond({ partitions, data, reservation, hasUnreadRecords }: ReadAttempt<Position>): FetchResult {
@@ -324,6 +364,7 @@ class FetchOperation<
     const payload: Uint8Array[] = []
     for (const { batches } of data) for (const batch of batches) payload.push(batch)
     reservation.releaseWhenSent(response)
+    if (response !== null) strategy.onPayload?.(payload, response)
     if (hasUnreadRecords && payload.length > 0) context.memoryPriority.recordLaggingResponse()
     for (let i = 0; i < partitions.length; i++) {
       context.onPartitionResponse(partitions[i]!, data[i]!)

@@ -24,6 +24,8 @@ export interface FetchContext<Position> {
   readonly waitLists: readonly ParkedFetches[]
   /** Whether the fetch must complete now, because its session has ended or has another request waiting. */
   readonly mustComplete: boolean
+  /** Whether a read would find nothing to send now. It delays high watermarks as `delayHighWatermark` does. */
+  canParkUnread(): boolean
   /**
    * The next partition to read; null if there is none. A session returns each only once, until it changes or is requeued.
    * @param index the number of partitions that this read has taken so far
@@ -41,6 +43,7 @@ export interface FetchSessionsOptions<Position> {
   readonly clock: Clock
   readonly memoryLimitBytes: number
   readonly servesFollowers: boolean
+  readonly isCaughtUp: (position: Position) => boolean
   readonly canDelayHighWatermark: (position: Position) => boolean
 }
 
@@ -132,7 +135,7 @@ export class FetchSessions<Position> {
     this.#sessionsByConnection.set(connection, sessions)
     connection.onClose(() => {
       for (const session of sessions.values()) {
-        session.end()
+        session.onConnectionClosed()
         this.#sessionCount--
       }
       sessions.clear()
@@ -163,6 +166,10 @@ export class SessionlessFetchContext<Position> implements FetchContext<Position>
 
   takePartition(index: number): SessionPartition<Position> | null {
     return this.#partitions[index] ?? null
+  }
+
+  canParkUnread(): boolean {
+    return false
   }
 
   requeue(): void {}
@@ -234,6 +241,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   #lastRequestDone: Promise<void> | null = null
   #queuedRequestCount = 0
   #isEnded = false
+  #closeListener: (() => void) | null = null
   #partitionsCountedInQuota = 0
   readonly #highWatermarkDelay: HighWatermarkDelay | null
   #reportsLogStartMoves = false
@@ -324,6 +332,14 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     return delay !== null && this.#options.canDelayHighWatermark(position) && delay.tryDelay()
   }
 
+  canParkUnread(): boolean {
+    return !this.mustComplete && this.#state.everyDirty(this.#canWait)
+  }
+
+  readonly #canWait = (partition: SessionPartition<Position>): boolean =>
+    this.#options.isCaughtUp(partition.request) &&
+    (!this.#options.servesFollowers || this.delayHighWatermark(partition))
+
   takeChangedNotInRequest(): readonly SessionPartition<Position>[] {
     return this.#state.takeChangedPartitions()
   }
@@ -345,6 +361,21 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     this.#state.onResponse(partition, error === null ? bounds : null, needsNewFetchOffset(data))
     // After records, the next request lists the partition again, so its subscription stays.
     if (error !== null || diverging !== null) this.#unwatch(partition)
+  }
+
+  /** Stands in for the connection's `onClose` for the one parked fetch, because the session listens to the connection anyway. */
+  onClose(callback: () => void): () => void {
+    this.#closeListener = callback
+    return this.#removeCloseListener
+  }
+
+  readonly #removeCloseListener = (): void => {
+    this.#closeListener = null
+  }
+
+  onConnectionClosed(): void {
+    this.end()
+    this.#closeListener?.()
   }
 
   /** Drops all partitions and completes a parked fetch. */

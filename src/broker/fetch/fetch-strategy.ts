@@ -1,4 +1,5 @@
 import type { TopicPartition } from '../../model/ids.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { ReadLimit } from '../partition/replica-read.ts'
 import type { PartitionData, PartitionResponse } from './partition-data.ts'
@@ -42,6 +43,8 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   /** The wait lists that wake a fetch when the partition changes. */
   waitListsFor(position: Position): readonly ParkedFetches[]
   read(position: Position, limit: ReadLimit): PartitionData | Promise<PartitionData>
+  /** A cheap check that `read` would return no records, no error and nothing else that completes a fetch. False if in doubt. */
+  isCaughtUp?(position: Position): boolean
   hasRecordsToRead(position: Position): boolean
   /** Whether readable records remain after these batches. Only needed to prioritize tailing consumers. */
   hasMoreAfter?(data: PartitionData, position: Position): boolean
@@ -51,6 +54,8 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   sendHighWatermarks?(updates: readonly HighWatermarkUpdate<Position>[], connection: Connection): void
   /** Whether the push of the partition's high watermark may wait briefly for a response to carry it. */
   canDelayHighWatermark?(position: Position): boolean
+  /** Called with the batches of a response, just before it is sent. */
+  onPayload?(payload: readonly Uint8Array[], response: PendingResponse): void
   /** Called for each partition of a response, just before it is sent. */
   onResponse(position: Position, data: PartitionData): void
 }

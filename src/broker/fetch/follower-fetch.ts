@@ -23,7 +23,10 @@ import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
 import { dataResult, errorResult, type PartitionData } from './partition-data.ts'
 
-type Request = RequestOf<typeof replicaFetch> & { readonly minBytes: number; readonly receivedAtMs: number }
+type Request = Omit<RequestOf<typeof replicaFetch>, 'diskFull'> & {
+  readonly minBytes: number
+  readonly receivedAtMs: number
+}
 type PartitionRequest = Request['partitions'][number]
 
 interface FollowerPosition extends TopicPartition, ReadPosition {
@@ -69,8 +72,18 @@ export class FollowerFetch {
     response?: PendingResponse,
   ): FetchResult | Promise<FetchResult> {
     this.#options.followerLiveness.recordHeardFrom(connection.identity!.nodeId, request.diskFull)
-    const receivedAtMs = this.#options.environment.clock.monotonicMs()
-    return this.#handler.handle({ minBytes: 1, receivedAtMs, ...request }, connection, response)
+    const received: Request = {
+      brokerEpoch: request.brokerEpoch,
+      maxWaitMs: request.maxWaitMs,
+      minBytes: 1,
+      maxBytes: request.maxBytes,
+      partitions: request.partitions,
+      session: request.session,
+      forgotten: request.forgotten,
+      allowsLateHighWatermarks: request.allowsLateHighWatermarks,
+      receivedAtMs: this.#options.environment.clock.monotonicMs(),
+    }
+    return this.#handler.handle(received, connection, response)
   }
 
   handleFlushNotification(message: RequestOf<typeof flushNotification>, replicaId: NodeId): void {
@@ -177,6 +190,11 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     } catch (thrown) {
       return readErrorResult(role, thrown)
     }
+  }
+
+  isCaughtUp({ role, request, isFirstFetchInEpoch }: FollowerPosition): boolean {
+    if (role === null || role.hasEnded || isFirstFetchInEpoch || request.damaged) return false
+    return request.fetchOffset === role.log.logEndOffset && request.logStartOffset >= role.log.logStartOffset
   }
 
   hasRecordsToRead({ role, request }: FollowerPosition): boolean {

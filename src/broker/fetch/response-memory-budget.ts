@@ -8,6 +8,7 @@
 // - Consumers that hold much memory and do not read are disconnected once others need it (slow-readers.ts).
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { LinkedQueue, QueueNode } from '../../base/linked-queue.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
@@ -41,19 +42,27 @@ interface PriorityMemoryPool {
   readonly reservedBytes: number
   usedBytes: number
   readonly accounts: Map<FetchConnection, ConnectionMemoryAccount>
-  readonly accountsHoldingMemory: Set<ConnectionMemoryAccount>
+  readonly accountsHoldingMemory: LinkedQueue<ConnectionMemoryAccount>
+  holdingCount: number
   /** The accounts that wait for others to free memory, oldest first. */
   readonly waitingAccounts: Set<ConnectionMemoryAccount>
 }
 
-interface ConnectionMemoryAccount {
+class ConnectionMemoryAccount {
   readonly connection: FetchConnection
   readonly pool: PriorityMemoryPool
-  heldBytes: number
+  readonly holdingNode = new QueueNode<ConnectionMemoryAccount>(this)
+  heldBytes = 0
   readonly unsentResponses: UnsentResponses
   /** One callback for each request that waits for memory, in arrival order. */
-  readonly waitingCallbacks: Set<() => void>
-  lastWaitEndMs: number
+  readonly waitingCallbacks = new Set<() => void>()
+  lastWaitEndMs = 0
+
+  constructor(connection: FetchConnection, pool: PriorityMemoryPool, clock: Clock) {
+    this.connection = connection
+    this.pool = pool
+    this.unsentResponses = new UnsentResponses(clock)
+  }
 }
 
 export interface ResponseMemoryBudgetOptions {
@@ -107,8 +116,7 @@ export class ResponseMemoryBudget {
     const account = this.#getOrCreateAccount(reader, priority)
     const { pool } = account
     const maxBytes = this.#nextResponseMaxBytes(account)
-    const isContended =
-      maxBytes < wantedBytes && pool.accountsHoldingMemory.size > Number(account.heldBytes > 0)
+    const isContended = maxBytes < wantedBytes && pool.holdingCount > Number(account.heldBytes > 0)
     return new ResponseMemoryReservation({
       maxBytes,
       freeBytes: this.#freeBytes(pool),
@@ -148,17 +156,11 @@ export class ResponseMemoryBudget {
 
   #getOrCreateAccount(connection: FetchConnection, priority: ReadPriority): ConnectionMemoryAccount {
     const pool = this.#pools.find((pool) => pool.priority === priority)!
-    const existing = pool.accounts.get(connection)
-    if (existing !== undefined) return existing
-    const unsentResponses = new UnsentResponses(this.#clock)
-    const account: ConnectionMemoryAccount = {
-      connection,
-      pool,
-      heldBytes: 0,
-      unsentResponses,
-      waitingCallbacks: new Set(),
-      lastWaitEndMs: 0,
-    }
+    return pool.accounts.get(connection) ?? this.#createAccount(connection, pool)
+  }
+
+  #createAccount(connection: FetchConnection, pool: PriorityMemoryPool): ConnectionMemoryAccount {
+    const account = new ConnectionMemoryAccount(connection, pool, this.#clock)
     pool.accounts.set(connection, account)
     // The connection's memory stays counted after the close, until its reads finish and the socket drops its unsent bytes.
     connection.onClose(() => {
@@ -185,7 +187,7 @@ export class ResponseMemoryBudget {
     const { pool, heldBytes } = account
     const freeBytes = this.#freeBytes(pool)
     if (freeBytes <= 0) return pool.priority === 'follower' && heldBytes === 0 ? RESERVATION_MIN_BYTES : 0
-    const others = pool.accountsHoldingMemory.size - Number(heldBytes > 0) + pool.waitingAccounts.size
+    const others = pool.holdingCount - Number(heldBytes > 0) + pool.waitingAccounts.size
     // Divide the memory among the other connections, this one, and one that may arrive later: hence + 2.
     const fairBytes = Math.floor((freeBytes + heldBytes) / (others + 2))
     const shareBytes = Math.min(Math.max(fairBytes, RESERVATION_MIN_BYTES), PER_CONNECTION_MAX_BYTES)
@@ -198,8 +200,10 @@ export class ResponseMemoryBudget {
     const { pool } = account
     account.heldBytes += moreBytes
     pool.usedBytes += moreBytes
-    if (account.heldBytes > 0) pool.accountsHoldingMemory.add(account)
-    else pool.accountsHoldingMemory.delete(account)
+    const isHolding = account.heldBytes > 0
+    if (isHolding !== account.holdingNode.isQueued) pool.holdingCount += isHolding ? 1 : -1
+    if (isHolding) pool.accountsHoldingMemory.add(account.holdingNode)
+    else pool.accountsHoldingMemory.delete(account.holdingNode)
     if (account.waitingCallbacks.size === 0) {
       if (moreBytes > 0) pool.waitingAccounts.delete(account)
     } else if (moreBytes < 0) this.#enqueueForMemory(account)
@@ -259,11 +263,14 @@ export class ResponseMemoryBudget {
   }
 
   #disconnectSlowReaders(pool: PriorityMemoryPool): void {
+    const accounts: ConnectionMemoryAccount[] = []
+    for (let node = pool.accountsHoldingMemory.first; node !== null; node = node.next)
+      accounts.push(node.value)
     let unsentBytes = 0
-    for (const { unsentResponses } of pool.accountsHoldingMemory) unsentBytes += unsentResponses.bytes
+    for (const { unsentResponses } of accounts) unsentBytes += unsentResponses.bytes
     // Disconnecting slow readers helps only if unsent responses hold at least half of the memory.
     if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
-    for (const { connection, unsentResponses } of [...pool.accountsHoldingMemory]) {
+    for (const { connection, unsentResponses } of accounts) {
       if (this.#readersShortOfMemory.size === Number(this.#readersShortOfMemory.has(connection))) continue
       const slowReader = unsentResponses.disconnectIfSlow()
       if (slowReader === null) continue
@@ -279,7 +286,8 @@ function newPool(priority: ReadPriority, reservedBytes: number): PriorityMemoryP
     reservedBytes,
     usedBytes: 0,
     accounts: new Map(),
-    accountsHoldingMemory: new Set(),
+    accountsHoldingMemory: new LinkedQueue(),
+    holdingCount: 0,
     waitingAccounts: new Set(),
   }
 }

@@ -126,7 +126,9 @@ export interface PartitionWatcher {
 
 /** A wait list: the fetches parked on one partition, and the fetch sessions that watch it. */
 export class ParkedFetches {
-  readonly #parked = new Set<ParkedFetch>()
+  /** The oldest fetch, if it found the list empty. Most lists never have a second, and a Set is rebuilt whenever it empties. */
+  #first: ParkedFetch | null = null
+  #others: Set<ParkedFetch> | null = null
   readonly #watchers = new Set<PartitionWatcher>()
   readonly #onFetchOrWatcherAdded: () => void
 
@@ -135,20 +137,25 @@ export class ParkedFetches {
   }
 
   get size(): number {
-    return this.#parked.size
+    return (this.#first === null ? 0 : 1) + (this.#others?.size ?? 0)
   }
 
   get isEmpty(): boolean {
-    return this.#parked.size === 0 && this.#watchers.size === 0
+    return this.size === 0 && this.#watchers.size === 0
   }
 
   add(fetch: ParkedFetch): void {
-    this.#parked.add(fetch)
+    if (this.size === 0) this.#first = fetch
+    else if (fetch !== this.#first) {
+      this.#others ??= new Set()
+      this.#others.add(fetch)
+    }
     this.#onFetchOrWatcherAdded()
   }
 
   remove(fetch: ParkedFetch): void {
-    this.#parked.delete(fetch)
+    if (fetch === this.#first) this.#first = null
+    else this.#others?.delete(fetch)
   }
 
   watch(watcher: PartitionWatcher): void {
@@ -167,7 +174,8 @@ export class ParkedFetches {
 
   /** @param isHighWatermarkOnly whether nothing has changed but the high watermark */
   wakeAll(isHighWatermarkOnly = false): void {
-    if (this.#parked.size > 0) for (const fetch of this.#parked) fetch.wake()
+    this.#first?.wake()
+    if (this.#others !== null) for (const fetch of this.#others) fetch.wake()
     if (this.#watchers.size > 0) for (const watcher of this.#watchers) watcher.onChange(isHighWatermarkOnly)
   }
 }
