@@ -39,6 +39,8 @@ export class PartitionLeader {
   readonly #isrManager: IsrManager
   /** As configured; `#minIsr` is the effective value. */
   #minInsyncReplicas: number
+  /** The number of replicas that are not observers. */
+  #voterCount = 1
   #flushMessages: number
   #logStartOffset: Offset
   #logEndOffset: Offset
@@ -114,7 +116,7 @@ export class PartitionLeader {
   onLogAppended(logEndOffset: Offset, nowMs: number): LeaderUpdate {
     assert(logEndOffset >= this.#logEndOffset, 'the log of a leader must not shrink')
     this.#advanceTime(nowMs)
-    for (const follower of this.#followers) follower.beforeLeaderAppend(this)
+    for (let i = 0; i < this.#followers.length; i++) this.#followers[i]!.beforeLeaderAppend(this)
     this.#logEndOffset = logEndOffset
     return this.#advanceHighWatermark(null)
   }
@@ -262,7 +264,8 @@ export class PartitionLeader {
   /** The replicas known to have all records below `endOffset`, starting with the leader. */
   replicasCaughtUpTo(endOffset: Offset): readonly { readonly id: NodeId; readonly flushed: boolean }[] {
     const replicas = [{ id: this.brokerId, flushed: this.#flushedOffset >= endOffset }]
-    for (const { replicaId, logEndOffset, flushedOffset } of this.#followers) {
+    for (let i = 0; i < this.#followers.length; i++) {
+      const { replicaId, logEndOffset, flushedOffset } = this.#followers[i]!
       if (logEndOffset >= endOffset) replicas.push({ id: replicaId, flushed: flushedOffset >= endOffset })
     }
     return replicas
@@ -300,12 +303,16 @@ export class PartitionLeader {
   }
 
   #followerOf(replicaId: NodeId): FollowerProgress | null {
-    for (const follower of this.#followers) if (follower.replicaId === replicaId) return follower
+    for (let i = 0; i < this.#followers.length; i++) {
+      const follower = this.#followers[i]!
+      if (follower.replicaId === replicaId) return follower
+    }
     return null
   }
 
   #setObservers(observers: readonly NodeId[]): void {
     for (const follower of this.#followers) follower.isObserver = observers.includes(follower.replicaId)
+    this.#voterCount = 1 + this.#followers.filter(({ isObserver }) => !isObserver).length
   }
 
   #advanceTime(nowMs: number): void {
@@ -357,15 +364,14 @@ export class PartitionLeader {
 
   /** min.insync.replicas, capped at the number of non-observer replicas. */
   get #minIsr(): number {
-    let voters = 1
-    for (const follower of this.#followers) if (!follower.isObserver) voters++
-    return Math.min(this.#minInsyncReplicas, voters)
+    return Math.min(this.#minInsyncReplicas, this.#voterCount)
   }
 
   /** The lowest offset reached by the replicas that a commit requires. The high watermark may advance to it. */
   #minReplicatedOffset(): Offset {
     let lowest = this.#leaderReplicatedOffset
-    for (const follower of this.#followers) {
+    for (let i = 0; i < this.#followers.length; i++) {
+      const follower = this.#followers[i]!
       if (follower.replicatedOffset < lowest && this.#isrManager.isRequiredForCommit(follower, this))
         lowest = follower.replicatedOffset
     }

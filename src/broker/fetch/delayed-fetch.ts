@@ -35,7 +35,7 @@ export class DelayedFetch<Result> implements ParkedFetch {
       this.isExpired = true
       this.tryNow()
     })
-    for (const waitList of this.#waitLists) waitList.add(this)
+    for (let i = 0; i < this.#waitLists.length; i++) this.#waitLists[i]!.add(this)
     this.#removeCloseListener = options.connection.onClose(() => {
       this.fail(new VltavaError('CONNECTION_LOST', 'The reader has gone.'))
     })
@@ -73,6 +73,6 @@ export class DelayedFetch<Result> implements ParkedFetch {
     this.isDone = true
     this.#timer.cancel()
     this.#removeCloseListener()
-    for (const waitList of this.#waitLists) waitList.remove(this)
+    for (let i = 0; i < this.#waitLists.length; i++) this.#waitLists[i]!.remove(this)
   }
 }

@@ -362,7 +362,10 @@ class FetchOperation<
     const { strategy } = this.#options
     const { response, context } = this.#call
     const payload: Uint8Array[] = []
-    for (const { batches } of data) for (const batch of batches) payload.push(batch)
+    for (let i = 0; i < data.length; i++) {
+      const { batches } = data[i]!
+      for (let j = 0; j < batches.length; j++) payload.push(batches[j]!)
+    }
     reservation.releaseWhenSent(response)
     if (response !== null) strategy.onPayload?.(payload, response)
     if (hasUnreadRecords && payload.length > 0) context.memoryPriority.recordLaggingResponse()

@@ -233,7 +233,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   #maxBytesUnderThrottle(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
     const { throttle } = this.#options
     // Do not throttle a replica that is joining the ISR: produce requests already wait for it.
-    if (role.stateMachine.isr.maximalIsr.includes(position.replicaId) || !throttle.isOn) return maxBytes
+    if (!throttle.isOn || role.stateMachine.isr.maximalIsr.includes(position.replicaId)) return maxBytes
     if (throttle.waitMs(position) === 0) return throttle.limitBytes(position, maxBytes)
     throttle.wakeLater(position.hosted!.logEndWaiters)
     return 0

@@ -63,7 +63,7 @@ export function toPartitionResponse(data: PartitionData): PartitionResponse {
 
 export function totalBytes(batches: readonly Uint8Array[]): number {
   let bytes = 0
-  for (const batch of batches) bytes += batch.length
+  for (let i = 0; i < batches.length; i++) bytes += batches[i]!.length
   return bytes
 }
 

@@ -177,8 +177,10 @@ export class ResponseMemoryBudget {
 
   #freeBytes(pool: PriorityMemoryPool): number {
     let bytes = this.limitBytes
-    for (const other of this.#pools)
+    for (let i = 0; i < this.#pools.length; i++) {
+      const other = this.#pools[i]!
       if (other !== pool) bytes -= Math.max(other.usedBytes, other.reservedBytes)
+    }
     return Math.floor(Math.max(bytes, pool.reservedBytes) - pool.usedBytes)
   }
 

@@ -63,7 +63,8 @@ export class ResponseMemoryReservation {
 export function retainedBytes(batches: readonly Uint8Array[], source: 'file' | 'cache'): number {
   let bytes = 0
   let previous: ArrayBufferLike | null = null
-  for (const view of batches) {
+  for (let i = 0; i < batches.length; i++) {
+    const view = batches[i]!
     bytes += BUFFER_VIEW_OVERHEAD_BYTES
     if (source === 'cache') bytes += view.length
     else if (view.buffer !== previous) {

@@ -93,11 +93,20 @@ export class CurrentSettings {
     const settings = {}
     for (const [name, row] of Object.entries(NODE_SETTINGS) as [IntegerSettingName, NodeSetting][]) {
       if (row.type !== 'integer' || !row.usedAs?.startsWith(`${component}.`)) continue
-      const get = (): number | null => {
+      const compute = (): number | null => {
         const value = this.value(name)
         if (value === row.noLimit) return null
         if (row.unit === 'minutes') return value * 60_000
         return row.unit === 's' ? value * 1_000 : value
+      }
+      // Some settings are read for every request, so the value is kept until the dynamic configs change.
+      let overrides = this.#dynamicOverrides
+      let current = compute()
+      const get = (): number | null => {
+        if (overrides === this.#dynamicOverrides) return current
+        overrides = this.#dynamicOverrides
+        current = compute()
+        return current
       }
       Object.defineProperty(settings, row.usedAs.slice(component.length + 1), { get, enumerable: true })
     }
