@@ -143,7 +143,9 @@ describe('package: the command', () => {
   })
 
   it('the published files: they hold the command and the code', () => {
-    expect(manifest.files).toEqual(expect.arrayContaining(['bin', 'dist']))
+    expect(manifest.files).toEqual(
+      expect.arrayContaining(['bin', 'dist/commands', 'dist/console', 'dist/**/*.d.ts']),
+    )
   })
 
   it('dist: no source maps without their sources, no types that TypeScript 5.6 does not know', () => {

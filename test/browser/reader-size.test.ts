@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import { afterAll, describe, expect, it } from 'vitest'
@@ -15,6 +15,11 @@ const prices = reader.topic('prices', { value: json() })
 for await (const { value } of prices.records({ from: 'beginning' })) console.log(value)
 `
 
+/** A chunk of the package names each of its modules in a comment. */
+function modulesIn(path: string): readonly string[] {
+  return path.includes('/dist/') ? (readFileSync(path, 'utf8').match(/(?<=^\/\/ )dist\/\S+$/gm) ?? []) : []
+}
+
 describe('vltava/client/reader, as built', () => {
   const root = createPageProject()
   afterAll(() => rmSync(root, { recursive: true }))
@@ -27,14 +32,20 @@ describe('vltava/client/reader, as built', () => {
     const modules = [...initial]
       .flatMap((chunk) => Object.entries(chunk.modules))
       .flatMap(([path, { renderedLength }]) => (renderedLength > 0 ? [path] : []))
+      .flatMap((path) => [path, ...modulesIn(path)])
 
     expect(modules).toContainEqual(expect.stringMatching(/dist\/client\/reader\/reader-fetcher\.js$/))
-    const unwanted =
-      /\/dist\/(client\/(admin|producer|group|session)|compression)\/|api-table|fflate|msgpackr/
+    const unwanted = /dist\/(client\/(admin|producer|group|session)|compression)\/|api-table|fflate|msgpackr/
     expect(modules.filter((path) => unwanted.test(path))).toEqual([])
     expect(chunks.length - initial.size).toBe(2)
     const sizeBytes = [...initial].reduce((sum, { code }) => sum + gzipSync(code, { level: 9 }).length, 0)
     expect(sizeBytes).toBeLessThanOrEqual(VITE_BUDGET_BYTES)
+  })
+
+  it('a page that imports only errors and codecs from the full client -> nothing else', async () => {
+    const names = 'json, PermanentError, text, VltavaError'
+    const [page] = await buildPage(root, `import { ${names} } from 'vltava/client'\nconsole.log(${names})`)
+    expect(gzipSync(page.code).length).toBeLessThan(8_000)
   })
 
   it('a runtime without WebSocket -> it can be imported, and createReader says what to use', async () => {

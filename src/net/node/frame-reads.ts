@@ -1,9 +1,10 @@
 // Avoids a copy: Node normally reads into new 64 KiB buffers, which ws then concatenates. Here the kernel writes each frame
 // directly into its own buffer, and ws still validates it. Node supports this (`onread`) only for outgoing sockets (followers,
 // consumers), and not for TLS over a resettable socket (tls-dialer.ts).
-import { connect, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { connectWithDirectReads } from '../../base/async/direct-reads.ts'
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
+import { nodeNet } from '../../platform/node/builtins.ts'
 import type { HostPort } from '../server-address.ts'
 import { FrameHeaderParser } from './frame-header-parser.ts'
 
@@ -89,5 +90,5 @@ export class FrameReadBuffers {
 }
 
 export function connectWithReadBuffers(buffers: FrameReadBuffers, { host, port }: HostPort): Socket {
-  return connectWithDirectReads(buffers, (reads) => connect({ host, port, ...reads }))
+  return connectWithDirectReads(buffers, (reads) => nodeNet().connect({ host, port, ...reads }))
 }

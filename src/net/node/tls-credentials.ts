@@ -1,8 +1,9 @@
 // Validates certificates and keys up front and normalizes their PEM, because Node silently ignores unreadable CAs and OpenSSL's
 // errors do not name the file.
-import { constants, createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
-import { createSecureContext, type SecureContextOptions } from 'node:tls'
+import type { KeyObject, X509Certificate } from 'node:crypto'
+import type { SecureContextOptions } from 'node:tls'
 import { VltavaError } from '../../model/errors.ts'
+import { nodeCrypto, nodeTls } from '../../platform/node/builtins.ts'
 import type { PemPart, TlsCredentials } from '../tls.ts'
 import { formatPem, type PemBlock, parsePem } from './pem-blocks.ts'
 
@@ -29,6 +30,7 @@ type ErrorFactory = (part: PemPart, problem: string) => VltavaError
 
 /** The TLS options of both clients and servers (SEC-06). */
 export function secureContextOptions({ ca, cert, key }: TlsCredentials): SecureContextOptions {
+  const { constants } = nodeCrypto()
   // A renegotiation could change the certificate of a connection, and a resumed session would skip its check.
   const secureOptions = constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_NO_TICKET
   const allowPartialTrustChain = ca !== undefined && hasCertificateWithoutIssuer(ca)
@@ -85,7 +87,7 @@ export function parseCredentials(
   const chain = orderChain(pair.leaf, all).map(({ raw }) => formatPem('CERTIFICATE', raw))
   const credentials = { ...trusted, cert: chain.join(''), key: pair.pem }
   try {
-    createSecureContext(secureContextOptions({ cert: credentials.cert, key: credentials.key }))
+    nodeTls().createSecureContext(secureContextOptions({ cert: credentials.cert, key: credentials.key }))
   } catch (error) {
     throw invalid(
       'cert',
@@ -96,7 +98,7 @@ export function parseCredentials(
 }
 
 export function certificateInfo(cert: string): CertificateInfo {
-  const { serialNumber, validFrom, validTo, keyUsage } = new X509Certificate(cert)
+  const { serialNumber, validFrom, validTo, keyUsage } = new (nodeCrypto().X509Certificate)(cert)
   // Node's `keyUsage` lists the extended key usages. A certificate without any is valid for every purpose.
   const allowsClientAuth = (keyUsage as string[] | undefined)?.includes(CLIENT_AUTH_USAGE_OID) ?? true
   return { serialNumber, validFrom, validTo, allowsClientAuth }
@@ -159,7 +161,7 @@ function parseCertificates(
 function parseCertificate(label: string, der: PemBlock['der']): X509Certificate | null {
   if (der === null) return null
   try {
-    const certificate = new X509Certificate(formatPem(label, der))
+    const certificate = new (nodeCrypto().X509Certificate)(formatPem(label, der))
     // Trailing bytes indicate a second certificate that has lost its PEM markers.
     return label.startsWith('TRUSTED') || certificate.raw.length === der.length ? certificate : null
   } catch {
@@ -184,7 +186,7 @@ function parseKeys(
     if (der === null || isEncrypted) return []
     const pem = formatPem(label, der)
     try {
-      return [{ key: createPrivateKey(pem), pem }]
+      return [{ key: nodeCrypto().createPrivateKey(pem), pem }]
     } catch {
       return []
     }

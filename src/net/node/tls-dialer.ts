@@ -1,5 +1,6 @@
-import { connect as connectTcp, isIP, type Socket } from 'node:net'
-import { connect, createSecureContext, type SecureContext } from 'node:tls'
+import type { Socket } from 'node:net'
+import type { SecureContext } from 'node:tls'
+import { nodeNet, nodeTls } from '../../platform/node/builtins.ts'
 import type { ServerUrl } from '../server-address.ts'
 import type { TlsCredentials } from '../tls.ts'
 import { secureContextOptions } from './tls-credentials.ts'
@@ -13,17 +14,17 @@ export class TlsDialer {
     if (this.#cachedContext === null || this.#cachedContext.from !== credentials)
       this.#cachedContext = {
         from: credentials,
-        context: createSecureContext(secureContextOptions(credentials ?? {})),
+        context: nodeTls().createSecureContext(secureContextOptions(credentials ?? {})),
       }
-    const tcp = connectTcp({ host, port, noDelay: true })
+    const tcp = nodeNet().connect({ host, port, noDelay: true })
     // Node verifies the certificate against this name. As in tls.connect, an empty `servername` only disables SNI.
     const name = credentials?.servername || host
-    const socket = connect({
+    const socket = nodeTls().connect({
       socket: tcp,
       host: name,
       secureContext: this.#cachedContext.context,
       // RFC 6066 does not allow an IP address in SNI.
-      ...(isIP(name) === 0 && credentials?.servername !== '' ? { servername: name } : {}),
+      ...(nodeNet().isIP(name) === 0 && credentials?.servername !== '' ? { servername: name } : {}),
       // NODE_TLS_REJECT_UNAUTHORIZED=0 affects only clients without TLS options, as in release 0.1.0.
       ...(credentials === undefined ? {} : { rejectUnauthorized: true }),
     })

@@ -1,25 +1,21 @@
 // Loads ws so that it also works in users' bundles and test runners.
-import '../../platform/node/global-require.ts'
-
-import * as imported from 'ws'
 import {
   BUFFERED_CHUNKS_MAX,
   CLOSE_TIMEOUT_MS,
   MESSAGE_MAX_BYTES,
   WEBSOCKET_FRAGMENTS_MAX,
 } from '../../model/limits.ts'
-import { removeGlobalRequire } from '../../platform/node/global-require.ts'
+import { withGlobalRequire } from '../../platform/node/global-require.ts'
 import { requireNodeEntry } from '../../platform/node/optional-package.ts'
+import { requireWs } from './ws-package.ts'
 
-removeGlobalRequire()
+type WsLibrary = Pick<ReturnType<typeof requireWs>, 'WebSocket' | 'WebSocketServer'>
 
-// Jest's jsdom environment resolves ws to its browser stub, which only throws.
-const ws = 'WebSocketServer' in imported ? imported : (requireNodeEntry('ws') as typeof imported)
-
-export const WebSocket: typeof imported.WebSocket = ws.WebSocket
-export type WebSocket = imported.WebSocket
-export const WebSocketServer: typeof imported.WebSocketServer = ws.WebSocketServer
-export type WebSocketServer = imported.WebSocketServer
+export function loadWs(): WsLibrary {
+  const ws = withGlobalRequire(requireWs)
+  // Jest's jsdom environment resolves ws to its browser stub, which only throws.
+  return 'WebSocketServer' in ws ? ws : (requireNodeEntry('ws') as WsLibrary)
+}
 
 /** ws options for both client and server (SEC-01). */
 export const WS_OPTIONS = {

@@ -2,6 +2,7 @@ import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'n
 import type { Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { Duplex } from 'node:stream'
+import type { WebSocket, WebSocketServer } from 'ws'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
@@ -30,7 +31,7 @@ import {
   type UpgradeRejection,
 } from './upgrade-check.ts'
 import { WsChannel } from './ws-channel.ts'
-import { type WebSocket, WebSocketServer, WS_OPTIONS } from './ws-library.ts'
+import { loadWs, WS_OPTIONS } from './ws-library.ts'
 
 export class WsListenerFactory implements ListenerFactory {
   readonly #settings: ListenerSettings
@@ -67,7 +68,7 @@ class WsListener implements Listener {
     this.#log = settings.log
     this.#rateLimitedLog = new RateLimitedLog(settings)
     this.#options = options
-    this.#wss = new WebSocketServer({
+    this.#wss = new (loadWs().WebSocketServer)({
       ...WS_OPTIONS,
       noServer: true,
       clientTracking: false,

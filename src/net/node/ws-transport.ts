@@ -11,13 +11,14 @@ import { connectWithReadBuffers, FrameReadBuffers } from './frame-reads.ts'
 import { TlsDialer } from './tls-dialer.ts'
 import { describeClientHandshakeError } from './tls-problems.ts'
 import { WsChannel } from './ws-channel.ts'
-import { WebSocket, WS_OPTIONS } from './ws-library.ts'
+import { loadWs, WS_OPTIONS } from './ws-library.ts'
 
 const TLS_ERROR_MAX_CHARACTERS = 300
 
 export class WsTransport implements Transport {
   readonly #clock: Clock
   readonly #tls = new TlsDialer()
+  readonly #ws = loadWs()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -37,7 +38,7 @@ export class WsTransport implements Transport {
           plain === null ? this.#tls.dial(address, options.credentials) : { socket: plain, tcp: plain }
         return sockets.socket
       }
-      const ws = new WebSocket(url, SUBPROTOCOL, clientOptions(masking === 'zero-key', dial))
+      const ws = new this.#ws.WebSocket(url, SUBPROTOCOL, clientOptions(masking === 'zero-key', dial))
       const settle = (): void => {
         timer.cancel()
         signal?.removeEventListener('abort', onAbort)

@@ -1,11 +1,17 @@
 // esbuild compiles the `require` calls of a CommonJS package into calls of a global `require`, which an ES module bundle lacks.
-// Import this module directly before such a package, and call `removeGlobalRequire` once the package has loaded.
 import { requireOptional } from './optional-package.ts'
 
-const requireShim = (name: string): unknown => process.getBuiltinModule(name) ?? requireOptional(name)
-
-if (!('require' in globalThis)) Reflect.set(globalThis, 'require', requireShim)
-
-export function removeGlobalRequire(): void {
-  if (Reflect.get(globalThis, 'require') === requireShim) Reflect.deleteProperty(globalThis, 'require')
+/** Provides a global `require` while `load` runs. */
+export function withGlobalRequire<Package>(load: () => Package): Package {
+  if ('require' in globalThis) return load()
+  Reflect.set(
+    globalThis,
+    'require',
+    (name: string) => process.getBuiltinModule(name) ?? requireOptional(name),
+  )
+  try {
+    return load()
+  } finally {
+    Reflect.deleteProperty(globalThis, 'require')
+  }
 }

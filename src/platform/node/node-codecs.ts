@@ -1,4 +1,4 @@
-import zlib from 'node:zlib'
+import type { Gunzip } from 'node:zlib'
 import {
   type Codec,
   CodecError,
@@ -8,6 +8,7 @@ import {
 } from '../../base/codec.ts'
 import { createPortableCodec } from '../../compression/portable-codecs.ts'
 import { createStrictCodec } from '../../compression/strict-codecs.ts'
+import { nodeZlib } from './builtins.ts'
 import { compressGzip, loadZstdCompressor } from './node-compressors.ts'
 import { tryNativeZstd } from './node-zstd.ts'
 
@@ -35,12 +36,12 @@ export function createNodeClientCodec(name: CodecName): Codec {
 
 function decompressGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
   try {
-    const { buffer, engine } = zlib.gunzipSync(bytes, {
+    const { buffer, engine } = nodeZlib().gunzipSync(bytes, {
       maxOutputLength: maxBytes,
       info: true,
     }) as unknown as {
       readonly buffer: Uint8Array
-      readonly engine: zlib.Gunzip
+      readonly engine: Gunzip
     }
     // Reject bytes after the gzip stream: Node ignores them if they start with a zero, but consumers in browsers would fail.
     if (engine.bytesWritten < bytes.length) throw new CodecError('broken', 'bytes follow the last member')

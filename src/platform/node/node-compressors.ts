@@ -1,7 +1,7 @@
 // gzip and zstd compression at a given level, on the calling thread or on libuv's thread pool.
-import { promisify } from 'node:util'
-import zlib from 'node:zlib'
+
 import type { BackgroundCompressors, Compress } from '../../base/codec.ts'
+import { nodeUtil, nodeZlib } from './builtins.ts'
 import { requireOptional } from './optional-package.ts'
 
 /** Node has zstd from 22.15 on. */
@@ -29,17 +29,19 @@ const ZSTD_PACKAGE_MAX_LEVEL = 6
 const BACKGROUND_CHUNK_BYTES = 128 * 1024
 
 export const compressGzip: Compress = (bytes, level) =>
-  zlib.gzipSync(bytes, level === undefined ? {} : { level })
+  nodeZlib().gzipSync(bytes, level === undefined ? {} : { level })
 
 /** @returns null if neither Node nor an installed package can compress zstd. */
 export function loadZstdCompressor(): Compress | null {
-  const { zstdCompressSync } = zlib as NodeZstd
+  const { zstdCompressSync } = nodeZlib() as NodeZstd
   if (zstdCompressSync === undefined) return loadZstdPackage()
   return (bytes, level) => zstdCompressSync(bytes, level === undefined ? {} : zstdOptions(bytes, level))
 }
 
 export function createBackgroundCompressors(): BackgroundCompressors {
   const chunkSize = BACKGROUND_CHUNK_BYTES
+  const zlib = nodeZlib()
+  const { promisify } = nodeUtil()
   const { zstdCompress } = zlib as NodeZstd
   return {
     gzip: (bytes, level) => promisify(zlib.gzip)(bytes, { level, chunkSize }),

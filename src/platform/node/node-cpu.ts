@@ -1,7 +1,7 @@
-import { TextDecoder } from 'node:util'
 import { createLazyCodecCache } from '../../base/codec.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { crc32c as crc32cByTable } from '../../base/crc32c.ts'
+import { nodeUtil } from './builtins.ts'
 import { createNodeClientCodec, createNodeCodec, createNodeStrictCodec } from './node-codecs.ts'
 import { requireOptional } from './optional-package.ts'
 
@@ -25,6 +25,7 @@ export function createNodeCpu(native?: Crc32c | null): ChecksumsAndCodecs {
     loadedCrc32c ??= loadCrc32c()
     return loadedCrc32c(bytes, previous)
   }
+  const { TextDecoder } = nodeUtil()
   const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
   return {
     crc32c:

@@ -1,6 +1,6 @@
-import { createHash, createHmac, randomFillSync, timingSafeEqual } from 'node:crypto'
 import type { Mac } from '../../base/cpu.ts'
 import { type Random, randomFrom } from '../../base/random.ts'
+import { nodeCrypto } from './builtins.ts'
 
 /** Random integers are fetched in bulk, because each call to the system generator costs about 0.5 us. */
 const RANDOM_POOL_LENGTH = 1024
@@ -10,15 +10,16 @@ export function createNodeRandom(): Random {
   let used = RANDOM_POOL_LENGTH
   const u32 = (): number => {
     if (used === RANDOM_POOL_LENGTH) {
-      randomFillSync(pool)
+      nodeCrypto().randomFillSync(pool)
       used = 0
     }
     return pool[used++]!
   }
-  return { ...randomFrom(u32), fill: (target) => void randomFillSync(target) }
+  return { ...randomFrom(u32), fill: (target) => void nodeCrypto().randomFillSync(target) }
 }
 
 export function createNodeMac(): Mac {
+  const { createHmac, timingSafeEqual } = nodeCrypto()
   return {
     hmacSha256: (key, data) => createHmac('sha256', key).update(data).digest(),
     // timingSafeEqual throws on different lengths. The length is not secret: both sides are digests.
@@ -33,7 +34,7 @@ export interface Digest {
 }
 
 export function createNodeDigest(): Digest {
-  const hash = createHash('sha256')
+  const hash = nodeCrypto().createHash('sha256')
   return {
     update: (text) => void hash.update(text),
     current: () => hash.copy().digest('hex'),

@@ -1,6 +1,6 @@
 // Decompresses zstd with Node's zlib (22.15 and newer). Only clients use it: libzstd accepts some corrupt Huffman streams that the
 // portable decoder rejects, so a leader that validated with it could store batches that consumers on other platforms cannot read.
-import zlib from 'node:zlib'
+import { nodeZlib } from './builtins.ts'
 
 type NativeDecompress = (bytes: Uint8Array, options: object) => Uint8Array
 
@@ -9,7 +9,7 @@ const ZSTD_DECOMPRESS_PARAMS = { 100: 23 } as const
 
 /** @returns null if Node has no zstd or rejects the input; the portable decoder then reads it or reports the error. */
 export function tryNativeZstd(bytes: Uint8Array, maxBytes: number): Uint8Array | null {
-  const { zstdDecompressSync } = zlib as { readonly zstdDecompressSync?: NativeDecompress }
+  const { zstdDecompressSync } = nodeZlib() as { readonly zstdDecompressSync?: NativeDecompress }
   if (zstdDecompressSync === undefined || !isOneFrame(bytes)) return null
   try {
     return zstdDecompressSync(bytes, { maxOutputLength: maxBytes, params: ZSTD_DECOMPRESS_PARAMS })

@@ -58,8 +58,11 @@ function formatReproductionCall(options: SimulateOptions): string {
   return `simulate({ ${texts.join(', ')} }, scenario)`
 }
 
-/** This package's directory (src or dist) as it appears in stack traces: in a URL, or as a path such as C:/app/. */
-const PACKAGE_URL_PATH = new URL('../..', import.meta.url).pathname
+/**
+ * This package's directory (src or dist) as it appears in stack traces: in a URL, or as a path such as C:/app/. The build makes this
+ * module a part of testing/index.js.
+ */
+const PACKAGE_URL_PATH = new URL('.', import.meta.url).pathname.replace(/testing\/(scenario\/)?$/, '')
 const PACKAGE_DIRECTORY = decodeURIComponent(PACKAGE_URL_PATH).replace(/^\/(?=[A-Za-z]:)/, '')
 
 function isInPackage(frame: string): boolean {

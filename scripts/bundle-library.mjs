@@ -1,0 +1,97 @@
+// Replaces the entry points in dist with ones that share a few chunks in dist/chunks (docs/adr/0083-the-library-ships-as-chunks.md).
+// The other compiled modules stay in dist for the benchmarks, and are not published.
+import { copyFileSync } from 'node:fs'
+import { isAbsolute } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { build } from 'rolldown'
+
+const pathOf = (path) => fileURLToPath(new URL(`../${path}`, import.meta.url))
+const modulePath = (name) => pathOf(`dist/${name}.js`)
+const isPackage = (id) => !id.startsWith('.') && !isAbsolute(id)
+
+const ENTRIES = ['index', 'client/node', 'client/browser', 'client/reader', 'server/index', 'testing/index']
+
+/** These keep their file names and exports. */
+const FIXED_CHUNKS = {
+  // package.json names them under `browser` and `sideEffects`.
+  'chunks/msgpack': 'protocol/wire/msgpack',
+  'chunks/small-msgpack': 'protocol/wire/small-msgpack',
+  'chunks/missing-globals': 'platform/node/missing-globals',
+  // The reader imports them on demand, which would otherwise add a helper to every page.
+  'chunks/portable-codecs': 'compression/portable-codecs',
+  'chunks/web-gzip': 'platform/web/web-gzip',
+}
+
+/**
+ * Modules that the same entry points import share a chunk. These get one of their own, with their imports, because users' bundlers
+ * drop an unused file entirely but keep the top-level calls of a used one.
+ */
+const SEPARATE_CHUNKS = {
+  bytes: ['base/bytes', 'base/codec'],
+  errors: ['model/errors'],
+  'permanent-error': ['client/group/permanent-error'],
+  codecs: ['client/typed/codec', 'client/typed/contextual-codec', 'client/typed/text-codecs'],
+}
+
+/** Stack traces show the names of chunks. Each of these is named after a module that it contains. */
+const CHUNK_NAMES = {
+  core: 'schema/schema',
+  client: 'client/client',
+  compression: 'compression/lz4',
+  node: 'net/node/ws-transport',
+  web: 'net/web/web-transport',
+  server: 'server/node-server',
+}
+
+function chunkFileName({ moduleIds }) {
+  const [name = '[name]'] = Object.keys(CHUNK_NAMES).filter((name) =>
+    moduleIds.includes(modulePath(CHUNK_NAMES[name])),
+  )
+  return `chunks/${name}.js`
+}
+
+const WS_PACKAGE = pathOf('dist/chunks/ws-package.cjs')
+const lazyWs = {
+  name: 'lazy-ws',
+  resolveId: {
+    filter: { id: /\/ws-package\.js$/ },
+    handler: () => ({ id: './ws-package.cjs', external: true }),
+  },
+  writeBundle: () => copyFileSync(pathOf('scripts/bundle-shims/ws-package.cjs'), WS_PACKAGE),
+}
+
+/** A single non-ASCII character makes Node decode a whole file slowly, and keep it with two bytes for each character. */
+const asciiOnly = {
+  name: 'ascii-only',
+  generateBundle(_options, chunks) {
+    const toEscape = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
+    for (const chunk of Object.values(chunks)) chunk.code = chunk.code.replace(/[\u0080-\uffff]/g, toEscape)
+  },
+}
+
+const inputs = [...ENTRIES.map((name) => [name, name]), ...Object.entries(FIXED_CHUNKS)]
+await build({
+  input: Object.fromEntries(inputs.map(([name, module]) => [name, modulePath(module)])),
+  platform: 'neutral',
+  external: isPackage,
+  makeAbsoluteExternalsRelative: false,
+  treeshake: {
+    moduleSideEffects: [
+      { test: /missing-globals/, sideEffects: true },
+      { external: true, sideEffects: false },
+    ],
+  },
+  plugins: [lazyWs, asciiOnly],
+  output: {
+    dir: pathOf('dist'),
+    chunkFileNames: chunkFileName,
+    minifyInternalExports: false,
+    comments: { jsdoc: false },
+    codeSplitting: {
+      groups: Object.entries(SEPARATE_CHUNKS).map(([name, modules]) => {
+        const paths = modules.map(modulePath)
+        return { name, test: (id) => paths.includes(id) }
+      }),
+    },
+  },
+})
