@@ -13,6 +13,7 @@ import { benchmarkIdle } from './groups/idle.js'
 import { benchmarkMemory } from './groups/memory.js'
 import { benchmarkRebalance } from './groups/rebalance.js'
 import { benchmarkWait } from './groups/wait.js'
+import { benchmarkImport } from './import.js'
 import { benchmarkKafka } from './kafka/kafka.js'
 import { benchmarkTransactions } from './kafka/transactions.js'
 import { benchmarkLogin } from './login.js'
@@ -53,6 +54,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   'groups-memory': benchmarkMemory,
   'groups-rebalance': benchmarkRebalance,
   'groups-wait': benchmarkWait,
+  import: benchmarkImport,
   login: benchmarkLogin,
   memory: benchmarkBrokerMemory,
   partitions: benchmarkPartitions,
