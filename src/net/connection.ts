@@ -21,7 +21,15 @@ import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts'
 import { DETAIL_MAX_CHARACTERS } from '../protocol/error-schema.ts'
 import { decodeErrorMessage, decodeResponseBody, encodeBody } from '../protocol/wire/codec.ts'
 import { CONTROL_MESSAGE_API_KEY } from '../protocol/wire/control-messages.ts'
-import { decodeFrame, encodeFrame, FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
+import {
+  decodeFrame,
+  encodeFrame,
+  FRAME_KIND,
+  type Frame,
+  type OutgoingFrame,
+} from '../protocol/wire/frame.ts'
+import type { GeneratedCodecs } from '../protocol/wire/generated-codecs.ts'
+import type { Schema } from '../schema/schema.ts'
 import { CLOSE_CODES, type CloseCodeName, describeClose, type SentCloseCodeName } from './close-codes.ts'
 import { ControlMessageHandler } from './control-message-handler.ts'
 import { InboundRequestTracker } from './inbound-request-tracker.ts'
@@ -103,6 +111,7 @@ export class Connection {
   /** Tracks the progress of large uploads and downloads; null for in-process channels. */
   readonly transferMonitor: TransferMonitor | null
   readonly inboundRequests: InboundRequestTracker
+  readonly codecs: GeneratedCodecs | undefined
   clientId = ''
   /** Resolves when the channel has closed; never rejects. */
   readonly closed: Promise<CloseReason>
@@ -148,6 +157,7 @@ export class Connection {
     this.listenerName = options.listenerName ?? null
     this.tls = channel.tls ?? null
     this.inboundRequests = new InboundRequestTracker(channel)
+    this.codecs = channel.codecs
     this.closed = this.#closed.promise
     this.#handshakeStage = side === 'accepted' ? 'new' : 'client'
     this.#headerMaxBytes = side === 'accepted' ? HEADER_UNAUTHENTICATED_MAX_BYTES : HEADER_MAX_BYTES
@@ -229,8 +239,7 @@ export class Connection {
         throw new VltavaError('SERVER_BUSY', detail)
       }
       const correlationId = this.#requests.nextId()
-      const frame = { kind: FRAME_KIND.request, api, correlationId, body, payload: options.payload }
-      if (!this.#sendRequestOrNotification(frame))
+      if (!this.#sendRequestOrNotification(api, correlationId, body, options.payload))
         throw notSentError(api, this.remoteAddress, this.#closeReason)
       this.#requests.add(correlationId, {
         api,
@@ -249,13 +258,7 @@ export class Connection {
    * delivered. May throw MESSAGE_TOO_LARGE or UNSUPPORTED_VERSION.
    */
   notify<A extends AnyApi>(api: A, body: RequestOf<A>, payload?: readonly Uint8Array[]): boolean {
-    const isSent = this.#sendRequestOrNotification({
-      kind: FRAME_KIND.oneWay,
-      api,
-      correlationId: 0,
-      body,
-      payload,
-    })
+    const isSent = this.#sendRequestOrNotification(api, 0, body, payload)
     if (payload !== undefined) this.transferMonitor?.onBatchesSent()
     return isSent
   }
@@ -345,7 +348,7 @@ export class Connection {
     throttleMs = 0,
   ): void {
     const { apiKey, apiVersion, correlationId } = request
-    const body = encodeBody(api.response, response.body)
+    const { body, payload } = response
     const header = {
       kind: FRAME_KIND.response,
       apiKey,
@@ -355,7 +358,7 @@ export class Connection {
       body,
       throttleMs,
     }
-    this.#send(encodeFrame(header, response.payload))
+    this.#encodeAndSend(api.response, header, payload)
   }
 
   /** Sends an error response. Does nothing on a closed connection. */
@@ -382,23 +385,29 @@ export class Connection {
     this.#send(encodeFrame({ ...header, body: null, throttleMs: Math.max(1, throttleMs) }))
   }
 
-  #sendRequestOrNotification<A extends AnyApi>(call: {
-    readonly kind: 0 | 2
-    readonly api: A
-    readonly correlationId: number
-    readonly body: RequestOf<A>
-    readonly payload: readonly Uint8Array[] | undefined
-  }): boolean {
+  /** A notification has the correlation id 0. */
+  #sendRequestOrNotification(
+    api: AnyApi,
+    correlationId: number,
+    body: unknown,
+    payload?: readonly Uint8Array[],
+  ): boolean {
     if (!this.#isOpen) return false
-    const { kind, api, correlationId, payload } = call
-    const body = encodeBody(api.request, call.body)
+    const kind = correlationId === 0 ? FRAME_KIND.oneWay : FRAME_KIND.request
     const apiVersion = this.versionFor(api)
-    if (apiVersion < (api.minVersion?.(call.body) ?? 0)) {
+    if (apiVersion < (api.minVersion?.(body) ?? 0)) {
       const detail = `${this.remoteAddress} runs an older release, which cannot serve this ${api.name} request. Upgrade all nodes first.`
       throw new VltavaError('UNSUPPORTED_VERSION', detail)
     }
-    const header = { kind, apiKey: api.key, apiVersion, correlationId, errorCode: 0, body }
-    return this.#send(encodeFrame(header, payload))
+    const header = { kind, apiKey: api.key, apiVersion, correlationId, errorCode: 0, body, throttleMs: 0 }
+    return this.#encodeAndSend(api.request, header, payload)
+  }
+
+  #encodeAndSend<T>(schema: Schema<T>, frame: OutgoingFrame<T>, payload?: readonly Uint8Array[]): boolean {
+    return this.#send(
+      this.codecs?.encodeFrame(schema, frame, payload) ??
+        encodeFrame({ ...frame, body: encodeBody(schema, frame.body) }, payload),
+    )
   }
 
   /** The highest version that both ends support. Throws UNSUPPORTED_VERSION if the remote end lacks the API. */
@@ -476,7 +485,9 @@ export class Connection {
         throw new VltavaError('PROTOCOL_VIOLATION', `A response of API ${response.apiKey} to ${api.name}.`)
       }
       if (response.errorCode === 0) {
-        promise.resolve({ body: decodeResponseBody(api, response.body), payload: response.payload })
+        const body =
+          this.codecs?.decodeBody(api.response, response.body) ?? decodeResponseBody(api, response.body)
+        promise.resolve({ body, payload: response.payload })
         return
       }
       const detail = decodeErrorMessage(response.body)

@@ -113,7 +113,9 @@ export class Router<Permissions = unknown> implements Dispatcher {
 
   #decodeAndApplyQuota(connection: Connection, frame: Frame, route: Route): void {
     const { api } = route
-    const call = { connection, frame, route, api, body: decodeRequestBody(api, frame.body) }
+    const decoded =
+      connection.codecs?.decodeBody(api.request, frame.body) ?? decodeRequestBody(api, frame.body)
+    const call = { connection, frame, route, api, body: decoded }
     if (this.#quotas === null || connection.identity !== null) this.#runHandler(call, call.body)
     else this.#quotas.admit(call, (body) => this.#runHandler(call, body))
   }

@@ -1,4 +1,5 @@
 // Message channels between processes. test/contracts/transport-contract.ts checks every implementation.
+import type { GeneratedCodecs } from '../protocol/wire/generated-codecs.ts'
 import type { SendQueue } from './pending-response.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from './tls.ts'
 
@@ -64,6 +65,8 @@ export interface Channel {
    * Bulk senders should pause while it is high and resume at `onDrain`.
    */
   readonly bufferedBytes: number
+  /** Faster codecs for the most frequent messages. Absent in browsers, where download size matters more. */
+  readonly codecs?: GeneratedCodecs
   /** Absent if the platform has no pings: in browsers and for in-process channels. */
   readonly liveness?: LivenessSignals
   /** Absent if the channel cannot tell when sent bytes have left the process. */

@@ -27,8 +27,20 @@ function prependPath(path: string, thrown: unknown): unknown {
   return thrown instanceof SchemaError ? new SchemaError(path + thrown.path, thrown.problem) : thrown
 }
 
+/** The arguments of a schema's combinator. */
+export type SchemaShape =
+  | { readonly kind: 'boolean' }
+  | { readonly kind: 'integer' | 'bytes'; readonly min: number; readonly max: number }
+  | { readonly kind: 'text'; readonly max: number; readonly regex: RegExp | undefined }
+  | { readonly kind: 'oneOf'; readonly names: readonly string[] }
+  | { readonly kind: 'nullable'; readonly inner: Schema<unknown>; readonly nil: null | undefined }
+  | { readonly kind: 'list'; readonly element: Schema<unknown>; readonly max: number }
+  | { readonly kind: 'struct'; readonly fields: Readonly<Record<string, Schema<unknown>>> }
+
 export interface SchemaDoc {
   readonly type: string
+  /** Absent if the codec generator does not support the combinator. */
+  readonly shape?: SchemaShape
   readonly fields?: readonly { readonly name: string; readonly doc: SchemaDoc }[]
 }
 
@@ -38,7 +50,7 @@ export interface Schema<T> {
   decode(wire: unknown, path: string): T
   /** The default for a field that an older writer does not send. Absent if the field is required. */
   readonly fallback?: { readonly value: T; readonly isOmitted: boolean }
-  /** Only for the protocol reference. The build removes it, so nothing else may call it. */
+  /** Only for the protocol reference and the codec generator. The build removes it, so nothing else may call it. */
   describe(): SchemaDoc
 }
 
@@ -60,7 +72,7 @@ export function integer<T extends number = number>(min: number, max: number): Sc
         return wire as T
       throw new SchemaError(path, `must be an integer from ${min} to ${max}, got ${describeWireValue(wire)}`)
     },
-    describe: () => ({ type: `integer ${min}..${max}` }),
+    describe: () => ({ type: `integer ${min}..${max}`, shape: { kind: 'integer', min, max } }),
   }
 }
 
@@ -71,7 +83,7 @@ export function boolean(): Schema<boolean> {
       if (typeof wire === 'boolean') return wire
       throw new SchemaError(path, `must be true or false, got ${describeWireValue(wire)}`)
     },
-    describe: () => ({ type: 'boolean' }),
+    describe: () => ({ type: 'boolean', shape: { kind: 'boolean' } }),
   }
 }
 
@@ -93,7 +105,10 @@ export function text<T extends string = string>(
         throw new SchemaError(path, `must be ${pattern.meaning}`)
       return wire as T
     },
-    describe: () => ({ type: pattern?.meaning ?? `text of at most ${charactersMax} characters` }),
+    describe: () => ({
+      type: pattern?.meaning ?? `text of at most ${charactersMax} characters`,
+      shape: { kind: 'text', max: charactersMax, regex: pattern?.regex },
+    }),
   }
 }
 
@@ -122,7 +137,10 @@ export function bytes(lengthMin: number, lengthMax: number): Schema<Bytes> {
         `must be ${lengthMin} to ${lengthMax} bytes, got ${describeWireValue(wire)}`,
       )
     },
-    describe: () => ({ type: `bytes ${lengthMin}..${lengthMax}` }),
+    describe: () => ({
+      type: `bytes ${lengthMin}..${lengthMax}`,
+      shape: { kind: 'bytes', min: lengthMin, max: lengthMax },
+    }),
   }
 }
 
@@ -143,6 +161,7 @@ export function list<T>(element: Schema<T>, lengthMax: number): Schema<readonly 
     },
     describe: () => ({
       type: `list of at most ${lengthMax}`,
+      shape: { kind: 'list', element, max: lengthMax },
       fields: [{ name: '[]', doc: element.describe() }],
     }),
   }
@@ -152,7 +171,11 @@ export function nullable<T>(inner: Schema<T>): Schema<T | null> {
   return {
     encode: (value) => (value === null ? null : inner.encode(value)),
     decode: (wire, path) => (wire === null ? null : inner.decode(wire, path)),
-    describe: () => ({ ...inner.describe(), type: `${inner.describe().type} or null` }),
+    describe: () => ({
+      ...inner.describe(),
+      type: `${inner.describe().type} or null`,
+      shape: { kind: 'nullable', inner, nil: null },
+    }),
   }
 }
 
@@ -181,7 +204,7 @@ export function optional<T>(inner: Schema<T>): OptionalSchema<T> {
   return {
     encode: (value) => (value === undefined ? null : inner.encode(value)),
     decode: (wire, path) => (wire === null ? undefined : inner.decode(wire, path)),
-    describe: () => nullable(inner).describe(),
+    describe: () => ({ ...nullable(inner).describe(), shape: { kind: 'nullable', inner, nil: undefined } }),
     fallback: { value: undefined, isOmitted: true },
     isOptional: true,
   }
@@ -199,7 +222,7 @@ export function oneOf<const N extends readonly string[]>(names: N): Schema<N[num
         `must be the index of one of ${names.join(', ')}, got ${describeWireValue(wire)}`,
       )
     },
-    describe: () => ({ type: `one of ${names.join(', ')}` }),
+    describe: () => ({ type: `one of ${names.join(', ')}`, shape: { kind: 'oneOf', names } }),
   }
 }
 
@@ -255,6 +278,7 @@ export function struct<F extends Readonly<Record<string, AnySchema>>>(fields: F)
     },
     describe: () => ({
       type: 'struct',
+      shape: { kind: 'struct', fields },
       fields: names.map((name, i) => ({ name, doc: schemas[i]!.describe() })),
     }),
   }

@@ -164,7 +164,7 @@ describe('schema', () => {
   })
 
   it('describe: any schema -> its types and field names', () => {
-    expect(partition.describe()).toEqual({
+    expect(partition.describe()).toMatchObject({
       type: 'struct',
       fields: [
         { name: 'index', doc: { type: 'integer 0..100' } },

@@ -4,6 +4,7 @@ import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
+import { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
 import { CLOSE_CODES, sanitizeCloseReason } from '../close-codes.ts'
 import type { TlsInfo } from '../tls.ts'
 import type {
@@ -40,6 +41,7 @@ export interface WsChannelOptions {
   readonly remoteAddress: string
   readonly dialedUrl?: string | null
   readonly clock: Clock
+  readonly codecs?: GeneratedCodecs
   /** The limit on request memory, shared by all connections. Set only on the server side. */
   readonly memoryPool?: RequestMemoryPool
   readonly outputBuffers?: OutputBuffers
@@ -62,6 +64,7 @@ export class WsChannel implements Channel, LivenessSignals {
   readonly dialedUrl: string | null
   readonly tls: TlsInfo | null
   readonly sendQueue: SocketSendQueue
+  readonly codecs: GeneratedCodecs
   readonly #ws: WebSocket
   readonly #tcp: Socket
   readonly #socket: Socket
@@ -96,6 +99,7 @@ export class WsChannel implements Channel, LivenessSignals {
     this.#tcp = options.tcp
     this.tls = options.tls ?? null
     this.sendQueue = new SocketSendQueue(socket)
+    this.codecs = options.codecs ?? new GeneratedCodecs()
     this.#masking = masking
     this.remoteAddress = options.remoteAddress
     this.dialedUrl = options.dialedUrl ?? null

@@ -29,8 +29,8 @@ interface FrameFields {
   readonly throttleMs?: number
 }
 
-export interface OutgoingFrame extends FrameFields {
-  readonly body: Wire
+export interface OutgoingFrame<Body = Wire> extends FrameFields {
+  readonly body: Body
 }
 
 export interface Frame extends FrameFields {
@@ -39,8 +39,7 @@ export interface Frame extends FrameFields {
   readonly payload: Uint8Array
 }
 
-const LENGTH_PREFIX_BYTES = 4
-const NO_PAYLOAD: readonly Uint8Array[] = []
+export const LENGTH_PREFIX_BYTES = 4
 const FIXARRAY_OF_6 = 0x96
 const FIXARRAY_OF_15 = 0x9f
 
@@ -48,14 +47,15 @@ const FIXARRAY_OF_15 = 0x9f
  * Returns the parts of a message: length and header, followed by the uncopied payload parts.
  * @throws VltavaError MESSAGE_TOO_LARGE when the header or the whole message exceeds its limit
  */
-export function encodeFrame(
-  frame: OutgoingFrame,
-  payload: readonly Uint8Array[] = NO_PAYLOAD,
-): readonly Uint8Array[] {
+export function encodeFrame(frame: OutgoingFrame, payload?: readonly Uint8Array[]): readonly Uint8Array[] {
   const { kind, apiKey, apiVersion, correlationId, errorCode, body, throttleMs = 0 } = frame
   const header = [kind, apiKey, apiVersion, correlationId, errorCode, body]
   if (throttleMs > 0) header.push(throttleMs)
-  const prefix = pack(header, LENGTH_PREFIX_BYTES)
+  return completeFrame(pack(header, LENGTH_PREFIX_BYTES), payload)
+}
+
+/** Checks the size limits and fills in the length. `prefix` is the encoded header after LENGTH_PREFIX_BYTES of free space. */
+export function completeFrame(prefix: Uint8Array, payload?: readonly Uint8Array[]): readonly Uint8Array[] {
   const headerBytes = prefix.length - LENGTH_PREFIX_BYTES
   if (headerBytes > HEADER_MAX_BYTES) {
     throw new VltavaError(
@@ -67,7 +67,7 @@ export function encodeFrame(
   prefix[1] = headerBytes >>> 8
   prefix[2] = headerBytes >>> 16
   prefix[3] = headerBytes >>> 24
-  if (payload.length === 0) return [prefix]
+  if (payload === undefined) return [prefix]
   let messageBytes = prefix.length
   for (const part of payload) messageBytes += part.length
   if (messageBytes > MESSAGE_MAX_BYTES) {

@@ -41,7 +41,7 @@ export function scanValue(bytes: Uint8Array, start: number): number {
       const count = isFixarray ? marker & 0x0f : lengthAt(bytes, position)
       position += isFixarray ? 1 : markerAndLengthBytes(marker)
       elements += count
-      checkArray({ count, elements, depth: outer.length + 1, position, end })
+      checkArray(count, elements, outer.length + 1, position, end)
       outer.push(pending)
       pending = count
     } else {
@@ -51,14 +51,7 @@ export function scanValue(bytes: Uint8Array, start: number): number {
   }
 }
 
-function checkArray(array: {
-  readonly count: number
-  readonly elements: number
-  readonly depth: number
-  readonly position: number
-  readonly end: number
-}): void {
-  const { count, elements, depth, position, end } = array
+function checkArray(count: number, elements: number, depth: number, position: number, end: number): void {
   // Each element takes at least one byte.
   if (count > end - position)
     throw protocolViolationError(position, `an array of ${count} in ${end - position} bytes`)

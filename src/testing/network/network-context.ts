@@ -1,7 +1,9 @@
 import type { Random } from '../../base/random.ts'
+import type { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
 
 export interface NetworkContext {
   readonly random: Random
+  readonly codecs: GeneratedCodecs
   readonly counts: NetworkCounts
   readonly trace: NetworkTrace | null
   /** How many unacknowledged bytes the kernel's socket buffers absorb before `bufferedBytes` grows. */

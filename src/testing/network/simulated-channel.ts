@@ -5,6 +5,7 @@ import { ABNORMAL_CLOSE, CLOSE_CODES, sanitizeCloseReason } from '../../net/clos
 import { concatIntoCopy } from '../../net/memory-channel.ts'
 import { Keepalive } from '../../net/node/keepalive.ts'
 import type { Channel, ChannelHandlers, CloseReason, LivenessSignals } from '../../net/transport.ts'
+import type { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
 import type { NetworkContext } from './network-context.ts'
 import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import type { Pipe } from './pipe.ts'
@@ -65,6 +66,10 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     this.#outgoingPipe = pipes.outgoing
     this.#incomingPipe = pipes.incoming
     if (this.#state === 'open') this.#startKeepalive()
+  }
+
+  get codecs(): GeneratedCodecs {
+    return this.#context.codecs
   }
 
   get isClosed(): boolean {

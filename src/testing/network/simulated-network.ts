@@ -5,6 +5,7 @@ import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { formatHostPort, type HostPort, parseServerUrl } from '../../net/server-address.ts'
 import type { Channel, ConnectOptions, HttpHandler, ListenerFactory, Transport } from '../../net/transport.ts'
+import { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
 import { ChannelPair } from './channel-pair.ts'
 import { ConnectAttempt, type NetworkRoute } from './dial.ts'
 import { ListenerTable } from './listener-table.ts'
@@ -70,6 +71,7 @@ export class SimulatedNetwork {
     this.#links = new NetworkLinkTable(options.link)
     this.#context = {
       random: options.random,
+      codecs: new GeneratedCodecs(),
       counts,
       trace:
         options.onEvent === undefined
