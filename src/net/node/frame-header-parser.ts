@@ -15,6 +15,11 @@ export class FrameHeaderParser {
   #remainingPayloadBytes = 0
   #messageBytes = 0
   #completedMessageCount = 0
+  #awaitsFragment = false
+
+  get isBetweenMessages(): boolean {
+    return this.#headerBytesRead === 0 && this.#remainingPayloadBytes === 0 && !this.#awaitsFragment
+  }
 
   /** The size of the incomplete message according to its frame headers so far; 0 between messages. */
   get unfinishedBytes(): number {
@@ -58,7 +63,9 @@ export class FrameHeaderParser {
   }
 
   #frameEnded(): void {
-    if (this.#isControlFrame || (this.#header[0]! & FIN_BIT) === 0) return
+    if (this.#isControlFrame) return
+    this.#awaitsFragment = (this.#header[0]! & FIN_BIT) === 0
+    if (this.#awaitsFragment) return
     this.#messageBytes = 0
     this.#completedMessageCount++
   }

@@ -1,7 +1,9 @@
 import type { Socket } from 'node:net'
 import type { SendQueue } from '../pending-response.ts'
+import type { WsFrameWriter } from './ws-frame-writer.ts'
 
 const NO_BYTES = Buffer.alloc(0)
+const SMALL_WRITE_MAX_BYTES = 16 * 1024
 
 /** The native handle of a socket. That of a TLS socket has the TCP handle as its parent. */
 interface StreamHandle {
@@ -12,10 +14,12 @@ interface StreamHandle {
 export class SocketSendQueue implements SendQueue {
   readonly isEncrypted: boolean
   readonly #socket: Socket
+  readonly #writer: WsFrameWriter | null
   /** Pending `whenSent` callbacks; created lazily, as most sockets have none. */
   #whenSentCallbacks: Set<() => void> | null = null
 
-  constructor(socket: Socket) {
+  constructor(socket: Socket, writer: WsFrameWriter | null = null) {
+    this.#writer = writer
     this.#socket = socket
     this.isEncrypted = 'encrypted' in socket
   }
@@ -31,6 +35,13 @@ export class SocketSendQueue implements SendQueue {
   }
 
   whenSent(callback: () => void): void {
+    // The kernel usually takes a small write at once, which leaves nothing to wait for. TLS always completes a write later.
+    if (this.#writer === null || this.isEncrypted || this.#socket.writableLength > SMALL_WRITE_MAX_BYTES)
+      this.#whenWritesComplete(callback)
+    else this.#writer.afterUncork(() => this.#whenWritesComplete(callback))
+  }
+
+  #whenWritesComplete(callback: () => void): void {
     const socket = this.#socket
     if (socket.destroyed || socket.writableLength === 0) {
       callback()

@@ -24,6 +24,7 @@ import {
   type RequestMemoryPool,
 } from './request-memory-pool.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
+import { readWholeFramesDirectly } from './ws-frame-reader.ts'
 import { type CorkMode, WsFrameWriter } from './ws-frame-writer.ts'
 
 /** How sent WebSocket frames are masked. A server never masks. */
@@ -98,7 +99,6 @@ export class WsChannel implements Channel, LivenessSignals {
     this.#socket = socket
     this.#tcp = options.tcp
     this.tls = options.tls ?? null
-    this.sendQueue = new SocketSendQueue(socket)
     this.codecs = options.codecs ?? new GeneratedCodecs()
     this.#masking = masking
     this.remoteAddress = options.remoteAddress
@@ -109,6 +109,7 @@ export class WsChannel implements Channel, LivenessSignals {
     this.#outputBuffers = options.outputBuffers
     this.#readBuffers = options.readBuffers ?? null
     this.#writer = new WsFrameWriter(socket, masking === 'zero-key', options.corkMode)
+    this.sendQueue = new SocketSendQueue(socket, this.#writer)
     this.#keepalive = new Keepalive({
       clock,
       bytesRead: () => this.receivedBytes,
@@ -129,7 +130,13 @@ export class WsChannel implements Channel, LivenessSignals {
     })
     ws.on('close', (code, reason) => this.#onSocketClosed(code, reason))
     // The 'data' listener of `ws` runs before this one, so it has already emitted every message that the chunk completes.
-    if (this.#memoryPool !== undefined) socket.on('data', this.#trackPartialMessage)
+    socket.on('data', this.#trackPartialMessage)
+    readWholeFramesDirectly(socket, {
+      isMasked: masking === 'none',
+      isBetweenMessages: () => ws.readyState === ws.OPEN && this.#frameHeaderParser.isBetweenMessages,
+      onMessage: (message) => this.#onMessage(message, true),
+      onRead: () => this.#accountForRead(true),
+    })
     socket.on('drain', () => {
       if (this.#isDeliveringEvents) this.#handlers?.onDrain?.()
     })
@@ -261,11 +268,13 @@ export class WsChannel implements Channel, LivenessSignals {
   readonly #trackPartialMessage = (chunk: Buffer): void => {
     const { completedMessageCount } = this.#frameHeaderParser
     this.#frameHeaderParser.read(chunk)
+    this.#accountForRead(this.#frameHeaderParser.completedMessageCount !== completedMessageCount)
+  }
+
+  #accountForRead(hasMessageEnded: boolean): void {
+    if (this.#memoryPool === undefined) return
     const { unfinishedBytes, remainingPayloadBytes } = this.#frameHeaderParser
-    this.#memoryAccount?.read(
-      unfinishedBytes,
-      this.#frameHeaderParser.completedMessageCount !== completedMessageCount,
-    )
+    this.#memoryAccount?.read(unfinishedBytes, hasMessageEnded)
     if (this.#isDeliveringEvents)
       this.#handlers?.onRead?.(Math.max(0, unfinishedBytes - remainingPayloadBytes))
   }

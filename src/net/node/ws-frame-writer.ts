@@ -24,6 +24,7 @@ export class WsFrameWriter {
   readonly #hasZeroMask: boolean
   readonly #corkMode: CorkMode
   #isCorked = false
+  #afterUncork: (() => void)[] | null = null
 
   /** @param hasZeroMask true for a client, whose frames have a masking key of zeros; false for a server */
   constructor(socket: Socket, hasZeroMask: boolean, corkMode: CorkMode) {
@@ -35,11 +36,11 @@ export class WsFrameWriter {
   /** The socket must be open, with no partly written frame. */
   write(parts: readonly Uint8Array[]): void {
     let length = 0
-    for (const part of parts) length += part.length
+    for (let i = 0; i < parts.length; i++) length += parts[i]!.length
     this.cork()
     // Each run of small parts is copied into one buffer, and the first run follows the frame header in it.
     let end = endOfSmallParts(parts, 0)
-    this.#socket.write(this.#buildFrameStart(length, end === parts.length ? parts : parts.slice(0, end)))
+    this.#socket.write(this.#buildFrameStart(length, parts, end))
     for (let start = end; start < parts.length; start = end) {
       end = Math.max(start + 1, endOfSmallParts(parts, start))
       this.#socket.write(end === start + 1 ? parts[start]! : Buffer.concat(parts.slice(start, end)))
@@ -55,16 +56,26 @@ export class WsFrameWriter {
     else queueMicrotask(this.#uncork)
   }
 
-  readonly #uncork = (): void => {
-    this.#isCorked = false
-    this.#socket.uncork()
+  /** Calls back once the frames written so far have been offered to the kernel. */
+  afterUncork(callback: () => void): void {
+    if (!this.#isCorked) callback()
+    else if (this.#afterUncork === null) this.#afterUncork = [callback]
+    else this.#afterUncork.push(callback)
   }
 
-  #buildFrameStart(length: number, copied: readonly Uint8Array[]): Buffer {
+  readonly #uncork = (): void => {
+    const callbacks = this.#afterUncork
+    this.#afterUncork = null
+    this.#isCorked = false
+    this.#socket.uncork()
+    if (callbacks !== null) for (const callback of callbacks) callback()
+  }
+
+  #buildFrameStart(length: number, parts: readonly Uint8Array[], copiedCount: number): Buffer {
     const lengthBytes = length < 126 ? 0 : length < 65_536 ? 2 : 8
     let position = 2 + lengthBytes + (this.#hasZeroMask ? MASK_BYTES : 0)
     let size = position
-    for (const part of copied) size += part.length
+    for (let i = 0; i < copiedCount; i++) size += parts[i]!.length
     const frame = Buffer.allocUnsafe(size)
     const masked = this.#hasZeroMask ? MASK_BIT : 0
     frame[0] = FIN_AND_BINARY_OPCODE
@@ -79,7 +90,8 @@ export class WsFrameWriter {
       frame.writeUInt32BE(length, 6)
     }
     if (this.#hasZeroMask) frame.writeUInt32LE(0, position - MASK_BYTES)
-    for (const part of copied) {
+    for (let i = 0; i < copiedCount; i++) {
+      const part = parts[i]!
       frame.set(part, position)
       position += part.length
     }

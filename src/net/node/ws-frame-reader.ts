@@ -1,0 +1,67 @@
+// Delivers the messages of a socket read directly if the read consists of whole binary frames, as nearly all small ones do. That
+// skips two streams and three event emitters. Any other read goes to ws unchanged, so ws still handles fragments, control frames
+// and protocol errors (ADR 78).
+import type { Readable } from 'node:stream'
+
+const FIN_AND_BINARY_OPCODE = 0x82
+const MASK_BIT = 0x80
+const MASK_BYTES = 4
+const LENGTH_OF_16_BITS = 126
+
+export interface WholeFrameHandlers {
+  /** True for a server, which accepts only masked frames; a client accepts only unmasked ones. */
+  readonly isMasked: boolean
+  /** Whether ws is open, and holds no part of a frame or message. */
+  readonly isBetweenMessages: () => boolean
+  readonly onMessage: (message: Buffer) => void
+  /** Called after the messages of a read, for which the socket emits no 'data' event. */
+  readonly onRead: () => void
+}
+
+/** Wraps `push`, through which a socket passes on what it has read. If a runtime does not call it, ws gets all frames. */
+export function readWholeFramesDirectly(socket: Readable, handlers: WholeFrameHandlers): void {
+  const { isMasked, isBetweenMessages, onMessage, onRead } = handlers
+  const push = socket.push.bind(socket)
+  socket.push = (chunk: Buffer | null): boolean => {
+    // A read must not overtake buffered ones, or pass a paused socket.
+    const isNext = socket.readableFlowing === true && socket.readableLength === 0 && isBetweenMessages()
+    if (chunk === null || !isNext || !hasOnlyWholeFrames(chunk, isMasked)) return push(chunk)
+    for (let position = 0; position < chunk.length; ) {
+      const start = position + headerBytes(chunk, position)
+      position = start + payloadBytes(chunk, position)
+      if (isMasked) unmask(chunk, start, position)
+      onMessage(chunk.subarray(start, position))
+    }
+    onRead()
+    return true
+  }
+}
+
+function hasOnlyWholeFrames(chunk: Buffer, isMasked: boolean): boolean {
+  let position = 0
+  // Four bytes include a length of 16 bits.
+  while (position + 4 <= chunk.length) {
+    const second = chunk[position + 1]!
+    if (chunk[position] !== FIN_AND_BINARY_OPCODE || (second & MASK_BIT) !== (isMasked ? MASK_BIT : 0))
+      return false
+    if ((second & ~MASK_BIT) > LENGTH_OF_16_BITS) return false
+    position += headerBytes(chunk, position) + payloadBytes(chunk, position)
+  }
+  return position === chunk.length
+}
+
+function headerBytes(chunk: Buffer, position: number): number {
+  const second = chunk[position + 1]!
+  return ((second & ~MASK_BIT) === LENGTH_OF_16_BITS ? 4 : 2) + (second >= MASK_BIT ? MASK_BYTES : 0)
+}
+
+function payloadBytes(chunk: Buffer, position: number): number {
+  const length = chunk[position + 1]! & ~MASK_BIT
+  return length === LENGTH_OF_16_BITS ? (chunk[position + 2]! << 8) | chunk[position + 3]! : length
+}
+
+function unmask(chunk: Buffer, start: number, end: number): void {
+  const key = start - MASK_BYTES
+  if ((chunk[key]! | chunk[key + 1]! | chunk[key + 2]! | chunk[key + 3]!) === 0) return
+  for (let i = start; i < end; i++) chunk[i]! ^= chunk[key + ((i - start) & 3)]!
+}
