@@ -4,7 +4,7 @@ import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
-import { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
+import type { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
 import { CLOSE_CODES, sanitizeCloseReason } from '../close-codes.ts'
 import type { TlsInfo } from '../tls.ts'
 import type {
@@ -42,7 +42,7 @@ export interface WsChannelOptions {
   readonly remoteAddress: string
   readonly dialedUrl?: string | null
   readonly clock: Clock
-  readonly codecs?: GeneratedCodecs
+  readonly codecs: GeneratedCodecs
   /** The limit on request memory, shared by all connections. Set only on the server side. */
   readonly memoryPool?: RequestMemoryPool
   readonly outputBuffers?: OutputBuffers
@@ -99,7 +99,7 @@ export class WsChannel implements Channel, LivenessSignals {
     this.#socket = socket
     this.#tcp = options.tcp
     this.tls = options.tls ?? null
-    this.codecs = options.codecs ?? new GeneratedCodecs()
+    this.codecs = options.codecs
     this.#masking = masking
     this.remoteAddress = options.remoteAddress
     this.dialedUrl = options.dialedUrl ?? null

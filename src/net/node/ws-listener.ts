@@ -13,6 +13,7 @@ import {
   HTTP_HEADERS_MAX,
   HTTP_REQUEST_TIMEOUT_MS,
 } from '../../model/limits.ts'
+import { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
 import { CLOSE_CODES } from '../close-codes.ts'
 import { guessProtocol } from '../protocol-guess.ts'
 import { type ListenerTls, TLS_PROBLEM_HEADER } from '../tls.ts'
@@ -47,6 +48,7 @@ export class WsListenerFactory implements ListenerFactory {
 
 class WsListener implements Listener {
   readonly #clock: Clock
+  readonly #codecs = new GeneratedCodecs()
   readonly #log: Log
   readonly #rateLimitedLog: RateLimitedLog
   readonly #options: ListenOptions
@@ -221,6 +223,7 @@ class WsListener implements Listener {
       tls,
       masking: 'none',
       corkMode: 'turn',
+      codecs: this.#codecs,
       remoteAddress: `${socket.remoteAddress}:${socket.remotePort}`,
       dialedUrl: dialedUrlFromHeaders(request),
       clock: this.#clock,

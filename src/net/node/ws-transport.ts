@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import type { ClientOptions } from 'ws'
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
 import { formatHostPort, isLoopbackHost, parseServerUrl, type ServerUrl } from '../server-address.ts'
 import { TLS_PROBLEM_HEADER } from '../tls.ts'
 import { type Channel, type ConnectOptions, SUBPROTOCOL, type Transport } from '../transport.ts'
@@ -17,6 +18,7 @@ const TLS_ERROR_MAX_CHARACTERS = 300
 
 export class WsTransport implements Transport {
   readonly #clock: Clock
+  readonly #codecs = new GeneratedCodecs()
   readonly #tls = new TlsDialer()
   readonly #ws = loadWs()
 
@@ -85,7 +87,7 @@ export class WsTransport implements Transport {
         // Bytes that arrived with the HTTP response may end mid-frame; in that case leave reassembly to ws.
         if (sockets.socket.readableLength === 0) readBuffers?.startParsingFrames()
         const corkMode = options.isPeer ? 'turn' : 'microtask'
-        const framing = { masking, corkMode, readBuffers } as const
+        const framing = { masking, corkMode, readBuffers, codecs: this.#codecs } as const
         const remoteAddress = formatHostPort(address)
         resolve(new WsChannel({ ws, ...sockets, ...framing, remoteAddress, clock: this.#clock }))
       })
