@@ -41,6 +41,7 @@ interface OwnedTopic {
 
 export class Assignment {
   readonly #context: GroupContext
+  readonly #onOffsetMoved: () => void
   readonly #onProgress: () => void
   readonly #fetcher: Fetcher
   readonly #reader: Reader
@@ -59,14 +60,15 @@ export class Assignment {
   #nextEventLoopYield: { readonly endMs: number; readonly timer: Timer } | null = null
 
   /**
-   * `sessionPositions` is the read-your-writes state of the session that created the consumer. `onProgress` is called when the
+   * `sessionPositions` is the read-your-writes state of the session that created the consumer. `onOffsetMoved` is called when the
    * offset to commit may have moved.
    */
-  constructor(context: GroupContext, sessionPositions: TokenPositions | null, onProgress: () => void) {
+  constructor(context: GroupContext, sessionPositions: TokenPositions | null, onOffsetMoved: () => void) {
     const { client, options, changeNotifier, fail } = context
     this.#context = context
+    this.#onOffsetMoved = onOffsetMoved
     this.#onProgress = () => {
-      onProgress()
+      onOffsetMoved()
       changeNotifier.notify()
     }
     this.#fetcher = new Fetcher({
@@ -219,16 +221,17 @@ export class Assignment {
   }
 
   /**
-   * The fast path of the record loop: ends the delivery as processed and starts it again with the next record of its batch.
+   * The fast path of loops and handlers: ends the delivery as processed and starts it again with the next record of its batch.
    * Returns false, with the delivery unchanged, at the end of the batch and after a seek, pause, commit or rebalance.
    */
-  advanceToNextRecord(delivery: RecordDelivery<ConsumerRecord>, nowMs: number): boolean {
+  advanceToNextRecord(delivery: RecordDelivery<ConsumerRecord | null>, nowMs: number): boolean {
     const { owned, pending } = delivery
     const record = owned.mayAdvanceDelivery(pending) ? this.#reader.nextRecordInBatch() : null
     if (record === null) return false
     owned.advanceDelivery(delivery, record)
     this.#markStarted(delivery, nowMs)
-    this.#onProgress()
+    // The delivery stays in flight, so no waiter of `changeNotifier` has anything to recheck.
+    this.#onOffsetMoved()
     return true
   }
 

@@ -3,18 +3,13 @@
 import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
-import type { ConsumerRecord } from '../common/records.ts'
 import { costsNoAttempt, nextCodecOutage } from './codec-outage.ts'
 import { DeadLetterProducer } from './dead-letter-producer.ts'
 import { describeThrown } from './failure-reason.ts'
 import type { GroupContext } from './group-context.ts'
+import { HandlerCall, toApplicationContext } from './handler-call.ts'
 import type { OutputFallback, OutputQueue } from './output-queue.ts'
-import {
-  deliverySignal,
-  describePartition,
-  type OwnedPartition,
-  type PendingOffset,
-} from './owned-partition.ts'
+import { describePartition, type OwnedPartition, type PendingOffset } from './owned-partition.ts'
 import { isPermanentFailure } from './permanent-error.ts'
 import type { HandlerJob } from './read-ahead-limiter.ts'
 import type { RecordHandler, ResolvedRetryOptions, WorkerHandlerContext } from './run-options.ts'
@@ -30,6 +25,8 @@ export interface HandlerFailure {
 
 /** `unfinished`: the record is abandoned and will be delivered again. `postponed`: a retry that costs no attempt. */
 export type HandlerOutcome = 'processed' | 'postponed' | 'unfinished' | 'retry' | HandlerFailure
+
+type OnOutcome = (job: HandlerJob, outcome: HandlerOutcome) => void
 
 export class HandlerInvoker {
   readonly #context: GroupContext
@@ -60,37 +57,24 @@ export class HandlerInvoker {
     await this.#deadLetterProducer?.checkTopic()
   }
 
-  /** Calls the user's handler for one record. Never rejects. */
-  async invoke(job: HandlerJob, record: ConsumerRecord): Promise<HandlerOutcome> {
+  /**
+   * Calls the user's handler for the job's record. Returns true if the handler has processed it synchronously. Otherwise
+   * `onOutcome` is called, always asynchronously.
+   */
+  invoke(job: HandlerJob, onOutcome: OnOutcome): boolean {
     const handler = this.#handler
-    const outputs = this.#outputs
-    const context: WorkerHandlerContext = this.#context.options.isWorker
-      ? new WorkerCall(job)
-      : {
-          attempt: job.attempt,
-          get signal() {
-            return deliverySignal(job)
-          },
-        }
-    if (outputs !== null) {
-      const fallback = this.#deadLetterProducer && {
-        input: record,
-        attempt: job.attempt,
-        deadLetter: this.#deadLetterRefused,
-      }
-      context.collectOutput = (attempt) => outputs.collect(job, attempt, fallback)
-    }
+    const call = new HandlerCall(job)
+    const context = this.#context.options.isWorker ? call : toApplicationContext(call)
+    if (this.#outputs !== null) this.#enableOutput(job, context, this.#outputs)
     try {
-      await handler(record, context)
-      return 'processed'
+      const result = handler(job.value!, context)
+      if (typeof (result as Partial<PromiseLike<unknown>> | null | undefined)?.then !== 'function')
+        return true
+      this.#awaitResult(job, context, result, onOutcome)
     } catch (cause) {
-      if (costsNoAttempt(cause, context)) {
-        job.codecOutage = nextCodecOutage(this.#context, job.codecOutage ?? null, cause)
-        return 'postponed'
-      }
-      job.codecOutage = undefined
-      return await this.#handleFailure(job, record, cause)
+      this.#reportFailure(job, context, cause, onOutcome)
     }
+    return false
   }
 
   backoff(attempt: number): { readonly baseMs: number; readonly jitterMs: number } {
@@ -149,8 +133,39 @@ export class HandlerInvoker {
     await this.#deadLetterProducer!.send(input, attempt, error, write)
   }
 
-  async #handleFailure(job: HandlerJob, record: ConsumerRecord, cause: unknown): Promise<HandlerOutcome> {
+  // The next three methods are separate from `invoke`, which would otherwise allocate their closures' context for every record.
+  #enableOutput(job: HandlerJob, context: WorkerHandlerContext, outputs: OutputQueue): void {
+    const fallback = this.#deadLetterProducer && {
+      input: job.value!,
+      attempt: job.attempt,
+      deadLetter: this.#deadLetterRefused,
+    }
+    context.collectOutput = (attempt) => outputs.collect(job, attempt, fallback)
+  }
+
+  #awaitResult(job: HandlerJob, context: WorkerHandlerContext, result: unknown, onOutcome: OnOutcome): void {
+    Promise.resolve(result).then(
+      () => onOutcome(job, 'processed'),
+      (cause: unknown) => this.#reportFailure(job, context, cause, onOutcome),
+    )
+  }
+
+  #reportFailure(job: HandlerJob, context: WorkerHandlerContext, cause: unknown, onOutcome: OnOutcome): void {
+    this.#handleFailure(job, context, cause).then((outcome) => onOutcome(job, outcome), this.#context.fail)
+  }
+
+  async #handleFailure(
+    job: HandlerJob,
+    context: WorkerHandlerContext,
+    cause: unknown,
+  ): Promise<HandlerOutcome> {
+    if (costsNoAttempt(cause, context)) {
+      job.codecOutage = nextCodecOutage(this.#context, job.codecOutage ?? null, cause)
+      return 'postponed'
+    }
+    job.codecOutage = undefined
     const { owned: ownedPartition, pending: pendingOffset, attempt } = job
+    const record = job.value!
     const { options, log } = this.#context
     const error = describeThrown(cause)
     const fields = {
@@ -184,22 +199,6 @@ export class HandlerInvoker {
       }
     }
     return 'unfinished'
-  }
-}
-
-/** Far cheaper than a literal with a getter. A spread would lose `signal`, so applications never see it. */
-class WorkerCall implements WorkerHandlerContext {
-  readonly attempt: number
-  decoded: WorkerHandlerContext['decoded']
-  readonly #job: HandlerJob
-
-  constructor(job: HandlerJob) {
-    this.attempt = job.attempt
-    this.#job = job
-  }
-
-  get signal(): AbortSignal {
-    return deliverySignal(this.#job)
   }
 }
 

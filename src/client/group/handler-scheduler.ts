@@ -103,24 +103,40 @@ export class HandlerScheduler {
 
   #startHandlers(): void {
     const { clock } = this.#context
-    for (;;) {
+    const { concurrency, exactlyOnce } = this.#options
+    for (let startedCount = 0; ; ) {
       // Check on every iteration, because the handler that just started may have called `seek`.
       this.#queue.removeObsoleteJobs()
-      if (this.#runningHandlerCount >= this.#options.concurrency || this.#options.exactlyOnce?.outputs.isFull)
-        return
+      if (this.#runningHandlerCount >= concurrency || exactlyOnce?.outputs.isFull) return
+      // A running handler may have failed already, so let it report before synchronous ones run far ahead. Their ends have
+      // notified `changeNotifier`, which resumes this loop.
+      if (this.#runningHandlerCount > 0 && startedCount >= concurrency) return
       const nowMs = clock.monotonicMs()
       const job = this.#assignment.mayDeliverBeforeYield(nowMs) ? this.#queue.next() : null
       if (job === null) return
-      if (this.#failure === null || precedesFailedRecord(job, this.#failure)) this.#start(job, nowMs)
-      else this.#queue.end(job, false)
+      if (this.#failure === null || precedesFailedRecord(job, this.#failure)) {
+        startedCount++
+        this.#start(job, nowMs)
+      } else this.#queue.end(job, false)
     }
   }
 
   #start(job: HandlerJob, nowMs: number): void {
-    const { fail } = this.#context
     this.#runningHandlerCount++
     if (job.pending.startedAtMs === null) this.#assignment.startDelivery(job, nowMs)
-    this.#invoker.invoke(job, job.value!).then((outcome) => this.#handleOutcome(job, outcome), fail)
+    this.#callHandler(job)
+  }
+
+  /** Handles the job's record, and the following ones of its batch for as long as the handler is synchronous. */
+  #callHandler(job: HandlerJob): void {
+    do if (!this.#invoker.invoke(job, this.#onAsyncOutcome)) return
+    while (this.#queue.advance(job))
+    this.#handleOutcome(job, 'processed')
+  }
+
+  readonly #onAsyncOutcome = (job: HandlerJob, outcome: HandlerOutcome): void => {
+    if (outcome === 'processed' && this.#queue.advance(job)) this.#callHandler(job)
+    else this.#handleOutcome(job, outcome)
   }
 
   #handleOutcome(job: HandlerJob, outcome: HandlerOutcome): void {

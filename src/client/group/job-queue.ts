@@ -16,6 +16,8 @@ export class JobQueue {
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #isConcurrent: boolean
+  /** False if each record needs a job of its own: for its key order, its dependencies or its output. */
+  readonly #mayReuseJobs: boolean
   /** Per key hash: the jobs in order. Only the first can be ready, running or backing off. */
   readonly #jobsByKey = new Map<number, HandlerJob[]>()
   readonly #readyJobs: HandlerJob[] = []
@@ -41,6 +43,7 @@ export class JobQueue {
     this.#assignment = assignment
     this.#readAhead = readAhead
     this.#isConcurrent = isConcurrent
+    this.#mayReuseJobs = !isConcurrent && !context.options.causal && context.options.exactlyOnce === null
     this.#seenAssignmentRevision = assignment.revision
   }
 
@@ -65,6 +68,19 @@ export class JobQueue {
         this.end(job, false)
       }
     }
+  }
+
+  /**
+   * Tries to end the job as processed and to start it again with the next record of its batch, which is far cheaper than `end`
+   * and `next`. Returns false, with the job unchanged, if anything else needs attention.
+   */
+  advance(job: HandlerJob): boolean {
+    if (!this.#mayReuseJobs || this.#isDraining || this.hasReadyJobs) return false
+    // During a retry's backoff, the reader has moved on to other batches.
+    if (isRetry(job) || this.#seenAssignmentRevision !== this.#assignment.revision) return false
+    // Read the clock for every record: any one of them may be the first that blocks the event loop for long.
+    const nowMs = this.#context.clock.monotonicMs()
+    return this.#assignment.mayDeliverBeforeYield(nowMs) && this.#assignment.advanceToNextRecord(job, nowMs)
   }
 
   /** Requeues the job after the backoff. Later records with the same key wait too. */

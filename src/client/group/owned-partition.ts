@@ -159,10 +159,14 @@ export class OwnedPartition implements AssignedPartition {
     return { value, owned: this, pending }
   }
 
-  /** Whether `advanceDelivery` may be called: nothing has happened to the partition while its only delivery was processed. */
+  /**
+   * Whether `advanceDelivery` may be called: nothing has happened to the partition while its only delivery was processed, and
+   * that delivery has no signal, which the next record would inherit.
+   */
   mayAdvanceDelivery(pending: PendingOffset): boolean {
     return (
       pending.status === 'open' &&
+      pending.abortController === null &&
       this.#pendingOffsets.length === 1 &&
       this.phase === 'reading' &&
       this.deferredSeek === null
@@ -170,7 +174,7 @@ export class OwnedPartition implements AssignedPartition {
   }
 
   /** Finishes a record and begins the next one of its batch, reusing the delivery. Call it synchronously after reading. */
-  advanceDelivery(delivery: RecordDelivery<ConsumerRecord>, record: ConsumerRecord): void {
+  advanceDelivery(delivery: RecordDelivery<ConsumerRecord | null>, record: ConsumerRecord): void {
     delivery.value = record
     delivery.pending.offset = record.offset
     delivery.pending.timestampMs = record.timestampMs

@@ -30,6 +30,7 @@ export function workerSkipListener(
         const attempts = Array.from(assignment.inFlightDeliveries, (job) => [
           job.pending.startedAtMs,
           job.pending.readOrder,
+          job.pending.offset,
           'attempt' in job ? Number(job.attempt) : 1,
         ])
         return { what: `a handler of group ${group} is running`, progress: attempts.join() }

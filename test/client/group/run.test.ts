@@ -227,8 +227,8 @@ describe('GroupConsumer: run', () => {
 })
 
 describe('GroupConsumer: code that never waits for I/O', () => {
-  it.for(['run', 'loop'])(
-    '%s -> the event loop gets turns for the heartbeats',
+  it.for(['run', 'async run', 'loop'])(
+    '%s, a call that blocks after many quick ones -> the event loop gets a turn before the next',
     async (kind, { onTestFinished }) => {
       // Virtual time stands still while code computes, so this needs the real clock.
       const cluster = await startCluster({ brokers: 1 })
@@ -241,12 +241,14 @@ describe('GroupConsumer: code that never waits for I/O', () => {
       const consumer = client.consumer({ ...BILLING, group: null, signal: stop.signal })
       let count = 0
       const compute = (): void => {
-        if (count++ === 0) setImmediate(() => stop.abort())
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)
+        if (++count !== 37) return
+        setImmediate(() => stop.abort())
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 25)
       }
       if (kind === 'run') await consumer.run(compute)
+      else if (kind === 'async run') await consumer.run(async () => compute())
       else for await (const _ of consumer) compute()
-      expect(count).toBeLessThan(50)
+      expect(count).toBe(37)
     },
   )
 })

@@ -1,0 +1,113 @@
+// The records of a batch share one delivery. These tests pin what a record then costs, and that nothing else is shared.
+import { promiseHooks } from 'node:v8'
+import { describe, expect, it } from 'vitest'
+import { bytes, type GroupConsumer, type HandlerContext } from '../../../src/index.ts'
+import { errorOf, never, ORDERS_0, type Stage, staged } from './stage.ts'
+
+type Read = (stage: Stage, onRecord: (record: { readonly offset: number }) => void) => unknown
+
+const consume: Read = ({ client }, onRecord) =>
+  client.topic('orders', { value: bytes() }).consume('billing', onRecord, { from: 'beginning' })
+
+const loop: Read = async (stage, onRecord) => {
+  for await (const record of stage.member()) onRecord(record)
+}
+
+describe('GroupConsumer: promises per record', () => {
+  // An async function returns one promise, and waiting for a promise creates another.
+  it.each<[string, number, Read]>([
+    ['run', 0, (stage, onRecord) => stage.member().run(onRecord)],
+    ['run with concurrency', 0, (stage, onRecord) => stage.member().run(onRecord, { concurrency: 8 })],
+    ['consume', 0, consume],
+    ['run, async handler', 2, (stage, onRecord) => stage.member().run(async (record) => onRecord(record))],
+    ['consume, async handler', 2, (stage, onRecord) => consume(stage, async (record) => onRecord(record))],
+    ['for await', 2, loop],
+  ])('%s -> %i', (_, expected, read) =>
+    staged({}, async (stage, sim) => {
+      await stage.fill(201)
+      const countAtOffset: number[] = []
+      let count = 0
+      const stopCounting = promiseHooks.onInit(() => count++)
+      try {
+        read(stage, () => void countAtOffset.push(count))
+        await sim.until(() => countAtOffset.length === 201)
+      } finally {
+        stopCounting()
+      }
+      expect((countAtOffset[200]! - countAtOffset[100]!) / 100).toBe(expected)
+    })(),
+  )
+})
+
+describe('GroupConsumer: a synchronous handler in the middle of a batch', () => {
+  const fail = (): never => {
+    throw new Error('no such customer')
+  }
+
+  it.each<[string, (consumer: GroupConsumer) => unknown, number[], number]>([
+    ['pauses', (consumer) => consumer.pause(), [0, 1, 2], 3],
+    ['closes', (consumer) => void consumer.close(), [0, 1, 2], 3],
+    ['seeks', (consumer) => consumer.seek(ORDERS_0, 5), [0, 1, 2, 5], 6],
+    ['throws', fail, [0, 1, 2], 2],
+    ['returns a pending promise', never, [0, 1, 2], 2],
+    // biome-ignore lint/suspicious/noThenProperty: the query builders of database clients are such objects
+    ['returns a pending thenable', () => ({ then() {} }), [0, 1, 2], 2],
+    ['commits and hangs', (consumer) => consumer.commit().then(never), [0, 1, 2], 2],
+  ])('%s -> it takes effect at that record', (_, act, expectedOffsets, expectedCommit) =>
+    staged({}, async (stage, sim) => {
+      await stage.fill(6)
+      const consumer = stage.member({ revokeTimeoutMs: 100 })
+      const offsets: number[] = []
+      void errorOf(consumer.run(({ offset }) => offsets.push(offset) === 3 && act(consumer)))
+      await sim.until(() => offsets.length > 0)
+      await sim.sleep(2_000)
+      expect([offsets, stage.committed]).toEqual([expectedOffsets, { 'orders/0': expectedCommit }])
+    })(),
+  )
+
+  it(
+    'throws with concurrency -> the others do not run far ahead',
+    staged({}, async (stage) => {
+      await stage.fill(500)
+      let count = 0
+      const error = await errorOf(stage.member().run(() => ++count === 3 && fail(), { concurrency: 2 }))
+      expect([error?.code, count, stage.committed]).toEqual(['HANDLER_FAILED', 3, { 'orders/0': 2 }])
+    }),
+  )
+
+  it(
+    'succeeds in a retry -> the next record starts at attempt 1, and other partitions keep their offsets',
+    staged({ partitions: 2 }, async (stage, sim) => {
+      await Promise.all([stage.fill(3), stage.fill(50, { partition: 1 })])
+      const calls: string[] = []
+      void stage.member().run(
+        ({ partition, offset }, { attempt }) => {
+          if (partition === 1) return sim.sleep(10)
+          return calls.push(`${offset}#${attempt}`) === 2 && fail()
+        },
+        { retry: { attempts: 2 } },
+      )
+      await sim.until(() => stage.committed['orders/0'] === 3 && stage.committed['orders/1'] === 50)
+      expect(calls).toEqual(['0#1', '1#1', '1#2', '2#1'])
+    }),
+  )
+
+  it.each<[string, (context: HandlerContext) => HandlerContext]>([
+    ['kept', (context) => context],
+    ['spread', (context) => ({ ...context })],
+    ['frozen', (context) => Object.freeze(context)],
+  ])('its context is %s -> each call has its own signal, and only an unfinished one aborts', (_, keep) =>
+    staged({}, async (stage, sim) => {
+      await stage.fill(3)
+      const consumer = stage.member({ revokeTimeoutMs: 100 })
+      const contexts: HandlerContext[] = []
+      void consumer.run((_record, context) => contexts.push(keep(context)) === 3 && never())
+      await sim.until(() => contexts.length === 3)
+      const signals = contexts.map(({ signal }) => signal)
+      expect(new Set([...signals, ...contexts.map(({ signal }) => signal)]).size).toBe(3)
+      expect(Object.keys(contexts[0]!)).toEqual(['attempt', 'signal'])
+      await consumer.close()
+      expect(signals.map(({ aborted }) => aborted)).toEqual([false, false, true])
+    })(),
+  )
+})
