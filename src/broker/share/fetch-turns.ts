@@ -9,6 +9,8 @@ const NOTIFICATION_TIMEOUT_MS = 50
 export interface ParkedShareFetch {
   /** Whether it acquires nothing, and only waits until there are records. */
   readonly isWatching: boolean
+  /** Whether it leaves the records that other members have heard of. Otherwise watching members would never get one. */
+  readonly yieldsToNotified: boolean
   /** Whether its `maxWaitMs` is over, so that it only waits for a load, a lease or a read. */
   readonly isExpired: boolean
   /** Returns whether the fetch has completed. */
@@ -49,7 +51,7 @@ export class FetchTurns {
     if (this.#parked.size === 0) return
     let deliverableCount = this.#deliverableCount()
     for (const fetch of this.#parked) {
-      if (!fetch.isExpired && deliverableCount <= (fetch.isWatching ? this.#notifiedCount : 0)) continue
+      if (!fetch.isExpired && deliverableCount <= (fetch.yieldsToNotified ? this.#notifiedCount : 0)) continue
       if (!fetch.tryComplete()) continue
       deliverableCount = this.#deliverableCount()
       if (!fetch.isWatching || deliverableCount === 0) continue

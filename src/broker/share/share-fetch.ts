@@ -47,6 +47,7 @@ export interface ShareFetchOptions {
 
 export class ShareFetch implements ParkedShareFetch {
   readonly isWatching: boolean
+  readonly yieldsToNotified: boolean
   isExpired: boolean
   readonly #options: ShareFetchOptions
   readonly #results: ShareFetchPartitionResult[]
@@ -65,6 +66,8 @@ export class ShareFetch implements ParkedShareFetch {
     this.#arrivedAtMs = clock.monotonicMs()
     this.isExpired = request.maxWaitMs <= 0
     this.isWatching = request.maxRecords <= 0
+    // A native worker with spare slots watches with a fetch for one record.
+    this.yieldsToNotified = this.isWatching || (request.mode === 'cut' && request.maxRecords === 1)
   }
 
   start(): void {

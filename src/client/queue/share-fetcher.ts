@@ -1,7 +1,9 @@
 // Acquires as many records as the handler pool has free slots. Each acquiring fetch reserves the slots that it asks for.
 //
 // With one leader, that fetch is parked until records arrive. With several, a parked fetch would keep its slots from the others.
-// So they take turns at fetches that do not wait, and one without records gets a parked fetch that acquires nothing: a watch.
+// So they take turns at fetches that do not wait, and one without records gets a parked fetch that reserves nothing: a watch.
+// While there are more free slots than leaders, a watch acquires one record, which saves that job a round trip. The other fetches
+// leave a slot for it, unless waiting records need that slot. The watch's record may then find none, and is returned uncounted.
 //
 // A new or failed partition first gets a probe, which neither acquires nor waits. So it fixes the start offset and shows a recovery
 // even while the consumer is busy or paused.
@@ -63,6 +65,8 @@ interface Leader {
   /** The key of the target that `hasMore` is about. */
   targetKey: string
   hasMore: boolean
+  /** Whether records remained even after a fetch for the free slots. */
+  hasBacklog: boolean
   hasLastAttempts: boolean
   /** From the latest response. */
   blockage: Wait | null
@@ -193,12 +197,15 @@ export class ShareFetcher {
         if (canAcquire(current) && (next === null || leader.lastTurn < next.leader.lastTurn))
           next = { leader, target }
       } else if (current.length === 0) {
-        this.#send(leader, target, 0, PARKED_WAIT_MS)
+        const hasSpareSlot = freeSlots > targets.length && !this.#hasBacklog()
+        this.#send(leader, target, hasSpareSlot ? 1 : 0, PARKED_WAIT_MS).reservedSlots = 0
       }
     }
     if (next === null) return
+    const maxRecords = hasSingleLeader ? freeSlots : freeSlots - this.#slotsLeftToWatches()
+    if (maxRecords <= 0) return
     next.leader.lastTurn = ++this.#turn
-    this.#send(next.leader, next.target, freeSlots, hasSingleLeader ? PARKED_WAIT_MS : 0)
+    this.#send(next.leader, next.target, maxRecords, hasSingleLeader ? PARKED_WAIT_MS : 0)
   }
 
   dialFailed({ brokerId }: BrokerView, error: VltavaError): void {
@@ -246,6 +253,19 @@ export class ShareFetcher {
     return reservedSlots
   }
 
+  #hasBacklog(): boolean {
+    return this.#parts.partitions.targets.some(({ broker }) => this.#leaders.get(broker.brokerId)?.hasBacklog)
+  }
+
+  /** Jobs often arrive at several leaders together, and those of the other watches are then on their way. */
+  #slotsLeftToWatches(): number {
+    if (this.#hasBacklog()) return 0
+    let count = 0
+    for (const { fetches } of this.#leaders.values())
+      for (const { maxRecords, maxWaitMs } of fetches) if (maxWaitMs > 0) count += maxRecords
+    return count < this.#parts.pool.freeSlots ? count : 0
+  }
+
   /** Returns null while connecting. */
   #leaderOf({ broker, key }: FetchTarget): Leader | null {
     const { brokerId } = broker
@@ -265,6 +285,7 @@ export class ShareFetcher {
         fetches: new Set(),
         targetKey: key,
         hasMore: true,
+        hasBacklog: false,
         hasLastAttempts: false,
         blockage: null,
         notBeforeMs: 0,
@@ -362,6 +383,7 @@ export class ShareFetcher {
     }
     if (target.needsProbe) partitions.recordProbe(target, failed, body.hasMore)
     if (body.hasMore || target.key === leader.targetKey) leader.hasMore = body.hasMore
+    leader.hasBacklog = leader.hasMore && (leader.hasBacklog || (maxRecords > 0 && maxWaitMs === 0))
     if (body.hasLastAttempts || target.key === leader.targetKey)
       leader.hasLastAttempts = body.hasLastAttempts ?? false
     if (target.key === leader.targetKey) leader.blockage = toWait(body, target, nowMs)

@@ -199,6 +199,20 @@ describe('parked fetches', () => {
     await queue.virtual.until(() => woken.length === 2, 50)
   })
 
+  it('Q-17: a watching fetch, and behind it a fetch for one record -> the watching member has its turn first', async () => {
+    const queue = await new WiredQueue().start(1)
+    const [first, second] = [await queue.member(), await queue.member()]
+    await first.fetch(1)
+    const taken = first.park(0, 5_000).then(() => first.park(1, 0))
+    await queue.virtual.pass(50)
+    const next = second.park(1, 5_000)
+    await queue.virtual.pass(50)
+    await queue.jobs.send(['job'])
+    expect(await queue.virtual.done(taken)).toEqual([1])
+    await queue.jobs.send(['job'])
+    expect(await queue.virtual.done(next)).toEqual([2])
+  })
+
   it('two fetches without a wait need the lease, and there is one record -> both return with the write', async () => {
     const queue = await new WiredQueue().start(1)
     const members = [await queue.member(), await queue.member()]

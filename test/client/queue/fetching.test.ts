@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { batchOf, record } from '../../record/batches.ts'
 import { FakePartition } from '../fake-cluster.ts'
 import { watch } from '../harness.ts'
-import { scriptedQueue } from './scripted-queue.ts'
+import { type ScriptedQueue, scriptedQueue } from './scripted-queue.ts'
 
 describe('a queue worker with one leader', () => {
   it('an idle queue -> one parked fetch, for the slots that are free', async () => {
@@ -122,14 +122,56 @@ describe('a queue worker with one leader', () => {
 })
 
 describe('a queue worker with several leaders', () => {
-  it('idle leaders -> watched without slots, and the one with records gets all of them', async () => {
+  async function idleQueue(concurrency: number): Promise<ScriptedQueue> {
     const queue = await scriptedQueue([1, 2])
-    await queue.start({ concurrency: 4 })
+    await queue.start({ concurrency })
     await queue.respond({}, 1)
     await queue.respond({}, 2)
+    return queue
+  }
+
+  it('idle leaders and few slots -> watched without slots, and the one with records gets all of them', async () => {
+    const queue = await idleQueue(2)
     expect(queue.pending).toEqual(['broker 1: 0 parked', 'broker 2: 0 parked'])
     await queue.respond({ hasMore: true }, 2)
+    expect(queue.pending).toEqual(['broker 1: 0 parked', 'broker 2: 2'])
+  })
+
+  it('idle leaders and spare slots -> a job comes with the response to a watch', async () => {
+    const queue = await idleQueue(4)
+    await queue.respond({ records: [0, 1] }, 2)
+    expect([queue.jobs.size, queue.pending]).toEqual([1, ['broker 1: 1 parked', 'broker 2: 1 parked']])
+  })
+
+  it('jobs arrive at both leaders together -> each finds a slot', async () => {
+    const queue = await idleQueue(4)
+    await queue.respond({ records: [0, 1], hasMore: true }, 2)
+    expect(queue.pending).toEqual(['broker 1: 1 parked', 'broker 2: 2'])
+    await queue.respond({ records: [10, 1] }, 1)
+    await queue.respond({ records: [1, 2] }, 2)
+    expect([queue.jobs.size, queue.requests]).toEqual([4, []])
+  })
+
+  it("a backlog at one leader -> it also gets the slot of the other's watch, whose record is returned", async () => {
+    const queue = await idleQueue(4)
+    await queue.respond({ records: [0, 1], hasMore: true }, 2)
+    await queue.respond({ records: [1, 2], hasMore: true }, 2)
+    await queue.respond({ records: [3, 1], hasMore: true }, 2)
+    await queue.respond({ records: [10, 1] }, 1)
+    expect([[...queue.jobs.keys()], queue.requests]).toEqual([[0, 1, 2, 3], ['return 10-10']])
+    await queue.finish(0, 1, 2, 3)
     expect(queue.pending).toEqual(['broker 1: 0 parked', 'broker 2: 4'])
+  })
+
+  it('slow jobs arrive one by one at one leader -> they fill every slot', async () => {
+    const queue = await idleQueue(3)
+    await queue.respond({ records: [0, 1] }, 2)
+    for (const offset of [1, 2]) {
+      await queue.respond({ hasMore: true }, 2)
+      expect(queue.pending).toEqual(['broker 1: 1 parked', 'broker 2: 1'])
+      await queue.respond({ records: [offset, 1] }, 2)
+    }
+    expect(queue.jobs.size).toBe(3)
   })
 
   it('a backlog everywhere -> the leaders take turns', async () => {
