@@ -477,6 +477,7 @@ export class BrokerNode {
   /** Performs a controlled shutdown, as far as time allows, and then closes all logs. */
   async stop(): Promise<void> {
     if (this.tasks.isStopped) return
+    for (const feature of this.#features) await feature.beforeShutdown?.()
     await this.#lifecycle.controlledShutdown()
     this.tasks.cancel()
     for (const feature of this.#features) feature.stop?.()

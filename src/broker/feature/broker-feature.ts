@@ -40,6 +40,8 @@ export interface BrokerFeature {
   start?(): void
   /** Called after the settings and the local partitions have followed a new image, and after a partition took its role late. */
   onImage?(): void
+  /** Awaited before a controlled shutdown moves the leaderships away, so it needs a short time limit. */
+  beforeShutdown?(): Promise<void>
   /** Called right after the feature's scope was stopped. Must close whatever else its tasks may be waiting for. */
   stop?(): void
   memory(): FeatureMemory

@@ -106,10 +106,11 @@ export class MemberSession implements ShareSession {
   acknowledge(
     partition: TopicPartition,
     acknowledgements: readonly ShareAcknowledgement[],
+    mayWait = false,
   ): Promise<VltavaError | null> {
     const { memberId, requireLeader } = this.#options
     const host = this.#attachments.get(partition.topicId, partition.partition)?.host
-    if (host !== undefined && !this.#isClosed) return host.acknowledge(memberId, acknowledgements)
+    if (host !== undefined && !this.#isClosed) return host.acknowledge(memberId, acknowledgements, mayWait)
     try {
       requireLeader(partition)
       return Promise.resolve(noLocksError())

@@ -47,7 +47,7 @@ export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager
         if (session?.connection !== connection) return Promise.resolve(noLocksError())
         const { error, cause } = acknowledgement
         const shortCause = cause?.slice(0, SHARE_REASON_MAX_CHARACTERS - (error?.length ?? 0)) ?? null
-        return session.acknowledge(acknowledgement, [{ ...acknowledgement, cause: shortCause }])
+        return session.acknowledge(acknowledgement, [{ ...acknowledgement, cause: shortCause }], body.mayWait)
       }),
     )
     return { body: { errors: errors.map((error) => error && toWireError(error)) } }

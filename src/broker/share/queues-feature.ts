@@ -17,6 +17,7 @@ export function queuesFeature(
       addQueueHandlers(router, parts.groups)
       addShareHandlers(router, shares)
     },
+    beforeShutdown: () => shares.endWriteDelays(),
     stop: () => shares.stop(),
     memory: () => ({ share_partitions: shares.memory, share_reads: shares.readMemory }),
     problems: () => shares.losses.problems(),

@@ -26,6 +26,10 @@ import type {
   ShareSessions,
 } from './share-sessions-api.ts'
 import { type SharePartitionId, ShareStateClient } from './share-state-client.ts'
+import { SharedWrites } from './shared-writes.ts'
+
+/** How long a shutdown waits for delayed writes. Without them, the next leaders would repeat finished jobs. */
+const SHUTDOWN_WAIT_MS = 500
 
 export interface ShareManagerOptions extends BrokerContext {
   readonly listOffsets: ShareContext['listOffsets']
@@ -51,6 +55,8 @@ export class ShareManager implements ShareSessions {
   readonly #context: ShareContext
   readonly #sessions = new Map<string, MemberSession>()
   readonly #hosts = new Map<string, SharePartitionHost>()
+  /** By group, while it has a loaded partition. */
+  readonly #sharedWrites = new Map<string, SharedWrites>()
   #lockCount = 0
 
   constructor(options: ShareManagerOptions) {
@@ -62,6 +68,7 @@ export class ShareManager implements ShareSessions {
       ...options,
       warnings: new RateLimitedLog(environment),
       stateClient: new ShareStateClient(peers, settings.groups.commitTimeoutMs),
+      sharedWritesOf: (groupId) => this.#sharedWritesOf(groupId),
       readBudget: new ShareReadBudget(budgetBytes('share_reads', memoryMaxBytes)),
       counts: this.counts,
       losses: this.losses,
@@ -134,6 +141,12 @@ export class ShareManager implements ShareSessions {
     if (leader !== null && !this.#options.tasks.isStopped) this.#hostOf(groupId, { topicId, partition })
   }
 
+  async endWriteDelays(): Promise<void> {
+    const stored = [...this.#sharedWrites.values()].flatMap((writes) => writes.endDelays())
+    if (stored.length > 0)
+      await Promise.race([Promise.all(stored), this.#options.tasks.sleep(SHUTDOWN_WAIT_MS)])
+  }
+
   stop(): void {
     for (const host of this.#hosts.values()) host.end(stoppingError())
   }
@@ -157,6 +170,14 @@ export class ShareManager implements ShareSessions {
   #countersOf({ topicId, partition }: TopicPartition): TopicCounters | null {
     const { registry, counters } = this.#options
     return registry.find(partitionKey(topicId, partition)) === null ? null : counters.topic(topicId)
+  }
+
+  #sharedWritesOf(groupId: string): SharedWrites {
+    const writes =
+      this.#sharedWrites.get(groupId) ??
+      new SharedWrites(this.#options.environment.clock, () => this.#sharedWrites.delete(groupId))
+    this.#sharedWrites.set(groupId, writes)
+    return writes
   }
 
   #hostOf(groupId: string, { topicId, partition }: TopicPartition): SharePartitionHost {

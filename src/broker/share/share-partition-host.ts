@@ -30,6 +30,7 @@ import { ShareLogReader, type ShareReadBudget } from './share-log-reader.ts'
 import type { LoadedSharePartition, PartitionBlockage, ShareCounts } from './share-sessions-api.ts'
 import type { SharePartitionId, ShareStateClient } from './share-state-client.ts'
 import { PREDECESSOR_LEASE_MS, ShareStateWriter } from './share-state-writer.ts'
+import type { SharedWrites } from './shared-writes.ts'
 
 const LOAD_RETRY_MS = 100
 /** Longer than a predecessor's lease, which a reload in the same leader epoch would not wait for. */
@@ -41,6 +42,7 @@ const RANGES_MAX_UNDER_PRESSURE = 100
 export interface ShareContext extends BrokerContext {
   readonly warnings: RateLimitedLog
   readonly stateClient: ShareStateClient
+  readonly sharedWritesOf: (groupId: string) => SharedWrites
   readonly readBudget: ShareReadBudget
   readonly listOffsets: Pick<ListOffsetsHandler, 'findOffset'>
   readonly counts: ShareCounts
@@ -62,8 +64,8 @@ interface Loaded {
   readonly core: SharePartition
   readonly stateWriter: ShareStateWriter
   readonly deadLetters: DeadLetterWriter
-  /** Resolves when no earlier leader can deliver records any more. */
-  readonly predecessorStopped: Promise<void>
+  /** Resolves when no earlier leader can deliver records any more; to false if the host ends first. */
+  readonly predecessorStopped: Promise<boolean>
 }
 
 export class SharePartitionHost implements PartitionWatcher {
@@ -261,18 +263,20 @@ export class SharePartitionHost implements PartitionWatcher {
   async acknowledge(
     memberId: string,
     acknowledgements: readonly ShareAcknowledgement[],
+    mayWait: boolean,
   ): Promise<VltavaError | null> {
     if (this.#options.role.hasEnded) this.#endLeadership()
     if (this.endError !== null || this.#loaded === null) return this.endError ?? noLocksError()
     const { core, stateWriter, predecessorStopped } = this.#loaded
     const nowMs = this.#context.environment.clock.monotonicMs()
+    const isDelayed = mayWait && acknowledgements.every(({ type }) => type === 'accept')
+    if (isDelayed) stateWriter.storeChanges()
     const error = core.acknowledge(memberId, acknowledgements, nowMs)
     if (error !== null || acknowledgements.every(({ type }) => type === 'renew')) return error
     this.#activeAtMs = nowMs
     this.onChange()
-    const storeError = await stateWriter.whenStored()
-    await predecessorStopped
-    return storeError ?? (this.#tasks.isStopped ? this.endError : null)
+    const storeError = await (isDelayed ? stateWriter.whenStoredLater() : stateWriter.whenStored())
+    return storeError ?? ((await predecessorStopped) ? null : this.endError)
   }
 
   onChange(): void {
@@ -393,6 +397,7 @@ export class SharePartitionHost implements PartitionWatcher {
     const stateWriter = new ShareStateWriter({
       environment,
       tasks: this.#tasks,
+      sharedWrites: this.#context.sharedWritesOf(id.groupId),
       revision: () => core.revision,
       snapshot: () =>
         encodeShareState({ ...core.state, leaderEpoch, epochs: log.epochs.entries }, this.#snapshotContext),
@@ -412,7 +417,9 @@ export class SharePartitionHost implements PartitionWatcher {
       core,
       stateWriter,
       deadLetters: new DeadLetterWriter({ ...this.#context, ...parts, tasks: this.#tasks }),
-      predecessorStopped: hadOtherLeader ? this.#tasks.sleep(PREDECESSOR_LEASE_MS) : Promise.resolve(),
+      predecessorStopped: hadOtherLeader
+        ? this.#tasks.sleep(PREDECESSOR_LEASE_MS).then(() => !this.#tasks.isStopped)
+        : Promise.resolve(true),
     }
     this.#armUnloadTimer()
     this.onChange()

@@ -60,11 +60,13 @@ export interface ShareSession {
   /**
    * Applies all of the acknowledgements now, or none. They must ascend without overlap. Resolves once they are stored, and never
    * rejects.
+   * @param mayWait whether accepts may wait for a write that they can share
    * @returns null, or INVALID_RECORD_STATE, INVALID_REQUEST, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_ID, BROKER_FENCED, REQUEST_TIMED_OUT
    */
   acknowledge(
     partition: TopicPartition,
     acknowledgements: readonly ShareAcknowledgement[],
+    mayWait?: boolean,
   ): Promise<VltavaError | null>
   /** The lock duration in the partition; null if the session has not fetched from it. */
   lockDurationMs(partition: TopicPartition): number | null

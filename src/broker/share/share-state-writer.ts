@@ -11,9 +11,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
 import type { ShareState } from '../../model/queues/share-state.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
+import { LEASE_MS, type PartitionWriter, type SharedWrites } from './shared-writes.ts'
 
-/** Counted from the start of a write. */
-const LEASE_MS = 1_000
 /** The lease and a margin for clocks that run up to a tenth too fast or too slow. */
 export const PREDECESSOR_LEASE_MS = 1_250
 /**
@@ -30,6 +29,7 @@ const CONFIRMATION_TIMEOUT_MS = 5_000
 const WRITE_BYTES_PER_MS = 2_000
 
 export interface ShareStateWriterOptions extends Pick<BrokerContext, 'environment' | 'tasks'> {
+  readonly sharedWrites: SharedWrites
   readonly revision: () => number
   readonly snapshot: () => ShareState
   readonly send: (sequence: number, state: ShareState | null) => Promise<QueuePolicy>
@@ -42,7 +42,7 @@ interface Waiters {
   readonly result: Deferred<VltavaError | null>
 }
 
-export class ShareStateWriter {
+export class ShareStateWriter implements PartitionWriter {
   /** Why the last write failed; null if it succeeded. */
   lastError: VltavaError | null = null
   readonly #options: ShareStateWriterOptions
@@ -52,6 +52,8 @@ export class ShareStateWriter {
   #inFlight: Waiters[] = []
   #sequence = 0
   #sentRevision = -1
+  /** The last revision whose write was allowed to wait. */
+  #delayedRevision = -1
   /** -1 makes the first write a whole state, which fixes the start offset and names this leader. */
   #storedRevision = -1
   #confirmed = { sequence: 0, startedAtMs: Number.NEGATIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY }
@@ -68,6 +70,7 @@ export class ShareStateWriter {
       },
     )
     this.#start = new CoalescedTask(() => loop.wake())
+    options.sharedWrites.add(this)
   }
 
   /** The number of the first write that begins after now. */
@@ -103,12 +106,23 @@ export class ShareStateWriter {
     if (ageMs >= IDLE_CONFIRMATION_INTERVAL_MS && this.isIdle) this.requestWrite()
   }
 
+  renewLeaseBefore(timeMs: number): void {
+    if (this.isIdle && this.#confirmed.startedAtMs < timeMs) this.requestWrite()
+  }
+
   /** Resolves once all changes so far are stored, or to the reason why that is unknown. Never rejects. */
   whenStored(): Promise<VltavaError | null> {
     const revision = this.#options.revision()
     if (revision === this.#storedRevision) return Promise.resolve(null)
     const sent = revision === this.#sentRevision ? this.#inFlight.at(-1) : undefined
     return sent?.result.promise ?? this.confirm()
+  }
+
+  /** Like `whenStored`, but the changes since the last `storeChanges` may wait for a write that they can share. */
+  whenStoredLater(): Promise<VltavaError | null> {
+    this.#delayedRevision = this.#options.revision()
+    this.#options.sharedWrites.requestLater(this)
+    return this.#nextWaiters().result.promise
   }
 
   /** Like `whenStored`, but always waits for a new write, which proves that the state epoch is current. */
@@ -120,28 +134,44 @@ export class ShareStateWriter {
 
   /** Starts a write, now or after the one in flight, even if nothing has changed. */
   requestWrite(): void {
-    this.#next ??= { sinceMs: this.#options.environment.clock.monotonicMs(), result: deferred() }
+    this.#nextWaiters()
     this.#start.schedule()
   }
 
   /** A failed write is repeated anyway, so only changes that no write has taken need a new one. */
   storeChanges(): void {
-    if (this.#options.revision() !== this.#sentRevision) this.requestWrite()
+    const revision = this.#options.revision()
+    if (revision !== this.#sentRevision && revision !== this.#delayedRevision) this.requestWrite()
   }
 
+  /** A delayed write gets one attempt, or a planned leader change would repeat its jobs. It is fenced if the successor loads first. */
   stop(error: VltavaError): void {
+    const { sharedWrites, send, snapshot } = this.#options
     this.#stopError = error
-    for (const waiters of [...this.#inFlight, this.#next]) waiters?.result.resolve(error)
+    for (const { result } of this.#inFlight) result.resolve(error)
+    const result = this.#next?.result
+    if (!sharedWrites.remove(this)) result?.resolve(error)
+    else
+      send(++this.#sequence, snapshot()).then(
+        () => result?.resolve(null),
+        () => result?.resolve(error),
+      )
+  }
+
+  #nextWaiters(): Waiters {
+    this.#next ??= { sinceMs: this.#options.environment.clock.monotonicMs(), result: deferred() }
+    return this.#next
   }
 
   async #write(): Promise<void> {
-    const { environment, tasks, revision, snapshot, send, onConfirmed } = this.#options
+    const { environment, tasks, sharedWrites, revision, snapshot, send, onConfirmed } = this.#options
     const startedAtMs = environment.clock.monotonicMs()
-    this.#inFlight.push(this.#next ?? { sinceMs: startedAtMs, result: deferred() })
+    this.#inFlight.push(this.#nextWaiters())
     this.#next = null
     const sequence = ++this.#sequence
     this.#sentRevision = revision()
     const state = this.#sentRevision === this.#storedRevision ? null : snapshot()
+    sharedWrites.onWrite(this, state !== null, startedAtMs)
     const policy = await send(sequence, state)
     if (this.#stopError !== null) return
     this.lastError = null

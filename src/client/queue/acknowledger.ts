@@ -13,6 +13,8 @@ import type { AcknowledgementResult, QueueContext } from './queue-context.ts'
 const REQUESTS_IN_FLIGHT_MAX = 64
 /** With the longest error texts, this many ranges still fit into a request. */
 const RANGES_PER_REQUEST_MAX = 1_000
+/** With more unconfirmed records, the broker writes at once. That bounds what its crash repeats, and keeps a backlog flowing. */
+const DELAYED_RECORDS_MAX = 16
 
 type Outcome = Omit<AcknowledgementResult, 'type'>
 
@@ -91,12 +93,21 @@ export class Acknowledger {
     }
     this.#requestsInFlight.add(ranges)
     const entries = ranges.map((range) => toWireAcknowledgement(range, range.deliveries[0]!.verdict))
-    send(entries, this.#context.client.settings.requestTimeoutMs)
+    send(entries, this.#context.client.settings.requestTimeoutMs, this.#mayWait(ranges))
       .then(
         (errors) => this.#handleResponse(ranges, errors),
         (thrown: unknown) => this.#handleFailure(ranges, toVltavaError(thrown)),
       )
       .then(this.#context.wake, this.#context.fail)
+  }
+
+  /** The application may be waiting for `onAcknowledged`, and other workers for the end of a last attempt. */
+  #mayWait(ranges: readonly DeliveryRange[]): boolean {
+    return (
+      this.#context.options.onAcknowledged === null &&
+      this.#unconfirmedCount <= DELAYED_RECORDS_MAX &&
+      ranges.every(({ deliveries }) => deliveries.every(({ attempt }) => attempt === 1))
+    )
   }
 
   #handleResponse(ranges: readonly DeliveryRange[], errors: readonly (VltavaError | null)[]): void {

@@ -29,6 +29,7 @@ const LOCK_ENDING_ERRORS: ReadonlySet<string> = new Set([
 export type SendAcknowledgements = (
   acknowledgements: readonly WireAcknowledgement[],
   timeoutMs: number,
+  mayWait?: boolean,
 ) => Promise<readonly (VltavaError | null)[]>
 
 export class LockKeeper {

@@ -113,11 +113,12 @@ export class ShareSession {
   async #sendAcknowledgements(
     acknowledgements: readonly WireAcknowledgement[],
     timeoutMs: number,
+    mayWait = false,
   ): Promise<readonly (VltavaError | null)[]> {
     const { groupId, memberId } = this.#member
     const { body } = await this.connection.request(
       shareAcknowledge,
-      { groupId, memberId, acknowledgements },
+      { groupId, memberId, acknowledgements, mayWait },
       { timeoutMs },
     )
     if (body.errors.length === acknowledgements.length)

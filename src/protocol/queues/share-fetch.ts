@@ -149,6 +149,8 @@ export const shareAcknowledge = defineApi({
       }),
       SHARE_LOCKS_MAX,
     ),
+    /** Whether accepts may wait up to 100 ms for a write that they can share. They take effect at the leader at once. */
+    mayWait: optional(boolean()),
   }),
   response: struct({
     /** In the order of the request. After INVALID_RECORD_STATE nothing has changed; after other errors the outcome is unknown. */

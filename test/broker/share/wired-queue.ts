@@ -22,6 +22,7 @@ const OPTIONS = {
 export class Member {
   readonly wire: Wire
   readonly memberId: string
+  mayWait = false
   readonly #queue: WiredQueue
   #lockId = 0
 
@@ -72,7 +73,12 @@ export class Member {
     }
     const acknowledgements = [{ ...range, type, error, cause: null }]
     const [result] = (
-      await this.wire.send(shareAcknowledge, { groupId, memberId: this.memberId, acknowledgements })
+      await this.wire.send(shareAcknowledge, {
+        groupId,
+        memberId: this.memberId,
+        acknowledgements,
+        mayWait: this.mayWait,
+      })
     ).errors
     return result ? errorNameForCode(result.code) : null
   }

@@ -48,16 +48,19 @@ export async function runQueueWorker(context: QueueContext, options: QueueWorker
       ...(randomChance(random, 25) ? { timeout: '500ms' } : {}),
       shutdownTimeout: randomElement(random, ['10ms', '1s'] as const),
       onError: () => {},
-      onAcknowledged: ({ type, outcome, ...place }) => {
-        const job = { group, ...place }
-        reporting(onFailure, () =>
-          demand(
-            outcome !== 'confirmed' || deliveries.isConfirmed(job, type),
-            'Q-04',
-            () => `${process.name} reports a confirmed ${type} of ${jobName(job)}, which no broker sent`,
-          ),
-        )
-      },
+      // Only without the callback may accepts wait for a shared write.
+      ...(randomChance(random, 50) && {
+        onAcknowledged: ({ type, outcome, ...place }) => {
+          const job = { group, ...place }
+          reporting(onFailure, () =>
+            demand(
+              outcome !== 'confirmed' || deliveries.isConfirmed(job, type),
+              'Q-04',
+              () => `${process.name} reports a confirmed ${type} of ${jobName(job)}, which no broker sent`,
+            ),
+          )
+        },
+      }),
     },
   )
   await worker.done.catch((error: unknown) => {

@@ -41,7 +41,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     item: 'Q-01',
     edit: {
       file: 'src/broker/share/share-partition-host.ts',
-      text: 'const storeError = await stateWriter.whenStored()',
+      text: 'const storeError = await (isDelayed ? stateWriter.whenStoredLater() : stateWriter.whenStored())',
       replacement: 'const storeError = null as VltavaError | null',
     },
     killer: { kind: 'simulation', expected: /AFTER-ACCEPT/ },

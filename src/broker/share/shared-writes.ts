@@ -1,0 +1,97 @@
+// Lets the partitions that one share group has at this broker write together. Writes that begin together share one request to the
+// coordinator and one replicated append, which cost far more than their contents (docs/adr/0082-jobs-share-their-writes.md).
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { Clock } from '../../base/clock.ts'
+import { timeSkipsOf } from '../../base/time-skips.ts'
+
+/** Counted from the start of a write. */
+export const LEASE_MS = 1_000
+/** The longest delay of an accept that nobody waits for. */
+const WRITE_DELAY_MAX_MS = 100
+/** Leases of this age are renewed, at most this often. Twice this time, the delay and a write fit into a lease. */
+const RENEWAL_INTERVAL_MS = 400
+/** With more partitions, renewing all leases would cost more than the writes that it saves. */
+const RENEWED_PARTITIONS_MAX = 64
+
+export interface PartitionWriter {
+  requestWrite(): void
+  whenStored(): Promise<unknown>
+  /** Starts a write unless one is pending, or has begun since that time. */
+  renewLeaseBefore(timeMs: number): void
+}
+
+export class SharedWrites {
+  readonly #clock: Clock
+  readonly #onEmpty: () => void
+  readonly #writers = new Set<PartitionWriter>()
+  readonly #delayed = new Set<PartitionWriter>()
+  readonly #timer: WakeTimer
+  /** When the last write with changes began. */
+  #changedAtMs = Number.NEGATIVE_INFINITY
+  #renewedAtMs = Number.NEGATIVE_INFINITY
+  #mayDelay: boolean
+
+  constructor(clock: Clock, onEmpty: () => void) {
+    this.#clock = clock
+    this.#onEmpty = onEmpty
+    // In a test cluster, `whenIdle` would wait out each delay.
+    this.#mayDelay = timeSkipsOf(clock) === undefined
+    this.#timer = new WakeTimer(clock, () => this.#startDelayed())
+  }
+
+  add(writer: PartitionWriter): void {
+    this.#writers.add(writer)
+  }
+
+  /** Returns whether the writer had a delayed write. */
+  remove(writer: PartitionWriter): boolean {
+    this.#writers.delete(writer)
+    if (this.#writers.size === 0) {
+      this.#timer.cancel()
+      this.#onEmpty()
+    }
+    return this.#delayed.delete(writer)
+  }
+
+  /** Starts the writer with the next write of any partition, or after a delay. */
+  requestLater(writer: PartitionWriter): void {
+    const clock = this.#clock
+    if (this.#delayed.size === 0) {
+      const nowMs = clock.monotonicMs()
+      // In a quiet queue no other job would join the write.
+      if (nowMs - this.#changedAtMs > WRITE_DELAY_MAX_MS || !this.#mayDelay) {
+        writer.requestWrite()
+        return
+      }
+      // By the wall clock, so that the writes of all leaders tend to reach the coordinator together.
+      this.#timer.arm(nowMs + WRITE_DELAY_MAX_MS - (Math.abs(clock.wallMs()) % WRITE_DELAY_MAX_MS))
+    }
+    this.#delayed.add(writer)
+  }
+
+  /** Starts and returns the delayed writes. */
+  endDelays(): Promise<unknown>[] {
+    this.#mayDelay = false
+    return [...this.#delayed].map((writer) => writer.whenStored())
+  }
+
+  /** Call before the write is sent, so that those that come along get into its request. */
+  onWrite(writer: PartitionWriter, hasChanges: boolean, nowMs: number): void {
+    this.#delayed.delete(writer)
+    this.#startDelayed()
+    if (!hasChanges) return
+    const expectsJobs = nowMs - this.#changedAtMs < LEASE_MS
+    this.#changedAtMs = nowMs
+    const outdatedMs = nowMs - RENEWAL_INTERVAL_MS
+    if (!expectsJobs || this.#renewedAtMs > outdatedMs || this.#writers.size > RENEWED_PARTITIONS_MAX) return
+    this.#renewedAtMs = nowMs
+    for (const other of this.#writers) other.renewLeaseBefore(outdatedMs)
+  }
+
+  #startDelayed(): void {
+    this.#timer.cancel()
+    if (this.#delayed.size === 0) return
+    for (const writer of this.#delayed) writer.requestWrite()
+    this.#delayed.clear()
+  }
+}

@@ -1,0 +1,107 @@
+import { describe, expect, it } from 'vitest'
+import { type QueueWorkerOptions, text } from '../../../src/index.ts'
+import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
+import { WiredQueue } from './wired-queue.ts'
+
+/** A member holds the offsets 1 to 3, and has just had offset 0 confirmed. A delayed write is at least 60 ms away. */
+async function busyQueue() {
+  const queue = await new WiredQueue().start(4, { deliveryCountLimit: 5 })
+  const member = await queue.member()
+  member.mayWait = true
+  await member.fetch(4)
+  await queue.virtual.pass(301 - (queue.leader.currentIncarnation!.clock.wallMs() % 100))
+  expect(await queue.virtual.done(member.send('accept', 0), 40)).toBeNull()
+  const { counts } = queue.shares
+  const { stateWrites } = counts
+  return { queue, member, virtual: queue.virtual, writeCount: () => counts.stateWrites - stateWrites }
+}
+
+describe('accepts that may wait', () => {
+  it('Q-01: several in a row -> confirmed only by the one write that they share', async () => {
+    const { member, virtual, writeCount } = await busyQueue()
+    const outcomes: unknown[] = []
+    for (const offset of [1, 2, 3]) {
+      void member.send('accept', offset).then((code) => outcomes.push(code))
+      await virtual.pass(15)
+    }
+    expect([outcomes, writeCount()]).toEqual([[], 0])
+    await virtual.pass(100)
+    expect([outcomes, writeCount()]).toEqual([[null, null, null], 1])
+  })
+
+  it.each([
+    ['release', true],
+    ['accept', false],
+  ] as const)('followed by %s with mayWait %s -> both are written at once', async (type, mayWait) => {
+    const { member, virtual } = await busyQueue()
+    const delayed = member.send('accept', 1)
+    member.mayWait = mayWait
+    expect(await virtual.done(Promise.all([delayed, member.send(type, 2)]), 40)).toEqual([null, null])
+  })
+
+  it('the session ends before the write -> the record is not delivered again', async () => {
+    const { queue, member, virtual, writeCount } = await busyQueue()
+    member.send('accept', 2).catch(() => {})
+    await virtual.pass(10)
+    expect(writeCount()).toBe(0)
+    queue.shares.find({ groupId: 'billing', memberId: member.memberId })!.close('release')
+    expect(await (await queue.member()).fetch(4)).toEqual([1, 3])
+  })
+
+  it.each(['shuts down', 'is replaced'])(
+    'the leader %s before the write -> it is still stored and confirmed',
+    async (event) => {
+      const { queue, member, virtual, writeCount } = await busyQueue()
+      const { leader: old, jobs } = queue
+      const accepted = member.send('accept', 2)
+      await virtual.pass(5)
+      expect(writeCount()).toBe(0)
+      const replica = jobs.image.isr.find((id) => id !== old.id)!
+      if (event === 'shuts down') old.stop()
+      else
+        await virtual.done(
+          queue.admin.electLeaders({ topic: 'jobs', election: { kind: 'replica', replica } }),
+          50,
+        )
+      expect(await virtual.done(accepted)).toBeNull()
+      await virtual.until(() => jobs.leaders.some((node) => node !== old))
+      expect(await (await queue.member()).fetch(4, 5_000)).toEqual([1, 3])
+    },
+  )
+})
+
+describe('a worker with a job every 10 ms', () => {
+  const JOB_COUNT = 150
+
+  /** The jobs go to three of six partitions. */
+  async function trickle(options: QueueWorkerOptions) {
+    const { virtual, group } = new WiredQueue()
+    await group.start()
+    await VirtualTopic.create(virtual, { name: 'jobs', partitions: 6 })
+    const topic = virtual.cluster.client().client.topic('jobs', { value: text() })
+    const total = (count: 'stateWrites' | 'delivered'): number =>
+      virtual.cluster.nodes.reduce((sum, node) => sum + node.server!.broker!.services.shares.counts[count], 0)
+    const worker = topic.work('billing', () => {}, { concurrency: 10, deadLetter: false, ...options })
+    await virtual.done(worker.ready())
+    const writesBefore = total('stateWrites')
+    for (let i = 0; i < JOB_COUNT; i++) {
+      void topic.send('job', { partition: i % 3 })
+      await virtual.pass(10)
+    }
+    await virtual.pass(150)
+    expect([total('delivered'), worker.health().unconfirmedRecords]).toEqual([JOB_COUNT, 0])
+    return { virtual, topic, total, writeCount: total('stateWrites') - writesBefore }
+  }
+
+  it('by default -> jobs share writes, and the first job of another partition needs none for its lease', async () => {
+    const { virtual, topic, total, writeCount } = await trickle({})
+    expect(writeCount).toBeLessThan(JOB_COUNT / 2)
+    const stored = topic.send('job', { partition: 5 }).then(() => total('delivered'))
+    expect(await virtual.done(stored)).toBe(JOB_COUNT + 1)
+  })
+
+  it('with onAcknowledged -> no accept waits for another', async () => {
+    const { writeCount } = await trickle({ onAcknowledged: () => {} })
+    expect(writeCount).toBeGreaterThanOrEqual(JOB_COUNT)
+  })
+})
