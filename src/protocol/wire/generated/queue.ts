@@ -289,10 +289,15 @@ function readShareAcknowledgeRequestAcknowledgements(reader: MsgpackReader): Sha
 
 type ShareAcknowledgeRequest = Infer<typeof shareAcknowledge.request>
 function writeShareAcknowledgeRequest(writer: MsgpackWriter, value: ShareAcknowledgeRequest): void {
-  writer.arrayLength(3)
+  let length = 3
+  if (value.mayWait !== undefined) length = 4
+  writer.arrayLength(length)
   writer.text(value.groupId)
   writer.text(value.memberId)
   writeShareAcknowledgeRequestAcknowledgements(writer, value.acknowledgements)
+  if (length === 3) return
+  if (value.mayWait === undefined) writer.nil()
+  else writer.boolean(value.mayWait)
 }
 function readShareAcknowledgeRequest(reader: MsgpackReader): ShareAcknowledgeRequest {
   const length = reader.arrayLength(3, Infinity)
@@ -300,8 +305,9 @@ function readShareAcknowledgeRequest(reader: MsgpackReader): ShareAcknowledgeReq
     groupId: reader.text(249),
     memberId: reader.text(249, PATTERN_1),
     acknowledgements: readShareAcknowledgeRequestAcknowledgements(reader),
+    mayWait: length <= 3 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 3) reader.skip(length - 3)
+  if (length > 4) reader.skip(length - 4)
   return value
 }
 
