@@ -102,12 +102,12 @@ export class FetchSession<S> {
     return entry
   }
 
-  /** Call when a partition's records, offsets, ISR or leader change. */
-  markDirty(partition: SessionPartition<S>): void {
+  /** Call when a partition's records, offsets, ISR or leader change. A new high watermark needs no confirmation by the fetcher. */
+  markDirty(partition: SessionPartition<S>, isHighWatermarkOnly = false): void {
     const entry = partition as SessionPartitionEntry<S>
     if (!entry.isActive) return
     this.#dirtyPartitions.add(entry.dirtyNode)
-    this.#changedSinceRequest.add(entry.changedNode)
+    if (!isHighWatermarkOnly) this.#changedSinceRequest.add(entry.changedNode)
   }
 
   /** Call on each fetch request. Returns the partitions that changed since the last request and are not listed in this one. */

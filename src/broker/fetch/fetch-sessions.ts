@@ -318,7 +318,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   }
 
   onPartitionChanged(partition: SessionPartition<Position>, isHighWatermarkOnly: boolean): void {
-    this.#state.markDirty(partition)
+    this.#state.markDirty(partition, isHighWatermarkOnly)
     if (!isHighWatermarkOnly || !this.delayHighWatermark(partition)) this.#parkedFetches.wakeAll()
   }
 

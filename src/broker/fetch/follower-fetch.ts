@@ -1,3 +1,4 @@
+import { untilNextTickMs } from '../../base/ticks.ts'
 import { lacksRemoteEpochs } from '../../log/remote-part.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicPartition } from '../../model/ids.ts'
@@ -72,16 +73,17 @@ export class FollowerFetch {
     response?: PendingResponse,
   ): FetchResult | Promise<FetchResult> {
     this.#options.followerLiveness.recordHeardFrom(connection.identity!.nodeId, request.diskFull)
+    const receivedAtMs = this.#options.environment.clock.monotonicMs()
     const received: Request = {
       brokerEpoch: request.brokerEpoch,
-      maxWaitMs: request.maxWaitMs,
+      maxWaitMs: waitMsFor(request, receivedAtMs),
       minBytes: 1,
       maxBytes: request.maxBytes,
       partitions: request.partitions,
       session: request.session,
       forgotten: request.forgotten,
       allowsLateHighWatermarks: request.allowsLateHighWatermarks,
-      receivedAtMs: this.#options.environment.clock.monotonicMs(),
+      receivedAtMs,
     }
     return this.#handler.handle(received, connection, response)
   }
@@ -238,6 +240,13 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     throttle.wakeLater(position.hosted!.logEndWaiters)
     return 0
   }
+}
+
+/** An idle fetch ends at a tick, to share the wake-up with periodic checks. For a busy one that would add empty responses. */
+function waitMsFor({ partitions, maxWaitMs }: RequestOf<typeof replicaFetch>, nowMs: number): number {
+  return partitions.length > 0 || maxWaitMs === 0
+    ? maxWaitMs
+    : Math.min(maxWaitMs, untilNextTickMs(nowMs, maxWaitMs))
 }
 
 function readResult(position: FollowerPosition, role: LeaderRole, read: ReadResult): PartitionData {

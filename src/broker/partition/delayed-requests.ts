@@ -129,7 +129,9 @@ export class ParkedFetches {
   /** The oldest fetch, if it found the list empty. Most lists never have a second, and a Set is rebuilt whenever it empties. */
   #first: ParkedFetch | null = null
   #others: Set<ParkedFetch> | null = null
-  readonly #watchers = new Set<PartitionWatcher>()
+  #watchers: Set<PartitionWatcher> | null = null
+  /** `#watchers` as an array, which is quicker to walk for every batch; null after a change. */
+  #watcherList: readonly PartitionWatcher[] | null = null
   readonly #onFetchOrWatcherAdded: () => void
 
   constructor(onFetchOrWatcherAdded: () => void = () => {}) {
@@ -141,7 +143,7 @@ export class ParkedFetches {
   }
 
   get isEmpty(): boolean {
-    return this.size === 0 && this.#watchers.size === 0
+    return this.size === 0 && this.#watchers === null
   }
 
   add(fetch: ParkedFetch): void {
@@ -159,23 +161,35 @@ export class ParkedFetches {
   }
 
   watch(watcher: PartitionWatcher): void {
+    this.#watchers ??= new Set()
     this.#watchers.add(watcher)
+    this.#watcherList = null
     this.#onFetchOrWatcherAdded()
   }
 
   unwatch(watcher: PartitionWatcher): void {
-    this.#watchers.delete(watcher)
+    this.#watchers?.delete(watcher)
+    if (this.#watchers?.size === 0) this.#watchers = null
+    this.#watcherList = null
   }
 
   /** Notifies the sessions without waking a parked fetch. */
   logStartMoved(): void {
-    for (const watcher of this.#watchers) watcher.onLogStartMoved?.()
+    for (const watcher of this.#watchers ?? []) watcher.onLogStartMoved?.()
   }
 
   /** @param isHighWatermarkOnly whether nothing has changed but the high watermark */
   wakeAll(isHighWatermarkOnly = false): void {
     this.#first?.wake()
     if (this.#others !== null) for (const fetch of this.#others) fetch.wake()
-    if (this.#watchers.size > 0) for (const watcher of this.#watchers) watcher.onChange(isHighWatermarkOnly)
+    if (this.#watchers === null) return
+    this.#watcherList ??= [...this.#watchers]
+    const watchers = this.#watcherList
+    for (let i = 0; i < watchers.length; i++) {
+      const watcher = watchers[i]!
+      // An earlier watcher may have removed this one.
+      if (watchers === this.#watcherList || this.#watchers?.has(watcher))
+        watcher.onChange(isHighWatermarkOnly)
+    }
   }
 }

@@ -1,5 +1,5 @@
 // A leader and the fetches of its follower, with sessions and, as an older follower fetches, without.
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { FollowerFetch } from '../../../src/broker/fetch/follower-fetch.ts'
 import { HIGH_WATERMARK_DELAY_MIN_MS } from '../../../src/broker/fetch/high-watermark-delay.ts'
@@ -13,6 +13,15 @@ import { batchOf, TOPIC_ID } from '../../storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
 const TARGET = { topicId: TOPIC_ID, partition: 0 }
+const EMPTY_FETCH = {
+  brokerEpoch: 12,
+  maxWaitMs: 500,
+  maxBytes: 10_000,
+  partitions: [],
+  forgotten: [],
+  diskFull: false,
+  allowsLateHighWatermarks: false,
+}
 
 interface Moving {
   image: ClusterImage
@@ -83,7 +92,7 @@ async function leading(moving: Moving = { image: EMPTY_IMAGE, bytesPerSecond: nu
     }
     return flow.handle(request, connection)
   }
-  return { ...hosted, flow, notes, fetch, throttle }
+  return { ...hosted, flow, notes, fetch, throttle, connection }
 }
 
 describe.each([
@@ -172,8 +181,9 @@ describe.each(['fetch', 'flush notification'])(
       expect(notes).toEqual([])
     })
 
-    it('a record every 30 ms -> only the last high watermark needs a notification', async () => {
+    it('a record every 30 ms -> each is read once, and only the last high watermark needs a notification', async () => {
       const { partition, fetch, notes, clock } = await committed(1)
+      const read = vi.spyOn(partition.requireLeader(), 'read')
       for (let epoch = 2; epoch < 12; epoch++) {
         clock.advance(30)
         const { written, endOffset } = partition.requireLeader().append(batchOf({ text: 'next' }), 1)
@@ -183,6 +193,7 @@ describe.each(['fetch', 'flush notification'])(
         await settled()
         expect(fetch(endOffset, { id: 1, epoch }, endOffset, true)).toBeInstanceOf(Promise)
       }
+      expect(read).toHaveBeenCalledTimes(10)
       clock.advance(HIGH_WATERMARK_DELAY_MAX_MS)
       await settled()
       expect(notes).toMatchObject([{ partitions: [{ highWatermark: 15 }] }])
@@ -218,26 +229,31 @@ describe.each(['fetch', 'flush notification'])(
 )
 
 describe('a follower that fetches in a session', () => {
+  it.each([
+    ['lists no partition -> ends at the next tick', true],
+    ['reports an offset -> waits past the tick', false],
+  ])('its fetch %s', async (_what, isIdle) => {
+    const { flow, fetch, clock, connection } = await leading()
+    await fetch(5, { id: 1, epoch: 0 })
+    clock.advance(900 - (clock.monotonicMs() % 500))
+    const session = { id: 1, epoch: 1 }
+    const parked = isIdle ? flow.handle({ ...EMPTY_FETCH, session }, connection) : fetch(5, session)
+    expect(parked).toBeInstanceOf(Promise)
+    clock.advance(100)
+    expect(flow.sessions.parked).toBe(isIdle ? 0 : 1)
+  })
+
   it('its fetch ends without news -> answered about once, and then about nothing', async () => {
     const { flow, fetch, clock } = await leading()
     const first = fetch(5, { id: 1, epoch: 0 })
     clock.advance(500)
     expect((await first).body.about).toEqual([TARGET])
-    const request = {
-      brokerEpoch: 12,
-      maxWaitMs: 500,
-      maxBytes: 10_000,
-      partitions: [],
-      forgotten: [],
-      diskFull: false,
-      allowsLateHighWatermarks: false,
-    }
     const connection = {
       identity: { nodeId: 2 },
       isOpen: true,
       onClose: () => () => {},
     } as unknown as Connection
-    expect(() => flow.handle({ ...request, session: { id: 1, epoch: 1 } }, connection)).toThrow(
+    expect(() => flow.handle({ ...EMPTY_FETCH, session: { id: 1, epoch: 1 } }, connection)).toThrow(
       expect.objectContaining({ code: 'FETCH_SESSION_ID_NOT_FOUND' }),
     )
     expect(flow.sessions.partitions).toBe(1)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { PendingDeletions } from '../../../src/broker/partition/delayed-requests.ts'
+import { ParkedFetches, PendingDeletions } from '../../../src/broker/partition/delayed-requests.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 
 function deletionAt(deletions: PendingDeletions, offset: number): string[] {
@@ -41,5 +41,33 @@ describe('PendingDeletions', () => {
     const outcomes = deletionAt(deletions, 1)
     for (let i = 0; i < 2; i++) deletions.failAll(new VltavaError('NOT_LEADER_OR_FOLLOWER', 'over'))
     expect(outcomes).toEqual(['NOT_LEADER_OR_FOLLOWER'])
+  })
+})
+
+describe('ParkedFetches', () => {
+  it('fetches come and go -> each that is parked wakes once, oldest first', () => {
+    const waitList = new ParkedFetches()
+    const woken: string[] = []
+    const [a, b, c] = ['a', 'b', 'c'].map((name) => ({ wake: () => woken.push(name) }))
+    for (const fetch of [a!, a!, b!]) waitList.add(fetch)
+    waitList.wakeAll()
+    waitList.remove(a!)
+    for (const fetch of [c!, b!]) waitList.add(fetch)
+    waitList.wakeAll()
+    expect(woken).toEqual(['a', 'b', 'b', 'c'])
+    for (const fetch of [b!, c!]) waitList.remove(fetch)
+    expect(waitList.isEmpty).toBe(true)
+  })
+
+  it('a watcher removes another during a change -> only the remaining ones are notified', () => {
+    const waitList = new ParkedFetches()
+    const notified: string[] = []
+    const removed = { onChange: () => notified.push('removed') }
+    waitList.watch({ onChange: () => waitList.unwatch(removed) })
+    waitList.wakeAll()
+    waitList.watch(removed)
+    waitList.watch({ onChange: () => notified.push('kept') })
+    waitList.wakeAll()
+    expect(notified).toEqual(['kept'])
   })
 })
