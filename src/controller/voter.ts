@@ -1,7 +1,7 @@
 // Wires up one running member (voter or learner) of the controller quorum.
 import { brokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
 import type { IncarnationId, NodeId } from '../model/ids.ts'
-import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts'
+import { chooseIdleHeartbeatIntervalMs, RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts'
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../raft/messages.ts'
 import { RaftNode } from '../raft/raft-node.ts'
 import { AdminHandlers, type AdminHandlersOptions } from './admin-flows.ts'
@@ -173,6 +173,7 @@ function toRaftConfig(settings: ControllerSettings): RaftConfig {
     ...RAFT_DEFAULTS,
     electionTimeoutMs,
     heartbeatIntervalMs: quorumHeartbeatIntervalMs,
+    idleHeartbeatIntervalMs: chooseIdleHeartbeatIntervalMs(quorumHeartbeatIntervalMs, electionTimeoutMs),
     // Fencing a broker with many replicas produces the largest batches, which must fit into one entry.
     entryMaxBytes: ENTRY_ABSOLUTE_MAX_BYTES,
     appendMaxBytes: APPEND_ABSOLUTE_MAX_BYTES,

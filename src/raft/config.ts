@@ -10,11 +10,13 @@ const SETTINGS = {
   /**
    * A voter that has no leader campaigns after a random time in [t, 2t). t is also the leader lease: a node that heard from a
    * leader within t rejects vote requests. A leader steps down after 1.5 t without contact to a majority. The default is ten
-   * heartbeats, so that a GC pause or a few lost messages do not trigger an election.
+   * heartbeats (four of an idle leader), so that a GC pause or a few lost messages do not trigger an election.
    */
   electionTimeoutMs: { default: 1_000, min: 10, max: 600_000 },
   /** At most half the election timeout, so that one heartbeat may be lost. */
   heartbeatIntervalMs: { default: 100, min: 1, max: 300_000 },
+  /** Replaces the heartbeat interval while the leader is idle, if it is longer. */
+  idleHeartbeatIntervalMs: { default: 0, min: 0, max: 300_000 },
   /** Minimum delay before retrying a failed campaign after the connection to the leader closed. */
   fastRetryMinMs: { default: 50, min: 1, max: 60_000 },
   /**
@@ -49,6 +51,23 @@ export type RaftConfig = { readonly [K in keyof typeof SETTINGS]: number }
 export const RAFT_DEFAULTS: RaftConfig = Object.fromEntries(
   Object.entries(SETTINGS).map(([name, setting]) => [name, setting.default]),
 ) as RaftConfig
+
+/** An idle leader stretches its heartbeat interval by up to this factor. */
+const IDLE_HEARTBEAT_INTERVALS_MAX = 2.5
+/** Even an idle leader sends this many heartbeats in an election timeout, so that a lost one or a pause causes no election. */
+const HEARTBEATS_PER_ELECTION_TIMEOUT_MIN = 4
+
+export function chooseIdleHeartbeatIntervalMs(
+  heartbeatIntervalMs: number,
+  electionTimeoutMs: number,
+): number {
+  return Math.floor(
+    Math.min(
+      IDLE_HEARTBEAT_INTERVALS_MAX * heartbeatIntervalMs,
+      electionTimeoutMs / HEARTBEATS_PER_ELECTION_TIMEOUT_MIN,
+    ),
+  )
+}
 
 export function validateConfig(config: RaftConfig): void {
   for (const [name, { min, max }] of Object.entries(SETTINGS)) {

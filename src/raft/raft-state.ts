@@ -15,6 +15,8 @@ export interface Leadership {
   readonly followers: Map<number, Progress>
   /** The index of this term's no-op entry. Once it is committed, so are all earlier entries. */
   readonly termStartIndex: number
+  /** When the last periodic heartbeats were sent. */
+  heartbeatSentMs: number
   heartbeatDueMs: number
   uncommittedBytes: number
   readonly learnerCatchUpTarget: LearnerCatchUpTarget

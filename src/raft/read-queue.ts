@@ -23,6 +23,10 @@ export class ReadQueue {
     return this.#heartbeatSequence
   }
 
+  get isEmpty(): boolean {
+    return this.#pendingReadCount === 0
+  }
+
   get isFull(): boolean {
     return this.#pendingReadCount >= PENDING_READS_MAX
   }

@@ -1,4 +1,5 @@
 import { assert } from '../base/assert.ts'
+import { untilNextTickMs } from '../base/ticks.ts'
 import { dropExpiredLearners, mapVoterProgress, senderProgress } from './followers.ts'
 import type { ReceivedMessageOf } from './messages.ts'
 import type { Progress } from './progress.ts'
@@ -72,6 +73,7 @@ export function advanceCommit(raft: RaftState): void {
 /** Confirms the reads whose heartbeat round a majority acknowledged: no other node was leader when it started (RAFT-31). */
 export function confirmReads(raft: RaftState): void {
   const { reads } = raft.leadership
+  if (reads.isEmpty) return
   const acknowledged = mapVoterProgress(raft, {
     own: reads.heartbeatSequence,
     untracked: 0,
@@ -102,10 +104,27 @@ export function tickLeader(raft: RaftState): void {
     dropExpiredLearners(raft)
   }
   if (nowMs >= leadership.heartbeatDueMs) {
-    leadership.heartbeatDueMs = nowMs + config.heartbeatIntervalMs
+    leadership.heartbeatDueMs = nowMs + heartbeatDelayMs(raft)
+    leadership.heartbeatSentMs = nowMs
     // Each heartbeat starts a new leadership check for waiting reads, so that a lost heartbeat does not block later reads.
     if (raft.log.commitIndex >= leadership.termStartIndex)
       leadership.reads.beginLeadershipCheck(raft.log.commitIndex)
     sendHeartbeats(raft)
   }
+}
+
+/** Heartbeats also repair lost messages, so they slow down only while there is nothing to repair. */
+function heartbeatDelayMs(raft: RaftState): number {
+  const { heartbeatIntervalMs, idleHeartbeatIntervalMs } = raft.config
+  if (idleHeartbeatIntervalMs <= heartbeatIntervalMs || !isIdle(raft)) return heartbeatIntervalMs
+  return Math.max(heartbeatIntervalMs, untilNextTickMs(raft.nowMs, idleHeartbeatIntervalMs))
+}
+
+/** Whether nothing is in progress, and every follower has the whole log and has responded since the last heartbeat. */
+function isIdle({ leadership, log }: RaftState): boolean {
+  if (log.commitIndex < log.last.index || !leadership.reads.isEmpty || leadership.leaderTransfer !== null)
+    return false
+  for (const { matchIndex, lastContactMs } of leadership.followers.values())
+    if (matchIndex < log.last.index || lastContactMs < leadership.heartbeatSentMs) return false
+  return true
 }

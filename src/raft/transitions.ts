@@ -92,6 +92,7 @@ function becomeLeader(raft: RaftState): void {
     role: 'leader',
     followers,
     termStartIndex,
+    heartbeatSentMs: nowMs,
     heartbeatDueMs: nowMs + config.heartbeatIntervalMs,
     uncommittedBytes: log.bytesBetween(log.commitIndex, termStartIndex),
     learnerCatchUpTarget: {

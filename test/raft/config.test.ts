@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { RAFT_DEFAULTS, validateConfig } from '../../src/raft/config.ts'
+import { chooseIdleHeartbeatIntervalMs, RAFT_DEFAULTS, validateConfig } from '../../src/raft/config.ts'
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_OVERHEAD_BYTES } from '../../src/raft/messages.ts'
 
 describe('validate', () => {
@@ -31,4 +31,12 @@ describe('validate', () => {
       'raft setting appendMaxBytes is 1023: it must be at least entryMaxBytes and 24 bytes of overhead (1024)',
     )
   })
+})
+
+it.each([
+  [100, 1_000, 250],
+  [10, 1_000, 25],
+  [100, 602, 150],
+])('idle heartbeats: interval %d ms, election timeout %d ms -> %d ms', (intervalMs, timeoutMs, idleMs) => {
+  expect(chooseIdleHeartbeatIntervalMs(intervalMs, timeoutMs)).toBe(idleMs)
 })

@@ -325,3 +325,29 @@ describe('linkClosed', () => {
     expect(node.takeSent()).toEqual([])
   })
 })
+
+describe('the heartbeats of an idle leader', () => {
+  const nothing = () => {}
+
+  it.each([
+    ['every follower responds', 250, [2, 3], nothing],
+    ['one follower is silent', 100, [2], nothing],
+    ['an entry is proposed', 100, [2, 3], (node: LoneNode) => node.raft.propose(new Uint8Array(1), 0)],
+    ['a read waits', 100, [2, 3], (node: LoneNode) => node.raft.readIndex(0)],
+    ['leadership is transferred', 100, [2, 3], (node: LoneNode) => node.raft.transferLeadership(2, 0)],
+  ])('%s -> the next one after %d ms', (_, expectedMs, responding, act) => {
+    const node = leader({ config: { idleHeartbeatIntervalMs: 250 } })
+    const tick = () => {
+      const dueMs = node.raft.nextTickDueMs
+      node.raft.tick(dueMs)
+      return node.raft.nextTickDueMs - dueMs
+    }
+    for (let round = 0; round < 4; round++) {
+      for (const from of [2, 3]) accept(node, { from, index: 1 })
+      tick()
+    }
+    for (const followerId of responding) alive(node, followerId)
+    act(node)
+    expect(tick()).toBe(expectedMs)
+  })
+})

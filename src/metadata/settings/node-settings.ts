@@ -280,7 +280,7 @@ export const NODE_SETTINGS = {
   'controller.quorum.heartbeat.interval.ms': readOnlySetting(
     'controller.quorumHeartbeatIntervalMs',
     { unit: 'ms', fallback: 100, min: 5, max: 10_000 },
-    'How often the leader of the quorum sends a heartbeat.',
+    'How often the leader of the quorum sends a heartbeat. While the metadata does not change and every controller responds, it waits up to 2.5 times as long, within a quarter of the election timeout.',
   ),
   'metadata.log.max.record.bytes.between.snapshots': readOnlySetting(
     'controller.bytesBetweenSnapshots',
