@@ -45,6 +45,7 @@ const GROUPS: readonly Group[] = [
     files: [
       'client/{entries,typed/tracing}',
       'platform/{node-fence,node-heap,node-poison}',
+      'scenarios/work-counts',
       'server/{memory-limit,setting-paths}',
       'simulation/{main,report,run-seed}',
       'storage/segment/tail-cache',

@@ -5,12 +5,15 @@ import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
+import { untilNextTickMs } from '../base/ticks.ts'
 import type { Connection } from './connection.ts'
 import { MIN_PROGRESS_BYTES } from './link/transfer-monitor.ts'
 import type { LivenessSignals } from './transport.ts'
 
 /** The interval between liveness checks, and thus between attempts to replace a silent connection. */
 const LIVENESS_CHECK_INTERVAL_MS = 500
+/** After a check that ran late, the next one is less than an interval away. That must not delay a timeout by a whole interval. */
+const CHECK_JITTER_MS = 50
 /** The initial wait for a pong before a new connection is tried. */
 const PING_TIMEOUT_MIN_MS = 500
 /**
@@ -145,8 +148,11 @@ class ConnectionLivenessChecker {
   }
 
   #scheduleCheck(): Timer {
-    this.#checkDueMs = this.#options.clock.monotonicMs() + LIVENESS_CHECK_INTERVAL_MS
-    return setTimerAfterIo(this.#options.clock, LIVENESS_CHECK_INTERVAL_MS, () => this.#checkLiveness())
+    const { clock } = this.#options
+    const nowMs = clock.monotonicMs()
+    const delayMs = untilNextTickMs(nowMs, LIVENESS_CHECK_INTERVAL_MS)
+    this.#checkDueMs = nowMs + delayMs
+    return setTimerAfterIo(clock, delayMs, () => this.#checkLiveness())
   }
 
   #checkLiveness(): void {
@@ -185,7 +191,7 @@ class ConnectionLivenessChecker {
       this.#pingedAtMs = nowMs
     } else if (!isActive) {
       const silentMs = nowMs - Math.max(this.#pingedAtMs, this.#lastActiveAtMs)
-      if (silentMs >= this.#pingTimeoutMs && this.#dialsInFlight < CONCURRENT_DIALS_MAX)
+      if (silentMs + CHECK_JITTER_MS >= this.#pingTimeoutMs && this.#dialsInFlight < CONCURRENT_DIALS_MAX)
         this.#dialReplacement()
     }
   }

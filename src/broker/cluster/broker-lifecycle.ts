@@ -1,6 +1,7 @@
 import type { TaskRun } from '../../base/async/task-monitor.ts'
 import type { TaskScope } from '../../base/async/task-scope.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
+import { untilNextTickMs } from '../../base/ticks.ts'
 import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -99,10 +100,13 @@ export class BrokerLifecycle {
       this.#isHeartbeatDue = false
       const sentAtMs = environment.clock.monotonicMs()
       await this.#heartbeat(run)
+      const nowMs = environment.clock.monotonicMs()
       // Time spent on a failed heartbeat counts toward the interval, so that the retry comes within the session timeout.
-      const waitedMs =
-        this.#lastHeartbeatResponseAtMs < sentAtMs ? environment.clock.monotonicMs() - sentAtMs : 0
-      if (!this.#isHeartbeatDue) await tasks.sleep(Math.max(0, settings.heartbeatIntervalMs - waitedMs))
+      const delayMs =
+        this.#lastHeartbeatResponseAtMs < sentAtMs
+          ? Math.max(0, sentAtMs + settings.heartbeatIntervalMs - nowMs)
+          : untilNextTickMs(nowMs, settings.heartbeatIntervalMs)
+      if (!this.#isHeartbeatDue) await tasks.sleep(delayMs)
     }
   }
 

@@ -2,6 +2,7 @@
 // retried, or a follower's leader may be silent while consumers wait. Idle partitions cost nothing.
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { untilNextTickMs } from '../../base/ticks.ts'
 
 const INTERVAL_MS = 500
 
@@ -49,7 +50,8 @@ export class LagCheck {
       if (partition.isIdle) this.#nonIdlePartitions.delete(partition)
       else if (isFull) this.#nonIdlePartitions.add(partition)
     }
+    const delayMs = untilNextTickMs(this.#clock.monotonicMs(), INTERVAL_MS)
     // The timer fires after pending I/O, so that a local event loop stall does not look like follower lag.
-    this.#timer = setTimerAfterIo(this.#clock, INTERVAL_MS, () => this.#check())
+    this.#timer = setTimerAfterIo(this.#clock, delayMs, () => this.#check())
   }
 }

@@ -3,6 +3,7 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { fixedByteSize } from '../../base/number-text.ts'
+import { untilNextTickMs } from '../../base/ticks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type DiskSpace, type FileSystem, isNotFound, isOutOfSpace } from './file-system.ts'
 import type { StorageFailure } from './storage-failure.ts'
@@ -151,7 +152,8 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
       this.#onSpaceCheckFailed(error)
     }
     this.#isChecking = false
-    if (!this.#isStopped) this.#timer = clock.setTimer(settings.checkIntervalMs, () => this.#checkSoon())
+    const delayMs = untilNextTickMs(clock.monotonicMs(), settings.checkIntervalMs)
+    if (!this.#isStopped) this.#timer = clock.setTimer(delayMs, () => this.#checkSoon())
   }
 
   #onSpaceCheckFailed(error: unknown): void {
