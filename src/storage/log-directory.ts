@@ -7,7 +7,7 @@
 //   - append/: the write path (queue, write, roll, fsync) and derived state
 //   - upkeep/: retention, compaction, corruption and repair
 //   - partition-log/: PartitionLog, which combines the layers above
-//   - directory/: the lock, the state files, and the creation and replay of the journal
+//   - directory/: the lock, the state files, the creation of logs, and the creation and replay of the journal
 //   - inspect/: read-only access for `log dump` and `log verify`
 import { assert } from '../base/assert.ts'
 import { SerialExecutor } from '../base/async/serial-executor.ts'
@@ -34,6 +34,7 @@ import { LOG_SETTINGS_DEFAULT, type LogObserver, type LogSettings } from './appe
 import { DirectoryFiles } from './directory/directory-files.ts'
 import { DirectoryLock } from './directory/directory-lock.ts'
 import { JournalManager } from './directory/journal-manager.ts'
+import { LogCreator } from './directory/log-creator.ts'
 import { checkClusterId, type DirectoryRecovery } from './directory/meta-file.ts'
 import { missingLogError } from './directory/missing-log-error.ts'
 import { type DeletedPartition, TopicDirectories } from './directory/topic-directories.ts'
@@ -114,11 +115,10 @@ export class LogDirectory {
   readonly #files: DirectoryFiles
   readonly #diskSpace: DiskSpaceMonitor
   readonly #journalManager: JournalManager
+  readonly #logCreator: LogCreator
   readonly #partitionsOnDisk = new Map<PartitionKey, TopicPartition>()
   readonly #openLogs: Map<PartitionKey, PartitionLog>
   readonly #openingPartitions = new Set<PartitionKey>()
-  /** Newly created logs whose entry in the recovery point checkpoint may not be on disk yet. */
-  readonly #logsMissingFromCheckpoint = new Set<PartitionKey>()
   /** The logs that this process has closed. After a clean close, the recovery point equals the log end offset. */
   readonly #closedLogs = new Map<PartitionKey, { settings: LogSettings; isClean: boolean }>()
   /** Serializes meta.json updates and directory creation and removal: the partitions of a topic share a parent. */
@@ -154,6 +154,12 @@ export class LogDirectory {
       unpooledFileSystem: parts.options.fileSystem,
       diskSpace: parts.diskSpace,
       setHasJournal: (hasJournal) => this.#setHasJournal(hasJournal),
+    })
+    this.#logCreator = new LogCreator({
+      files: parts.files,
+      topics: parts.topics,
+      directoryChangeQueue: this.#directoryChangeQueue,
+      partitionsOnDisk: this.#partitionsOnDisk,
     })
     for (const found of parts.found)
       this.#partitionsOnDisk.set(partitionKey(found.topicId, found.partition), found)
@@ -371,17 +377,7 @@ export class LogDirectory {
    */
   async openPartition(partition: TopicPartition, options: OpenPartitionOptions): Promise<PartitionLog> {
     const key = partitionKey(partition.topicId, partition.partition)
-    const isNew = !this.#partitionsOnDisk.has(key)
-    if (isNew) {
-      if (!options.create) throw missingLogError(partition, this.#files.recoveryPoint(key))
-      await this.#directoryChangeQueue.run(async () => {
-        await this.#files.removeFromCheckpoints(key)
-        await this.topicDirectories.create(partition)
-      })
-      this.#partitionsOnDisk.set(key, partition)
-    }
-    if (!this.#files.hasRecoveryPoint(key)) this.#logsMissingFromCheckpoint.add(key)
-    const log = await this.#openLog({
+    const open = (): Promise<PartitionLog> => this.#openLog({
       ...partition,
       ...options,
       path: this.topicDirectories.pathOf(partition),
@@ -389,7 +385,13 @@ export class LogDirectory {
       journal: this.#journalManager.journal,
       toleratesCorruption: true,
     })
-    await this.#persistLogCreation(key, log)
+    if (!this.#partitionsOnDisk.has(key)) {
+      if (!options.create) throw missingLogError(partition, this.#files.recoveryPoint(key))
+      return this.#logCreator.create(partition, open)
+    }
+    const isListed = this.#files.isLogCreationDurable(key)
+    const log = await open()
+    if (!isListed) await this.#persistLogCreation(key, log)
     return log
   }
 
@@ -400,7 +402,7 @@ export class LogDirectory {
 
   /** Drops the checkpoints of a metadata log whose files are gone, so that an empty one can be opened in its place. */
   forgetMetadataLog(): Promise<void> {
-    return this.#files.removeFromCheckpoints(partitionKey(METADATA_LOG.topicId, METADATA_LOG.partition))
+    return this.#files.removeFromCheckpoints([partitionKey(METADATA_LOG.topicId, METADATA_LOG.partition)])
   }
 
   async openMetadataLog(options: Omit<OpenPartitionOptions, 'create'>): Promise<PartitionLog> {
@@ -441,7 +443,6 @@ export class LogDirectory {
       const deleted = await this.topicDirectories.markDeleted(partition, dueMs)
       this.#partitionsOnDisk.delete(key)
       this.#closedLogs.delete(key)
-      this.#logsMissingFromCheckpoint.delete(key)
       // Delete the partition's files before updating the checkpoint files, which on a full disk need that space.
       const isDue = deleted !== null && this.#environment.removals.shouldRemoveNow(fileDeleteDelayMs)
       if (isDue) await this.topicDirectories.removeDeleted(deleted)
@@ -557,12 +558,10 @@ export class LogDirectory {
     this.#environment.removals.add({ path: deleted.path, run }, delayMs)
   }
 
-  /** Adds a new log to the checkpoint. Otherwise a log that is lost later would look as if it had never existed. */
+  /** Completes an interrupted creation. Otherwise a log that is lost later would look as if it had never existed. */
   async #persistLogCreation(key: PartitionKey, log: PartitionLog): Promise<void> {
-    if (!this.#logsMissingFromCheckpoint.has(key)) return
     try {
-      await this.#files.persistLogCreation(key)
-      this.#logsMissingFromCheckpoint.delete(key)
+      await this.#files.persistLogCreations([key])
     } catch (error) {
       this.#openLogs.delete(key)
       await log.close({ flush: false })
@@ -572,7 +571,7 @@ export class LogDirectory {
 
   async #removeFromCheckpoints(key: PartitionKey): Promise<void> {
     try {
-      await this.#files.removeFromCheckpoints(key)
+      await this.#files.removeFromCheckpoints([key])
     } catch (error) {
       if (this.#environment.failure.hasFailed) throw error
       // Not fatal: the next checkpoint omits the deleted log, and recreating the partition retries this step first.

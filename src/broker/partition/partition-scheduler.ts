@@ -17,8 +17,11 @@ type QueuedTaskKind = Exclude<ReconcileTaskKind, 'role'>
 
 const PRIORITIES: readonly LogCreationPriority[] = ['write', 'read', 'background']
 
-/** The data directory serializes log deletions anyway, so more concurrent `cleanup` tasks would only delay log creations. */
-const TASKS_IN_FLIGHT_MAX: Readonly<Record<QueuedTaskKind, number>> = { recover: 16, create: 8, cleanup: 1 }
+/**
+ * Concurrent creations share their fsyncs, but an urgent one waits for those in flight. The data directory serializes log deletions
+ * anyway, so more concurrent `cleanup` tasks would only delay log creations.
+ */
+const TASKS_IN_FLIGHT_MAX: Readonly<Record<QueuedTaskKind, number>> = { recover: 16, create: 64, cleanup: 1 }
 
 export interface ReconcileTask {
   readonly kind: ReconcileTaskKind

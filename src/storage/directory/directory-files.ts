@@ -37,6 +37,8 @@ export class DirectoryFiles {
   #highWatermarks = new Map<PartitionKey, Offset>()
   /** Checkpoints whose last write failed: their files are older than memory. */
   readonly #unsavedCheckpoints = new Set<OffsetCheckpoint>()
+  /** New logs whose entry in the recovery point checkpoint may not be on disk yet. */
+  readonly #unsavedCreations = new Set<PartitionKey>()
   #logStartOffsets = new Map<PartitionKey, Offset>()
   #meta: DirectoryMeta | null = null
   #brokerEpoch: BrokerEpoch | null = null
@@ -118,14 +120,18 @@ export class DirectoryFiles {
     return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
   }
 
-  hasRecoveryPoint(key: PartitionKey): boolean {
-    return this.#recoveryPoints.has(key)
+  isLogCreationDurable(key: PartitionKey): boolean {
+    return this.#recoveryPoints.has(key) && !this.#unsavedCreations.has(key)
   }
 
-  /** Records durably that the log exists, so that a missing directory is later recognised as data loss. */
-  async persistLogCreation(key: PartitionKey): Promise<void> {
-    if (!this.#recoveryPoints.has(key)) this.#recoveryPoints.set(key, 0)
+  /** Records durably that the logs exist, so that a missing directory is later recognised as data loss. */
+  async persistLogCreations(keys: readonly PartitionKey[]): Promise<void> {
+    for (const key of keys) {
+      if (!this.#recoveryPoints.has(key)) this.#recoveryPoints.set(key, 0)
+      this.#unsavedCreations.add(key)
+    }
     await this.#saveCheckpoint(this.#recoveryPointsFile)
+    for (const key of keys) this.#unsavedCreations.delete(key)
   }
 
   highWatermark(key: PartitionKey): Offset | undefined {
@@ -159,11 +165,14 @@ export class DirectoryFiles {
     if (isUnsaved || this.recoveryPoint(key) > offset) await this.#saveCheckpoint(this.#recoveryPointsFile)
   }
 
-  /** Durably removes a deleted log from all checkpoints, so that a new log under the same key starts at 0. */
-  async removeFromCheckpoints(key: PartitionKey): Promise<void> {
-    await this.#saveIfChanged(this.#recoveryPoints.delete(key), this.#recoveryPointsFile)
-    await this.#saveIfChanged(this.#highWatermarks.delete(key), this.#highWatermarksFile)
-    await this.#saveIfChanged(this.#logStartOffsets.delete(key), this.#logStartsFile)
+  /** Durably removes deleted logs from all checkpoints, so that a new log under the same key starts at 0. */
+  async removeFromCheckpoints(keys: readonly PartitionKey[]): Promise<void> {
+    const removeFrom = (offsets: Map<PartitionKey, Offset>): boolean =>
+      keys.filter((key) => offsets.delete(key)).length > 0
+    for (const key of keys) this.#unsavedCreations.delete(key)
+    await this.#saveIfChanged(removeFrom(this.#recoveryPoints), this.#recoveryPointsFile)
+    await this.#saveIfChanged(removeFrom(this.#highWatermarks), this.#highWatermarksFile)
+    await this.#saveIfChanged(removeFrom(this.#logStartOffsets), this.#logStartsFile)
   }
 
   async #saveIfChanged(isChanged: boolean, checkpoint: OffsetCheckpoint): Promise<void> {

@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
-import type { TopicPartition } from '../../model/ids.ts'
+import type { TopicId, TopicPartition } from '../../model/ids.ts'
 import { makeDurableDirectory, removeTree } from '../files/file-io.ts'
 import { type FileSystem, fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
 
@@ -85,11 +85,16 @@ export class TopicDirectories {
     return { partitions, deleted }
   }
 
-  /** Creates a partition directory durably. Fsyncs even if it exists: an earlier attempt may have failed before its fsync. */
-  async create(partition: TopicPartition): Promise<void> {
-    const { fileSystem } = this.#options
-    await makeDurableDirectory(fileSystem, this.#topicPath(partition.topicId))
-    await makeDurableDirectory(fileSystem, this.pathOf(partition))
+  /** Creates a partition directory if it is absent. It is durable only after `syncCreated`. */
+  create(partition: TopicPartition): Promise<void> {
+    return this.#options.fileSystem.makeDirectory(this.pathOf(partition))
+  }
+
+  /** Makes the directories of these topics and their partitions durable, including those that a failed attempt has left. */
+  async syncCreated(topicIds: Iterable<TopicId>): Promise<void> {
+    const { fileSystem, path } = this.#options
+    await fileSystem.syncDirectory(path)
+    for (const topicId of topicIds) await fileSystem.syncDirectory(this.#topicPath(topicId))
   }
 
   /** Durably renames a partition directory to `.deleted`; on error nothing changes. Returns null if it does not exist. */

@@ -17,7 +17,7 @@ import { findLogFiles } from '../segment/segment-files.ts'
 import type { RecoveredSegment } from '../segment/segment-recovery.ts'
 import { recoverSwaps } from '../segment/segment-swap.ts'
 import { COMPACTION_FILE, COMPACTION_VERSION, CompactionState } from '../upkeep/compaction-state.ts'
-import { CorruptRangesFile, type StoredCorruption } from '../upkeep/corrupt-ranges.ts'
+import { CorruptRangesFile, NO_CORRUPTION, type StoredCorruption } from '../upkeep/corrupt-ranges.ts'
 import {
   findCorruption,
   type PersistedCorruptionState,
@@ -40,6 +40,8 @@ export interface OpenLogOptions extends PartitionLogOptions {
 }
 
 const EPOCHS_VERSION = 1
+
+const NEW_SEGMENT: RecoveredSegment = { endOffset: 0, recoveryTruncation: null, corruptions: [], isCorruptToEndOfFile: false }
 
 /**
  * Opens a log, or creates an empty one if the directory has no segments. Corruption is reported through its `health`.
@@ -87,12 +89,15 @@ class LogLoader {
     compactionState: CompactionState,
     names: readonly string[],
   ): Promise<PartitionLog> {
-    await localLog.open()
+    const isNew = names.length === 0 && localLog.active.baseOffset === 0
+    // A new log needs no directory fsync: without its segment it opens as empty again. Before its first record is written, it saves
+    // the leader epochs, which fsyncs the directory.
+    await localLog.open({ syncsDirectory: !isNew })
     try {
-      const storedEpochs = await this.#readEpochs()
-      const storedCorruption = await this.#corruptRangesFile.read()
+      const storedEpochs = isNew ? null : await this.#readEpochs()
+      const storedCorruption = isNew ? NO_CORRUPTION : await this.#corruptRangesFile.read()
       let { tailDropped } = storedCorruption
-      const recovered = await localLog.recover({
+      const recovered = isNew ? NEW_SEGMENT : await localLog.recover({
         recoveryPoint: this.#options.recoveryPoint,
         epochs: storedEpochs === null ? null : new EpochHistory(storedEpochs),
         cpu: this.#environment.cpu,
@@ -121,16 +126,7 @@ class LogLoader {
       })
       if (recovered.isCorruptToEndOfFile) await localLog.rollCorruptActiveSegment()
       const { recoveryTruncation } = recovered
-      const { hasProducers = true } = this.#options
-      const snapshotOptions = {
-        segments: localLog,
-        epochs: epochs.view,
-        clock: this.#environment.clock,
-        file: hasProducers ? this.#atomicFile(PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION) : null,
-        hasSnapshotFile: names.includes(PRODUCER_STATE_FILE),
-      }
-      const flag = new TransactionsFlag(localLog.context, names.includes(TRANSACTIONS_FLAG_FILE))
-      const producers = new LogProducers(this.#environment.producerBudget, snapshotOptions, flag)
+      const producers = this.#createProducers(localLog, epochs, names)
       const loaded = {
         localLog,
         epochs,
@@ -145,6 +141,19 @@ class LogLoader {
       await localLog.close()
       throw error
     }
+  }
+
+  #createProducers(localLog: LocalLog, epochs: LeaderEpochsFile, names: readonly string[]): LogProducers {
+    const { hasProducers = true } = this.#options
+    const snapshotOptions = {
+      segments: localLog,
+      epochs: epochs.view,
+      clock: this.#environment.clock,
+      file: hasProducers ? this.#atomicFile(PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION) : null,
+      hasSnapshotFile: names.includes(PRODUCER_STATE_FILE),
+    }
+    const flag = new TransactionsFlag(localLog.context, names.includes(TRANSACTIONS_FLAG_FILE))
+    return new LogProducers(this.#environment.producerBudget, snapshotOptions, flag)
   }
 
   /** Whether to report a truncated tail to the controller: not after a clean shutdown, nor for the metadata log (no ISR). */

@@ -111,8 +111,8 @@ export class LocalLog implements LogSegments {
     return this.all[this.all.indexOf(segment) + 1]
   }
 
-  open(): Promise<unknown> {
-    return this.#active.activate({ discardContent: false })
+  open({ syncsDirectory = true } = {}): Promise<unknown> {
+    return this.#active.activate({ discardContent: false, syncsDirectory })
   }
 
   async recover(options: Omit<RecoveryOptions, 'open'>): Promise<RecoveredSegment> {

@@ -28,6 +28,13 @@ export interface SegmentContext {
   readonly writeBuffers?: WriteBufferUsage | undefined
 }
 
+interface ActivationOptions {
+  /** Truncates a file that an earlier attempt left behind. */
+  readonly discardContent: boolean
+  /** If false, the caller must fsync the directory before it writes a record. Default true. */
+  readonly syncsDirectory?: boolean
+}
+
 /**
  * A segment is in one of three states:
  *
@@ -65,9 +72,9 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     return this.#readsInFlight === 0
   }
 
-  /** Opens or creates the log file for writing. `discardContent` truncates a file that an earlier attempt left behind. */
-  activate({ discardContent }: { readonly discardContent: boolean }): Promise<OpenSegment> {
-    return this.#blockReads(this.#activate(discardContent))
+  /** Opens or creates the log file for writing. */
+  activate(options: ActivationOptions): Promise<OpenSegment> {
+    return this.#blockReads(this.#activate(options))
   }
 
   /** Blocks reads until the promise settles, while the segment's files are being put in place. */
@@ -191,7 +198,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     return activation
   }
 
-  async #activate(discardContent: boolean): Promise<OpenSegment> {
+  async #activate({ discardContent, syncsDirectory = true }: ActivationOptions): Promise<OpenSegment> {
     await this.close()
     const { fileSystem, directory } = this.#context
     const handle = await fileSystem.open(this.files.log, 'create', this)
@@ -203,7 +210,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
         sizeBytes: await handle.size(),
       })
       if (discardContent) await openSegment.removeIndexFiles()
-      await fileSystem.syncDirectory(directory)
+      if (syncsDirectory) await fileSystem.syncDirectory(directory)
       this.#openSegment = openSegment
       this.#isActive = true
       this.#context.cache.indexBudget.addActive(openSegment)

@@ -98,7 +98,7 @@ export interface StoredCorruption {
   readonly tailDropped: boolean
 }
 
-const NO_CORRUPTION: StoredCorruption = { ranges: [], endLost: false, tailDropped: false }
+export const NO_CORRUPTION: StoredCorruption = { ranges: [], endLost: false, tailDropped: false }
 
 export class CorruptRangesFile {
   readonly #file: AtomicFile
