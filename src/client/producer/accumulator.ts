@@ -1,8 +1,8 @@
 // Holds a producer's batches per partition, in order, until they are acknowledged; no I/O. `RecordAppender` appends records, and
 // the sender drains batches and reports their outcomes.
 //
-// A partition has up to five batches in flight, or one if the leader cannot verify their order (ADR 28). Records accumulate in
-// the last batch meanwhile, so batches grow with the load.
+// A partition has up to five batches in flight, or one request if the leader cannot verify their order (ADR 28). Records
+// accumulate in the last batch meanwhile, so batches grow with the load.
 import { assert } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
@@ -142,6 +142,27 @@ export class Accumulator {
 
   startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): SendAttempt {
     assert(this.#sendableQueues.has(queue), 'only a pending queue sends a batch')
+    return this.#startAttempt(queue, leaderEpoch)
+  }
+
+  /**
+   * Starts attempts for the full batches behind the one that was just started, up to `maxBytes` for all of them. They must share its
+   * request, which keeps them in order without sequence numbers. A retry travels alone, so that an error names its own batch.
+   */
+  startBacklogAttempts(queue: PartitionQueue, leaderEpoch: LeaderEpoch, maxBytes: number): SendAttempt[] {
+    const { batches, attempts } = queue
+    // Requests with timers stay small, because the leader rewrites each of their records.
+    if (batches[0]!.history.attempts > 1 || queue.topic.name === TIMERS_TOPIC) return []
+    let sizeBytes = batches[0]!.sizeBytes
+    while (attempts.length < Math.min(batches.length - 1, BATCHES_IN_FLIGHT_MAX)) {
+      sizeBytes += batches[attempts.length]!.sizeBytes
+      if (sizeBytes > maxBytes) break
+      this.#startAttempt(queue, leaderEpoch)
+    }
+    return attempts.slice(1)
+  }
+
+  #startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): SendAttempt {
     const { batches, attempts } = queue
     const batch = batches[attempts.length]!
     const attempt = { queue, batch, isPipelined: attempts.length > 0, outcome: null }

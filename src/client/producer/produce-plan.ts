@@ -7,7 +7,10 @@ import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
 
 export interface SentBatch {
   readonly attempt: SendAttempt
-  readonly bytes: Uint8Array
+  /** Later batches of the partition, which the leader appends together with this one, or not at all. */
+  readonly backlog: readonly SendAttempt[]
+  /** The encoded size, including the backlog. */
+  readonly sizeBytes: number
   readonly topicId: TopicId
   readonly leaderEpoch: LeaderEpoch
 }
@@ -27,7 +30,7 @@ export function groupBatchesIntoRequests(
   let shared: SentBatch[] = []
   let sharedBytes = 0
   for (const batch of batches) {
-    const { length } = batch.bytes
+    const length = batch.sizeBytes
     if (length >= OWN_REQUEST_MIN_BATCH_BYTES) {
       requests.push([batch])
       continue
@@ -44,6 +47,15 @@ export function groupBatchesIntoRequests(
   return requests
 }
 
+export function buildProducePayload(batches: readonly SentBatch[]): Uint8Array[] {
+  const payload: Uint8Array[] = []
+  for (const { attempt, backlog } of batches) {
+    payload.push(attempt.batch.sealAndEncode())
+    for (const { batch } of backlog) payload.push(batch.sealAndEncode())
+  }
+  return payload
+}
+
 /** @param timeoutMs the client's timeout for the response */
 export function buildProduceRequest(
   batches: readonly SentBatch[],
@@ -55,11 +67,11 @@ export function buildProduceRequest(
     acks: acks === 'all' ? -1 : acks,
     timeoutMs: brokerTimeoutMs(timeoutMs),
     transactionalId,
-    partitions: batches.map(({ topicId, attempt, leaderEpoch, bytes }) => ({
+    partitions: batches.map(({ topicId, attempt, leaderEpoch, sizeBytes }) => ({
       topicId,
       partition: attempt.queue.partition,
       currentLeaderEpoch: leaderEpoch,
-      batchesBytes: bytes.length,
+      batchesBytes: sizeBytes,
       pipelined: attempt.isPipelined,
     })),
   }

@@ -73,21 +73,29 @@ export class ProduceResultHandler {
     for (let i = 0; i < batches.length; i++) {
       const result = results[i]!
       const { error, baseOffset, leaderEpoch, replicas } = result
-      const { attempt, topicId } = batches[i]!
+      const { attempt, backlog, topicId } = batches[i]!
       const details = { clusterId: this.#options.metadata.view.clusterId!, topicId, replicas }
       const logAppendTimeMs = result.logAppendTimeMs < 0 ? undefined : result.logAppendTimeMs
-      if (error === null)
+      if (error === null) {
+        let offset = baseOffset + attempt.batch.recordsCount
         this.attemptEnded(attempt, { offset: baseOffset, leaderEpoch, logAppendTimeMs, details })
-      else {
+        for (const later of backlog) {
+          this.attemptEnded(later, { offset, leaderEpoch, logAppendTimeMs, details })
+          offset += later.batch.recordsCount
+        }
+      } else {
         const refusal = refusalOf(error, result)
         if (result.allRecordsInvalid) this.#refusalsOfAllRecords.add(refusal)
-        this.attemptEnded(attempt, refusal)
+        this.requestFailed([batches[i]!], refusal)
       }
     }
   }
 
   requestFailed(batches: readonly SentBatch[], error: VltavaError): void {
-    for (const { attempt } of batches) this.attemptEnded(attempt, error)
+    for (const { attempt, backlog } of batches) {
+      this.attemptEnded(attempt, error)
+      for (const later of backlog) this.attemptEnded(later, error)
+    }
   }
 
   attemptEnded(attempt: SendAttempt, outcome: BatchAck | VltavaError): void {
@@ -113,9 +121,17 @@ export class ProduceResultHandler {
   }
 
   #handleFailure({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
-    const { accumulator, metadata } = this.#options
+    const { accumulator, metadata, options } = this.#options
     const splittable = queue.topic.name === TIMERS_TOPIC ? SPLITTABLE_TIMER_ERRORS : SPLITTABLE_ERRORS
-    if (splittable.has(error.code) && batch.recordsCount > 1 && !this.#refusalsOfAllRecords.has(error)) {
+    const wasSentWithOthers = options.acks === 1 && (isPipelined || queue.attempts.length > 1)
+    if (wasSentWithOthers && error.definite && retryAction(error) === 'fail') {
+      // The error may belong to another batch of the request. Sent one by one, each gets its own result.
+      accumulator.reenqueue(queue, 0)
+    } else if (
+      splittable.has(error.code) &&
+      batch.recordsCount > 1 &&
+      !this.#refusalsOfAllRecords.has(error)
+    ) {
       // The topic's configs may have changed since the metadata was fetched.
       metadata.requestRefresh()
       accumulator.splitFirstBatch(queue)

@@ -9,6 +9,7 @@ import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { DeliveryDeadlines } from './delivery-deadlines.ts'
 import {
+  buildProducePayload,
   buildProduceRequest,
   groupBatchesIntoRequests,
   InFlightRequests,
@@ -28,6 +29,11 @@ const REPLACED_LEADER_GRACE_MS = 500
 
 /** With acks 0 there are no responses to limit the bytes in flight, so the socket buffer is limited instead. */
 const ACKS_0_SOCKET_BUFFER_MAX_BYTES = 8 * 1024 * 1024
+
+/** The most that a batch and its backlog may take, before compression: about the size of one batch that brokers accept by default. */
+const BACKLOG_MAX_BYTES = 1024 * 1024
+
+const NO_BACKLOG: readonly SendAttempt[] = []
 
 export interface SenderOptions extends ProduceResultHandlerOptions {
   readonly connections: ConnectionPool
@@ -144,7 +150,7 @@ export class Sender {
 
   /** Adds the partition's next batch to those to send to its leader. Returns false if it cannot be sent now. */
   #addToLeaderBatches(queue: PartitionQueue, byBroker: Map<NodeId, BrokerBatches>, nowMs: number): boolean {
-    const { accumulator, connections, options } = this.#options
+    const { connections, options } = this.#options
     const broker =
       queue.attempts.length === 0 ? this.#findLeader(queue, nowMs) : this.#leaderIfUnchanged(queue, nowMs)
     if (broker === null) return false
@@ -173,12 +179,31 @@ export class Sender {
       return false
     }
     if (!this.#assignSequence(queue, brokerBatches, nowMs)) return false
+    this.#startAttempts(queue, brokerBatches, quotaBytes)
+    return true
+  }
+
+  #startAttempts(queue: PartitionQueue, brokerBatches: BrokerBatches, quotaBytes: number): void {
+    const { accumulator, options } = this.#options
     const { leaderEpoch } = queue.view!
     const attempt = accumulator.startAttempt(queue, leaderEpoch)
-    const bytes = attempt.batch.sealAndEncode()
-    brokerBatches.batches.push({ attempt, bytes, topicId: queue.topic.view!.topicId, leaderEpoch })
-    brokerBatches.sizeBytes += bytes.length
-    return true
+    let backlog = NO_BACKLOG
+    // With acks 1 a partition has one request in flight, and a sole replica responds only after its fsync (ADR 80).
+    if (options.acks === 1) {
+      const capacityBytes = Math.min(brokerBatches.uploadCapacityBytes, quotaBytes) - brokerBatches.sizeBytes
+      const maxBytes = Math.min(BACKLOG_MAX_BYTES, options.maxRequestBytes, capacityBytes)
+      backlog = accumulator.startBacklogAttempts(queue, leaderEpoch, maxBytes)
+    }
+    let sizeBytes = attempt.batch.sealAndEncode().length
+    for (const { batch } of backlog) sizeBytes += batch.sealAndEncode().length
+    brokerBatches.batches.push({
+      attempt,
+      backlog,
+      sizeBytes,
+      topicId: queue.topic.view!.topicId,
+      leaderEpoch,
+    })
+    brokerBatches.sizeBytes += sizeBytes
   }
 
   /** The partition's leader. If there is none, the partition backs off or its batches fail. */
@@ -274,12 +299,13 @@ export class Sender {
       let bytes = 0
       let remainingMs = 0
       for (const sent of batches) {
-        bytes += sent.bytes.length
-        remainingMs = Math.max(remainingMs, sent.attempt.batch.deadlineMs - nowMs)
+        bytes += sent.sizeBytes
+        const last = sent.backlog.at(-1) ?? sent.attempt
+        remainingMs = Math.max(remainingMs, last.batch.deadlineMs - nowMs)
       }
       const timeoutMs = Math.max(1, Math.ceil(Math.min(requestTimeoutMs, remainingMs)))
       const body = buildProduceRequest(batches, acks, timeoutMs, transactionalId)
-      const payload = batches.map((batch) => batch.bytes)
+      const payload = buildProducePayload(batches)
       if (acks === 0) {
         this.#sendWithoutAck(batches, () => connection.notify(produce, body, payload))
         continue
