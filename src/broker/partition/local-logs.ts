@@ -29,6 +29,11 @@ export interface LocalLogsOptions extends PartitionServices {
   readonly onCorruption: () => void
 }
 
+interface TopicSettings {
+  readonly config: TopicConfig
+  readonly logSettings: LogSettings
+}
+
 export class LocalLogs {
   readonly #options: LocalLogsOptions
   /** Partitions that may have files on disk, from the first attempt to create them until their deletion. */
@@ -39,6 +44,7 @@ export class LocalLogs {
   readonly #unhealthyPartitions = new Set<Partition>()
   /** Logs from before a forced recovery that are still to be set aside. */
   readonly #unsortedLogs = new Set<PartitionKey>()
+  readonly #settingsByConfigs = new WeakMap<TopicImage['configs'], TopicSettings>()
 
   constructor(options: LocalLogsOptions) {
     this.#options = options
@@ -78,6 +84,17 @@ export class LocalLogs {
         'this replica lacks the records in between; it recovers by itself if an in-sync replica has them',
     })
     onCorruption()
+  }
+
+  /** Parses the configs of a topic once for all its partitions. */
+  settingsOf({ configs }: TopicImage): TopicSettings {
+    let settings = this.#settingsByConfigs.get(configs)
+    if (settings === undefined) {
+      const config = topicConfigOf(configs)
+      settings = { config, logSettings: toLogSettings(config) }
+      this.#settingsByConfigs.set(configs, settings)
+    }
+    return settings
   }
 
   isOffline(key: PartitionKey): boolean {
@@ -139,7 +156,7 @@ export class LocalLogs {
       const log = await directory.openPartition(target, {
         create: true,
         remoteRange: rangeInPlace(image.remoteLog),
-        settings: toLogSettings(topicConfigOf(topic.configs)),
+        settings: this.settingsOf(topic).logSettings,
         observer: {
           onWritten: (endOffset) => partition?.written(endOffset),
           onFlushed: (flushedOffset) => partition?.flushed(flushedOffset),

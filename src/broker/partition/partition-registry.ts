@@ -8,7 +8,6 @@ import { type ClusterImage, EMPTY_IMAGE, isInIsrOrElr, partitionOf } from '../..
 import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
 import { minIsrOf } from '../../metadata/eligible-replicas.ts'
 import { type ImageDelta, imageDeltaForBroker } from '../../metadata/image-delta.ts'
-import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
   type BrokerEpoch,
@@ -26,12 +25,7 @@ import { isWrittenOnlyByBrokers, TIMERS_TOPIC } from '../../model/topic-name.ts'
 import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
 import type { PartitionHistory } from '../object-storage/reads/partition-history.ts'
 import { ImagePublisher } from './image-publisher.ts'
-import {
-  LocalLogs,
-  type LocalLogsOptions,
-  type LocalPartitionAssignment,
-  toLogSettings,
-} from './local-logs.ts'
+import { LocalLogs, type LocalLogsOptions, type LocalPartitionAssignment } from './local-logs.ts'
 import type { Partition, RemoteTargetState } from './partition.ts'
 import {
   type LogCreationPriority,
@@ -39,6 +33,7 @@ import {
   type ReconcileTask,
   type ReconcileTaskKind,
 } from './partition-scheduler.ts'
+import type { TopicLimits } from './topic-limits.ts'
 
 /** The backoff after a failure for lack of disk space, file descriptors or permissions. */
 const RECONCILE_RETRY_MS = 1_000
@@ -389,9 +384,17 @@ export class PartitionRegistry {
     const { nodeId, environment } = this.#options
     const { key, log } = partition
     const { brokers } = this.#targetImage
-    const config = topicConfigOf(topic.configs)
-    const limits = {
-      ...config,
+    const { config, logSettings } = this.#logs.settingsOf(topic)
+    // A spread would give each partition's limits a hidden class of their own, and every append reads them.
+    const limits: Required<TopicLimits> = {
+      maxMessageBytes: config.maxMessageBytes,
+      flushMessages: config.flushMessages,
+      compressionType: config.compressionType,
+      gzipLevel: config.gzipLevel,
+      zstdLevel: config.zstdLevel,
+      timestampType: config.timestampType,
+      timestampBeforeMaxMs: config.timestampBeforeMaxMs,
+      timestampAfterMaxMs: config.timestampAfterMaxMs,
       topicName: topic.name,
       minInsyncReplicas: minIsrOf(topic, image),
       // The leader gives a timer without a key one.
@@ -403,7 +406,7 @@ export class PartitionRegistry {
     try {
       if (log.health.mayHaveLostLastRecords && !isInIsrOrElr(image, nodeId))
         await log.health.clearLostRecordsFlag()
-      log.updateSettings(toLogSettings(config))
+      log.updateSettings(logSettings)
       const remote = image.remoteLog && this.#remoteTargetState(partition, image.remoteLog)
       await partition.update({ image, brokerEpoch: this.#options.brokerEpoch()!, brokers, limits, remote })
     } catch (error) {
