@@ -545,3 +545,22 @@ describe('log directory on a real disk', () => {
     expect(await names(fileSystem, join(path, 'topics'))).toEqual([])
   })
 })
+
+describe('log directory: the high watermark checkpoint', () => {
+  it('unchanged high watermarks -> they are written again only if their checkpoint failed', async () => {
+    const gated = new GatedDisk()
+    const { directory } = await open(gated.disk)
+    await fill(directory, ['a', 'b'])
+    const writesAfter = async (highWatermark: number): Promise<number> => {
+      await directory.checkpoint(new Map([[KEY0, highWatermark]]))
+      return gated.count({ kind: 'rename', path: 'high-watermarks.tmp' })
+    }
+    expect([await writesAfter(1), await writesAfter(1)]).toEqual([1, 1])
+    gated.fail(
+      { kind: 'write', path: 'recovery-points.tmp' },
+      Object.assign(new Error('full'), { code: 'ENOSPC' }),
+    )
+    await expect(writesAfter(2)).rejects.toThrow()
+    expect([await writesAfter(2), await writesAfter(2)]).toEqual([2, 2])
+  })
+})

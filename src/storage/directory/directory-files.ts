@@ -35,6 +35,9 @@ export class DirectoryFiles {
   /** The recovery points to checkpoint. The entries of open logs are refreshed at each write. */
   #recoveryPoints = new Map<PartitionKey, Offset>()
   #highWatermarks = new Map<PartitionKey, Offset>()
+  /** Counts the changes of high watermarks. It starts ahead, so that the first checkpoint replaces a missing or corrupt file. */
+  #highWatermarksVersion = 1
+  #savedHighWatermarksVersion = 0
   /** Checkpoints whose last write failed: their files are older than memory. */
   readonly #unsavedCheckpoints = new Set<OffsetCheckpoint>()
   /** New logs whose entry in the recovery point checkpoint may not be on disk yet. */
@@ -150,9 +153,17 @@ export class DirectoryFiles {
   }
 
   async saveCheckpoints(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
-    for (const [key, offset] of highWatermarks) this.#highWatermarks.set(key, offset)
+    for (const [key, offset] of highWatermarks) {
+      if (this.#highWatermarks.get(key) === offset) continue
+      this.#highWatermarks.set(key, offset)
+      this.#highWatermarksVersion++
+    }
+    // This file is written even if it is unchanged. That reveals a failed disk to an idle broker, and shows tools in other
+    // containers that the directory is in use.
     await this.#saveCheckpoint(this.#recoveryPointsFile)
-    await this.#saveCheckpoint(this.#highWatermarksFile)
+    const version = this.#highWatermarksVersion
+    await this.#saveIfChanged(version > this.#savedHighWatermarksVersion, this.#highWatermarksFile)
+    this.#savedHighWatermarksVersion = version
   }
 
   onLogClosed(key: PartitionKey, recoveryPoint: Offset): void {

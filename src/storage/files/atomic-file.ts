@@ -67,8 +67,8 @@ export class AtomicFile {
     const handle = await this.#fileSystem.open(temporary, 'create')
     try {
       await writeFully(handle, [content], 0)
-      // Truncate, because a crash may have left a longer temporary file under this name.
-      await handle.truncate(content.length)
+      // A crash may have left a longer temporary file under this name.
+      if ((await handle.size()) > content.length) await handle.truncate(content.length)
       await handle.sync()
       await this.#fileSystem.rename(temporary, this.path)
       // Sync the directory before closing the file, so that the FilePool can reclaim this descriptor if none is left.
