@@ -120,7 +120,9 @@ export function producerTimestampOf(bytes: Uint8Array, position: number): number
 function lastBatchesWith(known: readonly BatchMetadata[], batch: BatchMetadata): readonly BatchMetadata[] {
   const { baseOffset } = batch
   if (known.length === 0 || known[known.length - 1]!.baseOffset < baseOffset) {
-    const batches = known.slice(1 - BATCHES_IN_FLIGHT_MAX)
+    // Shifting frees the slot for the push, which would otherwise grow the array to four times its size.
+    const batches = known.slice(-BATCHES_IN_FLIGHT_MAX)
+    if (batches.length === BATCHES_IN_FLIGHT_MAX) batches.shift()
     batches.push(batch)
     return batches
   }

@@ -377,14 +377,15 @@ export class LogDirectory {
    */
   async openPartition(partition: TopicPartition, options: OpenPartitionOptions): Promise<PartitionLog> {
     const key = partitionKey(partition.topicId, partition.partition)
-    const open = (): Promise<PartitionLog> => this.#openLog({
-      ...partition,
-      ...options,
-      path: this.topicDirectories.pathOf(partition),
-      diskSpace: this.#diskSpace,
-      journal: this.#journalManager.journal,
-      toleratesCorruption: true,
-    })
+    const open = (): Promise<PartitionLog> =>
+      this.#openLog({
+        ...partition,
+        ...options,
+        path: this.topicDirectories.pathOf(partition),
+        diskSpace: this.#diskSpace,
+        journal: this.#journalManager.journal,
+        toleratesCorruption: true,
+      })
     if (!this.#partitionsOnDisk.has(key)) {
       if (!options.create) throw missingLogError(partition, this.#files.recoveryPoint(key))
       return this.#logCreator.create(partition, open)

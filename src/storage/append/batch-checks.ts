@@ -32,7 +32,7 @@ export function assignOffsetsAndEpoch(
     const sizeBytes = batchSizeOf(bytes, at)
     assert(
       sizeBytes >= HEADER_BYTES && sizeBytes <= BATCH_ABSOLUTE_MAX_BYTES,
-      `a batch has ${sizeBytes} bytes`,
+      'a validated batch has a valid size',
     )
     at += sizeBytes
   }
@@ -86,7 +86,7 @@ export function checkContiguous(
     at += sizeBytes
   }
   return {
-    bytes: bytes.subarray(0, at),
+    bytes: at === bytes.length ? bytes : bytes.subarray(0, at),
     baseOffset: firstOffset ?? offset,
     endOffset: offset,
     newEpochs: newEpochs ?? NO_EPOCHS,

@@ -64,6 +64,15 @@ export class JournalFile {
     const handle = isWriteThrough ? this.#writeThroughHandle! : this.#handle
     const position = positionOfSector(sequence, this.ringSectors)
     const bytesToRingEnd = RING_POSITION + this.ringSectors * SECTOR_BYTES - position
+    if (sectors.length <= bytesToRingEnd) {
+      // Nearly every round takes one call. After a short write or a full disk, all of it is written again below.
+      try {
+        if ((await handle.write([sectors], position)) === sectors.length) return
+      } catch (error) {
+        if (!isOutOfSpace(error)) throw error
+        await this.#options.reserve.release()
+      }
+    }
     await this.#retryIfOutOfSpace(async () => {
       await writeFully(handle, [sectors.subarray(0, bytesToRingEnd)], position)
       if (sectors.length > bytesToRingEnd)

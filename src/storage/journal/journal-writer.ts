@@ -147,8 +147,6 @@ export class JournalWriter {
 
   #beginRound(): Round {
     const round: Round = { encoder: this.#encoders[0]!, logs: [], written: deferred() }
-    // A producer with acks=0 does not await the promise; its rejection must not count as unhandled.
-    round.written.promise.catch(() => {})
     this.#queuedRound = round
     if (this.#roundInFlight === null) this.#scheduleWrite()
     return round
@@ -156,11 +154,14 @@ export class JournalWriter {
 
   /** Waits for pending socket reads, so that their appends join the round. */
   #scheduleWrite(): void {
-    const { clock, failure } = this.#options
-    clock.afterPendingIo(() => {
-      if (!failure.hasFailed) this.#writeRound().catch((error: unknown) => failure.markFailed(error))
-    })
+    this.#options.clock.afterPendingIo(this.#startWrite)
   }
+
+  readonly #startWrite = (): void => {
+    if (!this.#options.failure.hasFailed) this.#writeRound().catch(this.#failDirectory)
+  }
+
+  readonly #failDirectory = (error: unknown): void => this.#options.failure.markFailed(error)
 
   async #writeRound(): Promise<void> {
     const { file, cpu, failure, counters, onRoundWritten } = this.#options
@@ -226,7 +227,7 @@ export class JournalWriter {
   #startSyncLoop(): void {
     if (this.#isSyncing || !this.#isSyncDue) return
     this.#isSyncing = true
-    this.#syncLoop().catch((error: unknown) => this.#options.failure.markFailed(error))
+    this.#syncLoop().catch(this.#failDirectory)
   }
 
   async #syncLoop(): Promise<void> {
@@ -260,8 +261,11 @@ export class JournalWriter {
 
   #rejectAll(): void {
     const error = this.#options.failure.unknownOutcomeError()
-    this.#roundInFlight?.written.reject(error)
-    this.#queuedRound?.written.reject(error)
+    for (const round of [this.#roundInFlight, this.#queuedRound]) {
+      // A producer with acks=0 does not await the promise; its rejection must not count as unhandled.
+      round?.written.promise.catch(() => {})
+      round?.written.reject(error)
+    }
     for (const { done } of this.#syncWaiters.splice(0)) done.reject(error)
   }
 }

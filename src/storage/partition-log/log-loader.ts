@@ -41,7 +41,12 @@ export interface OpenLogOptions extends PartitionLogOptions {
 
 const EPOCHS_VERSION = 1
 
-const NEW_SEGMENT: RecoveredSegment = { endOffset: 0, recoveryTruncation: null, corruptions: [], isCorruptToEndOfFile: false }
+const NEW_SEGMENT: RecoveredSegment = {
+  endOffset: 0,
+  recoveryTruncation: null,
+  corruptions: [],
+  isCorruptToEndOfFile: false,
+}
 
 /**
  * Opens a log, or creates an empty one if the directory has no segments. Corruption is reported through its `health`.
@@ -97,18 +102,20 @@ class LogLoader {
       const storedEpochs = isNew ? null : await this.#readEpochs()
       const storedCorruption = isNew ? NO_CORRUPTION : await this.#corruptRangesFile.read()
       let { tailDropped } = storedCorruption
-      const recovered = isNew ? NEW_SEGMENT : await localLog.recover({
-        recoveryPoint: this.#options.recoveryPoint,
-        epochs: storedEpochs === null ? null : new EpochHistory(storedEpochs),
-        cpu: this.#environment.cpu,
-        toleratesCorruption: this.#options.toleratesCorruption,
-        beforeTruncate: async () => {
-          if (!this.#mustReportRecoveryTruncation) return
-          tailDropped = true
-          // Persist `tailDropped` before truncating: afterwards nothing else shows that a tail was dropped.
-          await this.#corruptRangesFile.write({ ...storedCorruption, tailDropped })
-        },
-      })
+      const recovered = isNew
+        ? NEW_SEGMENT
+        : await localLog.recover({
+            recoveryPoint: this.#options.recoveryPoint,
+            epochs: storedEpochs === null ? null : new EpochHistory(storedEpochs),
+            cpu: this.#environment.cpu,
+            toleratesCorruption: this.#options.toleratesCorruption,
+            beforeTruncate: async () => {
+              if (!this.#mustReportRecoveryTruncation) return
+              tailDropped = true
+              // Persist `tailDropped` before truncating: afterwards nothing else shows that a tail was dropped.
+              await this.#corruptRangesFile.write({ ...storedCorruption, tailDropped })
+            },
+          })
       this.#logRecoveryTruncation(recovered)
       const startOffset = Math.max(localLog.first.baseOffset, this.#options.logStart.offset)
       if (startOffset > recovered.endOffset) {

@@ -8,7 +8,7 @@
 //   - deletions: LogStartTrimmer at the start of the log, LogTruncation at its end
 //   - maintenance: LogCompaction, SegmentRetentionStats, LogCorruptionTracker, LogRepair
 
-import { assert } from '../../base/assert.ts'
+import { AssertionError, assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { EpochEntry, ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
@@ -283,16 +283,15 @@ export class PartitionLog {
     if (original !== null) return this.#duplicateResult(original)
     this.#checkAppend(batches)
     const { endOffsetWithQueued, latestEpochWithQueued } = this.#writer
-    assert(
-      leaderEpoch >= latestEpochWithQueued && leaderEpoch >= 0,
-      `leader epoch ${leaderEpoch} after ${latestEpochWithQueued}`,
-    )
+    if (!(leaderEpoch >= latestEpochWithQueued && leaderEpoch >= 0))
+      throw new AssertionError(`leader epoch ${leaderEpoch} after ${latestEpochWithQueued}`)
     const endOffset = assignOffsetsAndEpoch(batches, { baseOffset: endOffsetWithQueued, leaderEpoch })
     const newEpochs =
       leaderEpoch > latestEpochWithQueued ? [{ epoch: leaderEpoch, startOffset: endOffsetWithQueued }] : []
-    this.producers.onAppendQueued(batches)
     const baseOffset = endOffsetWithQueued
     const written = this.#append({ bytes: batches, baseOffset, endOffset, newEpochs }, mode)
+    // An append that the journal took at once is in the segment and in the producer state already.
+    if (this.#localLog.active.endOffset < endOffset) this.producers.onAppendQueued(batches)
     const logAppendTimeMs = logAppendTimeOf(batches, 0)
     return { baseOffset, endOffset, leaderEpoch, logAppendTimeMs, isDuplicate: false, written }
   }

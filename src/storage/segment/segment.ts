@@ -1,6 +1,6 @@
 // One local segment: a log file with its two indexes (Kafka: LogSegment). This class manages when the files are open; OpenSegment
 // has the operations on them. Only LocalLog may call the methods beyond the LogSegment interface.
-import { assert } from '../../base/assert.ts'
+import { AssertionError } from '../../base/assert.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
@@ -113,10 +113,9 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   }
 
   get writableSegment(): OpenSegment {
-    assert(
-      this.#isActive && this.#openSegment !== null,
-      `the segment at ${this.baseOffset} is not open for writing`,
-    )
+    // Each append gets here several times, so the message is built only on failure.
+    if (!this.#isActive || this.#openSegment === null)
+      throw new AssertionError(`the segment at ${this.baseOffset} is not open for writing`)
     return this.#openSegment
   }
 
