@@ -71,7 +71,7 @@ it.each<[string, (kafka: KafkaGroup) => Promise<unknown>, object]>([
 )
 
 it('OffsetFetch: the log outlasts the wait -> the coordinator reports that it is loading, and a follower that it is none', async () => {
-  const { coordinator, follower } = await connectDuringCreation(1_000)
+  const { coordinator, follower } = await connectDuringCreation(10_000)
   const responses = [
     await follower.ask(offsetFetchApi, { groupId }, 7),
     await coordinator.ask(offsetFetchApi, { groupId }, 7),

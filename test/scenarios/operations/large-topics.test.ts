@@ -8,6 +8,8 @@ import { VirtualCluster } from '../virtual-cluster.ts'
 import { VirtualTopic } from '../virtual-topic.ts'
 
 const PARTITIONS = 150
+/** Enough groups of new logs that some still wait after the urgent ones. */
+const MANY_PARTITIONS = 512
 const LARGE = { name: 'large', partitions: PARTITIONS, replicationFactor: 3 }
 
 interface Stage {
@@ -23,9 +25,12 @@ async function stage(seed: number, nodes = 3): Promise<Stage> {
   return { virtual, nodes: virtual.cluster.nodes, admin: virtual.cluster.client().client.admin }
 }
 
-/** An fsync takes 20 ms with the default. */
+/** With the default, an fsync takes 20 ms, and a group of 64 new logs more than a second. */
 function slowDown({ nodes }: Stage, slowness = 20): void {
-  for (const { disk } of nodes) disk.faults = { ...HEALTHY_DISK, latencyMultiplier: slowness }
+  for (const { disk } of nodes) {
+    disk.faults = { ...HEALTHY_DISK, latencyMultiplier: slowness }
+    disk.extraDelayMs = (kind) => (kind === 'makeDirectory' ? 4 * (slowness - 1) : 0)
+  }
 }
 
 const pendingOn = ({ server }: SimulatedNode): number => server?.broker?.registry.pendingLogCount ?? 0
@@ -42,8 +47,8 @@ function logsOn({ disk }: SimulatedNode, { id }: VirtualTopic): readonly string[
   return disk.fileSystem.peekNames(`/data/topics/${id}`).filter((name) => /^\d+$/.test(name))
 }
 
-async function createLarge(at: Stage): Promise<VirtualTopic> {
-  await at.virtual.done(at.admin.createTopic(LARGE))
+async function createLarge(at: Stage, partitions = PARTITIONS): Promise<VirtualTopic> {
+  await at.virtual.done(at.admin.createTopic({ ...LARGE, partitions }))
   return VirtualTopic.find(at.virtual, LARGE.name)
 }
 
@@ -87,14 +92,14 @@ describe('the logs of a new topic are being created', () => {
     const at = await stage(2)
     const { virtual, nodes } = at
     slowDown(at)
-    const created = at.admin.createTopic(LARGE)
+    const created = at.admin.createTopic({ ...LARGE, partitions: MANY_PARTITIONS })
     await virtual.until(() => nodes.every((node) => pendingOn(node) > 0))
     await virtual.pass(101)
     for (const { server } of nodes) expect(server!.broker!.image.topicIds.has('large')).toBe(true)
     await virtual.done(created)
     const large = await VirtualTopic.find(virtual, 'large')
-    large.partition = PARTITIONS - 1
-    expect((await large.send(['a'], { acks: 0 })).errors).toEqual([])
+    large.partition = MANY_PARTITIONS - 1
+    expect((await large.send(['a'], { acks: 0, requestTimeoutMs: 5_000 })).errors).toEqual([])
     expect((await large.send(['b'], { requestTimeoutMs: 5_000 })).acknowledged).toEqual(['b'])
     const small = await VirtualTopic.create(virtual, { name: 'small' })
     expect((await small.send(['c'])).acknowledged).toEqual(['c'])
@@ -108,8 +113,8 @@ describe('the logs of a new topic are being created', () => {
     const at = await stage(2)
     const { virtual, nodes } = at
     slowDown(at, 5)
-    const large = await createLarge(at)
-    large.partition = PARTITIONS - 1
+    const large = await createLarge(at, MANY_PARTITIONS)
+    large.partition = MANY_PARTITIONS - 1
     const leader = nodes.find(({ id }) => id === large.image.leader)!
     expect(large.replicaOn(leader)).toBeNull()
     const { listOffsets } = leader.server!.broker!.services
@@ -138,7 +143,7 @@ describe('the logs of a new topic are being created', () => {
       const at = await stage(4)
       const { virtual, nodes } = at
       slowDown(at)
-      const large = await createLarge(at)
+      const large = await createLarge(at, 2 * PARTITIONS)
       expect((await large.send(['a'])).acknowledged).toEqual(['a'])
       for (const node of nodes) node[how]()
       await virtual.until(() => nodes.every(({ currentIncarnation: run }) => run === null))
@@ -147,7 +152,7 @@ describe('the logs of a new topic are being created', () => {
       for (const node of nodes) expect(pendingOn(node)).toBeGreaterThan(0)
       await untilSettled(at)
       expect(await large.readAll()).toEqual(['a'])
-      large.partition = PARTITIONS - 1
+      large.partition = 2 * PARTITIONS - 1
       await large.untilFull()
     },
   )
