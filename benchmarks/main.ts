@@ -27,6 +27,7 @@ import { benchmarkQuotas } from './quotas/quotas.js'
 import { benchmarkReads } from './reads.js'
 import { benchmarkRecompression } from './recompression.js'
 import { benchmarkReplication } from './replication.js'
+import { publish } from './report/publish.js'
 import { benchmarkRules } from './rules.js'
 import { benchmarkStart } from './start.js'
 import { benchmarkAppend } from './storage-append.js'
@@ -80,8 +81,16 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
 }
 
 async function main(args: readonly string[]): Promise<void> {
-  const options = { small: { type: 'boolean', default: false }, ...PEER_FLAGS } as const
+  const options = {
+    small: { type: 'boolean', default: false },
+    rewrite: { type: 'boolean' },
+    ...PEER_FLAGS,
+  } as const
   const { values, positionals: names } = parseArgs({ args: [...args], options, allowPositionals: true })
+  if (values.rewrite) {
+    if (args.length > 1) throw new UsageError('--rewrite measures nothing; give it without other arguments')
+    return publish()
+  }
   const { small } = values
   // Validate the flags before running any benchmark.
   if (!['kafka', 'queues', 'transactions', 'work'].some((name) => names.includes(name))) planOf(values)

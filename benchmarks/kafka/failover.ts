@@ -20,7 +20,7 @@ export async function measureFailover(
   await delay(STEADY_MS)
   const add = (client: string, gapMs: number): void =>
     figures.add(
-      { title: `longest wait of ${client} after \`kill -9\` of a leader`, unit: 's', goal: 1.5 },
+      { title: `longest wait of ${client} after \`kill -9\` of a leader`, unit: ' s' },
       system,
       gapMs / 1_000,
     )

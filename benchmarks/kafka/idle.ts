@@ -25,7 +25,7 @@ export async function measureIdle(system: System, connections: number, figures: 
       await once(socket, 'data', { signal: AbortSignal.timeout(ANSWER_MS) })
     }
     const title = `resident memory for each of ${connections} idle connections`
-    figures.add({ title, unit: 'KiB', goal: 40 }, system, (residentKiB() - beforeKiB) / connections)
+    figures.add({ title, unit: ' KiB' }, system, (residentKiB() - beforeKiB) / connections)
   } finally {
     for (const socket of sockets) socket.destroy()
   }

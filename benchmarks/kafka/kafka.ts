@@ -1,11 +1,11 @@
 // Kafka's clients and tools against Vltava and against Apache Kafka, in one run.
-import { availableParallelism, tmpdir } from 'node:os'
+import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { plural } from '../../dist/cli/terminal/output.js'
 import { chosen, type Flags, type Pace, paceOf } from '../peers/plan.js'
 import { Missing, Processes, versionOf } from '../peers/processes.js'
-import { writeSection } from '../peers/publish.js'
+import { rowsReport, saveScenario } from '../report/publish.js'
+import type { Row } from '../report/rows.js'
+import { warmUp } from '../warm-up.js'
 import { measureFailover } from './failover.js'
 import { Figures } from './figures.js'
 import { measureIdle } from './idle.js'
@@ -15,10 +15,6 @@ import { type System, startApacheKafka, startVltava } from './systems.js'
 import { LOADS, type LoadName, Turns } from './throughput.js'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
-/** JVMs compile for long on few cores. */
-const WARM_ROUNDS = { kafka: 3, vltava: 1 } as const
-/** No round begins that would end later. The failovers take the rest of five minutes. */
-const BUDGET_MS = 265_000
 
 type Print = (line: string) => void
 type Result = Readonly<Record<string, unknown>>
@@ -50,8 +46,7 @@ export async function withProcessGroups(task: (group: () => Processes) => Promis
 }
 
 async function run(flags: Flags, group: () => Processes, print: Print): Promise<Result> {
-  const pace = paceOf(flags, { seconds: 3, budgetMs: BUDGET_MS })
-  const deadlineMs = performance.now() + pace.budgetMs
+  const pace = paceOf(flags)
   const parts = chosen('--scenarios', flags.scenarios, {
     idle: null,
     ...LOADS,
@@ -59,23 +54,38 @@ async function run(flags: Flags, group: () => Processes, print: Print): Promise<
     failover: null,
   })
   const isBeside = chosen('--with', flags.with, { vltava: null, kafka: null }).includes('kafka')
-  const figures = new Figures(print)
+  const rows: Row[] = []
+  const versions: string[] = []
+  const measure = async (
+    part: (typeof parts)[number],
+    task: (figures: Figures) => Promise<void>,
+  ): Promise<void> => {
+    if (!parts.includes(part)) return
+    const figures = new Figures(print)
+    await task(figures)
+    rows.push(...figures.rows())
+    if (pace.write) saveScenario('kafka', part, figures.rows(), versions)
+  }
   const vltava = await startVltava(group())
-  if (parts.includes('idle')) await measureIdle(vltava, pace.small ? 200 : 2_000, figures)
+  await measure('idle', (figures) => measureIdle(vltava, pace.small ? 200 : 2_000, figures))
+  const tools = group()
   const java =
-    pace.small || parts.every((part) => part === 'idle') ? null : await javaIfInstalled(group(), print)
+    pace.small || parts.every((part) => part === 'idle') ? null : await javaIfInstalled(tools, print)
   const kafka = java !== null && isBeside ? await startApacheKafka(group()) : null
+  if (kafka !== null) versions.push(kafka.version)
   const systems: readonly System[] = kafka === null ? [vltava] : [vltava, kafka]
-  const loads = parts.filter((part): part is LoadName => part in LOADS)
-  const turns =
-    java === null ? [] : loads.flatMap((load) => systems.map((system) => new Turns(system, load, java)))
-  if (turns.length > 0) print('kafka: warming up, for about two minutes')
-  const rounds = await takeRounds(turns, { ...pace, deadlineMs }, figures)
-  if (parts.includes('sessions')) {
+  if (java !== null)
+    for (const load of Object.keys(LOADS) as LoadName[])
+      await measure(load, (figures) => {
+        print(`kafka: warming up for ${load}`)
+        const turns = systems.map((system) => new Turns(system, load, java, tools.pids))
+        return takeRounds(turns, pace, figures)
+      })
+  await measure('sessions', async (figures) => {
     const load = pace.small ? { partitions: 20, fetches: 20 } : { partitions: 1_000, fetches: 1_000 }
     for (const system of systems) await measureSessions(system, load, figures)
-  }
-  if (parts.includes('failover')) {
+  })
+  await measure('failover', async (figures) => {
     // Each broker once, so the active controller is among them.
     for (const broker of pace.small ? [0] : [0, 1, 2]) {
       await vltava.revive()
@@ -84,24 +94,9 @@ async function run(flags: Flags, group: () => Processes, print: Print): Promise<
     // Not Kafka's controller, whose election is slowed down for busy cores.
     if (kafka !== null)
       await measureFailover(kafka, (Number(await java!('controller', kafka)) + 1) % 3, { java, figures })
-  }
-  const summary = [
-    `${figures.table()}\n`,
-    ...(turns.length === 0
-      ? []
-      : [
-          `Medians of ${plural(rounds, 'turn')}, in records. Processor time is for a million records, without that of Java's compiler. A ratio above 1 means that Vltava is ahead.`,
-        ]),
-    `All processes share ${availableParallelism()} cores: ${systems.map(({ version }) => version).join(', ')}.`,
-  ].join('\n')
-  print(`\n${summary}\n`)
-  if (pace.write)
-    writeSection(
-      fileURLToPath(new URL('../../benchmarks/README.md', import.meta.url)),
-      'kafka',
-      () => summary,
-    )
-  return { results: figures.rows }
+  })
+  print(rowsReport(rows, versions))
+  return { rows }
 }
 
 export async function javaIfInstalled(processes: Processes, print: Print): Promise<JavaTools | null> {
@@ -115,19 +110,12 @@ export async function javaIfInstalled(processes: Processes, print: Print): Promi
   }
 }
 
-/** @returns the number of rounds that count. */
 async function takeRounds(
   turns: readonly Turns[],
-  { rounds, turnMs, deadlineMs }: Pace & { readonly deadlineMs: number },
+  { rounds, turnMs, warmMaxMs }: Pace,
   figures: Figures,
-): Promise<number> {
-  for (let round = 0; round < WARM_ROUNDS.kafka; round++)
-    for (const one of turns)
-      if (round >= WARM_ROUNDS.kafka - WARM_ROUNDS[one.system.name]) await one.take(turnMs, null)
-  for (let round = 1; ; round++) {
-    const startMs = performance.now()
-    for (const one of turns) await one.take(turnMs, figures)
-    const endMs = performance.now()
-    if (round === rounds || endMs + (endMs - startMs) > deadlineMs) return round
-  }
+): Promise<void> {
+  for (const one of turns) await warmUp(() => one.take(turnMs, null), { minTurns: 2, maxMs: warmMaxMs })
+  for (let round = 0; round < rounds; round++) for (const one of turns) await one.take(turnMs, figures)
+  for (const one of turns) await one.close()
 }

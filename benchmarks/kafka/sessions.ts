@@ -47,9 +47,9 @@ export async function measureSessions(system: System, load: SessionLoad, figures
         const [bytes, seconds] = [connection.bytes, cpuSeconds()]
         for (let i = 0; i < load.fetches; i++) await fetch()
         const title = `fetch of ${load.partitions} partitions, ${kind}, ${hasSession ? 'in a' : 'no'} session`
-        figures.add({ title, unit: 'B' }, system, (connection.bytes - bytes) / load.fetches)
+        figures.add({ title, unit: ' B' }, system, (connection.bytes - bytes) / load.fetches)
         const cpuMs = (1_000 * (cpuSeconds() - seconds)) / load.fetches
-        figures.add({ title: `${title}: processor, broker`, unit: 'ms' }, system, cpuMs)
+        figures.add({ title: `${title}: server CPU`, unit: ' ms' }, system, cpuMs)
       }
     }
   } finally {

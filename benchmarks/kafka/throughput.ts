@@ -1,15 +1,15 @@
 // kafka-producer-perf-test and kafka-consumer-perf-test with their defaults, against each system in turn.
-import { jvmCompilerSeconds, processCpuSeconds } from '../cpu-time.js'
+import { stopwatch } from '../cpu-time.js'
 import type { Figures } from './figures.js'
 import { consumerPerfTest, type JavaTools } from './java-tools.js'
 import { createTopic, deleteTopic, type System } from './systems.js'
 
 export const LOADS = {
-  produce: { title: 'produce 100 B, fsync', sizeBytes: 100, fsync: true, goal: 1.3 },
-  'produce-1k': { title: 'produce 1 kB, fsync', sizeBytes: 1_000, fsync: true, goal: 1.3 },
-  'produce-no-fsync': { title: 'produce 100 B, no fsync', sizeBytes: 100, fsync: false, goal: 1 },
-  'produce-1k-no-fsync': { title: 'produce 1 kB, no fsync', sizeBytes: 1_000, fsync: false, goal: 1 },
-  consume: { title: 'consume 100 B', sizeBytes: 100, fsync: false, goal: 1.1 },
+  produce: { title: 'perf-test: produce 100 B, fsync', sizeBytes: 100, fsync: true },
+  'produce-1k': { title: 'perf-test: produce 1 kB, fsync', sizeBytes: 1_000, fsync: true },
+  'produce-no-fsync': { title: 'perf-test: produce 100 B, no fsync', sizeBytes: 100, fsync: false },
+  'produce-1k-no-fsync': { title: 'perf-test: produce 1 kB, no fsync', sizeBytes: 1_000, fsync: false },
+  consume: { title: 'perf-test: consume 100 B', sizeBytes: 100, fsync: false },
 } as const
 
 export type LoadName = keyof typeof LOADS
@@ -24,37 +24,48 @@ export class Turns {
   readonly system: System
   readonly #name: LoadName
   readonly #java: JavaTools
+  readonly #javaPids: readonly number[]
   /** Of the last turn. The tools take a number of records and no time. */
   #recordsPerSecond: number | null = null
-  #filledTopic: string | null = null
+  /** All turns share it, because a new topic makes the JVMs compile again. */
+  #topic: string | null = null
 
-  constructor(system: System, name: LoadName, java: JavaTools) {
+  constructor(system: System, name: LoadName, java: JavaTools, javaPids: readonly number[]) {
     this.system = system
     this.#name = name
     this.#java = java
+    this.#javaPids = javaPids
   }
 
-  /** @param figures null for a turn that only warms up */
-  async take(turnMs: number, figures: Figures | null): Promise<void> {
+  /**
+   * @param figures null for a turn that only warms up
+   * @returns the share of the CPU time that JVMs spent on compiling
+   */
+  async take(turnMs: number, figures: Figures | null): Promise<number> {
     const { system } = this
-    const { title, sizeBytes, fsync, goal } = LOADS[this.#name]
+    const { title, sizeBytes, fsync } = LOADS[this.#name]
     const isConsuming = this.#name === 'consume'
-    const topic = this.#filledTopic ?? (await createTopic(system, fsync))
-    if (isConsuming && this.#filledTopic === null) {
-      await this.#produce(topic, CONSUMED_RECORDS)
-      this.#filledTopic = topic
-    }
+    const topic = this.#topic ?? (await createTopic(system, fsync))
+    if (isConsuming && this.#topic === null) await this.#produce(topic, CONSUMED_RECORDS)
+    this.#topic = topic
     const fitting =
       this.#recordsPerSecond === null
         ? FIRST_TURN_BYTES / sizeBytes
         : (this.#recordsPerSecond * turnMs) / 1_000
     const records = isConsuming ? CONSUMED_PASSES * CONSUMED_RECORDS : Math.ceil(fitting)
-    const beforeSeconds = this.#brokerSeconds()
+    const [ofBrokers, ofTool] = [stopwatch(system.pids()), stopwatch(this.#javaPids)]
     this.#recordsPerSecond = await (isConsuming ? this.#consume(topic) : this.#produce(topic, records))
-    const seconds = ((this.#brokerSeconds() - beforeSeconds) * 1e6) / records
-    figures?.add({ title, unit: 'k/s', goal }, system, this.#recordsPerSecond / 1_000)
-    figures?.add({ title: `${title}: processor, brokers`, unit: 's' }, system, seconds)
-    if (!isConsuming) await deleteTopic(system, topic)
+    const [brokers, tool] = [ofBrokers(), ofTool()]
+    const compilingShare = (brokers.compiling + tool.compiling) / (brokers.all + tool.all)
+    const turn = { seconds: records / this.#recordsPerSecond, compilingShare }
+    const cpuSeconds = ((brokers.all - brokers.compiling) * 1e6) / records
+    figures?.add({ title, unit: '/s' }, system, this.#recordsPerSecond, turn)
+    figures?.add({ title: `${title}: server CPU`, unit: ' s' }, system, cpuSeconds, turn)
+    return compilingShare
+  }
+
+  async close(): Promise<void> {
+    if (this.#topic !== null) await deleteTopic(this.system, this.#topic)
   }
 
   async #produce(topic: string, records: number): Promise<number> {
@@ -72,9 +83,5 @@ export class Turns {
       secondsPerRecord +=
         1 / (await consumerPerfTest(this.#java, this.system, { topic, records: CONSUMED_RECORDS }))
     return CONSUMED_PASSES / secondsPerRecord
-  }
-
-  #brokerSeconds(): number {
-    return this.system.pids().reduce((sum, pid) => sum + processCpuSeconds(pid) - jvmCompilerSeconds(pid), 0)
   }
 }

@@ -6,7 +6,7 @@ import { type JavaTools, startJavaTools } from '../kafka/java-tools.js'
 import { ClientProcess } from './client-process.js'
 import type { ClientRequest } from './clients/protocol.js'
 import { clientSource, installPackages } from './downloads.js'
-import { CONTENDERS, type ContenderName, type Plan, type SystemName } from './plan.js'
+import { CONTENDERS, type ContenderName, JAVA_CLIENTS, type Plan, type SystemName } from './plan.js'
 import { type CommandLine, Processes, versionOf } from './processes.js'
 import { javaWithKafka, startKafka } from './servers/kafka.js'
 import { startNats } from './servers/nats.js'
@@ -25,7 +25,6 @@ const START: Readonly<Record<SystemName, (options: ServerOptions) => Promise<Ser
 }
 /** These systems get one cluster with fsync and one without. */
 const FSYNC_BY_SERVER: readonly SystemName[] = ['nats', 'redis']
-const JAVA_CLIENTS: readonly ContenderName[] = ['kafka', 'kafka-no-linger', 'kafka-default']
 const DOWNLOADED_CLIENTS: readonly ContenderName[] = ['platformatic', 'nats', 'redis']
 
 export interface Setup {
@@ -78,8 +77,11 @@ export class Arena {
     return this.#tools
   }
 
+  /** Ends all processes. The next use starts new ones. */
   end(): void {
     for (const processes of this.#groups.splice(0)) processes.end()
+    for (const started of [this.#servers, this.#clients, this.filledTopics]) started.clear()
+    this.#tools = null
   }
 
   async #start(system: SystemName, fsync: boolean): Promise<{ servers: Servers; processes: Processes }> {

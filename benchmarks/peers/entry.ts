@@ -10,17 +10,21 @@ import {
   CONTENDERS,
   type ContenderName,
   FIXED_RATE,
+  type Pair,
   type Plan,
   SCENARIOS,
-  type Scenario,
   type ScenarioName,
 } from './plan.js'
 import { outputOf, READY_MS } from './processes.js'
 import type { Result, Sample } from './results.js'
-import type { Servers } from './servers/servers.js'
+import { RETENTION_CHECK_MS, type Servers } from './servers/servers.js'
 
 /** Bounds the disk space of a turn, for each replica. */
-const TURN_MAX_BYTES = 2e9
+const TURN_MAX_BYTES = 5e9
+/** After a turn, the records of a topic are deleted if they take more than this on each replica. */
+const KEPT_MAX_BYTES = 1.5e9
+/** NATS and Redis take records more slowly, so their consumers get fewer. */
+const FILL_MAX_MS = { logs: 30_000, others: 3_000 } as const
 const CONSUMED_RECORDS_MAX = 3_000_000
 const SMALL = { records: 2_000, partitions: 12, producers: 5 } as const
 /** Beyond its duration, a request may take this long. */
@@ -35,9 +39,11 @@ const OVERLOADED_AFTER_MS = 1_000
 const GIVE_UP_AFTER_MS = 4_000
 
 /** Servers are quiet when they use less than this share of a core for one window. */
-const QUIET = { coreShare: 0.25, windowMs: 250 } as const
+const QUIET = { coreShare: 0.25, windowMs: 200 } as const
 /** Idle partitions may keep servers busy for good, but a deletion ends. */
-const QUIET_WAIT_MAX_MS = { created: 2_000, removed: 30_000 } as const
+const QUIET_WAIT_MAX_MS = { used: 1_000, removed: 30_000 } as const
+
+type Measured = ClientResponse & Pick<Sample, 'serverSeconds' | 'clientSeconds' | 'compilingShare'>
 
 export class Entry implements Result {
   readonly scenario: ScenarioName
@@ -47,92 +53,117 @@ export class Entry implements Result {
   problem: Result['problem'] = null
   readonly #arena: Arena
   readonly #plan: Plan
-  #topics = 0
+  /** Set while this entry has a topic of its own. */
+  #writing: Setup | null = null
+  #keptBytes = 0
 
-  constructor({ scenario, contender }: Plan['pairs'][number], arena: Arena, plan: Plan) {
+  constructor({ scenario, contender }: Pair, arena: Arena, plan: Plan) {
     this.scenario = scenario
     this.contender = contender
-    this.title =
-      contender === 'vltava-second-node'
-        ? `Vltava on Node ${Number.parseInt(plan.secondNode!.version, 10)}`
-        : CONTENDERS[contender].title
+    this.title = contenderTitle({ scenario, contender }, plan)
     this.#arena = arena
     this.#plan = plan
   }
 
-  /** @param changes makes a turn for warming up */
-  async turn(changes: Partial<Scenario> = {}): Promise<Sample> {
-    const scenario = { ...SCENARIOS[this.scenario], ...changes }
-    const request = this.#request(scenario)
+  /** Starts the servers and the client, and creates the topic of all turns, unless that is done. */
+  async open(): Promise<Setup> {
+    if (this.#writing !== null) return this.#writing
+    const request = this.#request(0)
     const setup = await this.#arena.setUp(this.contender, request.fsync)
-    if (request.verb !== 'consume') return this.#write(setup, request)
-    const { servers, client } = setup
-    const reading = {
-      ...request,
-      ...(this.#arena.filledTopics.get(servers) ?? (await this.#fill(setup, request))),
+    const filled = this.#arena.filledTopics.get(setup.servers)
+    if (request.verb === 'consume') {
+      if (filled === undefined) await this.#fill(setup, request)
+      return setup
     }
-    if (scenario.readApi === 'perf-test') return this.#perfTest(servers, reading)
-    return this.#measure(servers, [client.pid], () => this.#send(client, reading))
+    if (this.#arena.filledTopics.delete(setup.servers)) await this.#remove(setup, { ...request, ...filled })
+    await setup.admin.send({ ...request, verb: 'create' }, READY_MS)
+    this.#writing = setup
+    return setup
   }
 
-  #request({ verb, fsync, sizeBytes, partitions, producers, readApi, turnShare }: Scenario): ClientRequest {
-    const { small, turnMs } = this.#plan
+  async turn(turnMs: number): Promise<Sample> {
+    const { isCold, readApi, verb } = SCENARIOS[this.scenario]
+    const setup = await this.open()
+    const { servers, client } = setup
+    const request = { ...this.#request(turnMs), ...this.#arena.filledTopics.get(servers) }
+    const { records, elapsedMs, ...figures } = await (readApi === 'perf-test'
+      ? this.#perfTest(servers, request)
+      : this.#measure(servers, [client.pid], () => this.#send(client, request)))
+    if (verb === 'produce') this.#keptBytes += records * request.sizeBytes
+    if (isCold) {
+      this.#writing = null
+      this.#arena.end()
+    } else if (this.#keptBytes > KEPT_MAX_BYTES) await this.#trim(setup, request)
+    else await this.#whenQuiet(servers, QUIET_WAIT_MAX_MS.used)
+    const dueMs = verb === 'keyed' ? scheduleMs(request.records) : turnMs
+    return {
+      // A producer stops early at TURN_MAX_BYTES.
+      seconds: (verb === 'produce' ? Math.min(turnMs, elapsedMs) : turnMs) / 1_000,
+      recordsPerSecond: (records * 1_000) / elapsedMs,
+      ...figures,
+      ...(verb === 'keyed' || verb === 'latency'
+        ? { isOverloaded: elapsedMs > dueMs + OVERLOADED_AFTER_MS }
+        : {}),
+    }
+  }
+
+  async close(): Promise<void> {
+    if (this.#writing === null) return
+    this.#writing = null
+    const request = this.#request(0)
+    // After a failed turn, this starts a new client.
+    await this.#remove(await this.#arena.setUp(this.contender, request.fsync), request)
+  }
+
+  #request(turnMs: number): ClientRequest {
+    const { verb, fsync, sizeBytes, partitions, producers, readApi, isCold } = SCENARIOS[this.scenario]
+    const { small } = this.#plan
     const request = {
       verb,
       sizeBytes,
-      fsync: fsync && this.contender !== 'kafka-default',
-      topic: `${this.scenario}-${this.contender}-${this.#topics++}`,
+      fsync: fsync && !this.contender.startsWith('kafka-default'),
+      topic: `${this.scenario}-${this.contender}`,
       partitions: small ? Math.min(partitions, SMALL.partitions) : partitions,
       producers: small ? Math.min(producers, SMALL.producers) : producers,
       readApi: readApi === 'perf-test' ? 'group' : readApi,
-      durationMs: Math.round(turnMs * turnShare * CONTENDERS[this.contender].turnShare),
+      durationMs: turnMs,
       records: small ? SMALL.records : TURN_MAX_BYTES / sizeBytes,
       leadInRecords: 0,
       rate: FIXED_RATE,
-      lingerMs: this.contender === 'kafka-no-linger' ? 0 : 5,
+      lingerMs: this.contender.endsWith('no-linger') ? 0 : 5,
       batchBytes: verb === 'keyed' || verb === 'awaited' ? KAFKA_BATCH_BYTES : BATCH_BYTES,
     }
     if (verb !== 'keyed') return request
-    const leadInRecords = small ? 0 : (FIXED_RATE * LEAD_IN_MS) / 1_000
+    const leadInRecords = small || isCold ? 0 : (FIXED_RATE * LEAD_IN_MS) / 1_000
     const records = Math.min(request.records, leadInRecords + (FIXED_RATE * request.durationMs) / 1_000)
     return { ...request, records, leadInRecords, durationMs: scheduleMs(records) + GIVE_UP_AFTER_MS }
   }
 
-  /** Each turn has a new topic, and it is the only one of its cluster. */
-  async #write({ servers, client, admin }: Setup, request: ClientRequest): Promise<Sample> {
-    await admin.send({ ...request, verb: 'create' }, READY_MS)
-    if (request.verb === 'keyed') await this.#whenQuiet(servers, QUIET_WAIT_MAX_MS.created)
-    const sample = await this.#measure(servers, [client.pid], async () => {
-      const response = await this.#send(client, request)
-      if (request.verb !== 'keyed') return response
-      return {
-        ...response,
-        isOverloaded: response.elapsedMs > scheduleMs(request.records) + OVERLOADED_AFTER_MS,
-      }
-    })
+  async #remove({ servers, admin }: Setup, request: ClientRequest): Promise<void> {
     await admin.send({ ...request, verb: 'remove' }, READY_MS)
     // Servers delete the files of a topic after they have responded.
     await this.#whenQuiet(servers, QUIET_WAIT_MAX_MS.removed)
-    return sample
   }
 
-  async #fill(
-    { servers, admin, client }: Setup,
-    request: ClientRequest,
-  ): Promise<Pick<ClientRequest, 'topic' | 'records'>> {
+  async #trim({ servers, admin }: Setup, request: ClientRequest): Promise<void> {
+    this.#keptBytes = 0
+    await admin.send({ ...request, verb: 'trim' }, READY_MS)
+    if (servers.kafkaPorts !== undefined) await delay(RETENTION_CHECK_MS + QUIET.windowMs)
+    await this.#whenQuiet(servers, QUIET_WAIT_MAX_MS.removed)
+  }
+
+  async #fill({ servers, admin, client }: Setup, request: ClientRequest): Promise<void> {
     await admin.send({ ...request, verb: 'create' }, READY_MS)
     const limits = {
-      durationMs: Math.round(3 * this.#plan.turnMs * CONTENDERS[this.contender].turnShare),
+      durationMs: servers.kafkaPorts === undefined ? FILL_MAX_MS.others : FILL_MAX_MS.logs,
       records: Math.min(request.records, CONSUMED_RECORDS_MAX),
     }
     const { records } = await this.#send(client, { ...request, ...limits, verb: 'produce' })
-    const filled = { topic: request.topic, records }
-    this.#arena.filledTopics.set(servers, filled)
-    return filled
+    this.#arena.filledTopics.set(servers, { topic: request.topic, records })
   }
 
   /** Runs the tool again and again until the time is up. */
-  async #perfTest(servers: Servers, request: ClientRequest): Promise<Sample> {
+  async #perfTest(servers: Servers, request: ClientRequest): Promise<Measured> {
     const { java, pids } = await this.#arena.tools()
     const target = { name: this.title, brokers: addresses(servers.kafkaPorts!) }
     return this.#measure(servers, pids, async () => {
@@ -149,22 +180,25 @@ export class Entry implements Result {
   async #measure(
     servers: Servers,
     clientPids: readonly number[],
-    run: () => Promise<ClientResponse & Pick<Sample, 'isOverloaded'>>,
-  ): Promise<Sample> {
+    run: () => Promise<ClientResponse>,
+  ): Promise<Measured> {
     // No turn pays for the unwritten pages of an earlier one.
     if (!this.#plan.small && process.platform === 'linux')
       await outputOf(['sync', '-f', this.#arena.directory], 'install coreutils')
     const sinceOfServers = stopwatch(servers.pids)
     const sinceOfClient = stopwatch(clientPids)
-    const { records, elapsedMs, ...latency } = await run()
+    const response = await run()
+    const { records } = response
     const [ofServers, ofClient] = [sinceOfServers(), sinceOfClient()]
+    const hasJvm =
+      CONTENDERS[this.contender].system === 'kafka' || SCENARIOS[this.scenario].readApi === 'perf-test'
+    const compilingShare = (ofServers.compiling + ofClient.compiling) / (ofServers.all + ofClient.all)
     return {
-      recordsPerSecond: (records * 1_000) / elapsedMs,
+      ...response,
       // A JVM that has run for days compiles no more.
       serverSeconds: ((ofServers.all - ofServers.compiling) * 1e6) / records,
       clientSeconds: ((ofClient.all - ofClient.compiling) * 1e6) / records,
-      compilingShare: (ofServers.compiling + ofClient.compiling) / (ofServers.all + ofClient.all),
-      ...latency,
+      ...(hasJvm ? { compilingShare } : {}),
     }
   }
 
@@ -182,6 +216,13 @@ export class Entry implements Result {
   #send(client: ClientProcess, request: ClientRequest): Promise<ClientResponse> {
     return client.send(request, request.durationMs + (this.#plan.small ? READY_MS : GRACE_MS))
   }
+}
+
+function contenderTitle({ scenario, contender }: Pair, { secondNode }: Plan): string {
+  if (contender === 'vltava-second-node') return `Vltava on Node ${Number.parseInt(secondNode!.version, 10)}`
+  return contender === 'kafka' && SCENARIOS[scenario].fsync
+    ? 'Kafka, set to fsync'
+    : CONTENDERS[contender].title
 }
 
 /** The time until this many records are due. */

@@ -16,8 +16,8 @@ const PANELS = [
   ['p50Ms', 80],
   ['p99Ms', 525],
 ] as const
-const PARTITION_COUNTS = Object.values(SCENARIOS).flatMap(({ verb, partitions }) =>
-  verb === 'keyed' ? [partitions] : [],
+const PARTITION_COUNTS = Object.values(SCENARIOS).flatMap(({ verb, partitions, isCold }) =>
+  verb === 'keyed' && !isCold ? [partitions] : [],
 )
 const LEGEND_WIDTH = 215
 const STYLES: Partial<
@@ -25,7 +25,7 @@ const STYLES: Partial<
 > = {
   vltava: { color: '#2f81f7', dashes: 'none', suffix: ', fsync' },
   'vltava-second-node': { color: '#0a3069', dashes: '6 4', suffix: ', fsync' },
-  kafka: { color: '#57606a', dashes: 'none', suffix: ', fsync' },
+  kafka: { color: '#57606a', dashes: 'none', suffix: '' },
   'kafka-default': { color: '#bc4c00', dashes: '6 4', suffix: '' },
 }
 

@@ -5,18 +5,19 @@ import { UsageError } from '../../dist/cli/terminal/terminal.js'
 import { parseInteger } from '../../dist/cli/terminal/text-options.js'
 import type { ReadApi } from './clients/protocol.js'
 
-/** A client on the servers of a system. `turnShare` shortens the turns of the contenders that need no long ones for a goal. */
+/** A client on the servers of a system. */
 export const CONTENDERS = {
-  vltava: { title: 'Vltava', system: 'vltava', turnShare: 1 },
-  'vltava-second-node': { title: 'Vltava', system: 'vltava-second-node', turnShare: 1 },
-  kafka: { title: 'Kafka', system: 'kafka', turnShare: 1 },
-  'kafka-no-linger': { title: 'Kafka, linger.ms=0', system: 'kafka', turnShare: 1 },
-  'kafka-default': { title: 'Kafka, default: no fsync', system: 'kafka', turnShare: 1 },
-  kafkajs: { title: 'kafkajs on Kafka', system: 'kafka', turnShare: 0.5 },
-  platformatic: { title: '@platformatic/kafka on Kafka', system: 'kafka', turnShare: 0.5 },
-  nats: { title: 'NATS JetStream', system: 'nats', turnShare: 0.4 },
-  redis: { title: 'Redis streams', system: 'redis', turnShare: 0.4 },
-  pipeline: { title: 'stripped pipeline', system: 'pipeline', turnShare: 1 },
+  vltava: { title: 'Vltava', system: 'vltava' },
+  'vltava-second-node': { title: 'Vltava', system: 'vltava-second-node' },
+  kafka: { title: 'Kafka', system: 'kafka' },
+  'kafka-no-linger': { title: 'Kafka, fsync, linger.ms=0', system: 'kafka' },
+  'kafka-default': { title: 'Kafka, default: no fsync', system: 'kafka' },
+  'kafka-default-no-linger': { title: 'Kafka, no fsync, linger.ms=0', system: 'kafka' },
+  kafkajs: { title: 'kafkajs on Kafka', system: 'kafka' },
+  platformatic: { title: '@platformatic/kafka on Kafka', system: 'kafka' },
+  nats: { title: 'NATS JetStream', system: 'nats' },
+  redis: { title: 'Redis streams', system: 'redis' },
+  pipeline: { title: 'stripped pipeline', system: 'pipeline' },
 } as const
 
 export type ContenderName = keyof typeof CONTENDERS
@@ -30,15 +31,26 @@ export interface Scenario {
   readonly partitions: number
   readonly producers: number
   readonly readApi: ReadApi | 'perf-test'
-  /** Shortens the turns of all contenders. */
-  readonly turnShare: number
+  /** Each turn has new servers and a new client, and no warm-up. */
+  readonly isCold: boolean
   readonly contenders: readonly ContenderName[]
-  /** No goal depends on these, so they take part in the first round only. */
-  readonly firstRoundOnly: readonly ContenderName[]
+  /** These contenders take long turns, and the summary always shows them. */
+  readonly headline: readonly ContenderName[]
 }
 
 /** Records per second of the scenarios with a fixed rate. */
 export const FIXED_RATE = 10_000
+export const HEADLINE_SECONDS = 20
+const SHORT_SECONDS = 3
+const WARM_SECONDS_MAX = 180
+/** Published figures come from a Node that is still supported. */
+const PUBLISHED_NODE_MIN = 24
+export const JAVA_CLIENTS: readonly ContenderName[] = [
+  'kafka',
+  'kafka-no-linger',
+  'kafka-default',
+  'kafka-default-no-linger',
+]
 const VLTAVAS = ['vltava', 'vltava-second-node'] as const
 const USUAL = {
   verb: 'produce',
@@ -47,77 +59,129 @@ const USUAL = {
   partitions: 6,
   producers: 1,
   readApi: 'batches',
-  turnShare: 1,
-  contenders: ['vltava', 'kafka', 'nats', 'redis'],
-  firstRoundOnly: [],
+  isCold: false,
+  contenders: [...VLTAVAS, 'kafka', 'nats', 'redis'],
+  headline: [],
 } as const
-const SHORT = { ...USUAL, turnShare: 2 / 3, firstRoundOnly: ['nats', 'redis'] } as const
-const KEYED = {
-  ...SHORT,
-  verb: 'keyed',
-  contenders: [...VLTAVAS, 'kafka', 'kafka-default'],
-  firstRoundOnly: ['kafka'],
-} as const
+const KEYED = { ...USUAL, verb: 'keyed', contenders: [...VLTAVAS, 'kafka-default', 'kafka'] } as const
 const AWAITED = {
   ...USUAL,
   verb: 'awaited',
-  turnShare: 0.5,
-  contenders: [...VLTAVAS, 'kafka-no-linger'],
+  contenders: [...VLTAVAS, 'kafka-default-no-linger', 'kafka-no-linger'],
 } as const
-const CONSUME = {
-  ...USUAL,
-  verb: 'consume',
-  fsync: false,
-  turnShare: 0.5,
-  contenders: [...VLTAVAS, 'kafka'],
-} as const
+const CONSUME = { ...USUAL, verb: 'consume', fsync: false, contenders: VLTAVAS } as const
 
+/** In the order of a run. Many small appends warm up servers sooner than large batches, so the keyed load comes before the bulk. */
 export const SCENARIOS = {
+  'first-seconds': {
+    ...KEYED,
+    title: 'keyed, 100 partitions, first 10 s of new brokers',
+    partitions: 100,
+    isCold: true,
+    contenders: VLTAVAS,
+    headline: VLTAVAS,
+  },
+  'keyed-100': {
+    ...KEYED,
+    title: 'keyed, 100 partitions',
+    partitions: 100,
+    headline: [...VLTAVAS, 'kafka-default'],
+  },
   produce: {
     ...USUAL,
-    title: 'produce 100 B, fsync',
-    contenders: ['pipeline', ...VLTAVAS, 'kafka', 'kafkajs', 'platformatic', 'nats', 'redis'],
-  },
-  'produce-no-fsync': { ...SHORT, title: 'produce 100 B, no fsync', fsync: false },
-  'produce-1k': { ...SHORT, title: 'produce 1 kB, fsync', sizeBytes: 1_000 },
-  latency: {
-    ...SHORT,
-    title: 'end to end at 10,000 records/s, fsync',
-    verb: 'latency',
-    contenders: ['vltava', 'kafka', 'kafka-no-linger', 'nats', 'redis'],
-  },
-  'keyed-1': { ...KEYED, title: 'keyed, 1 partition', partitions: 1 },
-  'keyed-6': { ...KEYED, title: 'keyed, 6 partitions', firstRoundOnly: KEYED.contenders },
-  'keyed-100': { ...KEYED, title: 'keyed, 100 partitions', partitions: 100, turnShare: 1 },
-  'keyed-1000': {
-    ...KEYED,
-    title: 'keyed, 1,000 partitions',
-    partitions: 1_000,
-    firstRoundOnly: ['kafka', 'kafka-default'],
+    title: 'produce 100 B',
+    contenders: [
+      'pipeline',
+      ...VLTAVAS,
+      'kafka-default',
+      'kafka',
+      'nats',
+      'redis',
+      'kafkajs',
+      'platformatic',
+    ],
+    headline: ['pipeline', ...VLTAVAS, 'kafka-default', 'kafka'],
   },
   'awaited-1': {
     ...AWAITED,
-    title: 'one awaited send at a time, fsync',
+    title: 'one awaited send at a time',
     contenders: ['pipeline', ...AWAITED.contenders],
+    headline: ['pipeline', ...VLTAVAS],
   },
-  'awaited-200': { ...AWAITED, title: '200 producers await their sends, fsync', producers: 200 },
-  consume: {
+  'consume-group': {
     ...CONSUME,
-    title: 'consume 100 B, records of each batch',
-    contenders: [...CONSUME.contenders, 'nats', 'redis'],
+    title: 'consume in a group, `for await`',
+    readApi: 'group',
+    contenders: [...VLTAVAS, 'kafka'],
+    headline: [...VLTAVAS, 'kafka'],
   },
-  'consume-records': {
+  'consume-handler': {
     ...CONSUME,
-    title: 'consume 100 B, record by record',
-    readApi: 'records',
-    contenders: VLTAVAS,
+    title: 'consume in a group, `consume()`',
+    readApi: 'handler',
+    headline: VLTAVAS,
   },
-  'consume-group': { ...CONSUME, title: 'consume 100 B, record by record in a group', readApi: 'group' },
-  'consume-cursor': { ...CONSUME, title: 'consume 100 B, cursor', readApi: 'cursor', contenders: VLTAVAS },
-  'consume-perf-test': { ...CONSUME, title: 'kafka-consumer-perf-test', readApi: 'perf-test' },
+  'consume-run': { ...CONSUME, title: 'consume in a group, `run()`', readApi: 'run', headline: VLTAVAS },
+  consume: { ...CONSUME, title: 'consume batch by batch', contenders: USUAL.contenders },
+  'consume-records': { ...CONSUME, title: 'consume record by record', readApi: 'records' },
+  'consume-cursor': { ...CONSUME, title: 'consume with a cursor', readApi: 'cursor' },
+  'consume-perf-test': {
+    ...CONSUME,
+    title: 'kafka-consumer-perf-test',
+    readApi: 'perf-test',
+    contenders: [...VLTAVAS, 'kafka'],
+  },
+  latency: {
+    ...USUAL,
+    title: 'end to end at 10,000 records/s',
+    verb: 'latency',
+    contenders: [
+      ...VLTAVAS,
+      'kafka-default-no-linger',
+      'nats',
+      'redis',
+      'kafka-default',
+      'kafka-no-linger',
+      'kafka',
+    ],
+  },
+  'keyed-1': { ...KEYED, title: 'keyed, 1 partition', partitions: 1 },
+  'produce-1k': {
+    ...USUAL,
+    title: 'produce 1 kB',
+    sizeBytes: 1_000,
+    contenders: [...VLTAVAS, 'kafka-default', 'nats', 'redis', 'kafka'],
+  },
+  'produce-no-fsync': { ...USUAL, title: 'produce 100 B, all without fsync', fsync: false },
+  'keyed-6': { ...KEYED, title: 'keyed, 6 partitions' },
+  'awaited-200': { ...AWAITED, title: '200 producers await their sends', producers: 200 },
+  'keyed-1000': { ...KEYED, title: 'keyed, 1,000 partitions', partitions: 1_000 },
 } as const satisfies Readonly<Record<string, Scenario>>
 
 export type ScenarioName = keyof typeof SCENARIOS
+
+export interface Pair {
+  readonly scenario: ScenarioName
+  readonly contender: ContenderName
+}
+
+/** The ways to read that only Vltava has, and the scenario that has their peers. */
+const FAMILIES: Partial<Record<ScenarioName, ScenarioName>> = {
+  'consume-handler': 'consume-group',
+  'consume-run': 'consume-group',
+  'consume-records': 'consume',
+  'consume-cursor': 'consume',
+}
+
+/** The scenarios of one family always run together. */
+export function familyOf(scenario: ScenarioName): ScenarioName {
+  return FAMILIES[scenario] ?? scenario
+}
+
+export function isHeadline({ scenario, contender }: Pair): boolean {
+  const { headline }: Scenario = SCENARIOS[scenario]
+  return headline.includes(contender)
+}
 
 export const PEER_FLAGS = {
   with: { type: 'string' },
@@ -125,15 +189,17 @@ export const PEER_FLAGS = {
   node: { type: 'string' },
   rounds: { type: 'string' },
   seconds: { type: 'string' },
+  'warm-seconds': { type: 'string' },
   write: { type: 'boolean' },
 } as const
 
 export type Flags = Partial<
-  Record<'with' | 'scenarios' | 'node' | 'rounds' | 'seconds', string> & Record<'small' | 'write', boolean>
+  Record<'with' | 'scenarios' | 'node' | 'rounds' | 'seconds' | 'warm-seconds', string> &
+    Record<'small' | 'write', boolean>
 >
 
 export interface Plan extends Pace {
-  readonly pairs: readonly { readonly scenario: ScenarioName; readonly contender: ContenderName }[]
+  readonly pairs: readonly Pair[]
   readonly secondNode: NodeBinary | null
 }
 
@@ -146,27 +212,31 @@ export interface Pace {
   readonly rounds: number
   /** Turns have a time and no count of records, so that a run takes about as long on every machine. */
   readonly turnMs: number
-  /** No further round begins that would end after this time. */
-  readonly budgetMs: number
+  readonly headlineTurnMs: number
+  /** Bounds the warm-up of one contender in one scenario. */
+  readonly warmMaxMs: number
   readonly small: boolean
   readonly write: boolean
 }
 
 /** @throws UsageError */
 export function planOf(flags: Flags): Plan {
-  const pace = paceOf(flags, { seconds: 3, budgetMs: 25 * 60_000 })
+  const pace = paceOf(flags)
   const secondNode = flags.node === undefined ? null : nodeBinaryAt(flags.node)
   const contenders = new Set(
     chosen('--with', flags.with ?? (pace.small ? 'pipeline' : undefined), CONTENDERS),
   ).add('vltava')
-  if (contenders.has('kafka')) contenders.add('kafka-no-linger').add('kafka-default')
+  if (contenders.has('kafka')) for (const name of JAVA_CLIENTS) contenders.add(name)
   if (secondNode === null) contenders.delete('vltava-second-node')
   else contenders.add('vltava-second-node')
-  const scenarios = chosen('--scenarios', flags.scenarios, SCENARIOS).filter(
-    // Kafka's tool needs Kafka's jars, so without Kafka it runs only on request.
-    (name) =>
-      SCENARIOS[name].readApi !== 'perf-test' || contenders.has('kafka') || flags.scenarios !== undefined,
-  )
+  const families = chosen('--scenarios', flags.scenarios, SCENARIOS).map(familyOf)
+  const scenarios = (Object.keys(SCENARIOS) as ScenarioName[])
+    .filter((name) => families.includes(familyOf(name)))
+    .filter(
+      // Kafka's tool needs Kafka's jars, so without Kafka it runs only on request.
+      (name) =>
+        SCENARIOS[name].readApi !== 'perf-test' || contenders.has('kafka') || flags.scenarios !== undefined,
+    )
   return {
     pairs: scenarios.flatMap((scenario) =>
       SCENARIOS[scenario].contenders
@@ -192,16 +262,23 @@ function nodeBinaryAt(given: string): NodeBinary {
 }
 
 /** @throws UsageError */
-export function paceOf(flags: Flags, usual: { readonly seconds: number; readonly budgetMs: number }): Pace {
+export function paceOf(flags: Flags, nodeVersion: string = process.versions.node): Pace {
   const { small = false, write = false, rounds, seconds } = flags
   if (small && write)
     throw new UsageError('--write: the figures of --small mean nothing; leave one of them out')
+  if (write && Number.parseInt(nodeVersion, 10) < PUBLISHED_NODE_MIN)
+    throw new UsageError(
+      `--write: published figures need Node ${PUBLISHED_NODE_MIN} or newer, but this is ${nodeVersion}; use a newer Node, or leave out --write`,
+    )
+  const turnMs = (usualSeconds: number): number =>
+    1_000 *
+    parseInteger(seconds ?? String(small ? 1 : usualSeconds), { option: '--seconds', min: 1, max: 60 })
+  const warmSeconds = flags['warm-seconds'] ?? String(WARM_SECONDS_MAX)
   return {
     rounds: parseInteger(rounds ?? (small ? '1' : '3'), { option: '--rounds', min: 1, max: 99 }),
-    turnMs:
-      1_000 *
-      parseInteger(seconds ?? String(small ? 1 : usual.seconds), { option: '--seconds', min: 1, max: 60 }),
-    budgetMs: rounds === undefined && seconds === undefined ? usual.budgetMs : Number.POSITIVE_INFINITY,
+    turnMs: turnMs(SHORT_SECONDS),
+    headlineTurnMs: turnMs(HEADLINE_SECONDS),
+    warmMaxMs: 1_000 * parseInteger(warmSeconds, { option: '--warm-seconds', min: 0, max: 3_600 }),
     small,
     write,
   }

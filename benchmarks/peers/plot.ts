@@ -43,7 +43,7 @@ export function plot(scenario: ScenarioName, results: readonly Result[]): string
     left += width
   }
   const footnote =
-    'Bars are medians, and lines span all turns. Processor time is for a million records. For times, shorter is better.'
+    'Bars are medians, and lines span all turns. CPU time is for a million records. For times, shorter is better.'
   return svg({ title, footnote, height }, parts)
 }
 

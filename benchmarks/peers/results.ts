@@ -3,6 +3,8 @@ import { type ContenderName, SCENARIOS, type ScenarioName } from './plan.js'
 
 /** The figures of one turn. */
 export interface Sample {
+  /** The length of the turn. */
+  readonly seconds: number
   readonly recordsPerSecond: number
   /** Processor time of all three servers for a million records. */
   readonly serverSeconds: number
@@ -15,7 +17,7 @@ export interface Sample {
   readonly isOverloaded?: boolean
 }
 
-export type Measure = Exclude<keyof Sample, 'compilingShare' | 'isOverloaded'>
+export type Measure = Exclude<keyof Sample, 'seconds' | 'compilingShare' | 'isOverloaded'>
 
 export interface Result {
   readonly scenario: ScenarioName
@@ -30,16 +32,25 @@ export interface Result {
 /** NaN stands for a figure that was not measured. */
 export function spreadOf(
   { samples }: Result,
-  measure: Measure | 'compilingShare',
+  measure: Measure,
 ): Readonly<Record<'least' | 'median' | 'most', number>> {
   const values = samples.length === 0 ? [Number.NaN] : samples.map((sample) => sample[measure] ?? Number.NaN)
-  // For an even number of turns this is the mean of the two in the middle.
-  const middle = (median(values) - median(values.map((value) => -value))) / 2
-  return { least: Math.min(...values), median: middle, most: Math.max(...values) }
+  return { least: Math.min(...values), median: middleOf(values), most: Math.max(...values) }
 }
 
+/** The median. For an even number of values it is the mean of the two in the middle. */
+export function middleOf(values: readonly number[]): number {
+  return (median(values) - median(values.map((value) => -value))) / 2
+}
+
+/** Those of warm servers, by ascending number of partitions. */
 export function keyedResults(results: readonly Result[]): readonly Result[] {
-  return results.filter(({ scenario, samples }) => SCENARIOS[scenario].verb === 'keyed' && samples.length > 0)
+  return results
+    .filter(
+      ({ scenario, samples }) =>
+        SCENARIOS[scenario].verb === 'keyed' && !SCENARIOS[scenario].isCold && samples.length > 0,
+    )
+    .toSorted((a, b) => SCENARIOS[a.scenario].partitions - SCENARIOS[b.scenario].partitions)
 }
 
 /** In half of its turns or more, so that its median is affected. */
@@ -47,8 +58,7 @@ export function isOverloaded({ samples }: Result): boolean {
   return samples.length > 0 && 2 * samples.filter((sample) => sample.isOverloaded).length >= samples.length
 }
 
-export function medianText(result: Result | undefined, measure: Measure): string {
-  if (result === undefined) return '-'
+export function medianText(result: Result, measure: Measure): string {
   const text = figureText(spreadOf(result, measure).median, measure)
   return isOverloaded(result) && measure.endsWith('Ms') ? `≥ ${text}, overloaded` : text
 }

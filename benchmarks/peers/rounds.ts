@@ -1,33 +1,59 @@
-// The order of the turns. Each round gives the contenders one turn in every scenario, so a slow minute of the machine costs a
-// figure at most one of its turns. All rounds that write come before those that read: a filled topic and the topic of committed
-// offsets stay to the end, and their idle partitions would slow down the writes.
+// The order of the turns. A JVM compiles again when a new topic or load takes another branch, so scenarios never alternate. A run
+// is a sequence of heats: some contenders of one scenario create their topics, warm up under its load, and then take turns.
+import { warmUp } from '../warm-up.js'
 import type { Entry } from './entry.js'
-import { type Plan, SCENARIOS, type Scenario } from './plan.js'
+import {
+  CONTENDERS,
+  familyOf,
+  HEADLINE_SECONDS,
+  isHeadline,
+  type Pair,
+  type Plan,
+  SCENARIOS,
+  type ScenarioName,
+} from './plan.js'
 import { Missing } from './processes.js'
 import { figureText, type Sample } from './results.js'
 
 /** Each failure may cost a whole timeout, so a contender leaves the run after this many. */
 const FAILURES_MAX = 2
-/** JVMs and V8 both compile for long on few cores, and again when a new topic or load takes another branch. */
-const WARM_CYCLES = 4
-const WARM_CONTENDERS = ['kafka', 'vltava', 'vltava-second-node'] as const
-/** A compiler counts calls, and large batches make few. Many small appends warm up the servers sooner. */
-const WARM_LOADS: readonly Partial<Scenario>[] = [
-  { verb: 'produce', partitions: 6, turnShare: 2 },
-  { verb: 'keyed', partitions: 24, turnShare: 2 },
-]
-/** Code that runs once per request is optimized only after several thousand requests, and the loads above make fewer. */
-const WARM_REQUESTS = { verb: 'awaited', partitions: 6, producers: 1, fsync: true, turnShare: 12 } as const
-const WARM_REQUESTS_CONTENDERS = ['pipeline', 'kafka-no-linger', 'vltava', 'vltava-second-node'] as const
-/** The rounds that write leave the rest of the budget to those that read. */
-const WRITE_BUDGET_SHARE = 0.82
+const COLD_TURN_MS = 10_000
+/** A small run only proves that each load works. */
+const SMALL_TURN_MS = 400
+/** `limitShare` is a share of `--warm-seconds`. */
+const WARM_UPS = {
+  long: { turnMs: 5_000, minTurns: 3, limitShare: 1 },
+  short: { turnMs: 3_000, minTurns: 1, limitShare: 0.1 },
+} as const
+
+/**
+ * The most important heats come first, so that an interrupted run has them. Idle partitions slow a broker down, so outside the
+ * headlines, contenders that write to the same servers get separate heats.
+ */
+export function heatsOf<T extends Pair>(pairs: readonly T[]): readonly (readonly T[])[] {
+  const rankOf = (pair: T, index: number): number => {
+    if (isHeadline(pair)) return 0
+    // Reads follow each other, because they share a topic.
+    if (SCENARIOS[pair.scenario].verb === 'consume') return 1
+    const { system } = CONTENDERS[pair.contender]
+    const earlier = pairs.slice(0, index).filter(({ scenario }) => scenario === pair.scenario)
+    const rank = 2 + earlier.filter(({ contender }) => CONTENDERS[contender].system === system).length
+    // Deleting so many partitions keeps servers busy for long.
+    return SCENARIOS[pair.scenario].partitions >= 1_000 ? rank + pairs.length : rank
+  }
+  const ranked = pairs.map((pair, index) => ({ pair, rank: rankOf(pair, index) }))
+  const heats = new Map<string, readonly T[]>()
+  for (const { pair, rank } of ranked.toSorted((a, b) => a.rank - b.rank)) {
+    const key = `${rank} ${familyOf(pair.scenario)}`
+    heats.set(key, [...(heats.get(key) ?? []), pair])
+  }
+  return [...heats.values()]
+}
 
 export class Rounds {
   readonly #entries: readonly Entry[]
   readonly #plan: Plan
   readonly #print: (line: string) => void
-  readonly #warmLoops = new Set<string>()
-  readonly #startMs = performance.now()
 
   constructor(entries: readonly Entry[], plan: Plan, print: (line: string) => void) {
     this.#entries = entries
@@ -35,88 +61,69 @@ export class Rounds {
     this.#print = print
   }
 
-  async run(): Promise<void> {
-    const { small, budgetMs } = this.#plan
-    if (!small) await this.#warmServers()
-    const reads = this.#entries.filter(({ scenario }) => SCENARIOS[scenario].verb === 'consume')
-    const writes = this.#entries.filter((entry) => !reads.includes(entry))
-    await this.#runStage(writes, WRITE_BUDGET_SHARE * budgetMs)
-    await this.#runStage(reads, budgetMs)
-  }
-
-  async #warmServers(): Promise<void> {
-    for (const name of WARM_CONTENDERS) {
-      const first = this.#entries.find(({ contender }) => contender === name)
-      for (let left = WARM_CYCLES; first !== undefined && left > 0; left--)
-        for (const load of WARM_LOADS) await this.#warmUp(first, { ...load, fsync: left % 2 === 1 })
-    }
-    for (const name of WARM_REQUESTS_CONTENDERS) {
-      const first = this.#entries.find(({ contender }) => contender === name)
-      if (first !== undefined) await this.#warmUp(first, WARM_REQUESTS)
-    }
-  }
-
-  /** Each client runs each of its loops once, with and without fsync. */
-  async #warmClients(entries: readonly Entry[]): Promise<void> {
-    for (const entry of entries) if (!this.#warmLoops.has(loopKey(entry, {}))) await this.#warmUp(entry, {})
-  }
-
-  async #warmUp(entry: Entry, changes: Partial<Scenario>): Promise<void> {
-    this.#warmLoops.add(loopKey(entry, changes))
-    await this.#take(entry, 'warming up', changes)
-  }
-
-  async #runStage(entries: readonly Entry[], budgetMs: number): Promise<void> {
-    const { small, rounds } = this.#plan
-    if (!small) await this.#warmClients(entries)
-    for (let round = 1; round <= rounds && entries.length > 0; round++) {
-      let repeatedMs = 0
-      for (const [name, { firstRoundOnly }] of Object.entries<Scenario>(SCENARIOS)) {
-        const rivals = entries.filter(({ scenario }) => scenario === name)
-        for (const entry of round % 2 === 0 ? rivals.toReversed() : rivals) {
-          const isRepeated = !firstRoundOnly.includes(entry.contender)
-          const turnStartMs = performance.now()
-          if (isRepeated || round === 1) entry.samples.push(...(await this.#take(entry, `round ${round}`)))
-          if (isRepeated) repeatedMs += performance.now() - turnStartMs
+  /** @param onMeasured is called after each heat, for each of its scenarios */
+  async run(onMeasured: (scenario: ScenarioName) => void): Promise<void> {
+    for (const heat of heatsOf(this.#entries)) {
+      // Kafka's compilers can then finish their queues while the others warm up.
+      const onKafka = heat.filter(({ contender }) => CONTENDERS[contender].system === 'kafka')
+      for (const entry of new Set([...onKafka, ...heat])) await this.#warmUp(entry)
+      for (let round = 1; round <= this.#plan.rounds; round++)
+        for (const entry of round % 2 === 0 ? heat.toReversed() : heat) {
+          const sample = await this.#take(entry, `round ${round}`, this.#turnMs(entry))
+          if (sample !== null) entry.samples.push(sample)
         }
-      }
-      if (round < rounds && performance.now() - this.#startMs + repeatedMs > budgetMs) {
-        this.#print(
-          `peers: another round would make the run longer than ${this.#plan.budgetMs / 60_000} minutes; --rounds ${rounds} lifts that limit`,
-        )
-        return
-      }
+      for (const scenario of new Set(heat.map((entry) => entry.scenario))) onMeasured(scenario)
+      await Promise.all(heat.map((entry) => this.#attempt(entry, 'cleaning up', () => entry.close())))
     }
   }
 
-  async #take(entry: Entry, phase: string, changes: Partial<Scenario> = {}): Promise<readonly Sample[]> {
-    if (entry.problem !== null) return []
-    const log = (text: string): void => {
-      const seconds = Math.round((performance.now() - this.#startMs) / 1_000)
-      this.#print(
-        `peers, ${seconds} s, ${phase}: ${changes.verb ?? entry.scenario}, ${entry.contender}: ${text}`,
-      )
-    }
+  #turnMs(entry: Entry): number {
+    if (this.#plan.small) return SMALL_TURN_MS
+    if (SCENARIOS[entry.scenario].isCold) return COLD_TURN_MS
+    return isHeadline(entry) ? this.#plan.headlineTurnMs : this.#plan.turnMs
+  }
+
+  async #warmUp(entry: Entry): Promise<void> {
+    if (this.#plan.small || SCENARIOS[entry.scenario].isCold || entry.problem !== null) return
+    // Starting servers and filling a topic do not count toward the limit.
+    await this.#attempt(entry, 'starting', () => entry.open())
+    const countedMs = this.#turnMs(entry)
+    const { turnMs, minTurns, limitShare } = WARM_UPS[countedMs < 1_000 * HEADLINE_SECONDS ? 'short' : 'long']
+    await warmUp(
+      async () => (await this.#take(entry, 'warming up', Math.min(turnMs, countedMs)))?.compilingShare,
+      {
+        minTurns,
+        maxMs: limitShare * this.#plan.warmMaxMs,
+      },
+    )
+  }
+
+  async #take(entry: Entry, phase: string, turnMs: number): Promise<Sample | null> {
+    if (entry.problem !== null) return null
+    const sample = await this.#attempt(entry, phase, () => entry.turn(turnMs))
+    if (sample !== null) this.#log(entry, phase, sampleText(sample))
+    return sample
+  }
+
+  /** @returns null if the step failed, which ends the turns of the entry. */
+  async #attempt<T>(entry: Entry, phase: string, step: () => Promise<T>): Promise<T | null> {
     try {
-      const sample = await entry.turn(changes)
-      log(sampleText(sample))
-      return [sample]
+      return await step()
     } catch (error) {
       entry.problem = error instanceof Missing ? 'skipped' : 'failed'
-      log(`${entry.problem}: ${(error as Error).message}`)
+      this.#log(entry, phase, `${entry.problem}: ${(error as Error).message}`)
       const same = this.#entries.filter(({ contender }) => contender === entry.contender)
       // Without Java, Vltava loses only the scenario with Kafka's tool.
       const isAbsent = error instanceof Missing && SCENARIOS[entry.scenario].readApi !== 'perf-test'
       if (isAbsent || same.filter(({ problem }) => problem === 'failed').length >= FAILURES_MAX)
-        for (const other of same) other.problem ??= entry.problem
-      return []
+        for (const other of same) if (other.samples.length === 0) other.problem ??= 'skipped'
+      return null
     }
   }
-}
 
-function loopKey({ scenario, contender }: Entry, changes: Partial<Scenario>): string {
-  const { verb, fsync, readApi } = { ...SCENARIOS[scenario], ...changes }
-  return `${contender} ${verb} ${fsync} ${readApi}`
+  #log({ scenario, contender }: Entry, phase: string, text: string): void {
+    this.#print(`peers, ${Math.round(process.uptime())} s, ${phase}: ${scenario}, ${contender}: ${text}`)
+  }
 }
 
 function sampleText({

@@ -7,29 +7,21 @@ import { ClientProcess } from '../peers/client-process.js'
 import { clientSource, installPackages } from '../peers/downloads.js'
 import type { Processes } from '../peers/processes.js'
 import { startLoneRedis } from '../peers/servers/redis.js'
+import { comparedRows, type Row } from '../report/rows.js'
+import { type Contender, takeTurns } from '../turns.js'
 import type { JobRequest, JobResponse } from './job-client.js'
-import {
-  backlogFor,
-  type Contender,
-  comparedRows,
-  GRACE_MS,
-  ifInstalled,
-  PARTITIONS,
-  processorNote,
-  type Row,
-  type Stage,
-  takeTurns,
-} from './stage.js'
+import { backlogFor, GRACE_MS, ifInstalled, PARTITIONS, processorNote, type Stage } from './stage.js'
 
-/** The ratios to a Redis with fsync, and to one with its defaults. */
-const GOALS = [3, 1] as const
 const MANY_PARTITIONS = 100
+/** Long enough for a worker to wait at the server again. */
+const LONE_PAUSE_MS = 20
 
 type Load = 'drain' | 'flow' | 'lone'
 
 interface JobSystem {
   readonly title: string
   readonly client: ClientProcess<JobRequest, JobResponse>
+  readonly fsync: boolean
   readonly serverPids: readonly number[]
 }
 
@@ -42,8 +34,8 @@ export function measureBacklog(stage: Stage): Promise<readonly Row[]> {
       ...peers.map((peer) => contender(stage, peer, 'drain')),
     ])
     return [
-      ...comparedRows('jobs from a backlog', few!, others, GOALS),
-      ...comparedRows(`the same on ${partitions} partitions`, many!, []),
+      ...comparedRows('jobs from a backlog', few!, others).map(asHeadline),
+      ...comparedRows(`jobs from a backlog on ${partitions} partitions`, many!, []),
     ]
   })
 }
@@ -52,7 +44,7 @@ export function measureFlow(stage: Stage): Promise<readonly Row[]> {
   return withSystems(stage, async (vltava, peers) => {
     const contenders = [vltava, ...peers].map((system) => contender(stage, system, 'flow'))
     const [own, ...others] = await takeTurns(stage, { scenario: 'flow', unit: '/s' }, contenders)
-    return comparedRows('jobs, sent and processed at once', own!, others, GOALS)
+    return comparedRows('jobs, sent and processed at once', own!, others)
   })
 }
 
@@ -60,32 +52,42 @@ export function measureLoneJob(stage: Stage): Promise<readonly Row[]> {
   return withSystems(stage, async (vltava, peers) => {
     const contenders = [vltava, ...peers].map((system) => contender(stage, system, 'lone'))
     const [own, ...others] = await takeTurns(stage, { scenario: 'lone', unit: ' ms' }, contenders)
-    return comparedRows('a lone job, from `send()` to its handler', own!, others)
+    return comparedRows('a lone job, from `send()` to its handler: p50', own!, others).map((row, i) =>
+      peers[i]?.fsync === false ? row : asHeadline(row),
+    )
   })
+}
+
+function asHeadline(row: Row): Row {
+  return { ...row, isHeadline: true }
 }
 
 function contender(
   stage: Stage,
-  { title, client, serverPids }: JobSystem,
+  { title, fsync, client, serverPids }: JobSystem,
   load: Load,
   partitions = PARTITIONS,
 ): Contender {
-  const durationMs = stage.pace.turnMs / (load === 'lone' || stage.pace.small ? 3 : 1)
-  const send = (request: JobRequest): Promise<JobResponse> => client.send(request, durationMs + GRACE_MS)
+  const send = (request: JobRequest): Promise<JobResponse> =>
+    client.send(request, stage.pace.headlineTurnMs + GRACE_MS)
   let lastRate: number | null = null
   return {
     title,
     // The first backlog is small, and only finds the rate.
-    warmTurns: load === 'drain' ? 4 : 2,
-    async turn() {
-      const backlog = load === 'drain' ? backlogFor(stage, lastRate) : 0
+    warmTurns: 3,
+    isHeadline: load === 'drain' ? partitions === PARTITIONS : load === 'lone' && fsync,
+    async turn(turnMs, isWarmUp) {
+      const durationMs = turnMs / (stage.pace.small ? 3 : 1)
+      // With its pauses, `lone` would take minutes to reach the number of calls at which V8 optimizes.
+      const pauseMs = isWarmUp ? 0 : LONE_PAUSE_MS
+      const backlog = load === 'drain' ? backlogFor(stage, lastRate, turnMs) : 0
       await send({ verb: 'create', name: randomUUID(), partitions, jobs: backlog })
       const [ofServers, ofClient] = [stopwatch(serverPids), stopwatch([client.pid])]
-      const { jobs, figure } = await send({ verb: load, durationMs })
+      const { jobs, figure } = await send({ verb: load, durationMs, pauseMs })
       const note = processorNote(jobs, { servers: ofServers().all, client: ofClient().all })
       await send({ verb: 'remove' })
       lastRate = figure
-      return { figure, note }
+      return { figure, note, seconds: load === 'drain' ? jobs / figure : durationMs / 1_000 }
     },
   }
 }
@@ -108,7 +110,7 @@ async function withSystems(
     await installPackages(true)
     const { dependencies } = JSON.parse(readFileSync(clientSource('package.json'), 'utf8'))
     stage.versions.add(`BullMQ ${dependencies.bullmq} on ${version}`)
-    return { title, client: startClient('bullmq', String(ports[0])), serverPids: pids }
+    return { title, fsync, client: startClient('bullmq', String(ports[0])), serverPids: pids }
   }
   const peers = stage.peers.includes('bullmq')
     ? await ifInstalled(stage, 'BullMQ', async () => [
@@ -117,7 +119,12 @@ async function withSystems(
       ])
     : null
   const { bootstrap, pids } = await stage.vltava()
-  const vltava = { title: 'Vltava', client: startClient('vltava', bootstrap), serverPids: pids() }
+  const vltava = {
+    title: 'Vltava',
+    fsync: true,
+    client: startClient('vltava', bootstrap),
+    serverPids: pids(),
+  }
   const rows = await task(vltava, peers ?? [])
   for (const processes of groups) processes.end()
   return rows

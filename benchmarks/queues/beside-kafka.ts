@@ -6,17 +6,9 @@ import { ClientProcess } from '../peers/client-process.js'
 import { clientSource } from '../peers/downloads.js'
 import { versionOf } from '../peers/processes.js'
 import { javaWithKafka } from '../peers/servers/kafka.js'
-import {
-  backlogFor,
-  type Contender,
-  comparedRows,
-  GRACE_MS,
-  ifInstalled,
-  processorNote,
-  type Row,
-  type Stage,
-  takeTurns,
-} from './stage.js'
+import { comparedRows, type Row } from '../report/rows.js'
+import { type Contender, takeTurns } from '../turns.js'
+import { backlogFor, GRACE_MS, ifInstalled, processorNote, type Stage } from './stage.js'
 
 const KAFKA_CONFIG = [
   'share.coordinator.state.topic.num.partitions=16',
@@ -24,12 +16,9 @@ const KAFKA_CONFIG = [
   'group.share.min.heartbeat.interval.ms=500',
   'group.share.heartbeat.interval.ms=500',
 ]
-/** JVMs compile for long on few cores. */
-const WARM_TURNS = { kafka: 6, vltava: 3 } as const
-const GOAL = 1.5
 const CONSUMERS = {
-  hundred: { 'max.poll.records': '100', 'share.acquire.mode': 'record_limit' },
-  defaults: {},
+  '100 records at a time': { 'max.poll.records': '100', 'share.acquire.mode': 'record_limit' },
+  'its defaults': {},
 } as const
 
 /** The requests of share-consumer.java. */
@@ -54,53 +43,42 @@ export async function measureShareConsumer(stage: Stage): Promise<readonly Row[]
   const vltava = await stage.vltava()
   const kafka = stage.peers.includes('kafka') ? await startApacheKafka(brokers, KAFKA_CONFIG) : null
   if (kafka !== null) stage.versions.add(kafka.version)
-  const entries = Object.entries(CONSUMERS).flatMap(([name, config]) => [
-    { name, config, system: vltava, fsync: true, title: 'Vltava' },
-    ...(kafka === null
-      ? []
-      : [
-          { name, config, system: kafka, fsync: true, title: 'Kafka, set to fsync' },
-          { name, config, system: kafka, fsync: false, title: 'Kafka, default: no fsync' },
-        ]),
-  ])
-  const series = await takeTurns(
-    stage,
-    { scenario: 'java', unit: '/s' },
-    entries.map((entry) => contender(stage, java, entry)),
-  )
+  const rows: Row[] = []
+  for (const [name, config] of Object.entries(CONSUMERS)) {
+    const entries: Entry[] = [{ config, system: vltava, fsync: true, title: 'Vltava' }]
+    if (kafka !== null)
+      entries.push(
+        { config, system: kafka, fsync: true, title: 'Kafka, set to fsync' },
+        { config, system: kafka, fsync: false, title: 'Kafka, default: no fsync' },
+      )
+    const measure = `Java's share consumer, ${name}`
+    const contenders = entries.map((entry) => contender(stage, java, entry))
+    const [own, ...others] = await takeTurns(stage, { scenario: measure, unit: '/s' }, contenders)
+    rows.push(...comparedRows(measure, own!, others))
+  }
   // Even idle JVMs would take processor time from the other scenarios.
   for (const processes of [clients, brokers]) processes.end()
-  const rowsOf = (measure: string, name: keyof typeof CONSUMERS): readonly Row[] => {
-    const [own, ...others] = entries.flatMap((entry, i) =>
-      entry.name === name ? [{ ...series[i]!, title: entry.title }] : [],
-    )
-    return comparedRows(measure, own!, others, [GOAL])
-  }
-  return [
-    ...rowsOf("Java's share consumer, 100 records at a time", 'hundred'),
-    ...rowsOf("Java's share consumer, its defaults", 'defaults'),
-  ]
+  return rows
 }
 
 interface Entry extends Pick<ShareRequest, 'config'> {
-  readonly name: string
   readonly title: string
   readonly system: System
   readonly fsync: boolean
 }
 
 /** Each turn is a new group on the contender's topic, because Kafka would delete a topic during the next contender's turn. */
-function contender(stage: Stage, java: Java, { name, title, system, fsync, config }: Entry): Contender {
+function contender(stage: Stage, java: Java, { title, system, fsync, config }: Entry): Contender {
   const target = { bootstrap: system.brokers.join(','), topic: randomUUID() }
   let jobs = 0
   let lastRate: number | null = null
   const send = (verb: ShareRequest['verb'], settings: ShareRequest['config']): Promise<number> =>
     java.send({ verb, ...target, jobs, config: settings }, stage.pace.turnMs + GRACE_MS)
   return {
-    title: `${title} (${name})`,
-    warmTurns: WARM_TURNS[system.name],
-    async turn() {
-      jobs = Math.max(jobs, backlogFor(stage, lastRate))
+    title,
+    warmTurns: 3,
+    async turn(turnMs) {
+      jobs = Math.max(jobs, backlogFor(stage, lastRate, turnMs))
       await send('fill', {})
       // Kafka creates the topic of its share state for the first group.
       if (system.name === 'kafka' && lastRate !== null)
@@ -109,10 +87,8 @@ function contender(stage: Stage, java: Java, { name, title, system, fsync, confi
       lastRate = await send('drain', config)
       const [servers, client] = [ofServers(), ofClient()]
       const note = processorNote(jobs, { servers: servers.all, client: client.all })
-      const compiling = Math.round(
-        (100 * (servers.compiling + client.compiling)) / (servers.all + client.all),
-      )
-      return { figure: lastRate, note: `${note}, of which ${compiling} % compiling` }
+      const compilingShare = (servers.compiling + client.compiling) / (servers.all + client.all)
+      return { figure: lastRate, note, seconds: jobs / lastRate, compilingShare }
     },
   }
 }

@@ -9,12 +9,10 @@ const CONCURRENCY = 100
 const FILL_BULK_JOBS = 1_000
 /** The senders of `flow` pause at a backlog, so that they do not take the worker's processor time for jobs that only wait. */
 const FLOW = { senders: 10, bulkJobs: 100, backlogMax: 5_000 } as const
-/** Long enough for a worker to wait at the server again. */
-const LONE_PAUSE_MS = 20
 
 export type JobRequest =
   | { readonly verb: 'create'; readonly name: string; readonly partitions: number; readonly jobs: number }
-  | { readonly verb: 'drain' | 'flow' | 'lone'; readonly durationMs: number }
+  | { readonly verb: 'drain' | 'flow' | 'lone'; readonly durationMs: number; readonly pauseMs: number }
   | { readonly verb: 'remove' }
 
 export interface JobResponse {
@@ -58,14 +56,14 @@ async function flow(tally: Tally, durationMs: number): Promise<number> {
 }
 
 /** From the call that sends a job until its handler starts. */
-async function lone(tally: Tally, durationMs: number): Promise<number> {
+async function lone(tally: Tally, durationMs: number, pauseMs: number): Promise<number> {
   const latencies = new Latencies()
   let sentMs = 0
   const worker = await queue.work(CONCURRENCY, async ({ id }) => {
     latencies.add(performance.now() - sentMs)
     tally.add(id)
   })
-  for (const endMs = performance.now() + durationMs; performance.now() < endMs; await delay(LONE_PAUSE_MS)) {
+  for (const endMs = performance.now() + durationMs; performance.now() < endMs; await delay(pauseMs)) {
     sentMs = performance.now()
     await send(1)
     await tally.reach(sent)
@@ -87,7 +85,7 @@ async function execute(request: JobRequest): Promise<number> {
     return 0
   }
   const tally = new Tally()
-  const figure = await { drain, flow, lone }[request.verb](tally, request.durationMs)
+  const figure = await { drain, flow, lone }[request.verb](tally, request.durationMs, request.pauseMs)
   tally.verify(sent)
   return figure
 }

@@ -5,12 +5,13 @@ import type { Socket } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import { createClient, json, type ProducerOptions } from '../../dist/client/node.js'
 import { fail } from '../peers/clients/driver.js'
+import { type Row, soleRow } from '../report/rows.js'
+import { takeTurns } from '../turns.js'
 import { GROUP, type Job, jobsFrom, Tally } from './jobs.js'
-import { type Row, type Stage, soleRow, takeTurns, withinGrace } from './stage.js'
+import { type Stage, withinGrace } from './stage.js'
 import { createJobTopic, jobTopic, removeJobTopic, unfinishedJobs } from './vltava.js'
 
 const HANDLER_MS = 100
-const GOAL_PERCENT = 90
 /** The linger outlasts the encoding of all jobs, so that they become one batch. */
 const ONE_BATCH = { batchBytes: 1_000_000, lingerMs: 200 } as const
 
@@ -40,7 +41,7 @@ export async function measureManyWorkers(stage: Stage): Promise<readonly Row[]> 
     { title: 'Vltava', warmTurns: 1, turn },
   ])
   const measure = `${workers} workers, one partition, ${HANDLER_MS} ms a job: share of the ideal rate`
-  return [soleRow(measure, series!, { atLeast: GOAL_PERCENT })]
+  return [soleRow(measure, series!)]
 }
 
 /** Q-16: a broker that sent the whole batch to each worker would send about 700,000 bytes for a job. */

@@ -5,12 +5,12 @@ import { parseInteger } from '../../dist/cli/terminal/text-options.js'
 import { createClient } from '../../dist/client/node.js'
 import { startVltava, type Vltava } from '../kafka/systems.js'
 import { fail } from '../peers/clients/driver.js'
+import { type Row, soleRow } from '../report/rows.js'
 import { GROUP, jobWithId, Tally } from './jobs.js'
-import { PARTITIONS, type Row, type Stage, soleRow, withinGrace } from './stage.js'
+import { PARTITIONS, type Stage, withinGrace } from './stage.js'
 import { createJobTopic } from './vltava.js'
 
 const MIB = 2 ** 20
-const GOALS = { memoryMiB: 100, latenessMs: 250 } as const
 const SENDING = { senders: 8, bulkJobs: 2_000 } as const
 /**
  * `plainJobs` fill the caches and the heap that a busy broker has without any timer. `spare` timers come on top of the pending ones,
@@ -108,15 +108,13 @@ function rowsOf({ pending, sentPerSecond, idle, busy, withTimers, windows }: Out
     ({ unit: ' ms', samples: windows.map((one) => one.summary()![figure]) }) as const
   const count = Number(pending.toPrecision(3)).toLocaleString('en')
   return [
-    soleRow(`${count} pending timers: growth of a busy broker`, growthSince(busy), {
-      below: GOALS.memoryMiB,
-    }),
+    soleRow(`${count} pending timers: growth of a busy broker`, growthSince(busy)),
     soleRow('growth since the broker was idle', growthSince(idle)),
     soleRow(
       "a broker's index of timers",
       largest(({ indexMiB }) => indexMiB),
     ),
-    soleRow('lateness at 1,000 due per second, p99', lateness('p99Ms'), { below: GOALS.latenessMs }),
+    soleRow('lateness at 1,000 due per second, p99', lateness('p99Ms')),
     soleRow('lateness, median', lateness('p50Ms')),
     soleRow('timers sent', { unit: '/s', samples: [sentPerSecond] }),
   ]

@@ -3,20 +3,19 @@ import { randomUUID } from 'node:crypto'
 import { fileURLToPath } from 'node:url'
 import { createClient } from '../../dist/client/node.js'
 import { fail } from '../peers/clients/driver.js'
+import { type Row, soleRow } from '../report/rows.js'
+import { takeTurns } from '../turns.js'
 import { GROUP, jobsFrom, Tally } from './jobs.js'
-import { PARTITIONS, type Row, type Stage, soleRow, takeTurns, withinGrace } from './stage.js'
+import { PARTITIONS, type Stage, withinGrace } from './stage.js'
 import { createJobTopic } from './vltava.js'
 
 const JOBS = 100
-const GOAL_MS = 1_500
 
 export async function measureRedelivery(stage: Stage): Promise<readonly Row[]> {
   const [series] = await takeTurns(stage, { scenario: 'redelivery', unit: ' ms' }, [
     { title: 'Vltava', warmTurns: 0, turn: async () => ({ figure: await redeliveryMs(stage) }) },
   ])
-  return [
-    soleRow(`redelivery of ${JOBS} jobs after \`kill -9\` of their worker`, series!, { below: GOAL_MS }),
-  ]
+  return [soleRow(`redelivery of ${JOBS} jobs after \`kill -9\` of their worker`, series!)]
 }
 
 async function redeliveryMs(stage: Stage): Promise<number> {

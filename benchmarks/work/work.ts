@@ -19,7 +19,7 @@ export async function benchmarkWork(
   flags: Flags,
   print: (line: string) => void,
 ): Promise<Record<string, Counts>> {
-  const { turnMs, small } = paceOf(flags, { seconds: 20, budgetMs: Number.POSITIVE_INFINITY })
+  const { headlineTurnMs: turnMs, small } = paceOf(flags)
   const results: Record<string, Counts> = {}
   for (const { title, loads, start } of listContenders(chosen('--scenarios', flags.scenarios, LOADS))) {
     const processes = new Processes(process.env['BENCH_DIR'] ?? tmpdir())

@@ -1,61 +1,35 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { ClientProcess } from '../../benchmarks/peers/client-process.ts'
 import { gatheringWriter } from '../../benchmarks/peers/clients/gathering-writer.ts'
 import { sendKeyed } from '../../benchmarks/peers/clients/keyed-load.ts'
 import type { ClientRequest } from '../../benchmarks/peers/clients/protocol.ts'
 import type { Entry } from '../../benchmarks/peers/entry.ts'
-import { goalsTable } from '../../benchmarks/peers/goals.ts'
-import { keyedPlot } from '../../benchmarks/peers/keyed-plot.ts'
-import {
-  CONTENDERS,
-  type ContenderName,
-  type Flags,
-  planOf,
-  type ScenarioName,
-} from '../../benchmarks/peers/plan.ts'
+import { type Flags, paceOf, planOf } from '../../benchmarks/peers/plan.ts'
 import { Missing, Processes, versionOf } from '../../benchmarks/peers/processes.ts'
-import { publish } from '../../benchmarks/peers/publish.ts'
-import type { Result, Sample } from '../../benchmarks/peers/results.ts'
-import { Rounds } from '../../benchmarks/peers/rounds.ts'
-import { keyedTable } from '../../benchmarks/peers/tables.ts'
+import { heatsOf, Rounds } from '../../benchmarks/peers/rounds.ts'
 
-function result(scenario: ScenarioName, contender: ContenderName, ...turns: Partial<Sample>[]): Result {
-  const samples = turns.map((turn) => ({
-    recordsPerSecond: 1e5,
-    serverSeconds: 2,
-    clientSeconds: 1,
-    ...turn,
-  }))
-  return { scenario, contender, title: CONTENDERS[contender].title, samples, problem: null }
-}
-
-function rowsOf(...results: Result[]): readonly string[] {
-  return goalsTable(results)
-    .split('\n')
-    .slice(2)
-    .map((line) =>
-      line
-        .split(/ *\| */)
-        .slice(3, -1)
-        .join('|'),
-    )
-}
-
-async function turnsOf(flags: Flags): Promise<readonly string[]> {
-  const plan = planOf({ small: true, with: 'kafka', rounds: '2', ...flags })
-  const turns: string[] = []
-  const entries = plan.pairs.map(({ scenario, contender }) => ({
-    ...result(scenario, contender),
-    turn: async () => {
-      turns.push(`${scenario} ${contender}`)
-      return result(scenario, contender, {}).samples[0]
+/** @param kafkaShares the compile shares of Kafka's turns; an error fails the turn */
+async function stepsOf(flags: Flags, kafkaShares: (number | Error)[]): Promise<readonly string[]> {
+  const plan = planOf({ with: 'kafka', rounds: '2', ...flags })
+  const steps: string[] = []
+  const entries = plan.pairs.map((pair) => ({
+    ...pair,
+    samples: [],
+    problem: null,
+    open: async () => {},
+    close: async () => {},
+    turn: async (turnMs: number) => {
+      steps.push(`${pair.contender} ${turnMs / 1_000}`)
+      const compilingShare = pair.contender === 'vltava' ? undefined : kafkaShares.shift()
+      if (compilingShare instanceof Error) throw compilingShare
+      return { compilingShare }
     },
   }))
-  await new Rounds(entries as unknown as Entry[], plan, () => {}).run()
-  return turns
+  await new Rounds(entries as unknown as Entry[], plan, () => {}).run(() =>
+    steps.push(`save ${entries.map(({ samples }) => samples.length)}`),
+  )
+  return steps
 }
 
 function scratch(): Processes {
@@ -63,131 +37,6 @@ function scratch(): Processes {
   onTestFinished(() => processes.end())
   return processes
 }
-
-describe('the goals beside the peers', () => {
-  it('rates and times -> ratios of medians, above 1 where Vltava is ahead; no peer -> not measured', () => {
-    const turns = [9e5, 1e3, 199_900].map((recordsPerSecond) => ({ recordsPerSecond, serverSeconds: 1 }))
-    expect(
-      rowsOf(
-        result('produce', 'vltava', ...turns),
-        result('produce', 'kafka', {}),
-        result('produce', 'kafkajs'),
-        result('produce', 'pipeline', {}, { recordsPerSecond: 3e5 }),
-      ),
-    ).toEqual([
-      'Kafka|100 k|200 k|1.99|2.5|missed',
-      'Kafka|2 s|1 s|2.00|1.0|met',
-      'Kafka|1 s|1 s|1.00||',
-      'kafkajs on Kafka|-|200 k|-|8.0|not measured',
-      '@platformatic/kafka on Kafka|-|200 k|-|5.0|not measured',
-      'stripped pipeline|200 k|200 k|0.99|0.8|met',
-    ])
-  })
-
-  it('latency -> beside the better setting of Kafka, and judged by itself', () => {
-    expect(
-      rowsOf(
-        result('latency', 'vltava', { p50Ms: 2, p99Ms: 10 }),
-        result('latency', 'kafka', { p50Ms: 6, p99Ms: 20 }),
-        result('latency', 'kafka-no-linger', { p50Ms: 1, p99Ms: 50 }),
-      ),
-    ).toEqual(['Kafka, linger.ms=0|1 ms|2 ms|0.50|< 3 ms|met', 'Kafka|20 ms|10 ms|2.00|< 10 ms|missed'])
-  })
-
-  it.each([
-    [
-      'at the goals',
-      { p50Ms: 6, p99Ms: 20 },
-      ['2 ms|6 ms|3.00 x|≤ 3 x|met', '60 ms|6 ms|10.00|10.0|met', '200 ms|20 ms|10.00|10.0|met'],
-    ],
-    [
-      'just past them',
-      { p50Ms: 6.001, p99Ms: 20.001 },
-      ['2 ms|6 ms|3.01 x|≤ 3 x|missed', '60 ms|6 ms|9.99|10.0|missed', '200 ms|20 ms|9.99|10.0|missed'],
-    ],
-    [
-      'overloaded',
-      { p50Ms: 1, p99Ms: 2, isOverloaded: true },
-      [
-        '2 ms|≥ 1 ms, overloaded|0.50 x|≤ 3 x|missed',
-        '60 ms|≥ 1 ms, overloaded|60.00|10.0|missed',
-        '200 ms|≥ 2 ms, overloaded|100.00|10.0|missed',
-      ],
-    ],
-  ])(
-    '100 keyed partitions %s -> judged against one partition and against the default of Kafka',
-    (_name, turn, rows) => {
-      expect(
-        rowsOf(
-          result('keyed-1', 'vltava', { p50Ms: 2 }),
-          result('keyed-100', 'vltava', turn),
-          result('keyed-100', 'kafka', { p50Ms: 700, p99Ms: 900 }),
-          result('keyed-100', 'kafka-default', { p50Ms: 60, p99Ms: 200 }),
-        ).map((row) => row.slice(row.indexOf('|') + 1)),
-      ).toEqual(rows)
-    },
-  )
-
-  it('a second Node -> its own column, against its own time on one partition', () => {
-    expect(
-      rowsOf(
-        result('keyed-1', 'vltava', { p50Ms: 2 }),
-        result('keyed-1', 'vltava-second-node', { p50Ms: 1 }),
-        result('keyed-1000', 'vltava', { p50Ms: 10 }),
-        result('keyed-1000', 'vltava-second-node', { p50Ms: 7 }),
-      ),
-    ).toEqual(['Vltava, keyed, 1 partition|2 ms|10 ms|5.00 x|≤ 6 x|met|7 ms (7.00 x, missed)'])
-  })
-
-  it("a way to read that Kafka lacks -> against Kafka's poll loop", () => {
-    const rows = rowsOf(
-      result('consume', 'kafka', {}),
-      result('consume-cursor', 'vltava', { recordsPerSecond: 2e5 }),
-    )
-    expect(rows.at(-1)).toBe('Kafka|100 k|200 k|2.00|2.0|met')
-  })
-
-  it('keyed results -> equal factors are equal distances in the plot, and overload is marked in plot and table', () => {
-    const results = [
-      result('keyed-1', 'kafka', { p50Ms: 1, p99Ms: 2 }),
-      result(
-        'keyed-100',
-        'kafka',
-        { p50Ms: 100, p99Ms: 200 },
-        { p50Ms: 100, p99Ms: 200 },
-        { p50Ms: 5e3, p99Ms: 6e3, isOverloaded: true },
-      ),
-      result('keyed-1000', 'kafka', { p50Ms: 1_000, p99Ms: 2_000, isOverloaded: true }),
-    ]
-    const svg = keyedPlot(results)
-    expect(svg).toContain('points="94,372 309,232 416,162"')
-    expect(svg.match(/<circle[^>]*fill="#fff"/g)).toHaveLength(2)
-    expect(
-      keyedTable(results)
-        .split('\n')
-        .filter((row) => row.includes('overloaded')),
-    ).toEqual([expect.stringMatching(/^\| 1,000 /)])
-  })
-
-  it('written twice -> only the table and the plots of the second run', () => {
-    const { directory } = scratch()
-    const page = (body: string): string =>
-      `a\n<!-- generated: peers -->\n${body}<!-- end of generated: peers -->\nb\n`
-    writeFileSync(join(directory, 'README.md'), page(''))
-    publish(directory, 'first', [result('produce', 'vltava', {})])
-    publish(directory, 'second', [
-      result('consume', 'vltava', { serverSeconds: Number.NaN }),
-      result('consume', 'nats'),
-    ])
-    expect(readFileSync(join(directory, 'README.md'), 'utf8')).toBe(
-      page('\nsecond\n\n![consume 100 B, records of each batch](plots/consume.svg)\n\n'),
-    )
-    expect(readdirSync(join(directory, 'plots'))).toEqual(['consume.svg'])
-    const svg = readFileSync(join(directory, 'plots/consume.svg'), 'utf8')
-    expect(svg).toContain('>100 k<')
-    expect(svg).not.toMatch(/NaN|NATS/)
-  })
-})
 
 describe('a run beside the peers', () => {
   it('--small -> only contenders that need no download, and no --write', () => {
@@ -208,10 +57,35 @@ describe('a run beside the peers', () => {
     expect(planOf({ small: true }).pairs.map(({ scenario }) => scenario)).not.toContain('consume-perf-test')
   })
 
-  it('two rounds -> all writes before the first read, and turns without a goal only once', async () => {
-    expect(await turnsOf({ scenarios: 'consume-group,keyed-1000' })).toEqual([
-      ...['vltava', 'kafka', 'kafka-default', 'vltava'].map((contender) => `keyed-1000 ${contender}`),
-      ...['vltava', 'kafka', 'kafka', 'vltava'].map((contender) => `consume-group ${contender}`),
+  it('--write -> refused below Node 24', () => {
+    expect(() => paceOf({ write: true }, '22.22.0')).toThrow('need Node 24 or newer, but this is 22.22.0')
+    expect(paceOf({ write: true }, '24.0.0').write).toBe(true)
+    expect(paceOf({}, '20.19.0').write).toBe(false)
+  })
+
+  it('a headline -> Kafka warms up until it is calm, long turns alternate, and each heat is saved', async () => {
+    expect(await stepsOf({ scenarios: 'keyed-100' }, [0.5, 0.05, 0.2, 0.09, 0.08])).toEqual([
+      ...Array(5).fill('kafka-default 5'),
+      ...Array(3).fill('vltava 5'),
+      ...['vltava 20', 'kafka-default 20', 'kafka-default 20', 'vltava 20', 'save 2,2,0'],
+      ...['kafka 3', 'kafka 3', 'kafka 3', 'save 2,2,2'],
+    ])
+  })
+
+  it('the first seconds -> no warm-up', async () => {
+    expect(await stepsOf({ scenarios: 'first-seconds' }, [])).toEqual(['vltava 10', 'vltava 10', 'save 2'])
+  })
+
+  it('a peer that fails -> the others are still measured', async () => {
+    expect((await stepsOf({ scenarios: 'keyed-100' }, [0.5, new Error('gone')])).at(-1)).toBe('save 2,0,2')
+  })
+
+  it("heats -> headlines first, a way to read with its peer, and Kafka's settings apart", () => {
+    const { pairs } = planOf({ with: 'kafka', scenarios: 'keyed-1,consume-handler' })
+    expect(heatsOf(pairs).map((heat) => heat.map((pair) => `${pair.scenario} ${pair.contender}`))).toEqual([
+      ['consume-group vltava', 'consume-group kafka', 'consume-handler vltava', 'consume-run vltava'],
+      ['keyed-1 vltava', 'keyed-1 kafka-default'],
+      ['keyed-1 kafka'],
     ])
   })
 

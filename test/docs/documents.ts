@@ -17,9 +17,11 @@ export const API_DIRECTORY = 'docs/reference/client'
 
 /** Every document, relative to the root of the repository. */
 export function documentPaths(): readonly string[] {
-  const inDocs = readdirSync(join(REPOSITORY_ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.md'))
-    .map((path) => `docs/${path.replaceAll('\\', '/')}`)
+  const pagesIn = (directory: string): readonly string[] =>
+    readdirSync(join(REPOSITORY_ROOT, directory), { recursive: true, encoding: 'utf8' })
+      .filter((path) => path.endsWith('.md'))
+      .map((path) => `${directory}/${path.replaceAll('\\', '/')}`)
+      .sort()
   const ofExamples = ['.', ...readdirSync(join(REPOSITORY_ROOT, 'examples'))]
     .map((name) => posix.join('examples', name, 'README.md'))
     .filter((path) => existsSync(join(REPOSITORY_ROOT, path)))
@@ -28,9 +30,9 @@ export function documentPaths(): readonly string[] {
     'CHANGELOG.md',
     'CONTRIBUTING.md',
     'SECURITY.md',
-    'benchmarks/README.md',
+    ...pagesIn('benchmarks'),
     'src/model/GLOSSARY.md',
-    ...inDocs.sort(),
+    ...pagesIn('docs'),
     ...ofExamples,
   ]
 }

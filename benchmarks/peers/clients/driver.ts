@@ -7,6 +7,8 @@ import type { ReadApi } from './protocol.js'
 
 export const PARTITIONS: readonly number[] = [0, 1, 2, 3, 4, 5]
 export const BATCH_BYTES = 256 * 1024
+/** Disk space is freed in whole segments. With the default of 1 GiB, each topic could keep 18 GiB. */
+export const SEGMENT_BYTES = 256 * 1024 * 1024
 
 export interface Writer {
   /** Resolves when the writer accepts more. */
@@ -34,6 +36,8 @@ export interface AwaitedProducer {
 export interface Driver {
   /** Makes a topic with one byte in each partition, which proves that its replicas work. */
   create?(topic: string, fsync: boolean, partitions: number): Promise<void>
+  /** Deletes all records. Without it, the topic is removed and created again. */
+  trim?(topic: string): Promise<void>
   remove?(topic: string): Promise<void>
   writer(topic: string, fsync: boolean): Writer
   keyedWriter?(topic: string): KeyedWriter

@@ -22,6 +22,8 @@ class KafkaClient {
       int rate, int producers, String readApi, int lingerMs, int batchBytes) {}
 
   static final int PARTITIONS = 6;
+  /** As in driver.ts. */
+  static final int SEGMENT_BYTES = 256 * 1024 * 1024;
   static final Duration POLL = Duration.ofMillis(50);
   /** The resolution of a timer in Node. */
   static final long TIMER_TICK_NS = 1_000_000;
@@ -33,6 +35,11 @@ class KafkaClient {
   final Admin admin;
   /** Each topic has its own, because a producer keeps requesting the metadata of deleted topics. */
   final Map<String, Producer<byte[], byte[]>> producers = new HashMap<>();
+  /** These stay open from turn to turn, because new connections and new groups make the JVMs compile again. */
+  final Map<String, List<Producer<byte[], byte[]>>> awaitedProducers = new HashMap<>();
+  Consumer<byte[], byte[]> consumer;
+  /** The topic and the API that `consumer` was opened for. */
+  String consumerKey;
 
   KafkaClient(String bootstrap) {
     this.bootstrap = bootstrap;
@@ -83,6 +90,7 @@ class KafkaClient {
   Map<String, Number> execute(ClientRequest request) throws Exception {
     return switch (request.verb) {
       case "create" -> create(request);
+      case "trim" -> trim(request);
       case "remove" -> remove(request);
       case "produce" -> produce(request);
       case "consume" -> consume(request);
@@ -100,7 +108,9 @@ class KafkaClient {
   }
 
   Map<String, Number> create(ClientRequest request) throws Exception {
-    var topic = new NewTopic(request.topic, request.partitions, (short) 3).configs(request.fsync ? Map.of("flush.messages", "1") : Map.of());
+    var configs = new HashMap<>(Map.of("segment.bytes", String.valueOf(SEGMENT_BYTES)));
+    if (request.fsync) configs.put("flush.messages", "1");
+    var topic = new NewTopic(request.topic, request.partitions, (short) 3).configs(configs);
     admin.createTopics(List.of(topic)).all().get();
     var producer = producerOf(request);
     producers.put(request.topic, producer);
@@ -110,8 +120,19 @@ class KafkaClient {
     return response(0, System.nanoTime());
   }
 
+  Map<String, Number> trim(ClientRequest request) throws Exception {
+    var ends = new HashMap<TopicPartition, RecordsToDelete>();
+    // -1 stands for the high watermark.
+    for (int partition = 0; partition < request.partitions; partition++)
+      ends.put(new TopicPartition(request.topic, partition), RecordsToDelete.beforeOffset(-1));
+    admin.deleteRecords(ends).all().get();
+    return response(0, System.nanoTime());
+  }
+
   Map<String, Number> remove(ClientRequest request) throws Exception {
-    producers.remove(request.topic).close();
+    closeConsumer();
+    if (producers.containsKey(request.topic)) producers.remove(request.topic).close();
+    if (awaitedProducers.containsKey(request.topic)) awaitedProducers.remove(request.topic).forEach(Producer::close);
     admin.deleteTopics(List.of(request.topic)).all().get();
     return response(0, System.nanoTime());
   }
@@ -128,15 +149,20 @@ class KafkaClient {
     return response(sent, startNs);
   }
 
-  /** Each producer sends its next record when the last one is acknowledged. */
-  Map<String, Number> awaited(ClientRequest request) throws Exception {
-    var record = new ProducerRecord<byte[], byte[]>(request.topic, valueOf(request));
+  List<Producer<byte[], byte[]>> openProducers(ClientRequest request) {
     var own = IntStream.range(0, request.producers).mapToObj(i -> producerOf(request)).toList();
     // Connecting to the leaders does not count.
     for (var producer : own)
       for (int partition = 0; partition < PARTITIONS; partition++)
-        producer.send(new ProducerRecord<>(request.topic, partition, null, record.value()), SETTLED);
+        producer.send(new ProducerRecord<>(request.topic, partition, null, valueOf(request)), SETTLED);
     own.forEach(Producer::flush);
+    return own;
+  }
+
+  /** Each producer sends its next record when the last one is acknowledged. */
+  Map<String, Number> awaited(ClientRequest request) throws Exception {
+    var record = new ProducerRecord<byte[], byte[]>(request.topic, valueOf(request));
+    var own = awaitedProducers.computeIfAbsent(request.topic, topic -> openProducers(request));
     var micros = new ConcurrentHistogram(3);
     var threads = Executors.newCachedThreadPool();
     long startNs = System.nanoTime();
@@ -151,7 +177,6 @@ class KafkaClient {
     for (var loop : threads.invokeAll(loops.toList())) loop.get();
     var response = withPercentiles(response(micros.getTotalCount(), startNs), micros);
     threads.shutdown();
-    own.forEach(Producer::close);
     return response;
   }
 
@@ -184,37 +209,51 @@ class KafkaClient {
     var micros = new Histogram(3);
     for (int index = request.leadInRecords; index < request.records; index++)
       micros.recordValue((latenciesNs.get(index) > 0 ? latenciesNs.get(index) : elapsedNs - index * gapNs) / 1_000);
-    // This also ends a send that waits for buffer space.
-    producer.close(Duration.ZERO);
+    if (isAborted.get()) {
+      // This also ends a send that waits for buffer space.
+      producer.close(Duration.ZERO);
+      producers.put(request.topic, producerOf(request));
+    }
     return withPercentiles(response, micros);
   }
 
-  Consumer<byte[], byte[]> consumerOf(ClientRequest request, int fetchWaitMs) {
+  void closeConsumer() {
+    if (consumer != null) consumer.close();
+    consumer = null;
+    consumerKey = null;
+  }
+
+  /** @return false if it was open already */
+  boolean openConsumer(ClientRequest request, int fetchWaitMs) {
+    var key = request.topic + " " + request.readApi;
+    if (key.equals(consumerKey)) return false;
+    closeConsumer();
+    consumerKey = key;
     Map<String, Object> config = new HashMap<>(
         Map.of("bootstrap.servers", bootstrap, "max.poll.records", 5_000, "receive.buffer.bytes", -1, "fetch.max.wait.ms", fetchWaitMs));
     boolean isMember = request.readApi.equals("group");
-    if (isMember) config.put("group.id", UUID.randomUUID().toString());
-    var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+    // A member does not poll during the turns of the other contenders.
+    if (isMember) config.putAll(Map.of("group.id", UUID.randomUUID().toString(), "max.poll.interval.ms", 3_600_000));
+    consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     if (isMember) consumer.subscribe(List.of(request.topic));
     else consumer.assign(IntStream.range(0, PARTITIONS).mapToObj(partition -> new TopicPartition(request.topic, partition)).toList());
     while (consumer.assignment().isEmpty()) consumer.poll(POLL);
     consumer.seekToBeginning(consumer.assignment());
     for (var partition : consumer.assignment()) consumer.position(partition);
-    return consumer;
+    return true;
   }
 
   Map<String, Number> consume(ClientRequest request) {
     // A fetch that waits at the end of the topic holds up the next pass, by default for half a second.
-    try (var consumer = consumerOf(request, 10)) {
-      long startNs = System.nanoTime();
-      long records = 0;
-      do {
-        for (var partition : consumer.assignment()) consumer.seek(partition, 0);
-        for (long left = request.records; left > 0; ) left -= count(consumer.poll(POLL), request.sizeBytes);
-        records += request.records;
-      } while (hasTime(request, startNs));
-      return response(records, startNs);
-    }
+    openConsumer(request, 10);
+    long startNs = System.nanoTime();
+    long records = 0;
+    do {
+      for (var partition : consumer.assignment()) consumer.seek(partition, 0);
+      for (long left = request.records; left > 0; ) left -= count(consumer.poll(POLL), request.sizeBytes);
+      records += request.records;
+    } while (hasTime(request, startNs));
+    return response(records, startNs);
   }
 
   static int count(ConsumerRecords<byte[], byte[]> records, int sizeBytes) {
@@ -224,14 +263,13 @@ class KafkaClient {
   }
 
   Map<String, Number> latency(ClientRequest request) throws Exception {
-    try (var consumer = consumerOf(request, 500)) {
+    if (openConsumer(request, 500))
       for (int read = 0; read < PARTITIONS; ) read += consumer.poll(POLL).count();
-      var micros = new Histogram(3);
-      var sent = CompletableFuture.supplyAsync(() -> sendAtRate(request));
-      while (!sent.isDone() || micros.getTotalCount() < sent.get().get("records").longValue())
-        for (var record : consumer.poll(POLL)) micros.recordValue((System.nanoTime() - ByteBuffer.wrap(record.value()).getLong()) / 1_000);
-      return withPercentiles(sent.get(), micros);
-    }
+    var micros = new Histogram(3);
+    var sent = CompletableFuture.supplyAsync(() -> sendAtRate(request));
+    while (!sent.isDone() || micros.getTotalCount() < sent.get().get("records").longValue())
+      for (var record : consumer.poll(POLL)) micros.recordValue((System.nanoTime() - ByteBuffer.wrap(record.value()).getLong()) / 1_000);
+    return withPercentiles(sent.get(), micros);
   }
 
   Map<String, Number> sendAtRate(ClientRequest request) {

@@ -40,7 +40,7 @@ export async function sendKeyed(
   }
   await Promise.race([once(deadline, 'abort'), sendAll()])
   const endMs = performance.now()
-  await writer.abort()
+  if (deadline.aborted) await writer.abort()
   const latencies = acknowledgedAtMs
     .map((atMs, index) => (atMs || endMs) - (startMs + (index * 1_000) / rate))
     .subarray(leadInRecords)

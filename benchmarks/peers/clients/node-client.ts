@@ -5,13 +5,21 @@ import { deferred } from '../../../dist/base/async/deferred.js'
 import { BenchValues } from '../../../dist/cli/bench/bench-values.js'
 import { Latencies } from '../../../dist/cli/bench/latencies.js'
 import { scheduleSends } from '../../../dist/cli/bench/load.js'
-import { type Driver, PARTITIONS } from './driver.js'
+import { type AwaitedProducer, type Driver, PARTITIONS } from './driver.js'
 import { sendKeyed } from './keyed-load.js'
 import type { ClientRequest, ClientResponse } from './protocol.js'
 
 const [name, ...ports] = process.argv.slice(2)
 const library: { connect(ports: readonly number[]): Promise<Driver> } = await import(`./${name}.js`)
 const driver = await library.connect(ports.map(Number))
+/** By topic. Both stay open from turn to turn, until their topic is removed. */
+const tails = new Map<string, Tail>()
+const awaitedProducers = new Map<string, readonly AwaitedProducer[]>()
+
+interface Tail {
+  onValue: (value: Uint8Array) => void
+  stop: () => Promise<void>
+}
 
 async function produce(
   request: ClientRequest,
@@ -48,37 +56,44 @@ async function consume(request: ClientRequest): Promise<ClientResponse> {
         ? await driver.walk!(request.topic, onValueLength)
         : await driver.read!(request.topic, (value) => onValueLength(value.length), request.readApi)
     const startMs = performance.now()
+    records += left
     await all.promise
     elapsedMs += performance.now() - startMs
     await stop()
-    records += request.records
   } while (performance.now() < endMs)
   return { records, elapsedMs }
 }
 
-/** The deadline of the request bounds both waits. */
+/** Resolves when the consumer has read the first record of each partition. */
+async function openTail(topic: string): Promise<Tail> {
+  let read = 0
+  const tail: Tail = { onValue: () => read++, stop: async () => {} }
+  tail.stop = await driver.read!(topic, (value) => tail.onValue(value), 'batches')
+  while (read < PARTITIONS.length) await delay(5)
+  tails.set(topic, tail)
+  return tail
+}
+
+/** The deadline of the request bounds the waits. */
 async function latency(request: ClientRequest, values: BenchValues): Promise<ClientResponse> {
+  const tail = tails.get(request.topic) ?? (await openTail(request.topic))
   const latencies = new Latencies()
   let read = 0
-  const stop = await driver.read!(
-    request.topic,
-    (value) => {
-      const dueMs = values.scheduledSendTimeMsOf(value)
-      if (dueMs !== null) latencies.add(performance.now() - dueMs)
-      read++
-    },
-    'batches',
-  )
-  while (read < PARTITIONS.length) await delay(5)
+  tail.onValue = (value) => {
+    const dueMs = values.scheduledSendTimeMsOf(value)
+    if (dueMs !== null) latencies.add(performance.now() - dueMs)
+    read++
+  }
   const sent = await produce(request, values, request.rate)
-  while (read < PARTITIONS.length + sent.records) await delay(5)
-  await stop()
+  while (read < sent.records) await delay(5)
   const { p50Ms, p99Ms } = latencies.summary()!
   return { ...sent, p50Ms, p99Ms }
 }
 
-/** Each producer sends its next record when the last one is acknowledged. */
-async function awaited(request: ClientRequest, values: BenchValues): Promise<ClientResponse> {
+async function openProducers(
+  request: ClientRequest,
+  values: BenchValues,
+): Promise<readonly AwaitedProducer[]> {
   const producers = Array.from({ length: request.producers }, () => driver.producer!(request.topic))
   // Connecting to the leaders does not count.
   await Promise.all(
@@ -86,6 +101,13 @@ async function awaited(request: ClientRequest, values: BenchValues): Promise<Cli
       for (const _ of PARTITIONS) await producer.send(values.next())
     }),
   )
+  awaitedProducers.set(request.topic, producers)
+  return producers
+}
+
+/** Each producer sends its next record when the last one is acknowledged. */
+async function awaited(request: ClientRequest, values: BenchValues): Promise<ClientResponse> {
+  const producers = awaitedProducers.get(request.topic) ?? (await openProducers(request, values))
   const latencies = new Latencies()
   const startMs = performance.now()
   let records = 0
@@ -104,9 +126,24 @@ async function awaited(request: ClientRequest, values: BenchValues): Promise<Cli
     }),
   )
   const elapsedMs = performance.now() - startMs
-  await Promise.all(producers.map((producer) => producer.close()))
   const { p50Ms, p99Ms } = latencies.summary()!
   return { records, elapsedMs, p50Ms, p99Ms }
+}
+
+function create({ topic, fsync, partitions }: ClientRequest): Promise<void> {
+  return driver.create!(topic, fsync, partitions)
+}
+
+function trim(request: ClientRequest): Promise<void> {
+  return driver.trim?.(request.topic) ?? remove(request).then(() => create(request))
+}
+
+async function remove({ topic }: ClientRequest): Promise<void> {
+  await tails.get(topic)?.stop()
+  await Promise.all((awaitedProducers.get(topic) ?? []).map((producer) => producer.close()))
+  tails.delete(topic)
+  awaitedProducers.delete(topic)
+  await driver.remove!(topic)
 }
 
 async function execute(request: ClientRequest): Promise<ClientResponse> {
@@ -116,7 +153,7 @@ async function execute(request: ClientRequest): Promise<ClientResponse> {
   if (request.verb === 'keyed')
     return sendKeyed(driver.keyedWriter!(request.topic), request, AbortSignal.timeout(request.durationMs))
   if (request.verb === 'consume') return consume(request)
-  await driver[request.verb]!(request.topic, request.fsync, request.partitions)
+  await { create, trim, remove }[request.verb](request)
   return { records: 0, elapsedMs: 0 }
 }
 

@@ -1,10 +1,10 @@
 // A client process reads one request from each line of its input, and responds with one line. Both are JSON.
 
-/** How a consumer gets its records. Only Vltava has `records` and `cursor`. */
-export type ReadApi = 'batches' | 'records' | 'group' | 'cursor'
+/** How a consumer gets its records. Only Vltava has `records`, `handler`, `run` and `cursor`. */
+export type ReadApi = 'batches' | 'records' | 'group' | 'handler' | 'run' | 'cursor'
 
 export interface ClientRequest {
-  readonly verb: 'create' | 'remove' | 'produce' | 'consume' | 'latency' | 'keyed' | 'awaited'
+  readonly verb: 'create' | 'trim' | 'remove' | 'produce' | 'consume' | 'latency' | 'keyed' | 'awaited'
   readonly topic: string
   /** Other than six only for `keyed`. */
   readonly partitions: number

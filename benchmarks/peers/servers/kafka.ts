@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { freePorts } from '../../../dist/cli/local/free-ports.js'
 import { kafkaClassPath } from '../downloads.js'
 import { type CommandLine, Missing, outputOf, versionOf } from '../processes.js'
-import type { ServerOptions, Servers } from './servers.js'
+import { RETENTION_CHECK_MS, type ServerOptions, type Servers } from './servers.js'
 
 /** The heap and the collector that Kafka's own start scripts choose. */
 const JVM_FLAGS = [
@@ -28,6 +28,7 @@ const CONFIG = [
   // A deleted topic leaves the disk at once, and not in the turn of another contender.
   'log.segment.delete.delay.ms=100',
   'log.initial.task.delay.ms=100',
+  `log.retention.check.interval.ms=${RETENTION_CHECK_MS}`,
   // A follower that fetches a new topic too early would back off for a second.
   'replica.fetch.backoff.ms=50',
   // As in Vltava's cluster.

@@ -1,5 +1,8 @@
 import type { Processes } from '../processes.js'
 
+/** Kafka frees the disk space of deleted records at its next retention check. */
+export const RETENTION_CHECK_MS = 1_000
+
 export interface ServerOptions {
   readonly processes: Processes
   /** For the systems in which fsync is a config of the server and not of the topic. */

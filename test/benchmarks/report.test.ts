@@ -1,0 +1,132 @@
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { keyedPlot } from '../../benchmarks/peers/keyed-plot.ts'
+import { CONTENDERS, type ContenderName, type ScenarioName } from '../../benchmarks/peers/plan.ts'
+import { keyedResults, type Result, type Sample } from '../../benchmarks/peers/results.ts'
+import { publish } from '../../benchmarks/report/publish.ts'
+import { BENCHMARKS_DIRECTORY, saveRuns } from '../../benchmarks/report/saved-runs.ts'
+
+const PAGES = ['README.md', 'peers/README.md', 'queues/README.md', 'kafka/README.md']
+const CONDITIONS = { commit: 'abc', cores: 2, versions: ['Node 24.0.0'] }
+
+function result(scenario: ScenarioName, contender: ContenderName, ...turns: Partial<Sample>[]): Result {
+  const samples = turns.map((turn) => ({
+    seconds: 20,
+    recordsPerSecond: 100,
+    serverSeconds: 2,
+    clientSeconds: 1,
+    ...turn,
+  }))
+  return { scenario, contender, title: CONTENDERS[contender].title, samples, problem: null }
+}
+
+function copyOf(paths: readonly string[]): string {
+  const directory = mkdtempSync(join(tmpdir(), 'vltava-report-'))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  for (const path of paths.filter((one) => existsSync(join(BENCHMARKS_DIRECTORY, one))))
+    cpSync(join(BENCHMARKS_DIRECTORY, path), join(directory, path), { recursive: true })
+  return directory
+}
+
+/** Saves the results, and returns the summary without the padding of its tables. */
+function summaryAfter(results: readonly Result[], directory = copyOf(PAGES), commit = 'abc'): string {
+  for (const { scenario } of results)
+    saveRuns(directory, 'peers', {
+      [scenario]: { ...CONDITIONS, commit, results: results.filter((one) => one.scenario === scenario) },
+    })
+  publish(directory)
+  return readFileSync(join(directory, 'README.md'), 'utf8')
+    .split('generated: summary')[1]!
+    .replace(/ *\| */g, '|')
+}
+
+describe('the published figures', () => {
+  it('the pages of the repository -> are what the saved results give', () => {
+    const directory = copyOf([...PAGES, 'results'])
+    publish(directory)
+    for (const page of PAGES)
+      expect(readFileSync(join(BENCHMARKS_DIRECTORY, page), 'utf8'), 'npm run bench -- --rewrite').toBe(
+        readFileSync(join(directory, page), 'utf8'),
+      )
+  })
+
+  it('a headline -> the ratio of medians, rounded against Vltava, with the worst compile share', () => {
+    const summary = summaryAfter([
+      result('produce', 'vltava', ...[900, 1, 199.9].map((recordsPerSecond) => ({ recordsPerSecond }))),
+      result('produce', 'kafka', { compilingShare: 0.02 }, { compilingShare: 0.1 }),
+      result('produce', 'kafka-default', { compilingShare: 0.0999, seconds: 19.99 }),
+    ])
+    expect(summary).toContain('|200/s|Kafka|100/s|1.99|2 × 20 s|10 %, not warm|')
+    expect(summary).toContain('no fsync|100/s|1.99|1 × 19.9 s, short|9.9 %|')
+  })
+
+  it.each([
+    ['the median', { p50Ms: 1 }, '|1 ms|0.50|'],
+    ['the p99', { p99Ms: 1 }, '|2.00|p99 0.25|'],
+    ['the CPU time of its servers', { serverSeconds: 1 }, '|2.00|server CPU 0.50|'],
+    ['the CPU time of its client', { clientSeconds: 0.5 }, '|2.00|client CPU 0.50|'],
+  ])('a peer that is ahead only in %s -> in the summary, unlike one that is behind', (_, turn, cells) => {
+    const summary = summaryAfter([
+      result('latency', 'vltava', { p50Ms: 2, p99Ms: 4 }),
+      result('latency', 'redis', { p50Ms: 4, p99Ms: 8, ...turn }),
+      result('latency', 'nats', { p50Ms: 4, p99Ms: 8 }),
+    ])
+    expect(summary).toContain(cells)
+    expect(summary).not.toContain('NATS')
+  })
+
+  it('an overloaded Vltava -> in the summary, without a ratio', () => {
+    const own = result('keyed-1', 'vltava', { p50Ms: 1, isOverloaded: true })
+    expect(summaryAfter([own, result('keyed-1', 'kafka', { p50Ms: 9 })])).toContain(
+      '|≥ 1 ms, overloaded|Kafka|9 ms|1 × 20 s|',
+    )
+  })
+
+  it("a handler -> against Kafka's loop in a group", () => {
+    const own = result('consume-handler', 'vltava', { recordsPerSecond: 200 })
+    expect(summaryAfter([own, result('consume-group', 'kafka', {})])).toContain(
+      '`consume()`|200/s|Kafka|100/s|2.00|',
+    )
+  })
+
+  it('partial runs -> they add up, a scenario is replaced whole, and gaps and mixed commits are named', () => {
+    const directory = copyOf(PAGES)
+    const series = (figure: number) => ({ title: 'BullMQ', unit: ' ms', samples: [figure] }) as const
+    saveRuns(directory, 'queues', {
+      lone: { ...CONDITIONS, results: [{ measure: 'job', own: series(4), peer: series(2) }] },
+    })
+    summaryAfter(
+      [result('awaited-1', 'vltava', {}), result('produce', 'vltava', {}), result('produce', 'kafka', {})],
+      directory,
+    )
+    const again = [result('produce', 'vltava', { serverSeconds: Number.NaN }), result('produce', 'nats')]
+    const summary = summaryAfter(again, directory, 'def')
+    for (const text of [
+      '|job|4 ms|BullMQ|2 ms|0.50|',
+      '|one awaited send',
+      'different commits of Vltava: def, abc',
+    ])
+      expect(summary).toContain(text)
+    expect(summary).not.toContain('|Kafka|')
+    expect(summary).toMatch(/Not measured: .*`keyed-100`, `produce` \([^)]*NATS/)
+    expect(readdirSync(join(directory, 'peers/plots'))).toEqual(['produce.svg'])
+    expect(readFileSync(join(directory, 'peers/plots/produce.svg'), 'utf8')).not.toMatch(/NaN|NATS/)
+  })
+
+  it('keyed results -> equal factors are equal distances in the plot, overload is marked, and new brokers are left out', () => {
+    const steady = { p50Ms: 100, p99Ms: 200 }
+    const svg = keyedPlot(
+      keyedResults([
+        result('first-seconds', 'vltava', steady),
+        result('keyed-100', 'kafka', steady, steady, { p50Ms: 5e3, p99Ms: 6e3, isOverloaded: true }),
+        result('keyed-1', 'kafka', { p50Ms: 1, p99Ms: 2 }),
+        result('keyed-1000', 'kafka', { p50Ms: 1_000, p99Ms: 2_000, isOverloaded: true }),
+      ]),
+    )
+    expect(svg).toContain('points="94,372 309,232 416,162"')
+    expect(svg.match(/<circle[^>]*fill="#fff"/g)).toHaveLength(2)
+    expect(svg).not.toContain('Vltava')
+  })
+})
