@@ -1,3 +1,4 @@
+import type { TaskScope } from '../../base/async/task-scope.ts'
 import type { AuthorizingRouter } from '../../guard/acl/native-authorization.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
@@ -9,10 +10,17 @@ import { loadShareState, writeShareState } from '../../protocol/queues/share-pee
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
 
-export function addQueueHandlers(router: AuthorizingRouter, groups: GroupCoordinator): void {
+/** Leaders send their delayed writes at the same wall time. This covers the usual differences of their clocks and links. */
+const GATHER_WRITES_MS = 5
+
+export function addQueueHandlers(
+  router: AuthorizingRouter,
+  groups: GroupCoordinator,
+  tasks: TaskScope,
+): void {
   addMemberHandlers(router, groups)
   addAdminHandlers(router, groups)
-  addPeerHandlers(router, groups)
+  addPeerHandlers(router, groups, tasks)
 }
 
 function addMemberHandlers(router: AuthorizingRouter, { shareGroups }: GroupCoordinator): void {
@@ -55,14 +63,24 @@ function addAdminHandlers(router: AuthorizingRouter, groups: GroupCoordinator): 
   })
 }
 
-function addPeerHandlers(router: AuthorizingRouter, { shareGroups }: GroupCoordinator): void {
+function addPeerHandlers(
+  router: AuthorizingRouter,
+  { shareGroups }: GroupCoordinator,
+  tasks: TaskScope,
+): void {
   router.handle(listShareTopics, async ({ body }) => ({
     body: { topics: await shareGroups.topicsOf(body.groupId) },
   }))
   router.handle(loadShareState, async ({ body }) => ({
     body: await shareGroups.loadState(body.groupId, body),
   }))
+  let gathered: Promise<void> | null = null
   router.handle(writeShareState, async ({ body }) => {
+    if (body.writes.every(({ mayWait }) => mayWait)) {
+      gathered ??= tasks.sleep(GATHER_WRITES_MS)
+      await gathered
+      gathered = null
+    }
     const results = body.writes.map((write) =>
       shareGroups.writeState(write.groupId, write).then(
         (policy) => ({ error: null, policy }),

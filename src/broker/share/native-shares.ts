@@ -28,7 +28,7 @@ export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager
     const earlier = shares.find(body)
     if (earlier?.connection !== connection) earlier?.close('release')
     const session = shares.open(body, connection)
-    const { partitions, ...outlook } = await session.fetch(request, response)
+    const { partitions, hasMore, hasLastAttempts, blockage } = await session.fetch(request, response)
     // A close that arrived together with the fetch has taken the records back, and another member may have them by now.
     if (session.isClosed) return { body: { partitions: [], hasMore: false } }
     const results = partitions.map((result) => ({
@@ -36,7 +36,7 @@ export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager
       batchesBytes: result.batches.reduce((sum, { length }) => sum + length, 0),
     }))
     return {
-      body: { partitions: results, ...outlook },
+      body: { partitions: results, hasMore, hasLastAttempts, blockage },
       payload: partitions.flatMap(({ batches }) => batches),
     }
   })

@@ -14,7 +14,7 @@ export function queuesFeature(
   return {
     shares,
     addHandlers(router) {
-      addQueueHandlers(router, parts.groups)
+      addQueueHandlers(router, parts.groups, context.tasks)
       addShareHandlers(router, shares)
     },
     beforeShutdown: () => shares.endWriteDelays(),

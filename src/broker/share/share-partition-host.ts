@@ -156,7 +156,7 @@ export class SharePartitionHost implements PartitionWatcher {
   explain(waitsFor: () => FetchWait | null): void {
     if (this.endError !== null) return
     const core = this.#loaded?.core
-    const hasBacklog = core?.hasBacklog(this.#options.role.bounds.highWatermark) ?? true
+    const hasBacklog = core?.hasBacklog(this.#options.role.highWatermark) ?? true
     const cause = hasBacklog ? this.#findCause(waitsFor()) : null
     if (cause !== null) this.#blockage.record(cause)
     else if (!hasBacklog) this.#blockage.clear()
@@ -205,8 +205,9 @@ export class SharePartitionHost implements PartitionWatcher {
   hasRecordsFor(memberId: string, filter?: AbandonedFilter): boolean {
     const core = this.#loaded?.core
     if (core === undefined || this.endError !== null) return false
-    const { log, remoteReads } = this.#options.role
+    const { log, remoteReads, highWatermark } = this.#options.role
     this.#followLogStart(core)
+    if (!core.hasBacklog(highWatermark)) return false
     const offset = core.nextOffsetFor(memberId, filter) ?? Number.POSITIVE_INFINITY
     return offset < this.#readableEndOffset && remoteReads?.isLoading(log, offset) !== true
   }
@@ -401,10 +402,10 @@ export class SharePartitionHost implements PartitionWatcher {
       revision: () => core.revision,
       snapshot: () =>
         encodeShareState({ ...core.state, leaderEpoch, epochs: log.epochs.entries }, this.#snapshotContext),
-      send: (sequence, state) => {
+      send: (sequence, state, mayWait) => {
         counts.stateWrites++
         counts.stateBytes += state?.snapshot.length ?? 0
-        return stateClient.write({ ...id, stateEpoch, sequence, state })
+        return stateClient.write({ ...id, stateEpoch, sequence, state, mayWait })
       },
       onConfirmed: (current) => this.#onStateConfirmed(core, current),
       onFenced: ({ message }) => this.end(new VltavaError('NOT_LEADER_OR_FOLLOWER', message)),

@@ -32,13 +32,14 @@ export interface ShareStateWriterOptions extends Pick<BrokerContext, 'environmen
   readonly sharedWrites: SharedWrites
   readonly revision: () => number
   readonly snapshot: () => ShareState
-  readonly send: (sequence: number, state: ShareState | null) => Promise<QueuePolicy>
+  readonly send: (sequence: number, state: ShareState | null, mayWait: boolean) => Promise<QueuePolicy>
   readonly onConfirmed: (policy: QueuePolicy) => void
   readonly onFenced: (error: VltavaError) => void
 }
 
 interface Waiters {
   readonly sinceMs: number
+  mayWait: boolean
   readonly result: Deferred<VltavaError | null>
 }
 
@@ -107,7 +108,7 @@ export class ShareStateWriter implements PartitionWriter {
   }
 
   renewLeaseBefore(timeMs: number): void {
-    if (this.isIdle && this.#confirmed.startedAtMs < timeMs) this.requestWrite()
+    if (this.isIdle && this.#confirmed.startedAtMs < timeMs) this.joinWrite()
   }
 
   /** Resolves once all changes so far are stored, or to the reason why that is unknown. Never rejects. */
@@ -134,6 +135,11 @@ export class ShareStateWriter implements PartitionWriter {
 
   /** Starts a write, now or after the one in flight, even if nothing has changed. */
   requestWrite(): void {
+    this.#nextWaiters().mayWait = false
+    this.#start.schedule()
+  }
+
+  joinWrite(): void {
     this.#nextWaiters()
     this.#start.schedule()
   }
@@ -152,27 +158,32 @@ export class ShareStateWriter implements PartitionWriter {
     const result = this.#next?.result
     if (!sharedWrites.remove(this)) result?.resolve(error)
     else
-      send(++this.#sequence, snapshot()).then(
+      send(++this.#sequence, snapshot(), false).then(
         () => result?.resolve(null),
         () => result?.resolve(error),
       )
   }
 
   #nextWaiters(): Waiters {
-    this.#next ??= { sinceMs: this.#options.environment.clock.monotonicMs(), result: deferred() }
+    this.#next ??= {
+      sinceMs: this.#options.environment.clock.monotonicMs(),
+      mayWait: true,
+      result: deferred(),
+    }
     return this.#next
   }
 
   async #write(): Promise<void> {
     const { environment, tasks, sharedWrites, revision, snapshot, send, onConfirmed } = this.#options
     const startedAtMs = environment.clock.monotonicMs()
-    this.#inFlight.push(this.#nextWaiters())
+    const waiters = this.#nextWaiters()
+    this.#inFlight.push(waiters)
     this.#next = null
     const sequence = ++this.#sequence
     this.#sentRevision = revision()
     const state = this.#sentRevision === this.#storedRevision ? null : snapshot()
     sharedWrites.onWrite(this, state !== null, startedAtMs)
-    const policy = await send(sequence, state)
+    const policy = await send(sequence, state, waiters.mayWait && this.lastError === null)
     if (this.#stopError !== null) return
     this.lastError = null
     this.#storedRevision = this.#sentRevision

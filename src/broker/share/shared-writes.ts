@@ -15,6 +15,8 @@ const RENEWED_PARTITIONS_MAX = 64
 
 export interface PartitionWriter {
   requestWrite(): void
+  /** Like `requestWrite`, for a write that nobody is in a hurry for. */
+  joinWrite(): void
   whenStored(): Promise<unknown>
   /** Starts a write unless one is pending, or has begun since that time. */
   renewLeaseBefore(timeMs: number): void
@@ -91,7 +93,7 @@ export class SharedWrites {
   #startDelayed(): void {
     this.#timer.cancel()
     if (this.#delayed.size === 0) return
-    for (const writer of this.#delayed) writer.requestWrite()
+    for (const writer of this.#delayed) writer.joinWrite()
     this.#delayed.clear()
   }
 }

@@ -149,7 +149,7 @@ export const shareAcknowledge = defineApi({
       }),
       SHARE_LOCKS_MAX,
     ),
-    /** Whether accepts may wait up to 100 ms for a write that they can share. They take effect at the leader at once. */
+    /** Whether accepts may wait about 100 ms for a write that they can share. They take effect at the leader at once. */
     mayWait: optional(boolean()),
   }),
   response: struct({

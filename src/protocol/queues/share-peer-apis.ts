@@ -5,7 +5,7 @@ import {
   PEER_REQUEST_ITEMS_MAX,
   SHARE_SNAPSHOT_MAX_BYTES,
 } from '../../model/limits.ts'
-import { bytes, list, nullable, optional, struct } from '../../schema/schema.ts'
+import { boolean, bytes, list, nullable, optional, struct } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { errorOrNoneSchema } from '../error-schema.ts'
 import { COORDINATOR_ERRORS, groupIdSchema } from '../groups/group-schemas.ts'
@@ -85,6 +85,8 @@ export const writeShareState = defineApi({
         sequence: countSchema,
         /** null keeps the stored state, and only confirms the state epoch. */
         state: nullable(shareStateSchema),
+        /** If set in all entries, the request waits up to 5 ms for those of other leaders, to share their append. */
+        mayWait: optional(boolean()),
       }),
       PEER_REQUEST_ITEMS_MAX,
     ),

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { type QueueWorkerOptions, text } from '../../../src/index.ts'
 import { VirtualTopic } from '../../scenarios/virtual-topic.ts'
 import { WiredQueue } from './wired-queue.ts'
@@ -79,29 +79,32 @@ describe('a worker with a job every 10 ms', () => {
     await group.start()
     await VirtualTopic.create(virtual, { name: 'jobs', partitions: 6 })
     const topic = virtual.cluster.client().client.topic('jobs', { value: text() })
-    const total = (count: 'stateWrites' | 'delivered'): number =>
-      virtual.cluster.nodes.reduce((sum, node) => sum + node.server!.broker!.services.shares.counts[count], 0)
+    const deliveredCount = (): number =>
+      virtual.cluster.nodes.reduce(
+        (sum, node) => sum + node.server!.broker!.services.shares.counts.delivered,
+        0,
+      )
     const worker = topic.work('billing', () => {}, { concurrency: 10, deadLetter: false, ...options })
     await virtual.done(worker.ready())
-    const writesBefore = total('stateWrites')
+    const appends = vi.spyOn(group.store.replicaOn(group.coordinator)!.leader!, 'appendValidated')
     for (let i = 0; i < JOB_COUNT; i++) {
       void topic.send('job', { partition: i % 3 })
       await virtual.pass(10)
     }
     await virtual.pass(150)
-    expect([total('delivered'), worker.health().unconfirmedRecords]).toEqual([JOB_COUNT, 0])
-    return { virtual, topic, total, writeCount: total('stateWrites') - writesBefore }
+    expect([deliveredCount(), worker.health().unconfirmedRecords]).toEqual([JOB_COUNT, 0])
+    return { virtual, topic, deliveredCount, appendCount: appends.mock.calls.length }
   }
 
-  it('by default -> jobs share writes, and the first job of another partition needs none for its lease', async () => {
-    const { virtual, topic, total, writeCount } = await trickle({})
-    expect(writeCount).toBeLessThan(JOB_COUNT / 2)
-    const stored = topic.send('job', { partition: 5 }).then(() => total('delivered'))
+  it('by default -> all leaders share one append in 100 ms, and the first job of another partition needs none for its lease', async () => {
+    const { virtual, topic, deliveredCount, appendCount } = await trickle({})
+    expect(appendCount).toBeLessThanOrEqual(20)
+    const stored = topic.send('job', { partition: 5 }).then(() => deliveredCount())
     expect(await virtual.done(stored)).toBe(JOB_COUNT + 1)
   })
 
   it('with onAcknowledged -> no accept waits for another', async () => {
-    const { writeCount } = await trickle({ onAcknowledged: () => {} })
-    expect(writeCount).toBeGreaterThanOrEqual(JOB_COUNT)
+    const { appendCount } = await trickle({ onAcknowledged: () => {} })
+    expect(appendCount).toBeGreaterThan(0.9 * JOB_COUNT)
   })
 })

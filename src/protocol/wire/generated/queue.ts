@@ -370,7 +370,9 @@ function readWriteShareStateRequestWritesItemState(reader: MsgpackReader): Write
 
 type WriteShareStateRequestWritesItem = NonNullable<WriteShareStateRequestWrites[number]>
 function writeWriteShareStateRequestWritesItem(writer: MsgpackWriter, value: WriteShareStateRequestWritesItem): void {
-  writer.arrayLength(6)
+  let length = 6
+  if (value.mayWait !== undefined) length = 7
+  writer.arrayLength(length)
   writer.text(value.groupId)
   writer.text(value.topicId)
   writer.integer(value.partition)
@@ -378,6 +380,9 @@ function writeWriteShareStateRequestWritesItem(writer: MsgpackWriter, value: Wri
   writer.integer(value.sequence)
   if (value.state === null) writer.nil()
   else writeWriteShareStateRequestWritesItemState(writer, value.state)
+  if (length === 6) return
+  if (value.mayWait === undefined) writer.nil()
+  else writer.boolean(value.mayWait)
 }
 function readWriteShareStateRequestWritesItem(reader: MsgpackReader): WriteShareStateRequestWritesItem {
   const length = reader.arrayLength(6, Infinity)
@@ -388,8 +393,9 @@ function readWriteShareStateRequestWritesItem(reader: MsgpackReader): WriteShare
     stateEpoch: reader.integer(0, 9007199254740991),
     sequence: reader.integer(0, 9007199254740991),
     state: reader.takeNil() ? null : readWriteShareStateRequestWritesItemState(reader),
+    mayWait: length <= 6 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 6) reader.skip(length - 6)
+  if (length > 7) reader.skip(length - 7)
   return value
 }
 
