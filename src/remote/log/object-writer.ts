@@ -1,5 +1,5 @@
-// Writes one data object and its index. A first pass over the source verifies the batches and finds the size, which a PUT must
-// know. The PUT then reads the source again, so that a large object is never in memory.
+// Writes one data object and its index. A first pass over the source verifies the batches and finds the size and the checksum,
+// which a PUT must know. The PUT then reads the source again, so that a large object is never in memory.
 
 import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -17,7 +17,7 @@ import type { ManifestEntry } from '../../tiering/manifest.ts'
 import { seal } from '../../tiering/object-encoding.ts'
 import { abortedOverlapping, type Block, encodeIndex } from '../../tiering/object-index.ts'
 import { indexNameOf, newObjectName, type WriterTag } from '../../tiering/object-names.ts'
-import type { StreamedBody } from '../store/object-store.ts'
+import type { BodyChecksum, StreamedBody } from '../store/object-store.ts'
 import { isRefusal } from '../store/store-checks.ts'
 import type { PartitionObjects } from './partition-objects.ts'
 import { loadIndexObject } from './range-files.ts'
@@ -66,6 +66,7 @@ export async function writeObject(context: WriteContext, source: ObjectSource): 
   const {
     builder: { blocks, epochs, sizeBytes },
     buffered,
+    checksum,
   } = await scanSource(context, source)
   const last = blocks.at(-1)
   if (last === undefined) throw noBatchError(source.baseOffset)
@@ -82,7 +83,7 @@ export async function writeObject(context: WriteContext, source: ObjectSource): 
 
   const { store, key } = objects.locateOwn(name)
   if (buffered !== null) await source.throttle?.(sizeBytes, 'send')
-  await store.put(key, buffered ?? streamedBody(context, source, last))
+  await store.put(key, buffered ?? { ...streamedBody(context, source, last), checksum })
   await store.put(objects.locateOwn(indexName).key, concatBytes([index, sealedState]))
   const entry: ManifestEntry = {
     name,
@@ -127,17 +128,28 @@ export async function putBackObject(
 async function scanSource(
   context: WriteContext,
   source: ObjectSource,
-): Promise<{ builder: IndexBuilder; buffered: Uint8Array | null }> {
+): Promise<{ builder: IndexBuilder; buffered: Uint8Array | null; checksum: string | null }> {
   const builder = new IndexBuilder(context.environment.cpu)
   let kept: Uint8Array[] | null = []
-  for await (const run of readRuns(context, source, 'scan')) {
-    builder.add(run)
-    for (let at = 0; at < run.length; at += batchSizeOf(run, at)) source.onBatch?.(run, at)
-    if (builder.sizeBytes > OBJECT_BUFFER_MAX_BYTES) kept = null
-    // The source may overwrite the run after its release.
-    kept?.push(new Uint8Array(run))
+  let hash: BodyChecksum | null = null
+  let checksum: string | null
+  try {
+    for await (const run of readRuns(context, source, 'scan')) {
+      builder.add(run)
+      for (let at = 0; at < run.length; at += batchSizeOf(run, at)) source.onBatch?.(run, at)
+      if (kept !== null && builder.sizeBytes > OBJECT_BUFFER_MAX_BYTES) {
+        hash = context.objects.locateOwn('').store.startChecksum?.() ?? null
+        if (hash !== null) for (const earlier of kept) await hash.update(earlier)
+        kept = null
+      }
+      // The source may overwrite the run after its release.
+      kept?.push(new Uint8Array(run))
+      if (hash !== null) await hash.update(run)
+    }
+  } finally {
+    checksum = hash === null ? null : await hash.finish()
   }
-  return { builder, buffered: kept === null ? null : concatBytes(kept) }
+  return { builder, buffered: kept === null ? null : concatBytes(kept), checksum }
 }
 
 function streamedBody(

@@ -1,17 +1,17 @@
 // S3 and its look-alikes, through the requests on which they agree: a plain PUT with Content-MD5, GET, a single DELETE and
 // ListObjectsV2. Multipart uploads, conditional writes, chunked signatures and the newer checksums differ between them.
 
-import { createHash } from 'node:crypto'
 import { Agent as HttpAgent } from 'node:http'
 import { Agent as HttpsAgent } from 'node:https'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Bytes } from '../../base/bytes.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { Random } from '../../base/random.ts'
 import type { StoreAccess } from '../../metadata/settings/remote-storage-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
+import { OBJECT_BUFFER_MAX_BYTES } from '../../model/tiering/object-limits.ts'
 import type {
+  BodyChecksum,
   ByteRange,
   ListOptions,
   ObjectInfo,
@@ -30,6 +30,7 @@ import {
   WHOLE_OBJECT_MAX_BYTES,
 } from '../store/store-checks.ts'
 import { exchange, type HttpResponse } from './http-exchange.ts'
+import { Md5Checksums, md5OnEventLoop } from './md5-checksums.ts'
 import { RangeReads } from './range-reads.ts'
 import {
   type CredentialOptions,
@@ -60,7 +61,6 @@ const IDLE_SOCKETS_MAX = 32
 /** A page has at most 1,000 keys of 1 KiB. */
 const LISTING_MAX_BYTES = 8 * 1024 * 1024
 const ERROR_MAX_BYTES = 64 * 1024
-const HASH_BYTES_PER_TURN = 256 * 1024
 /** The signer derives one key per day and secret. */
 const SIGNING_KEYS_MAX = 8
 const METHODS = { put: 'PUT', get: 'GET', head: 'GET', delete: 'DELETE', list: 'GET' } as const
@@ -116,6 +116,7 @@ export class S3Store implements ObjectStore {
   readonly #agent: HttpAgent
   readonly #rangeReads: RangeReads
   readonly #calls: WatchedCalls
+  readonly #checksums: Md5Checksums
   readonly #backoff: InterruptibleSleep
   readonly #signingKeys = new Map<string, ArrayBuffer>()
   readonly #encryptionHeaders: Readonly<Record<string, string>>
@@ -141,13 +142,14 @@ export class S3Store implements ObjectStore {
     this.#rangeReads = new RangeReads(this.#agent)
     this.#calls = new WatchedCalls(url, clock, access.timeoutMs)
     this.#encryptionHeaders = encryptionHeaders(access)
+    this.#checksums = new Md5Checksums(clock)
     this.#backoff = new InterruptibleSleep(clock)
   }
 
   async put(key: string, body: Uint8Array | StreamedBody): Promise<void> {
     checkKey(key)
     const request = { operation: 'put', key, body } as const
-    const md5 = await this.#calls.run((call) => md5Of(call.slices(body, 'checksum')))
+    const md5 = await this.#calls.run((call) => this.#md5Of(body, call))
     if ('failure' in md5) throw this.#error(request, `${messageWithCauses(md5.failure)}.`)
     // The signature covers Content-MD5, so the body needs no second hash. The ETag is not used: under KMS it is no MD5.
     const headers = {
@@ -157,6 +159,10 @@ export class S3Store implements ObjectStore {
     }
     const response = await this.#send({ ...request, headers })
     if (!isSuccess(request, response)) throw this.#refusal(request, response)
+  }
+
+  startChecksum(): BodyChecksum {
+    return this.#checksums.start()
   }
 
   async get(key: string, range?: ByteRange): Promise<Bytes | null> {
@@ -208,8 +214,23 @@ export class S3Store implements ObjectStore {
 
   close(): void {
     this.#calls.close()
+    this.#checksums.close()
     this.#backoff.stop()
     this.#agent.destroy()
+  }
+
+  async #md5Of(body: Uint8Array | StreamedBody, call: WatchedCall): Promise<string> {
+    let md5 = 'pieces' in body ? (body.checksum ?? null) : null
+    // If the thread fails, the second pass uses the event loop.
+    for (let usesThread = bodyBytes(body) > OBJECT_BUFFER_MAX_BYTES; md5 === null; usesThread = false) {
+      const checksum = usesThread ? this.startChecksum() : md5OnEventLoop()
+      try {
+        for await (const slice of call.slices(body, 'checksum')) await checksum.update(slice)
+      } finally {
+        md5 = await checksum.finish()
+      }
+    }
+    return md5
   }
 
   /** Returns fewer bytes only if the store says that the object ends there. `sizeBytes` is 0 if it ends before the range. */
@@ -344,17 +365,4 @@ function isSuccess({ operation }: S3Request, response: HttpResponse): boolean {
 /** A bare 404 may come from a proxy, and a 403 hides whether the key exists. */
 function isMissingKey(response: HttpResponse): boolean {
   return response.status === 404 && errorCode(response) === 'NoSuchKey'
-}
-
-async function md5Of(slices: AsyncIterable<Uint8Array>): Promise<string> {
-  const hash = createHash('md5')
-  let turnBytes = 0
-  for await (const slice of slices) {
-    hash.update(slice)
-    turnBytes += slice.length
-    if (turnBytes < HASH_BYTES_PER_TURN) continue
-    turnBytes = 0
-    await nextTurn()
-  }
-  return hash.digest('base64')
 }

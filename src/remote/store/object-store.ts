@@ -22,8 +22,18 @@ export interface ByteRange {
 /** A body that is produced piece by piece, so that a large object is never in memory. A piece is valid until the next is requested. */
 export interface StreamedBody {
   readonly sizeBytes: number
+  /** From the store's `startChecksum`. It saves the store a pass over the pieces. */
+  readonly checksum?: string | null
   /** May be called several times, for a checksum and for retries. Each call yields the same bytes, or throws. */
   pieces(purpose: 'checksum' | 'send'): AsyncIterable<Uint8Array>
+}
+
+/** The checksum that a store sends ahead of a body. Await each call before the next. */
+export interface BodyChecksum {
+  /** The bytes may be overwritten once this has resolved. */
+  update(bytes: Uint8Array): Promise<void>
+  /** Must be called once, also if the body is abandoned. Resolves to null if the computation was interrupted. */
+  finish(): Promise<string | null>
 }
 
 export interface ObjectPage {
@@ -49,6 +59,8 @@ export interface ObjectStore {
   readonly url: string
   /** Stores nothing if `pieces` throws, and then rejects with that error. */
   put(key: string, body: Uint8Array | StreamedBody): Promise<void>
+  /** For a caller that reads a large body before its `put` anyway. Absent or null if the store needs no checksum. */
+  startChecksum?(): BodyChecksum | null
   /** Resolves to exactly the requested bytes, which the caller owns; null only if the store says that the key does not exist. */
   get(key: string, range?: ByteRange): Promise<Bytes | null>
   head(key: string): Promise<ObjectInfo | null>

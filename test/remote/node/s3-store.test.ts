@@ -1,4 +1,5 @@
 // The responses that a healthy server does not give, from a scripted one on loopback.
+import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type RequestListener } from 'node:http'
@@ -7,17 +8,21 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
 import type { Clock } from '../../../src/base/clock.ts'
 import { randomFrom } from '../../../src/base/random.ts'
 import type { StoreAccess } from '../../../src/metadata/settings/remote-storage-settings.ts'
+import { createNodeClock } from '../../../src/platform/node/node-clock.ts'
+import { writeObject } from '../../../src/remote/log/object-writer.ts'
+import { PartitionObjects } from '../../../src/remote/log/partition-objects.ts'
 import { openNodeStore } from '../../../src/remote/node/open-store.ts'
-import { bucketAddress } from '../../../src/remote/node/s3-store.ts'
+import { bucketAddress, type S3Store } from '../../../src/remote/node/s3-store.ts'
 import { isRefusal } from '../../../src/remote/store/store-checks.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { listAll } from '../../contracts/object-store-contract.ts'
 import { testAuthority } from '../../support/certificates.ts'
+import { DIRECTORY, KIB, StoredLog } from '../log/stored-log.ts'
 
 const ACCESS: StoreAccess = {
   endpoint: null,
@@ -87,6 +92,40 @@ async function serve(
   }
   return { store: open(), open, requests, time, clock }
 }
+
+test.each([
+  ['works', ['scan', 'send']],
+  ['is interrupted', ['scan', 'checksum', 'send']],
+])(
+  'OBJ-27: writeObject: the checksum of the scan %s -> the right MD5 after the passes %j',
+  async (outcome, expected) => {
+    const { store, requests } = await serve([reply(200)])
+    if (outcome === 'is interrupted')
+      vi.spyOn(store as S3Store, 'startChecksum').mockReturnValue({
+        update: () => Promise.resolve(),
+        finish: () => Promise.resolve(null),
+      })
+    const log = new StoredLog().produce(25, { valueBytes: 100 * KIB })
+    const objects = new PartitionObjects({ store, directory: DIRECTORY })
+    const passes = new Set<string>()
+    await writeObject(
+      { objects, tag: log.tag, environment: { ...log.environment, clock: createNodeClock() } },
+      {
+        baseOffset: 0,
+        endOffset: log.endOffset,
+        maxBytes: Number.POSITIVE_INFINITY,
+        read: (offset) => [Buffer.concat(log.batchesFrom(offset).slice(0, 3))],
+        release: (batches) => log.buffers.recycle(batches),
+        abortedIn: () => [],
+        throttle: (_bytes, pass) => void passes.add(pass),
+      },
+    )
+    expect([...passes]).toEqual(expected)
+    expect(requests[0]!.headers['content-md5']).toBe(
+      createHash('md5').update(Buffer.concat(log.batches)).digest('base64'),
+    )
+  },
+)
 
 test('OBJ-22: put: any object -> one plain PUT with a signed Content-MD5, and no condition or other checksum', async () => {
   const { store, requests } = await serve([reply(200)])

@@ -124,6 +124,7 @@ export class ObjectStores {
         await this.#call(url, 'put', (store) => putOnce(store, key, body))
         this.counters.uploadedBytes += bodyBytes(body)
       },
+      startChecksum: () => this.#stores.get(url)?.adapter.startChecksum?.() ?? null,
       get: async (key, range): Promise<Bytes | null> => {
         const bytes = await this.#call(url, 'get', (store) => store.get(key, range))
         this.counters.downloadedBytes += bytes?.length ?? 0
