@@ -74,7 +74,7 @@ function contender(
   return {
     title,
     // The first backlog is small, and only finds the rate.
-    warmTurns: 3,
+    warmTurns: load === 'drain' ? 4 : 3,
     isHeadline: load === 'drain' ? partitions === PARTITIONS : load === 'lone' && fsync,
     async turn(turnMs, isWarmUp) {
       const durationMs = turnMs / (stage.pace.small ? 3 : 1)
