@@ -42,6 +42,7 @@ export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager
   })
   router.handle(shareAcknowledge, async ({ body, connection }) => {
     const session = shares.find(body)
+    if (body.acknowledgements.length === 0) shares.startDelayedWrites(body.groupId)
     const errors = await Promise.all(
       body.acknowledgements.map((acknowledgement) => {
         if (session?.connection !== connection) return Promise.resolve(noLocksError())

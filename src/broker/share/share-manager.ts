@@ -141,6 +141,10 @@ export class ShareManager implements ShareSessions {
     if (leader !== null && !this.#options.tasks.isStopped) this.#hostOf(groupId, { topicId, partition })
   }
 
+  startDelayedWrites(groupId: string): void {
+    this.#sharedWrites.get(groupId)?.startDelayed()
+  }
+
   async endWriteDelays(): Promise<void> {
     const stored = [...this.#sharedWrites.values()].flatMap((writes) => writes.endDelays())
     if (stored.length > 0)

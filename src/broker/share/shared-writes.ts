@@ -38,7 +38,7 @@ export class SharedWrites {
     this.#onEmpty = onEmpty
     // In a test cluster, `whenIdle` would wait out each delay.
     this.#mayDelay = timeSkipsOf(clock) === undefined
-    this.#timer = new WakeTimer(clock, () => this.#startDelayed())
+    this.#timer = new WakeTimer(clock, () => this.startDelayed())
   }
 
   add(writer: PartitionWriter): void {
@@ -80,7 +80,7 @@ export class SharedWrites {
   /** Call before the write is sent, so that those that come along get into its request. */
   onWrite(writer: PartitionWriter, hasChanges: boolean, nowMs: number): void {
     this.#delayed.delete(writer)
-    this.#startDelayed()
+    this.startDelayed()
     if (!hasChanges) return
     const expectsJobs = nowMs - this.#changedAtMs < LEASE_MS
     this.#changedAtMs = nowMs
@@ -90,7 +90,7 @@ export class SharedWrites {
     for (const other of this.#writers) other.renewLeaseBefore(outdatedMs)
   }
 
-  #startDelayed(): void {
+  startDelayed(): void {
     this.#timer.cancel()
     if (this.#delayed.size === 0) return
     for (const writer of this.#delayed) writer.joinWrite()

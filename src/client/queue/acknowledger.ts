@@ -34,10 +34,13 @@ export class Acknowledger {
   #unsent: DeliveryRange[] = []
   #notBeforeMs = 0
   #unconfirmedCount = 0
+  #allowsDelays: boolean
 
   constructor(context: QueueContext, parts: AcknowledgerParts) {
     this.#context = context
     this.#parts = parts
+    // The application may be waiting for that callback.
+    this.#allowsDelays = context.options.onAcknowledged === null
   }
 
   get unconfirmedCount(): number {
@@ -65,6 +68,13 @@ export class Acknowledger {
       if (this.#unsent.length === 0) return
       this.#send(this.#unsent.splice(0, RANGES_PER_REQUEST_MAX), nowMs)
     }
+  }
+
+  /** Asks the broker to store the delayed accepts now. If that fails, it stores them when the delay is over. */
+  endDelays(): void {
+    if (this.#allowsDelays && this.#requestsInFlight.size > 0)
+      this.#parts.send([], this.#context.client.settings.requestTimeoutMs).catch(() => {})
+    this.#allowsDelays = false
   }
 
   /** Reports all acknowledgements that have no response yet. */
@@ -101,10 +111,10 @@ export class Acknowledger {
       .then(this.#context.wake, this.#context.fail)
   }
 
-  /** The application may be waiting for `onAcknowledged`, and other workers for the end of a last attempt. */
+  /** A redelivery may be a last attempt, which pauses other jobs until it is confirmed. */
   #mayWait(ranges: readonly DeliveryRange[]): boolean {
     return (
-      this.#context.options.onAcknowledged === null &&
+      this.#allowsDelays &&
       this.#unconfirmedCount <= DELAYED_RECORDS_MAX &&
       ranges.every(({ deliveries }) => deliveries.every(({ attempt }) => attempt === 1))
     )

@@ -227,6 +227,7 @@ export class QueueConsumer {
 
   async #shutDown(): Promise<void> {
     this.#removeAbortListener?.()
+    this.#fetcher.endAcknowledgementDelays()
     while (this.#pool.runningCount > 0) await this.#changes.next()
     await this.#changes.until(() => this.#fetcher.unconfirmedCount === 0, CONFIRMATION_WAIT_MS)
     this.#skipListening?.cancel()

@@ -213,6 +213,10 @@ export class ShareFetcher {
     if (target !== undefined) this.#parts.partitions.recordFailure(partitionsOf(target), brokerId, error)
   }
 
+  endAcknowledgementDelays(): void {
+    for (const { session } of this.#leaders.values()) session.acknowledger.endDelays()
+  }
+
   /** Never rejects. */
   async close(): Promise<void> {
     this.#isClosed = true

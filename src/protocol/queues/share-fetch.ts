@@ -129,7 +129,7 @@ export const shareAcknowledge = defineApi({
   request: struct({
     groupId: groupIdSchema,
     memberId: memberIdSchema,
-    /** The ranges, in any order. */
+    /** The ranges, in any order. An empty list starts the writes that `mayWait` has delayed. */
     acknowledgements: list(
       struct({
         topicId: topicIdSchema,

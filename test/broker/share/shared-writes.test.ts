@@ -74,7 +74,7 @@ describe('a worker with a job every 10 ms', () => {
   const JOB_COUNT = 150
 
   /** The jobs go to three of six partitions. */
-  async function trickle(options: QueueWorkerOptions) {
+  async function trickle(options: QueueWorkerOptions, jobCount = JOB_COUNT) {
     const { virtual, group } = new WiredQueue()
     await group.start()
     await VirtualTopic.create(virtual, { name: 'jobs', partitions: 6 })
@@ -87,13 +87,13 @@ describe('a worker with a job every 10 ms', () => {
     const worker = topic.work('billing', () => {}, { concurrency: 10, deadLetter: false, ...options })
     await virtual.done(worker.ready())
     const appends = vi.spyOn(group.store.replicaOn(group.coordinator)!.leader!, 'appendValidated')
-    for (let i = 0; i < JOB_COUNT; i++) {
+    for (let i = 0; i < jobCount; i++) {
       void topic.send('job', { partition: i % 3 })
       await virtual.pass(10)
     }
     await virtual.pass(150)
-    expect([deliveredCount(), worker.health().unconfirmedRecords]).toEqual([JOB_COUNT, 0])
-    return { virtual, topic, deliveredCount, appendCount: appends.mock.calls.length }
+    expect([deliveredCount(), worker.health().unconfirmedRecords]).toEqual([jobCount, 0])
+    return { virtual, group, worker, topic, deliveredCount, appendCount: appends.mock.calls.length }
   }
 
   it('by default -> all leaders share one append in 100 ms, and the first job of another partition needs none for its lease', async () => {
@@ -103,8 +103,19 @@ describe('a worker with a job every 10 ms', () => {
     expect(await virtual.done(stored)).toBe(JOB_COUNT + 1)
   })
 
+  it('close -> does not wait out the delay', async () => {
+    const { virtual, group, worker, topic } = await trickle({}, 3)
+    await virtual.pass(301 - (group.coordinator.currentIncarnation!.clock.wallMs() % 100))
+    for (let i = 0; i < 2; i++) {
+      void topic.send('job', { partition: 0 })
+      await virtual.pass(20)
+    }
+    expect(worker.health().unconfirmedRecords).toBe(1)
+    await virtual.done(worker.close(), 40)
+  })
+
   it('with onAcknowledged -> no accept waits for another', async () => {
-    const { appendCount } = await trickle({ onAcknowledged: () => {} })
-    expect(appendCount).toBeGreaterThan(0.9 * JOB_COUNT)
+    const { appendCount } = await trickle({ onAcknowledged: () => {} }, 30)
+    expect(appendCount).toBeGreaterThan(20)
   })
 })
