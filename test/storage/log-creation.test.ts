@@ -1,9 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import type { TopicPartition } from '../../src/model/ids.ts'
+import { CorruptLogError } from '../../src/storage/segment/batch-scan.ts'
 import { GatedDisk, type OperationPattern } from './append/gated-disk.ts'
 import { sweepCrashes } from './crash-sweep.ts'
-import { CREATE, OTHER_TOPIC_ID, openDirectory, P0, P1 } from './directory-fixtures.ts'
-import { batchOf, TOPIC_ID } from './fixtures.ts'
+import { CREATE, fill, names, OTHER_TOPIC_ID, openDirectory, P0, P1 } from './directory-fixtures.ts'
+import { batchOf, stamped, TOPIC_ID } from './fixtures.ts'
+import { LARGE, openJournaled } from './journal/journal-fixtures.ts'
+import { memoryDisk } from './memory-disk.ts'
 
 const PARTITIONS = [P0, P1, { topicId: OTHER_TOPIC_ID, partition: 0 }]
 
@@ -73,4 +76,40 @@ describe('log directory: logs that are created together', () => {
       expect(PARTITIONS.filter((partition) => next.wasLogCreatedHere(partition))).toEqual(PARTITIONS)
     },
   )
+})
+
+describe('log directory: a log without files', () => {
+  it.each([
+    ['leader', 0],
+    ['leader', LARGE],
+    ['follower', 0],
+    ['follower', LARGE],
+  ])(
+    'a %s flushes its first record, padded by %i bytes -> it survives a power loss',
+    async (role, paddingBytes) => {
+      const disk = memoryDisk()
+      const { directory, open } = await openJournaled(disk)
+      const log = await open(P0)
+      const batch = stamped({ text: 'a', paddingBytes, offset: 0, leaderEpoch: 0 })
+      if (role === 'leader') {
+        await log.beginEpoch(0)
+        log.appendAsLeader(batch, 0, { mode: 'replicate-first' })
+      } else log.appendAsFollower(batch)
+      await log.flush()
+      expect(directory.journalStats.rounds).toBe(paddingBytes === LARGE ? 0 : 1)
+      const next = await openJournaled(disk.afterPowerLoss())
+      expect((await next.open(P0)).logEndOffset).toBe(1)
+    },
+  )
+
+  it('it had flushed records -> it is reported as corrupt, not opened as new', async () => {
+    const disk = memoryDisk()
+    const { directory } = await openDirectory(disk)
+    await fill(directory, ['a'])
+    await directory.close({ cleanBrokerEpoch: 1 })
+    const path = directory.topicDirectories.pathOf(P0)
+    for (const name of await names(disk, path)) await disk.remove(`${path}/${name}`)
+    const { directory: next } = await openDirectory(disk)
+    await expect(next.openPartition(P0, CREATE)).rejects.toThrow(CorruptLogError)
+  })
 })
