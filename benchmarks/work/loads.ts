@@ -10,6 +10,7 @@ export interface Load {
 
 export const LOADS = {
   send: { title: 'an awaited send', worker: null, ratePerSecond: null },
+  trickle: { title: 'a record that nobody reads, at 100/s', worker: null, ratePerSecond: 100 },
   group: { title: 'a record to a group, at 100/s', worker: 'consume', ratePerSecond: 100 },
   idle: { title: 'an idle second, with a group', worker: 'consume', ratePerSecond: 0 },
   queue: { title: 'a job, at 100/s', worker: 'work', ratePerSecond: 100 },
@@ -22,7 +23,7 @@ export const VALUE = Buffer.alloc(100, 'v')
 const DRAIN_MS = 30_000
 
 export async function openLoad(client: Client, name: LoadName): Promise<Load> {
-  const { worker: method, ratePerSecond } = LOADS[name]
+  const { worker: method } = LOADS[name]
   const identity = (value: Uint8Array): Uint8Array => value
   const topic = client.topic(name, { value: { encode: identity, decode: identity } })
   await topic.create({ partitions: 6 })
@@ -41,9 +42,7 @@ export async function openLoad(client: Client, name: LoadName): Promise<Load> {
   await drain()
   return {
     async run(durationMs) {
-      if (ratePerSecond === null) return sendOneAtATime(send, durationMs)
-      if (ratePerSecond === 0) return delay(durationMs, durationMs / 1_000)
-      const count = await sendAtRate(send, ratePerSecond, durationMs)
+      const count = await runLoad(name, send, durationMs)
       await drain()
       return count
     },
@@ -54,7 +53,15 @@ export async function openLoad(client: Client, name: LoadName): Promise<Load> {
   }
 }
 
-export async function sendOneAtATime(send: () => Promise<unknown>, durationMs: number): Promise<number> {
+export function runLoad(name: LoadName, send: () => Promise<unknown>, durationMs: number): Promise<number> {
+  const { ratePerSecond } = LOADS[name]
+  if (ratePerSecond === null) return sendOneAtATime(send, durationMs)
+  return ratePerSecond === 0
+    ? delay(durationMs, durationMs / 1_000)
+    : sendAtRate(send, ratePerSecond, durationMs)
+}
+
+async function sendOneAtATime(send: () => Promise<unknown>, durationMs: number): Promise<number> {
   let count = 0
   for (const endMs = performance.now() + durationMs; performance.now() < endMs; count++) await send()
   return count

@@ -4,16 +4,10 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { stopwatch } from '../cpu-time.js'
 import type { Processes } from '../peers/processes.js'
 import type { Counts } from './counters.js'
 
 export type StopMeter = () => Promise<Counts>
-
-export function meterCpu({ pids }: Processes): StopMeter {
-  const elapsed = stopwatch(pids)
-  return async () => ({ cpuMs: 1_000 * elapsed().all })
-}
 
 export async function meterProbes(
   { directory, pids }: Processes,

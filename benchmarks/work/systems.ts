@@ -8,7 +8,7 @@ import type * as Library from '../../dist/client/node.js'
 import { connect as connectToPipeline } from '../peers/clients/pipeline.js'
 import type { CommandLine, Processes } from '../peers/processes.js'
 import { startPipeline } from '../peers/servers/pipeline.js'
-import { type Load, type LoadName, openLoad, sendOneAtATime, VALUE } from './loads.js'
+import { type Load, type LoadName, openLoad, runLoad, VALUE } from './loads.js'
 
 export const THIS_CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -50,7 +50,7 @@ export async function startCheckout(processes: Processes, checkout: string): Pro
   return { checkout, processes, open: (name) => openLoad(client, name), close: () => client.close() }
 }
 
-/** The pipeline has no readers, so its only load is the awaited send. */
+/** The pipeline has no readers, so it runs only the loads without a worker. */
 export async function startProbedPipeline(processes: Processes): Promise<System> {
   const { ports } = await startPipeline({ processes, fsync: true, mayDownload: false }, [
     probeFlag(THIS_CHECKOUT),
@@ -60,7 +60,7 @@ export async function startProbedPipeline(processes: Processes): Promise<System>
     await driver.create!(name, true, 6)
     const producer = driver.producer!(name)
     return {
-      run: (durationMs) => sendOneAtATime(() => producer.send(VALUE), durationMs),
+      run: (durationMs) => runLoad(name, () => producer.send(VALUE), durationMs),
       close: () => driver.remove!(name),
     }
   }

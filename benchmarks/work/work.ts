@@ -2,79 +2,108 @@
 import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
 import { API_BY_KEY } from '../../dist/protocol/wire/api-table.js'
+import { stopwatch } from '../cpu-time.js'
 import { chosen, type Flags, paceOf } from '../peers/plan.js'
 import { Processes } from '../peers/processes.js'
 import { type Counts, countEvents } from './counters.js'
 import { LOADS, type Load, type LoadName } from './loads.js'
-import { meterCpu, meterProbes, meterSystemCalls, type StopMeter, sumCounts } from './meters.js'
+import { meterProbes, meterSystemCalls, type StopMeter, sumCounts } from './meters.js'
 import { type System, startCheckout, startProbedPipeline, THIS_CHECKOUT } from './systems.js'
+
+/** The systems alternate this often, so that a slow moment of the machine costs all of them alike. */
+const SLICE_MS = 1_000
+
+type Print = (line: string) => void
 
 interface Contender {
   readonly title: string
-  readonly loads: readonly LoadName[]
-  start(processes: Processes): Promise<System>
+  readonly system: System
+  readonly load: Load
 }
 
-export async function benchmarkWork(
-  flags: Flags,
-  print: (line: string) => void,
-): Promise<Record<string, Counts>> {
-  const { headlineTurnMs: turnMs, small } = paceOf(flags)
+export async function benchmarkWork(flags: Flags, print: Print): Promise<Record<string, Counts>> {
+  const { headlineTurnMs, small } = paceOf(flags)
+  const turnMs = small ? 200 : headlineTurnMs
   const results: Record<string, Counts> = {}
-  for (const { title, loads, start } of listContenders(chosen('--scenarios', flags.scenarios, LOADS))) {
-    const processes = new Processes(process.env['BENCH_DIR'] ?? tmpdir())
-    const end = (): void => processes.end()
-    const exit = (): never => process.exit(1)
-    process.once('exit', end).once('SIGINT', exit).once('SIGTERM', exit)
-    try {
-      const system = await start(processes)
-      for (const name of loads) {
-        const load = await system.open(name)
-        const counts = await measure(system, load, small ? 200 : turnMs)
-        await load.close()
-        results[`${title}: ${name}`] = counts
-        print(`work: ${title}, ${LOADS[name].title}: ${formatCounts(counts)}`)
+  for (const name of chosen('--scenarios', flags.scenarios ?? (small ? 'send,queue' : undefined), LOADS))
+    await withContenders(name, async (contenders) => {
+      // The first pass is the warm-up.
+      await measureCpuMs(contenders, name, turnMs)
+      const cpuMs = await measureCpuMs(contenders, name, turnMs)
+      for (const [index, contender] of contenders.entries()) {
+        const counts = { cpuMs: cpuMs[index]!, ...(await count(contender, turnMs / 4)) }
+        results[`${contender.title}: ${name}`] = counts
+        print(`work: ${contender.title}, ${LOADS[name].title}: ${formatCounts(counts)}`)
       }
-      await system.close()
-    } finally {
-      process.off('exit', end).off('SIGINT', exit).off('SIGTERM', exit)
-      end()
-    }
-  }
+    })
   return results
 }
 
-function listContenders(loads: readonly LoadName[]): readonly Contender[] {
-  const baseline = process.env['BENCH_BASELINE']
-  const contenders: Contender[] = [
-    { title: 'Vltava', loads, start: (processes) => startCheckout(processes, THIS_CHECKOUT) },
-  ]
-  if (baseline)
-    contenders.push({
-      title: 'baseline',
-      loads,
-      start: (processes) => startCheckout(processes, resolve(baseline)),
-    })
-  if (loads.includes('send'))
-    contenders.push({ title: 'stripped pipeline', loads: ['send'], start: startProbedPipeline })
-  return contenders
+/** Each load gets new servers, because V8 keeps its promises slow once they have been counted. */
+async function withContenders(
+  name: LoadName,
+  task: (contenders: readonly Contender[]) => Promise<void>,
+): Promise<void> {
+  const started: Processes[] = []
+  const contenders: Contender[] = []
+  const add = async (title: string, start: (processes: Processes) => Promise<System>): Promise<void> => {
+    started.push(new Processes(process.env['BENCH_DIR'] ?? tmpdir()))
+    const system = await start(started.at(-1)!)
+    contenders.push({ title, system, load: await system.open(name) })
+  }
+  const end = (): void => {
+    for (const processes of started) processes.end()
+  }
+  const exit = (): never => process.exit(1)
+  process.once('exit', end).once('SIGINT', exit).once('SIGTERM', exit)
+  try {
+    const baseline = process.env['BENCH_BASELINE']
+    await add('Vltava', (processes) => startCheckout(processes, THIS_CHECKOUT))
+    if (baseline) await add('baseline', (processes) => startCheckout(processes, resolve(baseline)))
+    if (LOADS[name].worker === null) await add('stripped pipeline', startProbedPipeline)
+    await task(contenders)
+    for (const { system, load } of contenders) {
+      await load.close()
+      await system.close()
+    }
+  } finally {
+    process.off('exit', end).off('SIGINT', exit).off('SIGTERM', exit)
+    end()
+  }
 }
 
-async function measure({ processes, checkout }: System, load: Load, turnMs: number): Promise<Counts> {
-  const perOperation = async (durationMs: number, ...meters: StopMeter[]): Promise<Counts> => {
-    const operations = await load.run(durationMs)
-    const counts = sumCounts(await Promise.all(meters.map((stop) => stop())))
-    return Object.fromEntries(Object.entries(counts).map(([name, count]) => [name, count / operations]))
+async function measureCpuMs(
+  contenders: readonly Contender[],
+  name: LoadName,
+  turnMs: number,
+): Promise<number[]> {
+  const totals = contenders.map(() => ({ cpuMs: 0, operations: 0 }))
+  const run = async (index: number, durationMs: number): Promise<void> => {
+    const { system, load } = contenders[index]!
+    const elapsed = stopwatch(system.processes.pids)
+    totals[index]!.operations += await load.run(durationMs)
+    totals[index]!.cpuMs += 1_000 * elapsed().all
   }
-  await load.run(turnMs / 2)
+  // Idle systems do not compete, so they need no turns. They get more time, because their rare work takes long to warm up.
+  if (LOADS[name].ratePerSecond === 0) await Promise.all(contenders.map((_, index) => run(index, 2 * turnMs)))
+  else
+    for (let leftMs = turnMs; leftMs > 0; leftMs -= SLICE_MS)
+      for (const index of contenders.keys()) await run(index, Math.min(leftMs, SLICE_MS))
+  return totals.map(({ cpuMs, operations }) => cpuMs / operations)
+}
+
+async function count(
+  { system: { processes, checkout }, load }: Contender,
+  durationMs: number,
+): Promise<Counts> {
+  const perOperation = async (...meters: StopMeter[]): Promise<Counts> => {
+    const operations = await load.run(durationMs)
+    const totals = sumCounts(await Promise.all(meters.map((stop) => stop())))
+    return Object.fromEntries(Object.entries(totals).map(([name, total]) => [name, total / operations]))
+  }
   return {
-    ...(await perOperation(turnMs, meterCpu(processes))),
-    ...(await perOperation(
-      turnMs / 2,
-      await meterSystemCalls(processes),
-      await meterProbes(processes, 'allocations'),
-    )),
-    ...(await perOperation(turnMs / 2, await meterProbes(processes, 'events'), meterClient(checkout))),
+    ...(await perOperation(await meterSystemCalls(processes), await meterProbes(processes, 'allocations'))),
+    ...(await perOperation(await meterProbes(processes, 'events'), meterClient(checkout))),
   }
 }
 
