@@ -8,6 +8,7 @@ import { assert } from '../base/assert.ts'
 import { FREEZE_THRESHOLD_MS } from '../base/async/process-freeze-detector.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../base/clock.ts'
+import { untilNextTickMs } from '../base/ticks.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { AnyApi } from '../protocol/api.ts'
 import type { Frame } from '../protocol/wire/frame.ts'
@@ -42,7 +43,8 @@ const CORRELATION_ID_COUNT = 2 ** 32
 
 const PROGRESS_POLLS_PER_TIMEOUT = 4
 const POLL_INTERVAL_MIN_MS = 25
-const POLL_INTERVAL_MAX_MS = 500
+/** Polls run on the ticks of these intervals, so that all connections share a wake-up. */
+const POLL_INTERVALS_MS: readonly number[] = [500, 250, 125, 50]
 
 /**
  * The outgoing requests in flight on a connection, by correlation id. They share one timer, which responses do not reset: a timer
@@ -210,10 +212,10 @@ export class RequestTable {
 
   #nextProgressPollAtMs(nowMs: number, timeoutMs: number): number {
     if (this.#transferMonitor === null) return Number.POSITIVE_INFINITY
-    return (
-      nowMs +
-      Math.min(POLL_INTERVAL_MAX_MS, Math.max(POLL_INTERVAL_MIN_MS, timeoutMs / PROGRESS_POLLS_PER_TIMEOUT))
-    )
+    const intervalMs =
+      POLL_INTERVALS_MS.find((ms) => ms * PROGRESS_POLLS_PER_TIMEOUT <= timeoutMs) ?? POLL_INTERVAL_MIN_MS
+    // A rounding error would make a later request's tick look earlier, and replace the timer.
+    return Math.round(nowMs + untilNextTickMs(nowMs, intervalMs))
   }
 }
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { VltavaError } from '../../src/model/errors.ts'
+import { TransferMonitor } from '../../src/net/link/transfer-monitor.ts'
 import { RequestTable } from '../../src/net/request-table.ts'
 import { fetch } from '../../src/protocol/fetch.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
@@ -28,6 +29,23 @@ describe('request table', () => {
     expect(new Set(ids).size).toBe(3)
     expect(ids).not.toContain(table.nextId())
     expect(Math.min(...ids)).toBeGreaterThan(0)
+  })
+
+  it('progress polls: requests on several connections at different times -> at the same moments', () => {
+    const clock = new ManualClock()
+    const pollTimesMs: number[] = []
+    for (const timeoutMs of [2_000, 5_000, 30_000]) {
+      clock.advance(70.1)
+      const receivedBytes = (): number => pollTimesMs.push(Math.round(clock.monotonicMs()))
+      const table = new RequestTable(
+        clock,
+        new TransferMonitor({ clock, receivedBytes, sendPing: () => null }),
+      )
+      table.add(1, { api: fetch, timeoutMs, onResponse: () => {}, onFailure: () => {} })
+    }
+    pollTimesMs.length = 0
+    clock.advance(1_000)
+    expect(pollTimesMs).toEqual([500, 500, 500, 1_000, 1_000, 1_000])
   })
 
   it('take: a waiting request -> is handed out once', () => {
