@@ -25,10 +25,16 @@ interface ValueCode {
   readonly write: (value: string) => string
 }
 
-export async function generateCodecs(): Promise<readonly { readonly url: URL; readonly source: string }[]> {
+interface GeneratedFile {
+  readonly url: URL
+  readonly source: string
+}
+
+export async function generateCodecs(): Promise<readonly GeneratedFile[]> {
   const files = []
+  const patterns: string[] = []
   for (const [fileName, modules] of Object.entries(FILES)) {
-    const file = new CodecFile()
+    const file = new CodecFile(patterns)
     for (const [path, names] of Object.entries(modules)) {
       const apis: Record<string, AnyApi> = await import(
         new URL(`../src/protocol/${path}`, import.meta.url).href
@@ -36,10 +42,22 @@ export async function generateCodecs(): Promise<readonly { readonly url: URL; re
       file.addImport(path, names)
       for (const name of names) file.addApi(name, apis[name]!)
     }
-    const url = new URL(`../src/protocol/wire/generated/${fileName}.ts`, import.meta.url)
-    files.push({ url, source: file.source(`${fileName.toUpperCase()}_CODECS`) })
+    files.push(generatedFile(fileName, file.lines(`${fileName.toUpperCase()}_CODECS`)))
   }
-  return files
+  return [
+    ...files,
+    generatedFile(
+      'patterns',
+      patterns.map((regex, i) => `export const PATTERN_${i} = ${regex}`),
+    ),
+  ]
+}
+
+function generatedFile(name: string, lines: readonly string[]): GeneratedFile {
+  return {
+    url: new URL(`../src/protocol/wire/generated/${name}.ts`, import.meta.url),
+    source: `// Generated from the schemas by \`npm run codecs\`. Do not edit.\n${lines.join('\n')}\n`,
+  }
 }
 
 class CodecFile {
@@ -49,6 +67,13 @@ class CodecFile {
   readonly #constantNames = new Map<string, string>()
   /** By `decode`, which a schema shares with its copies that have a fallback. */
   readonly #containerNames = new Map<unknown, string>()
+  /** Shared by all files, because the reader's text cache compares patterns by identity. */
+  readonly #patterns: string[]
+  readonly #importedPatterns = new Set<string>()
+
+  constructor(patterns: string[]) {
+    this.#patterns = patterns
+  }
 
   addImport(path: string, names: readonly string[]): void {
     this.#imports.push(`import { ${names.join(', ')} } from '../../${path}'`)
@@ -66,22 +91,21 @@ class CodecFile {
     }
   }
 
-  source(exportName: string): string {
+  lines(exportName: string): readonly string[] {
     return [
-      '// Generated from the schemas by `npm run codecs`. Do not edit.',
       "import type { Infer } from '../../../schema/schema.ts'",
       ...this.#imports,
       "import type { BodyCodec } from '../body-codec.ts'",
       "import type { MsgpackReader } from '../msgpack-reader.ts'",
       "import type { MsgpackWriter } from '../msgpack-writer.ts'",
+      ...[...this.#importedPatterns].map((name) => `import { ${name} } from './patterns.ts'`),
       '',
       ...[...this.#constantNames].map(([value, name]) => `const ${name} = ${value}`),
       `export const ${exportName}: readonly BodyCodec[] = [`,
       ...this.#rows,
       ']',
       ...this.#declarations,
-      '',
-    ].join('\n')
+    ]
   }
 
   /** `name` names what is declared for the value, and `type` is its TypeScript type. */
@@ -96,12 +120,10 @@ class CodecFile {
       case 'text':
         return primitive(
           'text',
-          shape.regex === undefined
-            ? [shape.max]
-            : [shape.max, this.#constant('PATTERN', String(shape.regex))],
+          shape.regex === undefined ? [shape.max] : [shape.max, this.#pattern(String(shape.regex))],
         )
       case 'oneOf': {
-        const names = this.#constant('NAMES', `${JSON.stringify(shape.names)} as const`)
+        const names = this.#constant(`${JSON.stringify(shape.names)} as const`)
         return {
           read: `${names}[reader.integer<number>(0, ${shape.names.length - 1})]!`,
           write: (value) => `writer.integer(${names}.indexOf(${value}))`,
@@ -121,8 +143,15 @@ class CodecFile {
     }
   }
 
-  #constant(prefix: string, value: string): string {
-    const name = this.#constantNames.get(value) ?? `${prefix}_${this.#constantNames.size + 1}`
+  #pattern(regex: string): string {
+    if (!this.#patterns.includes(regex)) this.#patterns.push(regex)
+    const name = `PATTERN_${this.#patterns.indexOf(regex)}`
+    this.#importedPatterns.add(name)
+    return name
+  }
+
+  #constant(value: string): string {
+    const name = this.#constantNames.get(value) ?? `NAMES_${this.#constantNames.size + 1}`
     this.#constantNames.set(value, name)
     return name
   }

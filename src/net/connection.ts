@@ -246,7 +246,7 @@ export class Connection {
         timeoutMs: options.timeoutMs,
         limitMs: options.limitMs,
         onUploadProgress: options.onUploadProgress,
-        onResponse: (response) => this.#resolveWithResponse(api, response, { resolve, reject }),
+        onResponse: (response) => this.#resolveWithResponse(api, response, resolve, reject),
         onFailure: reject,
       })
       if (options.payload !== undefined) this.transferMonitor?.onBatchesSent()
@@ -478,7 +478,8 @@ export class Connection {
   #resolveWithResponse<A extends AnyApi>(
     api: A,
     response: Frame,
-    promise: { resolve(value: ReceivedMessage<ResponseOf<A>>): void; reject(error: unknown): void },
+    resolve: (value: ReceivedMessage<ResponseOf<A>>) => void,
+    reject: (error: unknown) => void,
   ): void {
     try {
       if (response.apiKey !== api.key) {
@@ -487,17 +488,15 @@ export class Connection {
       if (response.errorCode === 0) {
         const body =
           this.codecs?.decodeBody(api.response, response.body) ?? decodeResponseBody(api, response.body)
-        promise.resolve({ body, payload: response.payload })
+        resolve({ body, payload: response.payload })
         return
       }
       const detail = decodeErrorMessage(response.body)
-      promise.reject(
-        new VltavaError(errorNameForCode(response.errorCode), detail === '' ? undefined : detail),
-      )
+      reject(new VltavaError(errorNameForCode(response.errorCode), detail === '' ? undefined : detail))
     } catch (error) {
       // The outcome is unknown: the remote end may have processed the request.
       const detail = isError(error) ? error.message : undefined
-      promise.reject(new VltavaError('PROTOCOL_VIOLATION', detail, { cause: error, definite: false }))
+      reject(new VltavaError('PROTOCOL_VIOLATION', detail, { cause: error, definite: false }))
       this.#closeForProtocolViolation(error)
     }
   }

@@ -76,7 +76,7 @@ export function completeFrame(prefix: Uint8Array, payload?: readonly Uint8Array[
       `The message has ${messageBytes} bytes; at most ${MESSAGE_MAX_BYTES} are allowed. Send less at a time.`,
     )
   }
-  return [prefix, ...payload]
+  return [prefix].concat(payload)
 }
 
 /**

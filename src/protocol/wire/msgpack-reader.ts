@@ -100,14 +100,16 @@ export class MsgpackReader {
 
   #unsigned(sizeBytes: number): number {
     let value = 0
-    for (let i = 0; i < sizeBytes; i++) value = value * 0x100 + this.#bytes[this.#position++]!
+    for (let i = 0; i < sizeBytes; i++) value = value * 0x100 + this.#bytes[this.#position + i]!
+    this.#position += sizeBytes
     return value
   }
 
   #wideInteger(marker: number): number {
     let value: Wire
     if (marker === 0xcb) {
-      for (let i = 0; i < 8; i++) this.#float.setUint8(i, this.#bytes[this.#position++]!)
+      for (let i = 0; i < 8; i++) this.#float.setUint8(i, this.#bytes[this.#position + i]!)
+      this.#position += 8
       value = this.#float.getFloat64(0)
     } else {
       this.#position--

@@ -99,8 +99,10 @@ export class MsgpackWriter {
   #write(marker: number, sizeBytes: number, integer: number): void {
     this.#reserve(NUMBER_MAX_BYTES)
     const bytes = this.#bytes
-    bytes[this.#position++] = marker
-    for (let shift = 8 * (sizeBytes - 1); shift >= 0; shift -= 8) bytes[this.#position++] = integer >>> shift
+    let position = this.#position
+    bytes[position++] = marker
+    for (let shift = 8 * (sizeBytes - 1); shift >= 0; shift -= 8) bytes[position++] = integer >>> shift
+    this.#position = position
   }
 
   #reserve(sizeBytes: number): void {

@@ -109,8 +109,7 @@ const hex = (parts: readonly Uint8Array[]): string => Buffer.concat(parts).toStr
 
 describe('generated codecs', () => {
   it('the files -> what "npm run codecs" writes', async () => {
-    for (const { url, source } of await generateCodecs())
-      expect(readFileSync(url, 'utf8').replaceAll('\r\n', '\n')).toBe(source)
+    for (const { url, source } of await generateCodecs()) expect(readFileSync(url, 'utf8')).toBe(source)
   })
 
   it.each(BODIES)(

@@ -4,8 +4,8 @@ import { brokerHeartbeat } from '../../broker-lifecycle.ts'
 import type { BodyCodec } from '../body-codec.ts'
 import type { MsgpackReader } from '../msgpack-reader.ts'
 import type { MsgpackWriter } from '../msgpack-writer.ts'
+import { PATTERN_0 } from './patterns.ts'
 
-const PATTERN_1 = /^[A-Za-z0-9_-]{22}$/
 export const CLUSTER_CODECS: readonly BodyCodec[] = [
   { schema: brokerHeartbeat.request, write: writeBrokerHeartbeatRequest, read: readBrokerHeartbeatRequest },
   { schema: brokerHeartbeat.response, write: writeBrokerHeartbeatResponse, read: readBrokerHeartbeatResponse },
@@ -20,7 +20,7 @@ function writeBrokerHeartbeatRequestOfflineLogsItem(writer: MsgpackWriter, value
 function readBrokerHeartbeatRequestOfflineLogsItem(reader: MsgpackReader): BrokerHeartbeatRequestOfflineLogsItem {
   const length = reader.arrayLength(2, Infinity)
   const value: BrokerHeartbeatRequestOfflineLogsItem = {
-    topicId: reader.text(22, PATTERN_1),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
   }
   if (length > 2) reader.skip(length - 2)
@@ -52,7 +52,7 @@ function writeBrokerHeartbeatRequestDamagedLogsItem(writer: MsgpackWriter, value
 function readBrokerHeartbeatRequestDamagedLogsItem(reader: MsgpackReader): BrokerHeartbeatRequestDamagedLogsItem {
   const length = reader.arrayLength(2, Infinity)
   const value: BrokerHeartbeatRequestDamagedLogsItem = {
-    topicId: reader.text(22, PATTERN_1),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
   }
   if (length > 2) reader.skip(length - 2)
@@ -86,7 +86,7 @@ function writeBrokerHeartbeatRequestDroppedTailsItem(writer: MsgpackWriter, valu
 function readBrokerHeartbeatRequestDroppedTailsItem(reader: MsgpackReader): BrokerHeartbeatRequestDroppedTailsItem {
   const length = reader.arrayLength(4, Infinity)
   const value: BrokerHeartbeatRequestDroppedTailsItem = {
-    topicId: reader.text(22, PATTERN_1),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     leaderEpoch: reader.integer(-1, 2147483647),
     endOffset: reader.integer(0, 9007199254740991),

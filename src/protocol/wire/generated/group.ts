@@ -5,10 +5,10 @@ import { groupHeartbeat } from '../../groups/membership.ts'
 import type { BodyCodec } from '../body-codec.ts'
 import type { MsgpackReader } from '../msgpack-reader.ts'
 import type { MsgpackWriter } from '../msgpack-writer.ts'
+import { PATTERN_1 } from './patterns.ts'
+import { PATTERN_0 } from './patterns.ts'
 
-const PATTERN_1 = /^[^\p{Cc}\p{Cs}]+$/u
-const PATTERN_2 = /^[A-Za-z0-9_-]{22}$/
-const NAMES_3 = ["uniform","range"] as const
+const NAMES_1 = ["uniform","range"] as const
 export const GROUP_CODECS: readonly BodyCodec[] = [
   { schema: commitPositions.request, write: writeCommitPositionsRequest, read: readCommitPositionsRequest },
   { schema: commitPositions.response, write: writeCommitPositionsResponse, read: readCommitPositionsResponse },
@@ -44,7 +44,7 @@ function writeCommitPositionsRequestPositionsItem(writer: MsgpackWriter, value: 
 function readCommitPositionsRequestPositionsItem(reader: MsgpackReader): CommitPositionsRequestPositionsItem {
   const length = reader.arrayLength(5, Infinity)
   const value: CommitPositionsRequestPositionsItem = {
-    topicId: reader.text(22, PATTERN_2),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     offset: reader.integer(0, 9007199254740991),
     leaderEpoch: reader.integer(-1, 2147483647),
@@ -217,7 +217,7 @@ function writeGroupHeartbeatRequestOwnedItem(writer: MsgpackWriter, value: Group
 function readGroupHeartbeatRequestOwnedItem(reader: MsgpackReader): GroupHeartbeatRequestOwnedItem {
   const length = reader.arrayLength(2, Infinity)
   const value: GroupHeartbeatRequestOwnedItem = {
-    topicId: reader.text(22, PATTERN_2),
+    topicId: reader.text(22, PATTERN_0),
     partitions: readGroupHeartbeatRequestOwnedItemPartitions(reader),
   }
   if (length > 2) reader.skip(length - 2)
@@ -253,7 +253,7 @@ function writeGroupHeartbeatRequest(writer: MsgpackWriter, value: GroupHeartbeat
   else writer.text(value.rack)
   writeGroupHeartbeatRequestTopics(writer, value.topics)
   if (value.assignor === null) writer.nil()
-  else writer.integer(NAMES_3.indexOf(value.assignor))
+  else writer.integer(NAMES_1.indexOf(value.assignor))
   writer.integer(value.rebalanceTimeoutMs)
   writeGroupHeartbeatRequestOwned(writer, value.owned)
 }
@@ -267,7 +267,7 @@ function readGroupHeartbeatRequest(reader: MsgpackReader): GroupHeartbeatRequest
     clientId: reader.text(249),
     rack: reader.takeNil() ? null : reader.text(249),
     topics: readGroupHeartbeatRequestTopics(reader),
-    assignor: reader.takeNil() ? null : NAMES_3[reader.integer<number>(0, 1)]!,
+    assignor: reader.takeNil() ? null : NAMES_1[reader.integer<number>(0, 1)]!,
     rebalanceTimeoutMs: reader.integer(1, 2147483647),
     owned: readGroupHeartbeatRequestOwned(reader),
   }
@@ -302,7 +302,7 @@ function readGroupHeartbeatResponseAssignmentItem(reader: MsgpackReader): GroupH
   const length = reader.arrayLength(3, Infinity)
   const value: GroupHeartbeatResponseAssignmentItem = {
     topic: reader.text(249),
-    topicId: reader.text(22, PATTERN_2),
+    topicId: reader.text(22, PATTERN_0),
     partitions: readGroupHeartbeatResponseAssignmentItemPartitions(reader),
   }
   if (length > 3) reader.skip(length - 3)

@@ -5,12 +5,12 @@ import { writeShareState } from '../../queues/share-peer-apis.ts'
 import type { BodyCodec } from '../body-codec.ts'
 import type { MsgpackReader } from '../msgpack-reader.ts'
 import type { MsgpackWriter } from '../msgpack-writer.ts'
+import { PATTERN_1 } from './patterns.ts'
+import { PATTERN_0 } from './patterns.ts'
 
-const PATTERN_1 = /^[^\p{Cc}\p{Cs}]+$/u
-const PATTERN_2 = /^[A-Za-z0-9_-]{22}$/
-const NAMES_3 = ["all","no-last-attempts","none","last-attempt"] as const
-const NAMES_4 = ["gap","accept","release","reject","renew","return"] as const
-const NAMES_5 = ["read_committed","read_uncommitted"] as const
+const NAMES_1 = ["all","no-last-attempts","none","last-attempt"] as const
+const NAMES_2 = ["gap","accept","release","reject","renew","return"] as const
+const NAMES_3 = ["read_committed","read_uncommitted"] as const
 export const QUEUE_CODECS: readonly BodyCodec[] = [
   { schema: shareFetch.request, write: writeShareFetchRequest, read: readShareFetchRequest },
   { schema: shareFetch.response, write: writeShareFetchResponse, read: readShareFetchResponse },
@@ -45,7 +45,7 @@ function writeShareFetchRequestTopicsItem(writer: MsgpackWriter, value: ShareFet
 function readShareFetchRequestTopicsItem(reader: MsgpackReader): ShareFetchRequestTopicsItem {
   const length = reader.arrayLength(2, Infinity)
   const value: ShareFetchRequestTopicsItem = {
-    topicId: reader.text(22, PATTERN_2),
+    topicId: reader.text(22, PATTERN_0),
     partitions: readShareFetchRequestTopicsItemPartitions(reader),
   }
   if (length > 2) reader.skip(length - 2)
@@ -78,7 +78,7 @@ function writeShareFetchRequest(writer: MsgpackWriter, value: ShareFetchRequest)
   writer.integer(value.maxBytes)
   writer.integer(value.maxWaitMs)
   if (value.abandoned === undefined) writer.nil()
-  else writer.integer(NAMES_3.indexOf(value.abandoned))
+  else writer.integer(NAMES_1.indexOf(value.abandoned))
   writer.integer(value.extraWaitMs)
 }
 function readShareFetchRequest(reader: MsgpackReader): ShareFetchRequest {
@@ -90,7 +90,7 @@ function readShareFetchRequest(reader: MsgpackReader): ShareFetchRequest {
     maxRecords: reader.integer(0, 10000),
     maxBytes: reader.integer(1, 8388608),
     maxWaitMs: reader.integer(0, 30000),
-    abandoned: length <= 6 ? undefined : reader.takeNil() ? undefined : NAMES_3[reader.integer<number>(0, 3)]!,
+    abandoned: length <= 6 ? undefined : reader.takeNil() ? undefined : NAMES_1[reader.integer<number>(0, 3)]!,
     extraWaitMs: length <= 7 ? 0 : reader.integer(0, 60000),
   }
   if (length > 8) reader.skip(length - 8)
@@ -164,7 +164,7 @@ function writeShareFetchResponsePartitionsItem(writer: MsgpackWriter, value: Sha
 function readShareFetchResponsePartitionsItem(reader: MsgpackReader): ShareFetchResponsePartitionsItem {
   const length = reader.arrayLength(9, Infinity)
   const value: ShareFetchResponsePartitionsItem = {
-    topicId: reader.text(22, PATTERN_2),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     error: reader.takeNil() ? null : readShareFetchResponsePartitionsItemError(reader),
     lockId: reader.integer(0, 9007199254740991),
@@ -205,7 +205,7 @@ function writeShareFetchResponseBlockage(writer: MsgpackWriter, value: ShareFetc
 function readShareFetchResponseBlockage(reader: MsgpackReader): ShareFetchResponseBlockage {
   const length = reader.arrayLength(4, Infinity)
   const value: ShareFetchResponseBlockage = {
-    topicId: reader.text(22, PATTERN_2),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     detail: reader.text(4096),
     forMs: reader.integer(0, 9007199254740991),
@@ -249,7 +249,7 @@ function writeShareAcknowledgeRequestAcknowledgementsItem(writer: MsgpackWriter,
   writer.integer(value.lockId)
   writer.integer(value.firstOffset)
   writer.integer(value.lastOffset)
-  writer.integer(NAMES_4.indexOf(value.type))
+  writer.integer(NAMES_2.indexOf(value.type))
   if (value.error === null) writer.nil()
   else writer.text(value.error)
   if (value.cause === null) writer.nil()
@@ -258,12 +258,12 @@ function writeShareAcknowledgeRequestAcknowledgementsItem(writer: MsgpackWriter,
 function readShareAcknowledgeRequestAcknowledgementsItem(reader: MsgpackReader): ShareAcknowledgeRequestAcknowledgementsItem {
   const length = reader.arrayLength(8, Infinity)
   const value: ShareAcknowledgeRequestAcknowledgementsItem = {
-    topicId: reader.text(22, PATTERN_2),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     lockId: reader.integer(0, 9007199254740991),
     firstOffset: reader.integer(0, 9007199254740991),
     lastOffset: reader.integer(0, 9007199254740991),
-    type: NAMES_4[reader.integer<number>(0, 5)]!,
+    type: NAMES_2[reader.integer<number>(0, 5)]!,
     error: reader.takeNil() ? null : reader.text(1000),
     cause: reader.takeNil() ? null : reader.text(1000),
   }
@@ -388,7 +388,7 @@ function readWriteShareStateRequestWritesItem(reader: MsgpackReader): WriteShare
   const length = reader.arrayLength(6, Infinity)
   const value: WriteShareStateRequestWritesItem = {
     groupId: reader.text(249),
-    topicId: reader.text(22, PATTERN_2),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     stateEpoch: reader.integer(0, 9007199254740991),
     sequence: reader.integer(0, 9007199254740991),
@@ -442,7 +442,7 @@ function writeWriteShareStateResponseResultsItemPolicy(writer: MsgpackWriter, va
   if (value.deadLetterTopic === null) writer.nil()
   else writer.text(value.deadLetterTopic)
   writer.boolean(value.copiesRecord)
-  writer.integer(NAMES_5.indexOf(value.isolation))
+  writer.integer(NAMES_3.indexOf(value.isolation))
   writer.boolean(value.allowsRenewal)
 }
 function readWriteShareStateResponseResultsItemPolicy(reader: MsgpackReader): WriteShareStateResponseResultsItemPolicy {
@@ -457,7 +457,7 @@ function readWriteShareStateResponseResultsItemPolicy(reader: MsgpackReader): Wr
     rangesMax: reader.integer(1, 20000),
     deadLetterTopic: reader.takeNil() ? null : reader.text(249),
     copiesRecord: reader.boolean(),
-    isolation: NAMES_5[reader.integer<number>(0, 1)]!,
+    isolation: NAMES_3[reader.integer<number>(0, 1)]!,
     allowsRenewal: reader.boolean(),
   }
   if (length > 11) reader.skip(length - 11)

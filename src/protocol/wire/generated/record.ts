@@ -5,9 +5,9 @@ import { fetch } from '../../fetch.ts'
 import type { BodyCodec } from '../body-codec.ts'
 import type { MsgpackReader } from '../msgpack-reader.ts'
 import type { MsgpackWriter } from '../msgpack-writer.ts'
+import { PATTERN_0 } from './patterns.ts'
 
-const PATTERN_1 = /^[A-Za-z0-9_-]{22}$/
-const NAMES_2 = ["read_committed","read_uncommitted"] as const
+const NAMES_1 = ["read_committed","read_uncommitted"] as const
 export const RECORD_CODECS: readonly BodyCodec[] = [
   { schema: produce.request, write: writeProduceRequest, read: readProduceRequest },
   { schema: produce.response, write: writeProduceResponse, read: readProduceResponse },
@@ -30,7 +30,7 @@ function writeProduceRequestPartitionsItem(writer: MsgpackWriter, value: Produce
 function readProduceRequestPartitionsItem(reader: MsgpackReader): ProduceRequestPartitionsItem {
   const length = reader.arrayLength(4, Infinity)
   const value: ProduceRequestPartitionsItem = {
-    topicId: reader.text(22, PATTERN_1),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     currentLeaderEpoch: reader.integer(-1, 2147483647),
     batchesBytes: reader.integer(0, 16777216),
@@ -214,19 +214,19 @@ function writeFetchRequestPartitionsItem(writer: MsgpackWriter, value: FetchRequ
   writer.boolean(value.fromReplica)
   if (length === 7) return
   if (value.isolation === undefined) writer.nil()
-  else writer.integer(NAMES_2.indexOf(value.isolation))
+  else writer.integer(NAMES_1.indexOf(value.isolation))
 }
 function readFetchRequestPartitionsItem(reader: MsgpackReader): FetchRequestPartitionsItem {
   const length = reader.arrayLength(5, Infinity)
   const value: FetchRequestPartitionsItem = {
-    topicId: reader.text(22, PATTERN_1),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     currentLeaderEpoch: reader.integer(-1, 2147483647),
     fetchOffset: reader.integer(0, 9007199254740991),
     maxBytes: reader.integer(1, 16777216),
     lastFetchedEpoch: length <= 5 ? -1 : reader.integer(-1, 2147483647),
     fromReplica: length <= 6 ? false : reader.boolean(),
-    isolation: length <= 7 ? undefined : reader.takeNil() ? undefined : NAMES_2[reader.integer<number>(0, 1)]!,
+    isolation: length <= 7 ? undefined : reader.takeNil() ? undefined : NAMES_1[reader.integer<number>(0, 1)]!,
   }
   if (length > 8) reader.skip(length - 8)
   return value
@@ -273,7 +273,7 @@ function writeFetchRequestForgottenItem(writer: MsgpackWriter, value: FetchReque
 function readFetchRequestForgottenItem(reader: MsgpackReader): FetchRequestForgottenItem {
   const length = reader.arrayLength(2, Infinity)
   const value: FetchRequestForgottenItem = {
-    topicId: reader.text(22, PATTERN_1),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
   }
   if (length > 2) reader.skip(length - 2)

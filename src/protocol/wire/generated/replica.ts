@@ -4,8 +4,8 @@ import { replicaFetch, flushNotification, highWatermarkNotification } from '../.
 import type { BodyCodec } from '../body-codec.ts'
 import type { MsgpackReader } from '../msgpack-reader.ts'
 import type { MsgpackWriter } from '../msgpack-writer.ts'
+import { PATTERN_0 } from './patterns.ts'
 
-const PATTERN_1 = /^[A-Za-z0-9_-]{22}$/
 export const REPLICA_CODECS: readonly BodyCodec[] = [
   { schema: replicaFetch.request, write: writeReplicaFetchRequest, read: readReplicaFetchRequest },
   { schema: replicaFetch.response, write: writeReplicaFetchResponse, read: readReplicaFetchResponse },
@@ -29,7 +29,7 @@ function writeReplicaFetchRequestPartitionsItem(writer: MsgpackWriter, value: Re
 function readReplicaFetchRequestPartitionsItem(reader: MsgpackReader): ReplicaFetchRequestPartitionsItem {
   const length = reader.arrayLength(9, Infinity)
   const value: ReplicaFetchRequestPartitionsItem = {
-    topicId: reader.text(22, PATTERN_1),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     currentLeaderEpoch: reader.integer(0, 2147483647),
     fetchOffset: reader.integer(0, 9007199254740991),
@@ -84,7 +84,7 @@ function writeReplicaFetchRequestForgottenItem(writer: MsgpackWriter, value: Rep
 function readReplicaFetchRequestForgottenItem(reader: MsgpackReader): ReplicaFetchRequestForgottenItem {
   const length = reader.arrayLength(2, Infinity)
   const value: ReplicaFetchRequestForgottenItem = {
-    topicId: reader.text(22, PATTERN_1),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
   }
   if (length > 2) reader.skip(length - 2)
@@ -248,7 +248,7 @@ function writeFlushNotificationRequestPartitionsItem(writer: MsgpackWriter, valu
 function readFlushNotificationRequestPartitionsItem(reader: MsgpackReader): FlushNotificationRequestPartitionsItem {
   const length = reader.arrayLength(4, Infinity)
   const value: FlushNotificationRequestPartitionsItem = {
-    topicId: reader.text(22, PATTERN_1),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     leaderEpoch: reader.integer(0, 2147483647),
     flushedOffset: reader.integer(0, 9007199254740991),
@@ -302,7 +302,7 @@ function writeHighWatermarkNotificationRequestPartitionsItem(writer: MsgpackWrit
 function readHighWatermarkNotificationRequestPartitionsItem(reader: MsgpackReader): HighWatermarkNotificationRequestPartitionsItem {
   const length = reader.arrayLength(4, Infinity)
   const value: HighWatermarkNotificationRequestPartitionsItem = {
-    topicId: reader.text(22, PATTERN_1),
+    topicId: reader.text(22, PATTERN_0),
     partition: reader.integer(0, 2147483647),
     leaderEpoch: reader.integer(0, 2147483647),
     highWatermark: reader.integer(0, 9007199254740991),
