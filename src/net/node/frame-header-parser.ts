@@ -1,7 +1,7 @@
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
+import { MASK_BYTES, maskingKey, toggleMask } from './ws-mask.ts'
 
 const HEADER_MAX_BYTES = 14
-const MASK_BYTES = 4
 const FIN_BIT = 0x80
 const MASK_BIT = 0x80
 /** The opcode bit of control frames (ping, pong, close), which may appear between the frames of a message. */
@@ -16,6 +16,12 @@ export class FrameHeaderParser {
   #messageBytes = 0
   #completedMessageCount = 0
   #awaitsFragment = false
+  readonly #removesMasks: boolean
+
+  /** With `removesMasks`, `read` rewrites its chunks into the same frames with a masking key of zeros. */
+  constructor({ removesMasks = false }: { readonly removesMasks?: boolean } = {}) {
+    this.#removesMasks = removesMasks
+  }
 
   get isBetweenMessages(): boolean {
     return this.#headerBytesRead === 0 && this.#remainingPayloadBytes === 0 && !this.#awaitsFragment
@@ -44,11 +50,15 @@ export class FrameHeaderParser {
     while (position < end) {
       if (this.#remainingPayloadBytes > 0) {
         const bytes = Math.min(this.#remainingPayloadBytes, end - position)
+        if (this.#hasMaskToRemove) this.#unmask(chunk, position, position + bytes)
         this.#remainingPayloadBytes -= bytes
         position += bytes
       } else {
         this.#header[this.#headerBytesRead++] = chunk[position++]!
-        if (this.#headerBytesRead < 2 || this.#headerBytesRead < headerSize(this.#header)) continue
+        if (this.#headerBytesRead < 2) continue
+        const missingBytes = headerSize(this.#header) - this.#headerBytesRead
+        if (this.#hasMaskToRemove && missingBytes < MASK_BYTES) chunk[position - 1] = 0
+        if (missingBytes > 0) continue
         this.#headerBytesRead = 0
         this.#payloadBytes = payloadSize(this.#header)
         this.#remainingPayloadBytes = this.#payloadBytes
@@ -56,6 +66,15 @@ export class FrameHeaderParser {
       }
       if (this.#remainingPayloadBytes === 0) this.#frameEnded()
     }
+  }
+
+  get #hasMaskToRemove(): boolean {
+    return this.#removesMasks && (this.#header[1]! & MASK_BIT) !== 0
+  }
+
+  #unmask(chunk: Uint8Array, start: number, end: number): void {
+    const payloadOffset = this.#payloadBytes - this.#remainingPayloadBytes
+    toggleMask(chunk, start, end, maskingKey(this.#header, headerSize(this.#header), payloadOffset))
   }
 
   get #isControlFrame(): boolean {

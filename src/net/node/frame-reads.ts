@@ -1,4 +1,4 @@
-// Avoids a copy: Node normally reads into new 64 KiB buffers, which ws then concatenates. Here the kernel writes each frame
+// Avoids a copy: Node normally reads into new 64 KiB buffers, which ws then concatenates. Here the kernel writes a large frame
 // directly into its own buffer, and ws still validates it. Node supports this (`onread`) only for outgoing sockets (followers,
 // consumers), and not for TLS over a resettable socket (tls-dialer.ts).
 import type { Socket } from 'node:net'

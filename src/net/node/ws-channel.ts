@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net'
 import type { WebSocket } from 'ws'
 import { assert } from '../../base/assert.ts'
-import { concatBytes } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import type { GeneratedCodecs } from '../../protocol/wire/generated-codecs.ts'
@@ -25,10 +24,8 @@ import {
 } from './request-memory-pool.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
 import { readWholeFramesDirectly } from './ws-frame-reader.ts'
-import { type CorkMode, WsFrameWriter } from './ws-frame-writer.ts'
-
-/** How sent WebSocket frames are masked. A server never masks. */
-export type Masking = 'none' | 'zero-key' | 'random-key'
+import { type CorkMode, type Masking, WsFrameWriter } from './ws-frame-writer.ts'
+import { MASK_BYTES } from './ws-mask.ts'
 
 export interface WsChannelOptions {
   /** An open WebSocket, paused until the channel is started. */
@@ -56,7 +53,6 @@ export interface WsChannelOptions {
 const CLOSE_CODE_UNSUPPORTED_DATA = 1003
 /** A ping or pong frame has 2 bytes besides its data, and 4 bytes of masking key if a client sends it. */
 const CONTROL_HEADER_BYTES = 2
-const MASK_BYTES = 4
 /** The most that Node reads from a socket at once. */
 const READ_MAX_BYTES = 64 * 1024
 
@@ -69,7 +65,6 @@ export class WsChannel implements Channel, LivenessSignals {
   readonly #ws: WebSocket
   readonly #tcp: Socket
   readonly #socket: Socket
-  readonly #masking: Masking
   readonly #writer: WsFrameWriter
   readonly #keepalive: Keepalive
   readonly #reserveConnectionSlot: WsChannelOptions['admit']
@@ -100,7 +95,6 @@ export class WsChannel implements Channel, LivenessSignals {
     this.#tcp = options.tcp
     this.tls = options.tls ?? null
     this.codecs = options.codecs
-    this.#masking = masking
     this.remoteAddress = options.remoteAddress
     this.dialedUrl = options.dialedUrl ?? null
     this.#reserveConnectionSlot = options.admit
@@ -108,7 +102,7 @@ export class WsChannel implements Channel, LivenessSignals {
     this.#memoryPool = options.memoryPool
     this.#outputBuffers = options.outputBuffers
     this.#readBuffers = options.readBuffers ?? null
-    this.#writer = new WsFrameWriter(socket, masking === 'zero-key', options.corkMode)
+    this.#writer = new WsFrameWriter(socket, masking, options.corkMode)
     this.sendQueue = new SocketSendQueue(socket, this.#writer)
     this.#keepalive = new Keepalive({
       clock,
@@ -226,12 +220,7 @@ export class WsChannel implements Channel, LivenessSignals {
 
   send(parts: readonly Uint8Array[]): void {
     if (this.#ws.readyState !== this.#ws.OPEN) return
-    if (this.#masking === 'random-key') {
-      this.#writer.cork()
-      this.#ws.send(concatBytes(parts))
-    } else {
-      this.#writer.write(parts)
-    }
+    this.#writer.write(parts)
     // Only client connections count against the limit on unsent responses: a peer's is never closed to save memory.
     if (this.#memoryAccount !== null) this.#outputBuffers?.add(this.#socket, parts)
   }

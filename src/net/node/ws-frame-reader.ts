@@ -1,11 +1,12 @@
 // Delivers the messages of a socket read directly if the read consists of whole binary frames, as nearly all small ones do. That
-// skips two streams and three event emitters. Any other read goes to ws unchanged, so ws still handles fragments, control frames
+// skips two streams and three event emitters. Any other read goes to ws, which still handles fragments, control frames
 // and protocol errors (ADR 78).
 import type { Readable } from 'node:stream'
+import { FrameHeaderParser } from './frame-header-parser.ts'
+import { MASK_BYTES, toggleMask } from './ws-mask.ts'
 
 const FIN_AND_BINARY_OPCODE = 0x82
 const MASK_BIT = 0x80
-const MASK_BYTES = 4
 const LENGTH_OF_16_BITS = 126
 
 export interface WholeFrameHandlers {
@@ -22,14 +23,21 @@ export interface WholeFrameHandlers {
 export function readWholeFramesDirectly(socket: Readable, handlers: WholeFrameHandlers): void {
   const { isMasked, isBetweenMessages, onMessage, onRead } = handlers
   const push = socket.push.bind(socket)
+  // ws skips its slower unmasking for a key of zeros. Bytes that arrived with the handshake may end within a frame.
+  const unmasker =
+    isMasked && socket.readableLength === 0 ? new FrameHeaderParser({ removesMasks: true }) : null
   socket.push = (chunk: Buffer | null): boolean => {
+    if (chunk === null) return push(null)
     // A read must not overtake buffered ones, or pass a paused socket.
     const isNext = socket.readableFlowing === true && socket.readableLength === 0 && isBetweenMessages()
-    if (chunk === null || !isNext || !hasOnlyWholeFrames(chunk, isMasked)) return push(chunk)
+    if (!isNext || !hasOnlyWholeFrames(chunk, isMasked)) {
+      unmasker?.read(chunk)
+      return push(chunk)
+    }
     for (let position = 0; position < chunk.length; ) {
       const start = position + headerBytes(chunk, position)
       position = start + payloadBytes(chunk, position)
-      if (isMasked) unmask(chunk, start, position)
+      if (isMasked) toggleMask(chunk, start, position)
       onMessage(chunk.subarray(start, position))
     }
     onRead()
@@ -58,10 +66,4 @@ function headerBytes(chunk: Buffer, position: number): number {
 function payloadBytes(chunk: Buffer, position: number): number {
   const length = chunk[position + 1]! & ~MASK_BIT
   return length === LENGTH_OF_16_BITS ? (chunk[position + 2]! << 8) | chunk[position + 3]! : length
-}
-
-function unmask(chunk: Buffer, start: number, end: number): void {
-  const key = start - MASK_BYTES
-  if ((chunk[key]! | chunk[key + 1]! | chunk[key + 2]! | chunk[key + 3]!) === 0) return
-  for (let i = start; i < end; i++) chunk[i]! ^= chunk[key + ((i - start) & 3)]!
 }

@@ -1,8 +1,11 @@
-// Writes unmasked or zero-masked WebSocket frames directly to the socket, bypassing ws, so that message parts need not be
+// Writes WebSocket frames directly to the socket, bypassing ws, so that message parts need not be
 // concatenated. Over loopback that measured 12 to 36 % faster for messages of 64 KiB to 1 MiB.
 import type { Socket } from 'node:net'
 import { queueMicrotask } from '../../base/async/microtask.ts'
+import type { Random } from '../../base/random.ts'
+import { createNodeRandom } from '../../platform/node/node-crypto.ts'
 import { setImmediate } from '../../platform/node/real-timers.ts'
+import { MASK_BYTES, toggleMask } from './ws-mask.ts'
 
 /** Message parts up to this size are copied together, which is cheaper than one more buffer in a vectored write. */
 const COALESCED_MAX_BYTES = 4 * 1024
@@ -10,7 +13,6 @@ const COALESCED_MAX_BYTES = 4 * 1024
 const COALESCED_RUN_MAX_BYTES = 64 * 1024
 const FIN_AND_BINARY_OPCODE = 0x82
 const MASK_BIT = 0x80
-const MASK_BYTES = 4
 
 /**
  * How long the socket stays corked to batch frames into one system call.
@@ -19,27 +21,32 @@ const MASK_BYTES = 4
  */
 export type CorkMode = 'turn' | 'microtask'
 
+/** How sent WebSocket frames are masked. A server never masks. */
+export type Masking = 'none' | 'zero-key' | 'random-key'
+
 export class WsFrameWriter {
   readonly #socket: Socket
-  readonly #hasZeroMask: boolean
+  readonly #isMasked: boolean
+  readonly #maskingKeys: Random | null
   readonly #corkMode: CorkMode
   #isCorked = false
   #afterUncork: (() => void)[] | null = null
 
-  /** @param hasZeroMask true for a client, whose frames have a masking key of zeros; false for a server */
-  constructor(socket: Socket, hasZeroMask: boolean, corkMode: CorkMode) {
+  constructor(socket: Socket, masking: Masking, corkMode: CorkMode) {
     this.#corkMode = corkMode
     this.#socket = socket
-    this.#hasZeroMask = hasZeroMask
+    this.#isMasked = masking !== 'none'
+    this.#maskingKeys = masking === 'random-key' ? createNodeRandom() : null
   }
 
   /** The socket must be open, with no partly written frame. */
   write(parts: readonly Uint8Array[]): void {
     let length = 0
     for (let i = 0; i < parts.length; i++) length += parts[i]!.length
-    this.cork()
-    // Each run of small parts is copied into one buffer, and the first run follows the frame header in it.
-    let end = endOfSmallParts(parts, 0)
+    this.#cork()
+    // Each run of small parts is copied into one buffer, and the first run follows the frame header in it. A random key changes
+    // the bytes, so it needs a copy of all parts.
+    let end = this.#maskingKeys !== null ? parts.length : endOfSmallParts(parts, 0)
     this.#socket.write(this.#buildFrameStart(length, parts, end))
     for (let start = end; start < parts.length; start = end) {
       end = Math.max(start + 1, endOfSmallParts(parts, start))
@@ -48,7 +55,7 @@ export class WsFrameWriter {
   }
 
   /** Corks the socket so that writes share one system call, which at least doubles the rate of small pipelined messages. */
-  cork(): void {
+  #cork(): void {
     if (this.#isCorked) return
     this.#isCorked = true
     this.#socket.cork()
@@ -73,11 +80,11 @@ export class WsFrameWriter {
 
   #buildFrameStart(length: number, parts: readonly Uint8Array[], copiedCount: number): Buffer {
     const lengthBytes = length < 126 ? 0 : length < 65_536 ? 2 : 8
-    let position = 2 + lengthBytes + (this.#hasZeroMask ? MASK_BYTES : 0)
-    let size = position
+    const headerBytes = 2 + lengthBytes + (this.#isMasked ? MASK_BYTES : 0)
+    let size = headerBytes
     for (let i = 0; i < copiedCount; i++) size += parts[i]!.length
     const frame = Buffer.allocUnsafe(size)
-    const masked = this.#hasZeroMask ? MASK_BIT : 0
+    const masked = this.#isMasked ? MASK_BIT : 0
     frame[0] = FIN_AND_BINARY_OPCODE
     if (lengthBytes === 0) {
       frame[1] = masked | length
@@ -89,12 +96,14 @@ export class WsFrameWriter {
       frame.writeUInt32BE(0, 2)
       frame.writeUInt32BE(length, 6)
     }
-    if (this.#hasZeroMask) frame.writeUInt32LE(0, position - MASK_BYTES)
+    if (this.#isMasked) frame.writeUInt32LE(this.#maskingKeys?.u32() ?? 0, headerBytes - MASK_BYTES)
+    let position = headerBytes
     for (let i = 0; i < copiedCount; i++) {
       const part = parts[i]!
       frame.set(part, position)
       position += part.length
     }
+    if (this.#maskingKeys !== null) toggleMask(frame, headerBytes, size)
     return frame
   }
 }

@@ -21,7 +21,7 @@ const UPGRADE = {
 } as IncomingMessage
 
 /** An accepted channel. Each `socket.push` is one read. */
-async function accepted() {
+async function accepted(withHandshake: Buffer = Buffer.alloc(0)) {
   const written: Buffer[] = []
   const socket = new Duplex({
     read() {},
@@ -32,7 +32,7 @@ async function accepted() {
   }) as Socket
   onTestFinished(() => void socket.destroy())
   const ws = await new Promise<WebSocket>((resolve) =>
-    new WebSocketServer({ noServer: true }).handleUpgrade(UPGRADE, socket, Buffer.alloc(0), resolve),
+    new WebSocketServer({ noServer: true }).handleUpgrade(UPGRADE, socket, withHandshake, resolve),
   )
   const clock = createNodeClock()
   const channel = new WsChannel({
@@ -96,6 +96,21 @@ describe('whole frames of a channel', () => {
     expect(messages).toEqual(sent)
     expect(Math.min(throughWs.length, sent.length - throughWs.length)).toBeGreaterThan(100)
   })
+
+  it.each([0, 3, 9])(
+    'a masked frame, %i bytes of it with the handshake and the rest in small reads -> its message',
+    async (first) => {
+      const payload = Buffer.from(Array.from({ length: 200 }, (_, i) => 255 - i))
+      for (const readBytes of [1, 2, 3, 5, 7, 64]) {
+        const frame = maskedFrame(0x82, payload, Uint8Array.of(0x81, 0x42, 0x17, 0xfe))
+        const { socket, messages } = await accepted(frame.subarray(0, first))
+        for (let i = first; i < frame.length; i += readBytes) socket.push(frame.subarray(i, i + readBytes))
+        await setImmediate()
+        expect(messages).toEqual([payload.toString('hex')])
+        expect(frame.readUInt32BE(4) === 0, 'unmasked before ws').toBe(first === 0)
+      }
+    },
+  )
 
   it('a read within a payload looks like a frame -> it stays payload', async () => {
     const { socket, messages } = await accepted()

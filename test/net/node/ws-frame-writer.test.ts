@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { Writable } from 'node:stream'
+import { PassThrough, Writable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { type CorkMode, WsFrameWriter } from '../../../src/net/node/ws-frame-writer.ts'
@@ -12,7 +12,7 @@ function writerOf(gathering: CorkMode, calls: number[]): WsFrameWriter {
       done()
     },
   })
-  return new WsFrameWriter(socket as Socket, false, gathering)
+  return new WsFrameWriter(socket as Socket, 'none', gathering)
 }
 
 describe('ws frame writer', () => {
@@ -30,12 +30,34 @@ describe('ws frame writer', () => {
       },
     })
     const parts = sizes.map((size, i) => new Uint8Array(size).fill(i))
-    new WsFrameWriter(socket as Socket, false, 'turn').write(parts)
+    new WsFrameWriter(socket as Socket, 'none', 'turn').write(parts)
     await setImmediate()
     expect(written.map(({ length }) => length)).toEqual(expected)
     const message = Buffer.concat(parts)
     expect(Buffer.concat(written).subarray(-message.length).equals(message)).toBe(true)
   })
+
+  it.each([0, 1, 2, 3, 200, 70_000])(
+    'a random key, and a second part of %i bytes -> a masked copy, with a new key each time',
+    async (size) => {
+      const socket = new PassThrough({ highWaterMark: 2 ** 20 })
+      const writer = new WsFrameWriter(socket as Writable as Socket, 'random-key', 'turn')
+      const parts = [Uint8Array.of(1, 2, 3), Uint8Array.from({ length: size }, (_, i) => i)]
+      const message = Buffer.concat(parts)
+      const keys = new Set<string>()
+      for (let count = 0; count < 2; count++) {
+        writer.write(parts)
+        await setImmediate()
+        const frame: Buffer = socket.read()
+        const key = frame.subarray(-message.length - 4, -message.length)
+        keys.add(key.toString('hex'))
+        expect(message.equals(frame.subarray(-message.length).map((byte, i) => byte ^ key[i % 4]!))).toBe(
+          true,
+        )
+      }
+      expect(keys.size).toBe(2)
+    },
+  )
 
   it('a node writes in several callbacks of a turn -> one call', async () => {
     const calls: number[] = []
