@@ -136,6 +136,15 @@ describe('whole frames of a channel', () => {
     expect(ws.readyState).not.toBe(ws.OPEN)
   })
 
+  it('a message over the size limit amid others in one read -> closes, and delivers only those before it', async () => {
+    const { socket, ws, channel, messages, throughWs } = await accepted()
+    channel.limitMessages(100)
+    socket.push(Buffer.concat([frameOf(1), clientFrame(0x82, new Uint8Array(101)), frameOf(2)]))
+    expect(throughWs).toEqual([])
+    expect(messages).toEqual(['01'])
+    expect(ws.readyState).toBe(ws.CLOSING)
+  })
+
   it('request memory is full -> the next read waits until some is free', async () => {
     const { socket, channel, messages } = await accepted()
     channel.requestBytes!.hold(100_000)
