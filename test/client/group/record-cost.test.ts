@@ -76,13 +76,13 @@ describe('GroupConsumer: a synchronous handler in the middle of a batch', () => 
   )
 
   it(
-    'succeeds in a retry -> the next record starts at attempt 1, and other partitions keep their offsets',
+    'succeeds in a retry -> no later record of any partition inherits the attempt',
     staged({ partitions: 2 }, async (stage, sim) => {
       await Promise.all([stage.fill(3), stage.fill(50, { partition: 1 })])
       const calls: string[] = []
       void stage.member().run(
         ({ partition, offset }, { attempt }) => {
-          if (partition === 1) return sim.sleep(10)
+          if (partition === 1 && attempt === 1) return sim.sleep(10)
           return calls.push(`${offset}#${attempt}`) === 2 && fail()
         },
         { retry: { attempts: 2 } },
