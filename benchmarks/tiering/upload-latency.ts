@@ -13,6 +13,8 @@ const RATE_LIMIT = 'remote.log.manager.copy.max.bytes.per.second'
 const RATE_LIMITS = [20, null]
 /** A baseline this far above its best round would make any upload look harmless. */
 const DISTURBED_FACTOR = 2
+/** DIRECT_ONLY=1 skips the route with added latency, which halves the run. */
+const IS_DIRECT_ONLY = process.env['DIRECT_ONLY'] === '1'
 
 const FULL = { backlogBytes: 3e9, rounds: 3, windowMs: 3_000, settleMs: 1_000 }
 const SMALL = { backlogBytes: 4e6, rounds: 1, windowMs: 100, settleMs: 50 }
@@ -33,7 +35,7 @@ export const benchmarkUploadLatency = benchmarkWithMinio({ brokers: 1, inMemory:
     produceSteadily(client, settleMs).then(() => produceSteadily(client, windowMs))
   const results = []
   let writtenBytes = 0
-  for (const route of stage.routes) {
+  for (const route of IS_DIRECT_ONLY ? stage.routes.slice(0, 1) : stage.routes) {
     await stage.useRoute(route)
     const bytes = Math.max(0, backlogBytes - writtenBytes + (await uploadedBytes(stage)))
     await fill(client, { topic: TOPIC, bytes })
