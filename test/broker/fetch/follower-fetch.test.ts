@@ -199,6 +199,19 @@ describe.each(['fetch', 'flush notification'])(
       expect(notes).toMatchObject([{ partitions: [{ highWatermark: 15 }] }])
     })
 
+    it.each([
+      ['a diverging epoch', { lastFetchedEpoch: 1 }, { diverging: expect.anything() }],
+      ['a stale leader epoch', { currentLeaderEpoch: 2 }, { error: expect.anything() }],
+    ])('its next fetch is at the log end with %s -> it does not park', async (_what, change, expected) => {
+      const { flow, connection } = await committed(1)
+      const offsets = { fetchOffset: 5, flushedOffset: 5, logStartOffset: 0 }
+      const epochs = { lastFetchedEpoch: 2, currentLeaderEpoch: 3, ...change }
+      const partitions = [{ ...TARGET, ...offsets, ...epochs, maxBytes: 1_000, damaged: false }]
+      const session = { id: 1, epoch: 2 }
+      const request = { ...EMPTY_FETCH, partitions, session, allowsLateHighWatermarks: true }
+      expect((await flow.handle(request, connection)).body.partitions).toMatchObject([expected])
+    })
+
     it('after a pause -> notified after the short delay', async () => {
       const { notes, clock } = await committed(1, 400)
       clock.advance(HIGH_WATERMARK_DELAY_MIN_MS)

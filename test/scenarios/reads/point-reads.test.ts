@@ -44,6 +44,14 @@ describe('client.read', () => {
       expect(elapsedMs).toBeLessThan(50)
     }))
 
+  it('REP-32: the leader dies while it delays a high watermark -> its successor serves the last acknowledged record', () =>
+    play({}, async ({ virtual, client, send, leader }) => {
+      await send('a')
+      await send('b')
+      virtual.cluster.node(leader).kill()
+      expect(valuesOf(await client.read({ topic, readFrom: 'leader', from: { last: 1 } }))).toEqual(['b'])
+    }))
+
   it('the leader is cut off while it delays a high watermark -> a follower serves what it knows to be committed', () =>
     play({}, async ({ client, send, starve, timed, followers: [readFrom] }) => {
       await send('a')
