@@ -217,9 +217,12 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     connection.notify(highWatermarkNotification, { partitions })
   }
 
-  /** A successor that could not commit would keep its stale high watermark, and so hide acknowledged records from consumers. */
-  canDelayHighWatermark({ role }: FollowerPosition): boolean {
-    return role?.stateMachine.canCommitAfterFailover === true
+  /**
+   * A successor that could not commit would keep its stale high watermark, and so hide acknowledged records from consumers.
+   * A recovery elects an observer only for the records that it knows to be committed.
+   */
+  canDelayHighWatermark({ role, replicaId }: FollowerPosition): boolean {
+    return role?.stateMachine.canCommitAfterFailover === true && role.stateMachine.isr.isr.includes(replicaId)
   }
 
   onResponse(position: FollowerPosition, { batchesBytes }: PartitionData): void {

@@ -52,6 +52,15 @@ describe('client.read', () => {
       expect(valuesOf(await client.read({ topic, readFrom: 'leader', from: { last: 1 } }))).toEqual(['b'])
     }))
 
+  it('an observer without readers -> the leader delays none of its high watermarks', () =>
+    play({}, async ({ client, send, sleep, starve, observer }) => {
+      await send('a')
+      await send('b')
+      await sleep(20)
+      starve(observer)
+      expect(valuesOf(await client.read({ topic, readFrom: observer }))).toEqual(['a', 'b'])
+    }))
+
   it('the leader is cut off while it delays a high watermark -> a follower serves what it knows to be committed', () =>
     play({}, async ({ client, send, starve, timed, followers: [readFrom] }) => {
       await send('a')
