@@ -1,12 +1,11 @@
 // Counts what this process does. Each function starts counting, and returns a function that stops it and gives the counts.
 import { createHook } from 'node:async_hooks'
-import { createRequire } from 'node:module'
-import { join } from 'node:path'
+import { Socket } from 'node:net'
 import { GCProfiler, getHeapStatistics } from 'node:v8'
-import type { WebSocket } from 'ws'
 
 export type Counts = Record<string, number>
 
+const FINAL_BINARY_FRAME = 0x82
 const MSGPACK_FIXARRAY = 0x90
 const MSGPACK_UINT8 = 0xcc
 const COUNTED_RESOURCES: Readonly<Record<string, string>> = {
@@ -31,27 +30,35 @@ export function countAllocations(): () => Counts {
   }
 }
 
-/** Promises, timers, thread-pool trips, and the messages that the checkout's copy of `ws` receives. */
-export function countEvents(checkout: string): () => Counts {
+/** Promises, timers, thread-pool trips, and the WebSocket messages sent. */
+export function countEvents(): () => Counts {
   const counts: Counts = { messages: 0, poolTrips: 0, promises: 0, timers: 0 }
   const add = (name: string | undefined): void => {
     if (name !== undefined) counts[name] = (counts[name] ?? 0) + 1
   }
   const hook = createHook({ init: (_id, type) => add(COUNTED_RESOURCES[type]) }).enable()
-  const { prototype } = createRequire(join(checkout, 'package.json'))('ws') as typeof WebSocket
-  const { emit } = prototype
-  prototype.emit = function (event: string, ...args: unknown[]): boolean {
-    if (event === 'message') {
+  const { prototype } = Socket
+  const { write } = prototype
+  // Both Vltava and ws begin a new write for each frame.
+  prototype.write = function (chunk: Uint8Array | string, ...args: unknown[]): boolean {
+    if (typeof chunk !== 'string' && chunk[0] === FINAL_BINARY_FRAME) {
       add('messages')
-      add(apiCounterName(args[0] as Uint8Array))
+      add(apiCounterName(framePayload(chunk)))
     }
-    return emit.call(this, event, ...args)
+    return Reflect.apply(write, this, [chunk, ...args])
   }
   return () => {
     hook.disable()
-    prototype.emit = emit
+    prototype.write = write
     return counts
   }
+}
+
+/** On loopback the masking key is zero, so the payload is readable. */
+function framePayload(frame: Uint8Array): Uint8Array {
+  const length = frame[1]! & 0x7f
+  const lengthBytes = length < 126 ? 0 : length === 126 ? 2 : 8
+  return frame.subarray(2 + lengthBytes + (frame[1]! >= 0x80 ? 4 : 0))
 }
 
 /** A native frame has a length of four bytes, and then a msgpack array that begins with the kind and the API key. */

@@ -2,11 +2,9 @@
 import { createServer } from 'node:net'
 import { countAllocations, countEvents } from './counters.js'
 
-const checkout = new URL(import.meta.url).searchParams.get('checkout')!
-
 createServer({ allowHalfOpen: true }, (socket) => {
   socket.once('data', (kind) => {
-    const stop = String(kind) === 'events' ? countEvents(checkout) : countAllocations()
+    const stop = String(kind) === 'events' ? countEvents() : countAllocations()
     socket.write('\n')
     socket.on('end', () => socket.end(JSON.stringify(stop())))
   })

@@ -13,26 +13,18 @@ import { type Load, type LoadName, openLoad, runLoad, VALUE } from './loads.js'
 export const THIS_CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
 
 export interface System {
-  readonly checkout: string
   readonly processes: Processes
   open(name: LoadName): Promise<Load>
   close(): Promise<void>
 }
 
-function probeFlag(checkout: string): string {
-  return `--import=${new URL(`probe.js?${new URLSearchParams({ checkout })}`, import.meta.url).href}`
-}
+const PROBE_FLAG = `--import=${new URL('probe.js', import.meta.url).href}`
 
 /** Uses only the checkout's command and public client, so that it can be an older release. */
 export async function startCheckout(processes: Processes, checkout: string): Promise<System> {
   const ports = await freePorts(3)
   const addresses = ports.map((port) => `127.0.0.1:${port}`)
-  const serve: CommandLine = [
-    process.execPath,
-    probeFlag(checkout),
-    join(checkout, 'bin/vltava.cjs'),
-    'serve',
-  ]
+  const serve: CommandLine = [process.execPath, PROBE_FLAG, join(checkout, 'bin/vltava.cjs'), 'serve']
   const voters = addresses.map((address, index) => `${index + 1}@${address}`).join()
   writeFileSync(join(processes.directory, 'secret'), randomUUID(), { mode: 0o600 })
   for (const [index, port] of ports.entries())
@@ -47,14 +39,12 @@ export async function startCheckout(processes: Processes, checkout: string): Pro
   await processes.whenLogged(/\bready\b/i)
   const library = (await import(pathToFileURL(join(checkout, 'dist/client/node.js')).href)) as typeof Library
   const client = library.createClient({ bootstrap: addresses })
-  return { checkout, processes, open: (name) => openLoad(client, name), close: () => client.close() }
+  return { processes, open: (name) => openLoad(client, name), close: () => client.close() }
 }
 
 /** The pipeline has no readers, so it runs only the loads without a worker. */
 export async function startProbedPipeline(processes: Processes): Promise<System> {
-  const { ports } = await startPipeline({ processes, fsync: true, mayDownload: false }, [
-    probeFlag(THIS_CHECKOUT),
-  ])
+  const { ports } = await startPipeline({ processes, fsync: true, mayDownload: false }, [PROBE_FLAG])
   const driver = await connectToPipeline(ports)
   const open = async (name: LoadName): Promise<Load> => {
     await driver.create!(name, true, 6)
@@ -64,5 +54,5 @@ export async function startProbedPipeline(processes: Processes): Promise<System>
       close: () => driver.remove!(name),
     }
   }
-  return { checkout: THIS_CHECKOUT, processes, open, close: async () => {} }
+  return { processes, open, close: async () => {} }
 }

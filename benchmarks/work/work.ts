@@ -31,7 +31,8 @@ export async function benchmarkWork(flags: Flags, print: Print): Promise<Record<
       await measureCpuMs(contenders, name, turnMs)
       const cpuMs = await measureCpuMs(contenders, name, turnMs)
       for (const [index, contender] of contenders.entries()) {
-        const counts = { cpuMs: cpuMs[index]!, ...(await count(contender, turnMs / 4)) }
+        const counts: Counts = { cpuMs: cpuMs[index]!, ...(await count(contender, turnMs / 4)) }
+        if (!counts['messages']) throw new Error(`the probe saw no message of ${contender.title}`)
         results[`${contender.title}: ${name}`] = counts
         print(`work: ${contender.title}, ${LOADS[name].title}: ${formatCounts(counts)}`)
       }
@@ -92,10 +93,7 @@ async function measureCpuMs(
   return totals.map(({ cpuMs, operations }) => cpuMs / operations)
 }
 
-async function count(
-  { system: { processes, checkout }, load }: Contender,
-  durationMs: number,
-): Promise<Counts> {
+async function count({ system: { processes }, load }: Contender, durationMs: number): Promise<Counts> {
   const perOperation = async (...meters: StopMeter[]): Promise<Counts> => {
     const operations = await load.run(durationMs)
     const totals = sumCounts(await Promise.all(meters.map((stop) => stop())))
@@ -103,13 +101,13 @@ async function count(
   }
   return {
     ...(await perOperation(await meterSystemCalls(processes), await meterProbes(processes, 'allocations'))),
-    ...(await perOperation(await meterProbes(processes, 'events'), meterClient(checkout))),
+    ...(await perOperation(await meterProbes(processes, 'events'), meterClient())),
   }
 }
 
-/** Messages are counted where they arrive, so the client adds those that it receives. */
-function meterClient(checkout: string): StopMeter {
-  const stop = countEvents(checkout)
+/** Messages are counted where they are sent, so the client adds its own. */
+function meterClient(): StopMeter {
+  const stop = countEvents()
   return async () => {
     const { promises, timers, poolTrips: _, ...messages } = stop()
     return { ...messages, clientPromises: promises!, clientTimers: timers! }
