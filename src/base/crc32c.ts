@@ -1,7 +1,7 @@
 // Table-driven CRC-32C (slicing-by-8). Used in browsers, and in Node for short inputs or when the native module is missing.
 
 /** The polynomial 0x1EDC6F41 with its bits reversed. */
-export const POLYNOMIAL = 0x82f63b78
+const POLYNOMIAL = 0x82f63b78
 
 /** Builds the eight slicing-by-8 tables in one array: entry `256 * k + b` is the CRC of byte b followed by k zero bytes. */
 function buildTables(): Int32Array {

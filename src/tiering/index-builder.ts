@@ -1,7 +1,6 @@
 // Verifies the batches of a new object and derives its index. The local copies are deleted after the upload, so damage that
 // passed here would be permanent (OBJ-20).
 import type { ChecksumsAndCodecs } from '../base/cpu.ts'
-import { combineCrc32c } from '../base/crc32c-combine.ts'
 import type { EpochEntry } from '../log/epoch-history.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { Offset } from '../model/ids.ts'
@@ -18,9 +17,6 @@ import {
   nextOffsetOf,
 } from '../record/batch-format.ts'
 import type { Block } from './object-index.ts'
-
-/** From this size on, combining a batch's verified CRC into its block's is faster than reading the batch again. */
-const COMBINE_MIN_BYTES = 16 * 1024
 
 export function corruptSourceError(offset: Offset, reason: string): VltavaError {
   return new VltavaError(
@@ -62,17 +58,12 @@ export class IndexBuilder {
         this.#blocks.push({ endPosition: this.sizeBytes, endOffset: 0, maxTimestampMs: -1, checksum })
       }
       const block = this.#blocks.at(-1)!
-      let start = at
+      const start = at
       for (; at < bytes.length && !this.#isLastBlockFull; at += batchSizeOf(bytes, at)) {
         this.#verify(bytes, at)
         block.endPosition += batchSizeOf(bytes, at)
         block.endOffset = nextOffsetOf(bytes, at)
         block.maxTimestampMs = Math.max(block.maxTimestampMs, maxTimestampOf(bytes, at))
-        const coveredBytes = batchSizeOf(bytes, at) - ATTRIBUTES_POSITION
-        if (coveredBytes < COMBINE_MIN_BYTES) continue
-        const before = this.#cpu.crc32c(bytes.subarray(start, at + ATTRIBUTES_POSITION), block.checksum)
-        block.checksum = combineCrc32c(before, crcOf(bytes, at), coveredBytes)
-        start = at + batchSizeOf(bytes, at)
       }
       block.checksum = this.#cpu.crc32c(bytes.subarray(start, at), block.checksum)
     }
