@@ -23,7 +23,7 @@ export interface LogCleanerOptions {
   readonly tasks: TaskScope
   readonly registry: {
     readonly hostedPartitions: Iterable<CompactablePartition>
-    readonly appliedImage?: Pick<ClusterImage, 'backups' | 'topics'>
+    readonly appliedImage?: Pick<ClusterImage, 'backups'>
   }
   readonly clockCheck: Pick<ClockCheck, 'now'>
   /** While it returns true, no compaction begins. */
@@ -69,22 +69,12 @@ export class LogCleaner {
 
   /** Starts the cleaner loop if any hosted topic has compaction enabled. */
   partitionsChanged(): void {
-    if (!this.#isActive && this.#mayHaveCompactedTopic && this.#compactedPartitions().length > 0)
-      this.#loop.wake()
+    if (!this.#isActive && this.#compactedPartitions().length > 0) this.#loop.wake()
   }
 
   settingsChanged(): void {
     this.#tasks.wake()
     if (this.#isActive) this.#loop.wake()
-  }
-
-  /** Spares a scan of all hosted partitions, which would be repeated many times while a large topic is created. */
-  get #mayHaveCompactedTopic(): boolean {
-    const topics = this.#options.registry.appliedImage?.topics
-    if (topics === undefined) return true
-    for (const { configs } of topics.values())
-      if (configs.get('cleanup.policy')?.includes('compact')) return true
-    return false
   }
 
   #compactedPartitions(): CompactablePartition[] {
