@@ -265,10 +265,11 @@ describe('uploads', () => {
     const { errors } = await topic.send(['refused'], { deliveryTimeoutMs: 2_000 })
     expect(errors[0]?.message).toContain('DISK_FULL')
     expect(localStarts()).toEqual([1, 1])
-    expect(uploadProblems()).toMatchObject([
-      [{ topics: ['t'], message: expect.stringContaining('memory://store') }],
-      [],
-    ])
+    // If the leader notices its full disk first, it hands the partition over.
+    const problem = { topics: ['t'], message: expect.stringContaining('memory://store') }
+    expect(uploadProblems()).toMatchObject(
+      replicas.map(({ id }) => (id === topic.image.leader ? [problem] : [])),
+    )
     expect(stats().lagBytes).toBeGreaterThan(200_000)
     expect(stats().overdueMs).toBeGreaterThan(0)
     const create = (name: string) => virtual.done(client.admin.createTopic({ name, configs: CONFIGS }))
