@@ -1,0 +1,116 @@
+// Pins the work of everyday operations, summed over three brokers and a client on virtual time. If a change lowers a count, lower
+// it here. If it raises one, every record of every user pays for that, so look for another design first.
+// benchmarks/work/ counts the same in real processes, with system calls and allocated bytes.
+import { promiseHooks } from 'node:v8'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { json } from '../../src/client/node.ts'
+import { HaltableClock } from '../../src/testing/process/haltable-clock.ts'
+import { VirtualCluster } from './virtual-cluster.ts'
+
+/** Leaves room for changes of timing, which reorder simultaneous events. */
+const TOLERANCE = 0.04
+
+interface Load {
+  readonly worker?: 'consume' | 'work'
+  readonly operations: number
+  /** 0: each send waits for the one before it. */
+  readonly intervalMs: number
+  readonly isIdle?: boolean
+}
+
+const LOADS: { title: string; load: Load; expected: Record<string, number> }[] = [
+  {
+    title: 'an awaited send',
+    load: { operations: 600, intervalMs: 0 },
+    expected: { messages: 6.11, fileOperations: 6.11, promises: 85.9, timers: 8.78 },
+  },
+  {
+    title: 'a record to a group at 100 records/s',
+    load: { worker: 'consume', operations: 500, intervalMs: 10 },
+    expected: { messages: 8.61, fileOperations: 6.54, promises: 108, timers: 12.5 },
+  },
+  {
+    title: 'a job at 100 jobs/s',
+    load: { worker: 'work', operations: 500, intervalMs: 10 },
+    expected: { messages: 11.2, fileOperations: 6.96, promises: 135, timers: 12.6 },
+  },
+  {
+    title: 'a lone job and the 100 ms after it',
+    load: { worker: 'work', operations: 200, intervalMs: 100 },
+    expected: { messages: 20.6, fileOperations: 13.6, promises: 287, timers: 35.7 },
+  },
+  {
+    title: 'an idle second with a group',
+    load: { worker: 'consume', operations: 60, intervalMs: 1_000, isIdle: true },
+    expected: { messages: 54.2, fileOperations: 7.2, promises: 460, timers: 141 },
+  },
+  {
+    title: 'an idle second with a queue',
+    load: { worker: 'work', operations: 60, intervalMs: 1_000, isIdle: true },
+    expected: { messages: 55.9, fileOperations: 12.1, promises: 554, timers: 144 },
+  },
+]
+
+it.each(LOADS)('work: $title -> as pinned', async ({ load, expected }) => {
+  const counts = await countPerOperation(load)
+  const changed = Object.entries(counts).filter(
+    ([name, count]) => Math.abs(count - expected[name]!) > TOLERANCE * expected[name]!,
+  )
+  expect({ ...expected, ...Object.fromEntries(changed) }).toEqual(expected)
+})
+
+async function countPerOperation({ worker, operations, intervalMs, isIdle = false }: Load) {
+  const virtual = new VirtualCluster({ seed: 1, nodes: 3 })
+  for (const node of virtual.cluster.nodes) node.start()
+  await virtual.untilAllReady()
+  const topic = virtual.cluster.client().client.topic('orders', { value: json() })
+  await virtual.done(topic.create({ partitions: 6 }))
+  let [sent, acknowledged, handled] = [0, 0, 0]
+  if (worker) topic[worker]('workers', () => void handled++, { from: 'beginning', concurrency: 10 })
+  const send = () => topic.send(sent, { key: `k${sent++}` }).then(() => acknowledged++)
+  const drain = () => virtual.until(() => acknowledged === sent && (!worker || handled === sent))
+  const run = async () => {
+    for (let i = 0; i < operations; i++) {
+      if (!isIdle) void send()
+      await (intervalMs === 0 ? drain() : virtual.pass(intervalMs))
+    }
+    await drain()
+  }
+  // Connections, fetch sessions, internal topics and the first checkpoints do not count.
+  for (let i = 0; i < 60; i++) void send()
+  await drain()
+  await virtual.pass(isIdle ? 90_000 : 15_000)
+
+  const stopCounting = startCounting(virtual)
+  await run()
+  const totals = stopCounting()
+  expect(virtual.failures).toEqual([])
+  return Object.fromEntries(
+    Object.entries(totals).map(([name, total]) => [name, Number((total / operations).toPrecision(3))]),
+  )
+}
+
+function startCounting({ network, cluster }: VirtualCluster) {
+  let [fileOperations, promises] = [0, 0]
+  for (const { disk } of cluster.nodes)
+    disk.extraDelayMs = () => {
+      fileOperations++
+      return 0
+    }
+  // Nodes and clients have this kind of clock, but the simulated network and disks do not.
+  const spies = (['setTimer', 'afterPendingIo'] as const).map((method) =>
+    vi.spyOn(HaltableClock.prototype, method),
+  )
+  const stopHook = promiseHooks.onInit(() => void promises++)
+  onTestFinished(() => {
+    stopHook()
+    for (const spy of spies) spy.mockRestore()
+  })
+  const { messagesSent } = network.counts
+  return () => ({
+    messages: network.counts.messagesSent - messagesSent,
+    fileOperations,
+    promises,
+    timers: spies.reduce((sum, spy) => sum + spy.mock.calls.length, 0),
+  })
+}
