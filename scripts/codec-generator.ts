@@ -158,14 +158,15 @@ class CodecFile {
 
   /** Declares the functions of a struct or list once, and returns the name in them. */
   #container(schema: AnySchema, name: string, type: string): string {
-    const known = this.#containerNames.get(schema.decode)
+    const identity: unknown = Reflect.get(schema, 'decode')
+    const known = this.#containerNames.get(identity)
     if (known !== undefined) return known
     const { shape, type: description } = schema.describe()
     if (shape?.kind !== 'struct' && shape?.kind !== 'list')
       throw new Error(
         `${name} is a ${description}, which has no generator. Add one, or take its API out of FILES.`,
       )
-    this.#containerNames.set(schema.decode, name)
+    this.#containerNames.set(identity, name)
     const { write, read } = shape.kind === 'struct' ? this.#struct(shape, name) : this.#list(shape, name)
     this.#declarations.push(
       `\ntype ${name} = ${type}`,

@@ -38,7 +38,7 @@ export function countEvents(): () => Counts {
   }
   const hook = createHook({ init: (_id, type) => add(COUNTED_RESOURCES[type]) }).enable()
   const { prototype } = Socket
-  const { write } = prototype
+  const write = Reflect.get(prototype, 'write')
   // Both Vltava and ws begin a new write for each frame.
   prototype.write = function (chunk: Uint8Array | string, ...args: unknown[]): boolean {
     if (typeof chunk !== 'string' && chunk[0] === FINAL_BINARY_FRAME) {

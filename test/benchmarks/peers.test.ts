@@ -27,7 +27,7 @@ async function stepsOf(flags: Flags, kafkaShares: (number | Error)[]): Promise<r
     },
   }))
   await new Rounds(entries as unknown as Entry[], plan, () => {}).run(() =>
-    steps.push(`save ${entries.map(({ samples }) => samples.length)}`),
+    steps.push(`save ${entries.map(({ samples }) => samples.length).join()}`),
   )
   return steps
 }

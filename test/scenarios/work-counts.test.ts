@@ -71,13 +71,13 @@ async function countPerOperation({ worker, operations, intervalMs, isIdle = fals
   const drain = () => virtual.until(() => acknowledged === sent && (!worker || handled === sent))
   const run = async () => {
     for (let i = 0; i < operations; i++) {
-      if (!isIdle) void send()
+      if (!isIdle) send().catch(expect.unreachable)
       await (intervalMs === 0 ? drain() : virtual.pass(intervalMs))
     }
     await drain()
   }
   // Connections, fetch sessions, internal topics and the first checkpoints do not count.
-  for (let i = 0; i < 60; i++) void send()
+  for (let i = 0; i < 60; i++) send().catch(expect.unreachable)
   await drain()
   await virtual.pass(isIdle ? 90_000 : 15_000)
 

@@ -258,6 +258,7 @@ class Delivery implements WorkerRecord<unknown, unknown> {
     this.attempt = context.attempt
     this.isReplay = record.raw !== raw
     this.#context = context
+    // oxlint-disable-next-line typescript/unbound-method -- A getter is called with its object as `this`.
     this.__defineGetter__('signal', Delivery.#getSignal)
   }
 

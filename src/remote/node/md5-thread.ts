@@ -67,7 +67,7 @@ export class Md5Thread {
     if (this.#hasStopped) return
     this.#hasStopped = true
     for (const response of this.#responses.splice(0)) response.resolve(null)
-    void this.#worker.terminate()
+    this.#worker.terminate().catch(() => {})
   }
 
   /** Resolves once the bytes are copied, so that the caller reads on while the thread hashes. */

@@ -21,7 +21,10 @@ describe('accepts that may wait', () => {
     const { member, virtual, writeCount } = await busyQueue()
     const outcomes: unknown[] = []
     for (const offset of [1, 2, 3]) {
-      void member.send('accept', offset).then((code) => outcomes.push(code))
+      member
+        .send('accept', offset)
+        .then((code) => outcomes.push(code))
+        .catch(expect.unreachable)
       await virtual.pass(15)
     }
     expect([outcomes, writeCount()]).toEqual([[], 0])
@@ -88,7 +91,7 @@ describe('a worker with a job every 10 ms', () => {
     await virtual.done(worker.ready())
     const appends = vi.spyOn(group.store.replicaOn(group.coordinator)!.leader!, 'appendValidated')
     for (let i = 0; i < jobCount; i++) {
-      void topic.send('job', { partition: i % 3 })
+      topic.send('job', { partition: i % 3 }).catch(expect.unreachable)
       await virtual.pass(10)
     }
     await virtual.pass(150)
@@ -107,7 +110,7 @@ describe('a worker with a job every 10 ms', () => {
     const { virtual, group, worker, topic } = await trickle({}, 3)
     await virtual.pass(301 - (group.coordinator.currentIncarnation!.clock.wallMs() % 100))
     for (let i = 0; i < 2; i++) {
-      void topic.send('job', { partition: 0 })
+      topic.send('job', { partition: 0 }).catch(expect.unreachable)
       await virtual.pass(20)
     }
     expect(worker.health().unconfirmedRecords).toBe(1)

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { bytes, type GroupConsumer, type HandlerContext } from '../../../src/index.ts'
 import { errorOf, never, ORDERS_0, type Stage, staged } from './stage.ts'
 
-type Read = (stage: Stage, onRecord: (record: { readonly offset: number }) => void) => unknown
+type Read = (stage: Stage, onRecord: (record: { readonly offset: number }) => unknown) => unknown
 
 const consume: Read = ({ client }, onRecord) =>
   client.topic('orders', { value: bytes() }).consume('billing', onRecord, { from: 'beginning' })
@@ -58,7 +58,9 @@ describe('GroupConsumer: a synchronous handler in the middle of a batch', () => 
       await stage.fill(6)
       const consumer = stage.member({ revokeTimeoutMs: 100 })
       const offsets: number[] = []
-      void errorOf(consumer.run(({ offset }) => offsets.push(offset) === 3 && act(consumer)))
+      errorOf(consumer.run(({ offset }) => offsets.push(offset) === 3 && act(consumer))).catch(
+        expect.unreachable,
+      )
       await sim.until(() => offsets.length > 0)
       await sim.sleep(2_000)
       expect([offsets, stage.committed]).toEqual([expectedOffsets, { 'orders/0': expectedCommit }])
@@ -80,13 +82,16 @@ describe('GroupConsumer: a synchronous handler in the middle of a batch', () => 
     staged({ partitions: 2 }, async (stage, sim) => {
       await Promise.all([stage.fill(3), stage.fill(50, { partition: 1 })])
       const calls: string[] = []
-      void stage.member().run(
-        ({ partition, offset }, { attempt }) => {
-          if (partition === 1 && attempt === 1) return sim.sleep(10)
-          return calls.push(`${offset}#${attempt}`) === 2 && fail()
-        },
-        { retry: { attempts: 2 } },
-      )
+      stage
+        .member()
+        .run(
+          ({ partition, offset }, { attempt }) => {
+            if (partition === 1 && attempt === 1) return sim.sleep(10)
+            return calls.push(`${offset}#${attempt}`) === 2 && fail()
+          },
+          { retry: { attempts: 2 } },
+        )
+        .catch(expect.unreachable)
       await sim.until(() => stage.committed['orders/0'] === 3 && stage.committed['orders/1'] === 50)
       expect(calls).toEqual(['0#1', '1#1', '1#2', '2#1'])
     }),
@@ -101,7 +106,9 @@ describe('GroupConsumer: a synchronous handler in the middle of a batch', () => 
       await stage.fill(3)
       const consumer = stage.member({ revokeTimeoutMs: 100 })
       const contexts: HandlerContext[] = []
-      void consumer.run((_record, context) => contexts.push(keep(context)) === 3 && never())
+      consumer
+        .run((_record, context) => contexts.push(keep(context)) === 3 && never())
+        .catch(expect.unreachable)
       await sim.until(() => contexts.length === 3)
       const signals = contexts.map(({ signal }) => signal)
       expect(new Set([...signals, ...contexts.map(({ signal }) => signal)]).size).toBe(3)
