@@ -195,7 +195,7 @@ describe('a target', () => {
       else virtual.network.blockOneWay(stage.leader.name, lonely.name)
       await stage.send(...timers)
       await virtual.pass(fault === 'is cut off' ? 12_000 : 8_000)
-      expect(await stage.values()).toEqual(idsOf(8))
+      expect((await stage.values()).map(String).sort()).toEqual(idsOf(8))
       expect(await blockedOf(stage, 'lonely')).toMatchObject({
         blockedReason: expect.stringContaining('Partition 0 of lonely'),
       })

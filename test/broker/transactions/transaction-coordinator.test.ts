@@ -30,7 +30,8 @@ async function moveCoordinator(tx: WiredTransaction, leader: number): Promise<vo
     timeoutMs: 5_000,
   } as const
   await tx.virtual.done(tx.leader.forward(electLeaders, request))
-  await tx.virtual.until(() => tx.store.leaders[0]?.id === leader)
+  // The previous leader may learn of the move after its successor.
+  await tx.virtual.until(() => tx.store.leaders.length === 1 && tx.store.leaders[0]!.id === leader)
 }
 
 describe.each([1, 2] as const)('markers of transaction version %d', (version) => {

@@ -17,17 +17,20 @@ describe('GroupConsumer: isolation of topics', () => {
   it(
     'a silent broker follows one topic and leads another -> the first is read from its leader after 5 s, the other waits on',
     staged({ brokers: 3 }, async (stage, sim) => {
-      const [ordersLeader, silent] = await Promise.all(
-        topics.map(async (name) => (await stage.client.admin.describeTopic(name)).partitions[0]!.leader!),
-      )
+      const [ordersLeader, silent] = [1, 2]
+      await stage.client.admin.reassignPartitions([
+        { topic: 'orders', partition: 0, replicas: [ordersLeader, silent, 3] },
+        { topic: 'refunds', partition: 0, replicas: [silent, ordersLeader, 3] },
+      ])
+      for (const topic of topics) await stage.client.admin.electLeaders({ topic })
       await stage.fill(1)
-      const consumer = stage.client.consumer({ topics, from: 'beginning', readFrom: silent! })
+      const consumer = stage.client.consumer({ topics, from: 'beginning', readFrom: silent })
       const { done } = work(consumer)
       const sources = () =>
         consumer.health().partitions.map(({ brokerId, lastError }) => [brokerId, lastError])
       await sim.sleep(10_000)
       expect([done.length, ...sources()]).toEqual([1, [silent, null], [silent, null]])
-      sim.cluster.partition(['scenario'], [silent!])
+      sim.cluster.partition(['scenario'], [silent])
       const [waitedMs] = await Promise.all([stage.timeUntil(() => done.length === 2), stage.fill(1)])
       expect(waitedMs).toBeLessThan(6_000)
       expect(sources()).toEqual([
