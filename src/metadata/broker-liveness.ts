@@ -84,7 +84,7 @@ export class BrokerLiveness {
     for (const [brokerId, session] of this.#sessions) {
       if (nowMs < this.#sessionExpiryMs(session)) continue
       const { brokerEpoch, lastHeartbeatMs, disconnectedAtMs } = session
-      const silent = nowMs - lastHeartbeatMs >= this.#settings.sessionTimeoutMs
+      const silent = nowMs >= lastHeartbeatMs + this.#settings.sessionTimeoutMs
       expired.push({
         brokerId,
         brokerEpoch,

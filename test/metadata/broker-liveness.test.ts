@@ -29,6 +29,12 @@ describe('the liveness of a broker', () => {
     ])
   })
 
+  it('an expiry time that is rounded down -> a missed heartbeat, not a closed link', () => {
+    const liveness = tracked()
+    liveness.heartbeat(RUN, 2500.006)
+    expect(liveness.expiredBrokers(dueAt(liveness)!)).toMatchObject([{ evidence: 'heartbeat-missed' }])
+  })
+
   it('a closed link starts the grace, once', () => {
     const liveness = tracked()
     liveness.onDisconnect(1, 1_100)
