@@ -60,7 +60,8 @@ export class VirtualCluster {
   async until(condition: () => boolean, limitMs = 30_000): Promise<number> {
     const startMs = this.kernel.nowMs
     const end = await this.kernel.run({ untilMs: startMs + limitMs, afterEvent: condition })
-    if (end !== 'condition') throw new Error(`not within ${limitMs} ms of virtual time`)
+    // An idle cluster may have no event within a short limit.
+    if (end !== 'condition' && !condition()) throw new Error(`not within ${limitMs} ms of virtual time`)
     return this.kernel.nowMs - startMs
   }
 

@@ -149,17 +149,17 @@ describe('a native client under rules', () => {
       await member.ready()
       const { leader, replicas } = (await root.admin.describeTopic(topic)).partitions[0]!
       const { controllerId } = await root.admin.describeCluster()
-      // The high watermark waits for the paused follower.
+      // The high watermark waits for this follower. It keeps serving clients, which may send it the removal.
       const follower = replicas.find((id) => id !== leader && id !== controllerId)!
       const producer = root.producer({ acks: 1 })
       await ann.read({ topic })
-      sim.cluster.pause(follower)
+      sim.cluster.partition([leader!], [follower])
       const { token } = await producer.send({ topic, value: 'a' })
       const reading = codeOf(ann.read({ topic, after: token }))
       await sim.sleep(50)
       const removal = root.admin.acls.remove({ principal: 'User:ann', resource: 'topic' })
       await sim.sleep(300)
-      sim.cluster.resume(follower)
+      sim.cluster.heal()
       await removal
       expect([await consumed, await reading]).toEqual([
         'TOPIC_AUTHORIZATION_FAILED',
