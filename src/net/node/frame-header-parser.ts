@@ -1,9 +1,8 @@
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
+import { FIN_BIT, frameHeaderBytes, framePayloadBytes, MASK_BIT } from './ws-frame-header.ts'
 import { MASK_BYTES, maskingKey, toggleMask } from './ws-mask.ts'
 
 const HEADER_MAX_BYTES = 14
-const FIN_BIT = 0x80
-const MASK_BIT = 0x80
 /** The opcode bit of control frames (ping, pong, close), which may appear between the frames of a message. */
 const CONTROL_OPCODE_BIT = 0x08
 
@@ -56,11 +55,11 @@ export class FrameHeaderParser {
       } else {
         this.#header[this.#headerBytesRead++] = chunk[position++]!
         if (this.#headerBytesRead < 2) continue
-        const missingBytes = headerSize(this.#header) - this.#headerBytesRead
+        const missingBytes = frameHeaderBytes(this.#header, 0) - this.#headerBytesRead
         if (this.#hasMaskToRemove && missingBytes < MASK_BYTES) chunk[position - 1] = 0
         if (missingBytes > 0) continue
         this.#headerBytesRead = 0
-        this.#payloadBytes = payloadSize(this.#header)
+        this.#payloadBytes = framePayloadBytes(this.#header, 0)
         this.#remainingPayloadBytes = this.#payloadBytes
         if (!this.#isControlFrame) this.#messageBytes += this.#remainingPayloadBytes
       }
@@ -74,7 +73,7 @@ export class FrameHeaderParser {
 
   #unmask(chunk: Uint8Array, start: number, end: number): void {
     const payloadOffset = this.#payloadBytes - this.#remainingPayloadBytes
-    toggleMask(chunk, start, end, maskingKey(this.#header, headerSize(this.#header), payloadOffset))
+    toggleMask(chunk, start, end, maskingKey(this.#header, frameHeaderBytes(this.#header, 0), payloadOffset))
   }
 
   get #isControlFrame(): boolean {
@@ -88,18 +87,4 @@ export class FrameHeaderParser {
     this.#messageBytes = 0
     this.#completedMessageCount++
   }
-}
-
-function headerSize(header: Uint8Array): number {
-  const length = header[1]! & 0x7f
-  const lengthBytes = length === 127 ? 8 : length === 126 ? 2 : 0
-  return 2 + lengthBytes + ((header[1]! & MASK_BIT) === 0 ? 0 : MASK_BYTES)
-}
-
-function payloadSize(header: Uint8Array): number {
-  const length = header[1]! & 0x7f
-  if (length < 126) return length
-  let bytes = 0
-  for (let i = 2; i < (length === 126 ? 4 : 10); i++) bytes = bytes * 256 + header[i]!
-  return bytes
 }

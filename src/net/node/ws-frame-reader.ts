@@ -3,11 +3,14 @@
 // and protocol errors (ADR 78).
 import type { Readable } from 'node:stream'
 import { FrameHeaderParser } from './frame-header-parser.ts'
-import { MASK_BYTES, toggleMask } from './ws-mask.ts'
-
-const FIN_AND_BINARY_OPCODE = 0x82
-const MASK_BIT = 0x80
-const LENGTH_OF_16_BITS = 126
+import {
+  FIN_AND_BINARY_OPCODE,
+  frameHeaderBytes,
+  framePayloadBytes,
+  LENGTH_OF_16_BITS,
+  MASK_BIT,
+} from './ws-frame-header.ts'
+import { toggleMask } from './ws-mask.ts'
 
 export interface WholeFrameHandlers {
   /** True for a server, which accepts only masked frames; a client accepts only unmasked ones. */
@@ -35,8 +38,8 @@ export function readWholeFramesDirectly(socket: Readable, handlers: WholeFrameHa
       return push(chunk)
     }
     for (let position = 0; position < chunk.length; ) {
-      const start = position + headerBytes(chunk, position)
-      position = start + payloadBytes(chunk, position)
+      const start = position + frameHeaderBytes(chunk, position)
+      position = start + framePayloadBytes(chunk, position)
       if (isMasked) toggleMask(chunk, start, position)
       onMessage(chunk.subarray(start, position))
     }
@@ -53,17 +56,7 @@ function hasOnlyWholeFrames(chunk: Buffer, isMasked: boolean): boolean {
     if (chunk[position] !== FIN_AND_BINARY_OPCODE || (second & MASK_BIT) !== (isMasked ? MASK_BIT : 0))
       return false
     if ((second & ~MASK_BIT) > LENGTH_OF_16_BITS) return false
-    position += headerBytes(chunk, position) + payloadBytes(chunk, position)
+    position += frameHeaderBytes(chunk, position) + framePayloadBytes(chunk, position)
   }
   return position === chunk.length
-}
-
-function headerBytes(chunk: Buffer, position: number): number {
-  const second = chunk[position + 1]!
-  return ((second & ~MASK_BIT) === LENGTH_OF_16_BITS ? 4 : 2) + (second >= MASK_BIT ? MASK_BYTES : 0)
-}
-
-function payloadBytes(chunk: Buffer, position: number): number {
-  const length = chunk[position + 1]! & ~MASK_BIT
-  return length === LENGTH_OF_16_BITS ? (chunk[position + 2]! << 8) | chunk[position + 3]! : length
 }

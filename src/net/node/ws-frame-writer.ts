@@ -5,14 +5,13 @@ import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Random } from '../../base/random.ts'
 import { createNodeRandom } from '../../platform/node/node-crypto.ts'
 import { setImmediate } from '../../platform/node/real-timers.ts'
+import { FIN_AND_BINARY_OPCODE, LENGTH_OF_16_BITS, LENGTH_OF_64_BITS, MASK_BIT } from './ws-frame-header.ts'
 import { MASK_BYTES, toggleMask } from './ws-mask.ts'
 
 /** Message parts up to this size are copied together, which is cheaper than one more buffer in a vectored write. */
 const COALESCED_MAX_BYTES = 4 * 1024
 /** Limits a buffer of copied parts, so that the copy stays small beside the memory that is reserved for the message. */
 const COALESCED_RUN_MAX_BYTES = 64 * 1024
-const FIN_AND_BINARY_OPCODE = 0x82
-const MASK_BIT = 0x80
 
 /**
  * How long the socket stays corked to batch frames into one system call.
@@ -79,7 +78,7 @@ export class WsFrameWriter {
   }
 
   #buildFrameStart(length: number, parts: readonly Uint8Array[], copiedCount: number): Buffer {
-    const lengthBytes = length < 126 ? 0 : length < 65_536 ? 2 : 8
+    const lengthBytes = length < LENGTH_OF_16_BITS ? 0 : length < 65_536 ? 2 : 8
     const headerBytes = 2 + lengthBytes + (this.#isMasked ? MASK_BYTES : 0)
     let size = headerBytes
     for (let i = 0; i < copiedCount; i++) size += parts[i]!.length
@@ -89,10 +88,10 @@ export class WsFrameWriter {
     if (lengthBytes === 0) {
       frame[1] = masked | length
     } else if (lengthBytes === 2) {
-      frame[1] = masked | 126
+      frame[1] = masked | LENGTH_OF_16_BITS
       frame.writeUInt16BE(length, 2)
     } else {
-      frame[1] = masked | 127
+      frame[1] = masked | LENGTH_OF_64_BITS
       frame.writeUInt32BE(0, 2)
       frame.writeUInt32BE(length, 6)
     }
