@@ -1,6 +1,7 @@
 // The share partitions that this broker leads, and the sessions of their members
 // (docs/adr/0060-a-leader-hands-out-records-and-the-coordinator-stores-them.md).
 
+import { settledWithin } from '../../base/async/settled-within.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
@@ -147,8 +148,7 @@ export class ShareManager implements ShareSessions {
 
   async endWriteDelays(): Promise<void> {
     const stored = [...this.#sharedWrites.values()].flatMap((writes) => writes.endDelays())
-    if (stored.length > 0)
-      await Promise.race([Promise.all(stored), this.#options.tasks.sleep(SHUTDOWN_WAIT_MS)])
+    if (stored.length > 0) await settledWithin(this.#options.environment.clock, stored, SHUTDOWN_WAIT_MS)
   }
 
   stop(): void {

@@ -2,6 +2,7 @@
 // coordinator and one replicated append, which cost far more than their contents (docs/adr/0082-jobs-share-their-writes.md).
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
+import { untilNextTickMs } from '../../base/ticks.ts'
 import { timeSkipsOf } from '../../base/time-skips.ts'
 
 /** Counted from the start of a write. */
@@ -66,7 +67,7 @@ export class SharedWrites {
         return
       }
       // By the wall clock, so that the writes of all leaders tend to reach the coordinator together.
-      this.#timer.arm(nowMs + WRITE_DELAY_MAX_MS - (Math.abs(clock.wallMs()) % WRITE_DELAY_MAX_MS))
+      this.#timer.arm(nowMs + untilNextTickMs(clock.wallMs(), WRITE_DELAY_MAX_MS))
     }
     this.#delayed.add(writer)
   }
