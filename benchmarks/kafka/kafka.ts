@@ -1,8 +1,7 @@
 // Kafka's clients and tools against Vltava and against Apache Kafka, in one run.
-import { tmpdir } from 'node:os'
-import { resolve } from 'node:path'
 import { chosen, type Flags, type Pace, paceOf } from '../peers/plan.js'
-import { Missing, Processes, versionOf } from '../peers/processes.js'
+import { withProcessGroups } from '../peers/process-groups.js'
+import { Missing, type Processes, versionOf } from '../peers/processes.js'
 import { rowsReport, saveScenario } from '../report/publish.js'
 import type { Row } from '../report/rows.js'
 import { warmUp } from '../warm-up.js'
@@ -14,35 +13,11 @@ import { measureSessions } from './sessions.js'
 import { type System, startApacheKafka, startVltava } from './systems.js'
 import { LOADS, type LoadName, Turns } from './throughput.js'
 
-const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
-
 type Print = (line: string) => void
 type Result = Readonly<Record<string, unknown>>
 
 export function benchmarkKafka(flags: Flags, print: Print): Promise<Result> {
   return withProcessGroups((group) => run(flags, group, print))
-}
-
-/** Ends every group that the task has made, also after a signal. */
-export async function withProcessGroups(task: (group: () => Processes) => Promise<Result>): Promise<Result> {
-  const groups: Processes[] = []
-  const group = (): Processes => {
-    groups.push(new Processes(resolve(process.env['BENCH_DIR'] ?? tmpdir())))
-    return groups.at(-1)!
-  }
-  const end = (): void => {
-    for (const processes of groups.splice(0)) processes.end()
-  }
-  const interrupt = (): void => process.exit(130)
-  process.on('exit', end)
-  for (const signal of SIGNALS) process.on(signal, interrupt)
-  try {
-    return await task(group)
-  } finally {
-    end()
-    process.off('exit', end)
-    for (const signal of SIGNALS) process.off(signal, interrupt)
-  }
 }
 
 async function run(flags: Flags, group: () => Processes, print: Print): Promise<Result> {

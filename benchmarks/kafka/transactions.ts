@@ -3,11 +3,12 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { type Client, createClient } from '../../dist/client/node.js'
 import { stopwatch } from '../cpu-time.js'
 import { chosen, type Flags, type Pace, paceOf } from '../peers/plan.js'
+import { withProcessGroups } from '../peers/process-groups.js'
 import { type Processes, READY_MS } from '../peers/processes.js'
 import { rowsReport, saveScenario } from '../report/publish.js'
 import { comparedRows, type Row, soleRow } from '../report/rows.js'
 import { type Contender, takeTurns } from '../turns.js'
-import { javaIfInstalled, withProcessGroups } from './kafka.js'
+import { javaIfInstalled } from './kafka.js'
 import {
   createTopic,
   deleteTopic,

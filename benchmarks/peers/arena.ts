@@ -1,13 +1,11 @@
 // Starts servers and clients at their first use, and keeps them running and warm until the end.
-import { tmpdir } from 'node:os'
-import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { type JavaTools, startJavaTools } from '../kafka/java-tools.js'
 import { ClientProcess } from './client-process.js'
 import type { ClientRequest } from './clients/protocol.js'
 import { clientSource, installPackages } from './downloads.js'
 import { CONTENDERS, type ContenderName, JAVA_CLIENTS, type Plan, type SystemName } from './plan.js'
-import { type CommandLine, Processes, versionOf } from './processes.js'
+import { type CommandLine, type Processes, versionOf } from './processes.js'
 import { javaWithKafka, startKafka } from './servers/kafka.js'
 import { startNats } from './servers/nats.js'
 import { startPipeline } from './servers/pipeline.js'
@@ -40,19 +38,20 @@ export interface Tools {
 }
 
 export class Arena {
-  readonly directory = resolve(process.env['BENCH_DIR'] ?? tmpdir())
   readonly versions = new Set<string>()
   /** The topic that all consumers of these servers read, and its number of records. */
   readonly filledTopics = new Map<Servers, Pick<ClientRequest, 'topic' | 'records'>>()
   readonly #mayDownload: boolean
   readonly #secondNode: Plan['secondNode']
+  readonly #newGroup: () => Processes
   readonly #groups: Processes[] = []
   /** A failed start stays here, so it costs its time only once. */
   readonly #servers = new Map<string, Promise<{ readonly servers: Servers; readonly processes: Processes }>>()
   readonly #clients = new Map<string, ClientProcess>()
   #tools: Promise<Tools> | null = null
 
-  constructor({ small, secondNode }: Plan) {
+  constructor({ small, secondNode }: Plan, newGroup: () => Processes) {
+    this.#newGroup = newGroup
     this.#mayDownload = !small
     this.#secondNode = secondNode
   }
@@ -121,7 +120,7 @@ export class Arena {
   }
 
   #group(): Processes {
-    const processes = new Processes(this.directory)
+    const processes = this.#newGroup()
     this.#groups.push(processes)
     return processes
   }

@@ -15,6 +15,7 @@ import {
   SCENARIOS,
   type ScenarioName,
 } from './plan.js'
+import { benchDirectory } from './process-groups.js'
 import { outputOf, READY_MS } from './processes.js'
 import type { Result, Sample } from './results.js'
 import { RETENTION_CHECK_MS, type Servers } from './servers/servers.js'
@@ -184,7 +185,7 @@ export class Entry implements Result {
   ): Promise<Measured> {
     // No turn pays for the unwritten pages of an earlier one.
     if (!this.#plan.small && process.platform === 'linux')
-      await outputOf(['sync', '-f', this.#arena.directory], 'install coreutils')
+      await outputOf(['sync', '-f', benchDirectory()], 'install coreutils')
     const sinceOfServers = stopwatch(servers.pids)
     const sinceOfClient = stopwatch(clientPids)
     const response = await run()

@@ -5,36 +5,26 @@ import { Arena } from './arena.js'
 import { peersTables } from './comparisons.js'
 import { Entry } from './entry.js'
 import type { Plan, ScenarioName } from './plan.js'
+import { withProcessGroups } from './process-groups.js'
 import { Rounds } from './rounds.js'
 
 type Print = (line: string) => void
 
-const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
-
 export async function benchmarkPeers(plan: Plan, print: Print): Promise<Readonly<Record<string, unknown>>> {
-  const arena = new Arena(plan)
-  const entries = plan.pairs.map((pair) => new Entry(pair, arena, plan))
-  const report = (): void =>
-    print(`\n${peersTables(entries)}\n\n${conditionsText([currentConditions(arena.versions)])}\n`)
-  const save = (name: ScenarioName): void => {
-    const results = entries.filter(({ scenario }) => scenario === name)
-    if (plan.write) saveScenario('peers', name, results, arena.versions)
-  }
-  const end = (): void => arena.end()
-  const interrupt = (): void => {
-    report()
-    process.exit(130)
-  }
-  process.on('exit', end)
-  for (const signal of SIGNALS) process.on(signal, interrupt)
-  try {
+  const { entries, versions } = await withProcessGroups(async (group, interruption) => {
+    const arena = new Arena(plan, group)
+    const entries = plan.pairs.map((pair) => new Entry(pair, arena, plan))
+    const report = (): void =>
+      print(`\n${peersTables(entries)}\n\n${conditionsText([currentConditions(arena.versions)])}\n`)
+    const save = (name: ScenarioName): void => {
+      const results = entries.filter(({ scenario }) => scenario === name)
+      if (plan.write) saveScenario('peers', name, results, arena.versions)
+    }
+    interruption.addEventListener('abort', report)
     await new Rounds(entries, plan, print).run(save)
     report()
-  } finally {
-    end()
-    process.off('exit', end)
-    for (const signal of SIGNALS) process.off(signal, interrupt)
-  }
+    return { entries, versions: [...arena.versions] }
+  })
   // The code of this repository must work; a peer may fail.
   if (
     entries.some(
@@ -43,5 +33,5 @@ export async function benchmarkPeers(plan: Plan, print: Print): Promise<Readonly
     )
   )
     process.exitCode = 1
-  return { versions: [...arena.versions], results: entries }
+  return { versions, results: entries }
 }

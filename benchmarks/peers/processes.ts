@@ -97,9 +97,9 @@ export class Processes {
     this.#kills.push(kill)
   }
 
-  /** Synchronous, so that it can run at the exit of this process. */
+  /** Synchronous, so that it can run at the exit of this process. A second call kills nothing: the ids may have been reused. */
   end(): void {
-    for (const kill of this.#kills) kill()
+    for (const kill of this.#kills.splice(0)) kill()
     for (const child of this.#logs.keys()) child.kill('SIGKILL')
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 })
   }

@@ -1,7 +1,8 @@
 // Queues and timers: beside BullMQ and Kafka's share groups, with many workers, after a crash, and with many pending timers.
-import { withProcessGroups } from '../kafka/kafka.js'
+
 import { startVltava, type Vltava } from '../kafka/systems.js'
 import { chosen, type Flags, paceOf } from '../peers/plan.js'
+import { withProcessGroups } from '../peers/process-groups.js'
 import { rowsReport, saveScenario } from '../report/publish.js'
 import type { Row } from '../report/rows.js'
 import { measureBacklog, measureFlow, measureLoneJob } from './beside-bullmq.js'

@@ -1,10 +1,9 @@
 // The work that three servers do for one operation. Counts show gains that the noise of a machine hides in times.
-import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
 import { API_BY_KEY } from '../../dist/protocol/wire/api-table.js'
 import { stopwatch } from '../cpu-time.js'
 import { chosen, type Flags, paceOf } from '../peers/plan.js'
-import { Processes } from '../peers/processes.js'
+import { withProcessGroups } from '../peers/process-groups.js'
 import { type Counts, countEvents } from './counters.js'
 import { LOADS, type Load, type LoadName } from './loads.js'
 import { meterProbes, meterSystemCalls, type StopMeter, sumCounts } from './meters.js'
@@ -41,36 +40,25 @@ export async function benchmarkWork(flags: Flags, print: Print): Promise<Record<
 }
 
 /** Each load gets new servers, because V8 keeps its promises slow once they have been counted. */
-async function withContenders(
+function withContenders(
   name: LoadName,
   task: (contenders: readonly Contender[]) => Promise<void>,
 ): Promise<void> {
-  const started: Processes[] = []
-  const contenders: Contender[] = []
-  const add = async (title: string, start: (processes: Processes) => Promise<System>): Promise<void> => {
-    started.push(new Processes(process.env['BENCH_DIR'] ?? tmpdir()))
-    const system = await start(started.at(-1)!)
-    contenders.push({ title, system, load: await system.open(name) })
-  }
-  const end = (): void => {
-    for (const processes of started) processes.end()
-  }
-  const exit = (): never => process.exit(1)
-  process.once('exit', end).once('SIGINT', exit).once('SIGTERM', exit)
-  try {
+  return withProcessGroups(async (group) => {
+    const contenders: Contender[] = []
+    const add = async (title: string, system: System): Promise<void> => {
+      contenders.push({ title, system, load: await system.open(name) })
+    }
     const baseline = process.env['BENCH_BASELINE']
-    await add('Vltava', (processes) => startCheckout(processes, THIS_CHECKOUT))
-    if (baseline) await add('baseline', (processes) => startCheckout(processes, resolve(baseline)))
-    if (LOADS[name].worker === null) await add('stripped pipeline', startProbedPipeline)
+    await add('Vltava', await startCheckout(group(), THIS_CHECKOUT))
+    if (baseline) await add('baseline', await startCheckout(group(), resolve(baseline)))
+    if (LOADS[name].worker === null) await add('stripped pipeline', await startProbedPipeline(group()))
     await task(contenders)
     for (const { system, load } of contenders) {
       await load.close()
       await system.close()
     }
-  } finally {
-    process.off('exit', end).off('SIGINT', exit).off('SIGTERM', exit)
-    end()
-  }
+  })
 }
 
 async function measureCpuMs(
