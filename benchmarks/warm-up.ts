@@ -1,9 +1,13 @@
 // A JVM on few cores compiles for minutes, and its figures improve all that time. So a warm-up ends by measurement, not after a fixed time.
 
 /** JVMs count as warm when their compiler threads take less than this share of the CPU time of servers and client. */
-export const WARM_COMPILING_SHARE = 0.1
+const WARM_COMPILING_SHARE = 0.1
 /** Compilers work in bursts, so one calm turn proves little. */
 const CALM_TURNS = 2
+
+export function isCompiling(share: number | undefined): boolean {
+  return share !== undefined && share >= WARM_COMPILING_SHARE
+}
 
 export interface WarmUpLimits {
   /** V8's compiler has no threads of its own to measure, so this is the warm-up of Node processes. */
@@ -20,6 +24,6 @@ export async function warmUp(
 ): Promise<void> {
   const endMs = nowMs() + maxMs
   const shares: number[] = []
-  const isCompiling = (): boolean => shares.slice(-CALM_TURNS).some((share) => share >= WARM_COMPILING_SHARE)
-  while (shares.length < minTurns || (isCompiling() && nowMs() < endMs)) shares.push((await turn()) ?? 0)
+  const isCold = (): boolean => shares.slice(-CALM_TURNS).some(isCompiling)
+  while (shares.length < minTurns || (isCold() && nowMs() < endMs)) shares.push((await turn()) ?? 0)
 }

@@ -1,6 +1,6 @@
 // The order of the turns. A JVM compiles again when a new topic or load takes another branch, so scenarios never alternate. A run
 // is a sequence of heats: some contenders of one scenario create their topics, warm up under its load, and then take turns.
-import { warmUp } from '../warm-up.js'
+import { isCompiling, warmUp } from '../warm-up.js'
 import type { Entry } from './entry.js'
 import {
   CONTENDERS,
@@ -17,6 +17,7 @@ import { figureText, type Sample } from './results.js'
 
 /** Each failure may cost a whole timeout, so a contender leaves the run after this many. */
 const FAILURES_MAX = 2
+const HEADLINE_ATTEMPTS_MAX = 4
 const COLD_TURN_MS = 10_000
 /** A small run only proves that each load works. */
 const SMALL_TURN_MS = 400
@@ -69,7 +70,7 @@ export class Rounds {
       for (const entry of new Set([...onKafka, ...heat])) await this.#warmUp(entry)
       for (let round = 1; round <= this.#plan.rounds; round++)
         for (const entry of round % 2 === 0 ? heat.toReversed() : heat) {
-          const sample = await this.#take(entry, `round ${round}`, this.#turnMs(entry))
+          const sample = await this.#takeCounted(entry, `round ${round}`)
           if (sample !== null) entry.samples.push(sample)
         }
       for (const scenario of new Set(heat.map((entry) => entry.scenario))) onMeasured(scenario)
@@ -96,6 +97,15 @@ export class Rounds {
         maxMs: limitShare * this.#plan.warmMaxMs,
       },
     )
+  }
+
+  /** A JVM can start compiling again after a calm warm-up. In a headline, such a turn only counts if it is the last attempt. */
+  async #takeCounted(entry: Entry, phase: string): Promise<Sample | null> {
+    const attempts = isHeadline(entry) && this.#plan.warmMaxMs > 0 ? HEADLINE_ATTEMPTS_MAX : 1
+    for (let attempt = 1; ; attempt++) {
+      const sample = await this.#take(entry, phase, this.#turnMs(entry))
+      if (attempt === attempts || !isCompiling(sample?.compilingShare)) return sample
+    }
   }
 
   async #take(entry: Entry, phase: string, turnMs: number): Promise<Sample | null> {

@@ -2,7 +2,7 @@
 import { HEADLINE_SECONDS } from '../peers/plan.js'
 import { middleOf } from '../peers/results.js'
 import { markdown } from '../peers/tables.js'
-import { WARM_COMPILING_SHARE } from '../warm-up.js'
+import { isCompiling } from '../warm-up.js'
 
 /** Absorbs the rounding errors of a division. */
 const EPSILON = 1e-9
@@ -128,5 +128,5 @@ function turnsText({ own, peer }: Row): string {
 function compilingText({ own, peer }: Row): string {
   const share = Math.max(...[own, peer].flatMap((side) => side?.compilingShare ?? []))
   if (!Number.isFinite(share)) return ''
-  return `${Math.floor(1_000 * share) / 10} %${share < WARM_COMPILING_SHARE ? '' : ', not warm'}`
+  return `${Math.floor(1_000 * share) / 10} %${isCompiling(share) ? ', not warm' : ''}`
 }

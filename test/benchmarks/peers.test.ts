@@ -72,6 +72,15 @@ describe('a run beside the peers', () => {
     ])
   })
 
+  it.each([
+    ['compiles again in a long turn -> the turn is repeated', [0.2], 3],
+    ['never settles again -> four attempts for each turn', Array(8).fill(0.2), 8],
+  ])('a warm Kafka that %s', async (_, shares, turns) => {
+    const steps = await stepsOf({ scenarios: 'keyed-100' }, [0, 0, 0, ...shares])
+    expect(steps.filter((step) => step === 'kafka-default 20')).toHaveLength(turns)
+    expect(steps).toContain('save 2,2,0')
+  })
+
   it('the first seconds -> no warm-up', async () => {
     expect(await stepsOf({ scenarios: 'first-seconds' }, [])).toEqual(['vltava 10', 'vltava 10', 'save 2'])
   })
