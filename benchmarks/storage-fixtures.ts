@@ -1,6 +1,5 @@
 // Fixtures for the storage benchmarks: batches, on-disk logs, and a file system that counts operations.
 import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { silentLog } from '../dist/base/log.js'
 import { createNodeClock } from '../dist/platform/node/node-clock.js'
@@ -13,6 +12,7 @@ import type { FileHandle, FileSystem } from '../dist/storage/files/file-system.j
 import { NodeFileSystem } from '../dist/storage/files/node-file-system.js'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, LogDirectory } from '../dist/storage/log-directory.js'
 import type { PartitionLog } from '../dist/storage/partition-log/partition-log.js'
+import { benchDirectory } from './peers/process-groups.js'
 
 export const cpu = createNodeCpu()
 export const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAA'
@@ -20,7 +20,7 @@ export const MEBIBYTE = 1024 * 1024
 
 /** Runs the task with a directory that is removed afterwards. */
 export async function withDirectory<T>(task: (directory: string) => Promise<T>): Promise<T> {
-  const directory = mkdtempSync(join(process.env['BENCH_DIR'] ?? tmpdir(), 'vltava-storage-'))
+  const directory = mkdtempSync(join(benchDirectory(), 'vltava-storage-'))
   try {
     return await task(directory)
   } finally {
