@@ -21,6 +21,7 @@ import {
   type PlacementContext,
 } from '../metadata/decisions/decide-create-topic.ts'
 import { decideDeleteTopic } from '../metadata/decisions/decide-delete-topic.ts'
+import { decideEnableJobControls } from '../metadata/decisions/decide-job-controls.ts'
 import { decideReassign } from '../metadata/decisions/decide-reassign.ts'
 import { decideReplicaRole } from '../metadata/decisions/decide-replica-role.ts'
 import type { DecisionContext } from '../metadata/decisions/decision.ts'
@@ -39,7 +40,7 @@ import type { electLeaders } from '../protocol/elect-leaders.ts'
 import { wireErrorOrNone } from '../protocol/error-schema.ts'
 import type { createOffsetsTopic } from '../protocol/groups/group-admin.ts'
 import type { readMetadataLog } from '../protocol/metadata-log.ts'
-import type { enableShareGroups } from '../protocol/queues/share-group-peer-apis.ts'
+import type { enableJobControls, enableShareGroups } from '../protocol/queues/share-group-peer-apis.ts'
 import type { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
 import type { changeReplicaRole } from '../protocol/replica-role.ts'
 import type { createTimersTopic } from '../protocol/timers/timers.ts'
@@ -100,6 +101,10 @@ export class AdminHandlers {
       request.timeoutMs,
     )
     return { body }
+  }
+
+  async enableJobControls({ body }: Call<typeof enableJobControls>): Reply<typeof enableJobControls> {
+    return { body: await this.#options.controller.run(decideEnableJobControls, body.timeoutMs) }
   }
 
   async enableShareGroups({ body }: Call<typeof enableShareGroups>): Reply<typeof enableShareGroups> {

@@ -24,7 +24,7 @@ import { electLeaders } from '../protocol/elect-leaders.ts'
 import { createOffsetsTopic } from '../protocol/groups/group-admin.ts'
 import { readMetadataLog } from '../protocol/metadata-log.ts'
 import { allocateProducerIds } from '../protocol/produce.ts'
-import { enableShareGroups } from '../protocol/queues/share-group-peer-apis.ts'
+import { enableJobControls, enableShareGroups } from '../protocol/queues/share-group-peer-apis.ts'
 import { findController, quorumProbe, raftMessage } from '../protocol/quorum.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../protocol/quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
@@ -207,6 +207,7 @@ export class ControllerNode {
     router.handle(createTopic, (call) => admin().createTopic(call))
     router.handle(createOffsetsTopic, (call) => admin().createOffsetsTopic(call))
     router.handle(enableShareGroups, (call) => admin().enableShareGroups(call))
+    router.handle(enableJobControls, (call) => admin().enableJobControls(call))
     router.handle(createTransactionsTopic, (call) => admin().createTransactionsTopic(call))
     router.handle(createTimersTopic, (call) => admin().createTimersTopic(call))
     router.handle(createPartitions, (call) => admin().createPartitions(call))

@@ -78,6 +78,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'timers-enabled':
     case 'tiering-enabled':
     case 'restores-extended':
+    case 'job-controls-enabled':
       return
     case 'topic-created':
     case 'topic-configs-changed':

@@ -403,6 +403,8 @@ export const metadataRecordSchema = union({
   'store-check-changed': storeCheckRecordSchema,
   /** Locks out older nodes, which would drop the restored progress of a topic that does not exist yet, and not download history. */
   'restores-extended': struct({}),
+  /** Locks out older nodes, which would delete unfinished jobs, drop schedules, and ignore the pause, order and limits of queues. */
+  'job-controls-enabled': struct({}),
 })
 
 export type MetadataRecord = Infer<typeof metadataRecordSchema>

@@ -346,6 +346,17 @@ export const SHARE_FETCH_WAIT_MAX_MS = 30_000
 /** How much longer it may wait for a slow lease, which can take several commits of the coordinator. */
 export const SHARE_FETCH_EXTRA_WAIT_MAX_MS = 60_000
 
+/** The shortest delay of a release that costs no attempt. A shorter one would let a record circle at full speed. */
+export const SHARE_DELAY_MIN_MS = 1_000
+/** The highest concurrency limit of a queue, and the most deliveries in one period of its rate limit. */
+export const SHARE_LIMIT_MAX = 1_000_000
+/** The longest period of a rate limit. */
+export const SHARE_RATE_PERIOD_MAX_MS = 24 * 3_600_000
+/** The unfinished records whose keys an ordered share partition tracks. It looks no further ahead for a key that is free. */
+export const SHARE_ORDERED_RECORDS_MAX = 10_000
+/** The disagreements among the workers of a queue that one response lists. */
+export const SHARE_POLICY_CONFLICTS_MAX = 100
+
 /** The longest delay of a timer: a year, even a leap year. It also catches due times in microseconds. */
 export const TIMER_DELAY_MAX_MS = 366 * 24 * 3_600_000
 /** A timer id in UTF-8. It is stored twice, and becomes a header of the published record. */

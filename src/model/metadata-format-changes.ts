@@ -48,6 +48,7 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'remote-damage-changed' },
   { record: 'store-check-changed' },
   { record: 'restores-extended' },
+  { record: 'job-controls-enabled' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
@@ -79,6 +80,9 @@ export const STORE_CHECK_METADATA_VERSION = versionOfRecord('store-check-changed
 
 /** From this version on, a restore downloads by default, and can bring back the progress of groups. */
 export const EXTENDED_RESTORES_METADATA_VERSION = versionOfRecord('restores-extended')
+
+/** From this version on, retention can wait for queues, timers can repeat, and queues can be paused, ordered and limited. */
+export const JOB_CONTROLS_METADATA_VERSION = versionOfRecord('job-controls-enabled')
 
 function versionOfRecord(type: string): number {
   return METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === type) + 1

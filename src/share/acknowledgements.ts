@@ -13,6 +13,8 @@ export interface ShareAcknowledgement {
   readonly lockId?: number
   readonly error?: string | null
   readonly cause?: string | null
+  /** With `release`: replaces the backoff, and the attempt does not count. */
+  readonly delayMs?: number | undefined
 }
 
 interface MemberAcknowledgements {

@@ -6,6 +6,7 @@ import type { RecordRange } from './record-ranges.ts'
 /** Due times are rounded up to this fraction of the backoff, so that neighbours that fail together share a range. */
 const BACKOFF_STEPS = 16
 const BACKOFF_STEP_MIN_MS = 10
+const DELAY_STEP_MAX_MS = 1_000
 
 export function backoffMsAfter(deliveryCount: number, { backoffMs, backoffMaxMs }: QueuePolicy): number {
   return Math.min(backoffMs * 2 ** Math.min(deliveryCount - 1, 30), Math.max(backoffMs, backoffMaxMs))
@@ -26,21 +27,42 @@ export function failed(range: RecordRange, reason: FailureReason, policy: QueueP
   return { ...unlocked(range), state: 'archiving', wasAbandoned: false, reason }
 }
 
+export interface ReleaseTime {
+  readonly nowMs: number
+  readonly isExact?: boolean
+}
+
 export function released(
   range: RecordRange,
-  {
-    reason,
-    nowMs,
-    isExact,
-  }: { readonly reason: FailureReason; readonly nowMs: number; readonly isExact?: boolean },
+  release: ReleaseTime & {
+    readonly reason: FailureReason
+    /** From 0 to 1: how much of the policy's jitter applies. */
+    readonly jitter?: number
+  },
   policy: QueuePolicy,
 ): RecordRange | null {
-  if (range.deliveryCount >= policy.deliveryCountLimit) return failed(range, reason, policy)
+  if (range.deliveryCount >= policy.deliveryCountLimit) return failed(range, release.reason, policy)
   const available = { ...unlocked(range), wasAbandoned: false }
-  const backoffMs = backoffMsAfter(range.deliveryCount, policy)
+  const shortenedBy = ((release.jitter ?? 0) * (policy.backoffJitterPercent ?? 0)) / 100
+  const backoffMs = backoffMsAfter(range.deliveryCount, policy) * (1 - shortenedBy)
   if (backoffMs === 0) return available
-  const stepMs = isExact ? 1 : Math.max(BACKOFF_STEP_MIN_MS, Math.floor(backoffMs / BACKOFF_STEPS))
-  return { ...available, state: 'backoff', dueMs: Math.ceil((nowMs + backoffMs) / stepMs) * stepMs }
+  return inBackoff(available, backoffMs, Math.floor(backoffMs / BACKOFF_STEPS), release)
+}
+
+/** The member has chosen the time of the next delivery, and this one does not count. */
+export function postponed(range: RecordRange, delayMs: number, time: ReleaseTime): RecordRange {
+  const stepMs = Math.min(Math.floor(delayMs / BACKOFF_STEPS), DELAY_STEP_MAX_MS)
+  return inBackoff({ ...returned(range), wasAbandoned: false }, delayMs, stepMs, time)
+}
+
+function inBackoff(
+  range: RecordRange,
+  waitMs: number,
+  stepMs: number,
+  { nowMs, isExact }: ReleaseTime,
+): RecordRange {
+  const unitMs = isExact ? 1 : Math.max(BACKOFF_STEP_MIN_MS, stepMs)
+  return { ...range, state: 'backoff', dueMs: Math.ceil((nowMs + waitMs) / unitMs) * unitMs }
 }
 
 /** There is no backoff, because the failure was most likely the worker's and not the record's. */

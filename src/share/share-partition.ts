@@ -14,7 +14,7 @@ import type { AbandonedFilter, SharePauseReason, ShareSummary } from '../model/q
 import { checkAcknowledgements, type ShareAcknowledgement } from './acknowledgements.ts'
 import { MEMBER_WEIGHT_MAX, passesFilter, weightOf } from './poison-isolation.ts'
 import { lengthOf, type RangeChange, type RecordRange, RecordRanges } from './record-ranges.ts'
-import { abandoned, failed, released, returned, unlocked } from './record-transitions.ts'
+import { abandoned, failed, postponed, released, returned, unlocked } from './record-transitions.ts'
 
 export interface AcquiredRecords {
   readonly firstOffset: Offset
@@ -252,6 +252,17 @@ export class SharePartition {
     })
   }
 
+  /** Makes the records in backoff between the offsets, both inclusive, available now. Returns their number. */
+  endBackoffs(firstOffset: Offset, lastOffset: Offset): number {
+    const before = this.#ranges.recordCounts.backoff
+    this.#ranges.update(firstOffset, lastOffset, (range) =>
+      range.state === 'backoff' ? unlocked(range) : range,
+    )
+    const count = before - this.#ranges.recordCounts.backoff
+    if (count > 0) this.#revision++
+    return count
+  }
+
   /** Gives up the records that the log has lost. Members keep what they hold, and pending dead letters are still written (Q-12). */
   onLogStart(logStartOffset: Offset): void {
     if (logStartOffset <= this.#startOffset) return
@@ -334,7 +345,7 @@ export class SharePartition {
     }
   }
 
-  #changeFor({ type, error, cause = null }: ShareAcknowledgement, nowMs: number): RangeChange {
+  #changeFor({ type, error, cause = null, delayMs }: ShareAcknowledgement, nowMs: number): RangeChange {
     const { policy } = this
     switch (type) {
       case 'gap':
@@ -354,6 +365,8 @@ export class SharePartition {
       case 'release': {
         const reason = { error: error ?? RELEASED_ERROR, cause }
         const release = { reason, nowMs, isExact: this.hasExactBackoffs }
+        if (delayMs !== undefined)
+          return (range) => this.#countFailure('released', range, postponed(range, delayMs, release))
         return (range) => this.#countFailure('released', range, released(range, release, policy))
       }
       case 'reject': {

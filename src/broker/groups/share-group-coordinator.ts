@@ -15,8 +15,11 @@ import { type Permissions, UNRESTRICTED } from '../../guard/acl/permissions.ts'
 import { queueConfigOf } from '../../metadata/settings/share-group-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TopicId, TopicName } from '../../model/ids.ts'
+import { SHARE_GROUPS_METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import type { QueueConfig, QueueProtocol } from '../../model/queues/queue-config.ts'
 import type { QueuePolicy } from '../../model/queues/queue-policy.ts'
+import { enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
+import { type GatedFeature, VersionGate } from '../cluster/version-gate.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { CoordinatorShards } from '../coordinator-runtime/coordinator-shards.ts'
 import type { BrokerContext } from '../feature/broker-feature.ts'
@@ -24,7 +27,6 @@ import { DEAD_LETTER_REMINDER_INTERVAL_MS, remindOfDeadLetters } from './dead-le
 import type { GroupShard } from './group-shard.ts'
 import { heartbeatDelayMs } from './heartbeat-delay.ts'
 import type { MemberConnection } from './member-connection-tracker.ts'
-import { ShareGroupGate } from './share-group-gate.ts'
 import {
   measureShareGroups,
   type SharePartitionProgress,
@@ -35,6 +37,13 @@ import {
 const PENDING_ASSIGNMENT_HEARTBEAT_MS = 250
 /** Admin clients do not retry a config change that a loading coordinator fails. */
 const LOAD_WAIT_MS = 3_000
+
+export const SHARE_GROUPS: GatedFeature = {
+  name: 'Queues',
+  metadataVersion: SHARE_GROUPS_METADATA_VERSION,
+  lastReleaseWithout: '0.2.0',
+  api: enableShareGroups,
+}
 
 export interface ShareGroupCoordinatorOptions extends Omit<BrokerContext, 'settings'> {
   readonly lagMeter: ShareProgressOptions['lagMeter']
@@ -52,13 +61,13 @@ interface Caller {
 export class ShareGroupCoordinator {
   readonly #options: ShareGroupCoordinatorOptions
   readonly #shards: CoordinatorShards<GroupShard>
-  readonly #gate: ShareGroupGate
+  readonly #gate: VersionGate
   readonly #deadLetterReminder: PeriodicTask
 
   constructor(options: ShareGroupCoordinatorOptions) {
     this.#options = options
     this.#shards = options.shards
-    this.#gate = new ShareGroupGate(options)
+    this.#gate = new VersionGate(options, SHARE_GROUPS)
     this.#deadLetterReminder = options.tasks.every(
       { name: 'dead-letter-reminder', onError: 'fatal' },
       () => (this.#gate.isOpen ? DEAD_LETTER_REMINDER_INTERVAL_MS : NEVER),

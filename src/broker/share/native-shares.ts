@@ -36,7 +36,7 @@ export function addShareHandlers(router: AuthorizingRouter, shares: ShareManager
       batchesBytes: result.batches.reduce((sum, { length }) => sum + length, 0),
     }))
     return {
-      body: { partitions: results, hasMore, hasLastAttempts, blockage },
+      body: { partitions: results, hasMore, hasLastAttempts, blockage, supportsDelays: true },
       payload: partitions.flatMap(({ batches }) => batches),
     }
   })

@@ -2,6 +2,14 @@
 import type { TopicName } from '../ids.ts'
 import type { IsolationLevel } from '../transactions/transaction.ts'
 
+/** The rate limit of a whole queue. */
+export interface QueueRateLimit {
+  /** The deliveries in each period. */
+  readonly max: number
+  /** The length of the period. */
+  readonly perMs: number
+}
+
 /** What a native worker asks for. An option that is not null overrides the group config. */
 export interface QueueOptions {
   readonly deliveryCountLimit: number | null
@@ -11,6 +19,13 @@ export interface QueueOptions {
   /** '' discards a record after its last attempt. */
   readonly deadLetterTopic: TopicName | null
   readonly isolation: IsolationLevel | null
+  readonly backoffJitterPercent?: number | undefined
+  // The remaining options keep their stored value if they are absent (JOB-20), and a group config overrides them.
+  readonly ordersByKey?: boolean | undefined
+  /** 0 removes the limit. */
+  readonly concurrencyLimit?: number | undefined
+  /** A `max` of 0 removes the limit. */
+  readonly rateLimit?: QueueRateLimit | undefined
 }
 
 /** How a queue treats the records of one topic. */
@@ -37,6 +52,34 @@ export interface QueuePolicy {
   readonly isolation: IsolationLevel
   /** Whether members may renew their locks. */
   readonly allowsRenewal: boolean
+  /** Each backoff is shortened by a random part of up to this percentage. Absent without jitter. */
+  readonly backoffJitterPercent?: number | undefined
+  /** True if a record is delivered only after the previous one with its key is finished. */
+  readonly ordersByKey?: boolean | undefined
+  /** The most acquired records of the whole queue. Absent without a limit. */
+  readonly concurrencyLimit?: number | undefined
+  /** The most deliveries of the whole queue in a period. Absent without a limit. */
+  readonly rateLimit?: QueueRateLimit | undefined
+  /** True while the queue is paused. */
+  readonly isPaused?: boolean | undefined
+  /** True if joining workers cannot change the policy. */
+  readonly isPinned?: boolean | undefined
+}
+
+/** An option for which running workers have requested another value than the queue uses. */
+export interface QueuePolicyConflict {
+  /** The topic whose policy differs. */
+  readonly topic: TopicName
+  /** The option of `work()`, such as `retry.attempts`. */
+  readonly option: string
+  /** The value that the workers have requested, as text. */
+  readonly requested: string
+  /** The value that the queue uses, as text. */
+  readonly effective: string
+  /** The number of those workers. */
+  readonly workerCount: number
+  /** The client id of one of them. */
+  readonly clientId: string
 }
 
 /** Where a share partition without stored state begins. A timestamp means the first record at or after it. */

@@ -18,6 +18,21 @@ export type AbandonedFilter = (typeof ABANDONED_FILTERS)[number]
 export const SHARE_PAUSE_REASONS = ['locks', 'backoff-records', 'state-ranges', 'dead-letters'] as const
 export type SharePauseReason = (typeof SHARE_PAUSE_REASONS)[number]
 
+/** The policies that hold records back on purpose. */
+export const SHARE_HOLD_REASONS = ['paused', 'concurrency-limit', 'rate-limit', 'key-order'] as const
+
+/** Which policy keeps the waiting records of a partition from being delivered. */
+export interface ShareHold {
+  /** The policy. */
+  readonly reason: (typeof SHARE_HOLD_REASONS)[number]
+  /** With `'key-order'`: the unfinished record that the most others wait for. */
+  readonly blockingOffset?: Offset | undefined
+  /** With `'key-order'`: how many records are known to wait for it. */
+  readonly blockedCount?: number | undefined
+  /** With `'key-order'`: true if the leader looks no further ahead, so that records of other keys may wait too. */
+  readonly isLookaheadFull?: boolean | undefined
+}
+
 /** Why members that fetch get none of a partition's waiting records. */
 export interface ShareBlockage {
   /** The cause and its remedy, in sentences. */

@@ -17,6 +17,7 @@ import {
 import {
   blockageFields,
   countSchema,
+  policyConflictsSchema,
   queuePolicySchema,
   queueTopicSchema,
   shareStatusSchema,
@@ -95,6 +96,8 @@ export const describeQueue = defineApi({
     ),
     /** Sent if ACLs hide a topic of the group. */
     hidesTopics: optional(boolean()),
+    /** Where the policy differs from the options of the members. */
+    conflicts: optional(policyConflictsSchema),
   }),
   errors: [...COORDINATOR_ERRORS, 'GROUP_ID_NOT_FOUND', 'INCONSISTENT_GROUP_PROTOCOL'],
 })

@@ -1,8 +1,13 @@
 import { GROUP_NAME_MAX_CHARACTERS, TOPICS_PER_GROUP_MAX } from '../../model/limits.ts'
-import { integer, list, nullable, struct, text } from '../../schema/schema.ts'
+import { integer, list, nullable, optional, struct, text } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 import { COORDINATOR_ERRORS, groupIdSchema, memberIdSchema } from '../groups/group-schemas.ts'
-import { queueOptionsSchema, queueStartSchema, queueTopicSchema } from './queue-schemas.ts'
+import {
+  policyConflictsSchema,
+  queueOptionsSchema,
+  queueStartSchema,
+  queueTopicSchema,
+} from './queue-schemas.ts'
 
 export const queueHeartbeat = defineApi({
   key: 140,
@@ -39,6 +44,11 @@ export const queueHeartbeat = defineApi({
   response: struct({
     /** The wait until the next heartbeat. */
     heartbeatIntervalMs: integer(1, 3_600_000),
+    /**
+     * Where the policy differs from this member's options; when it joins, also from those of the other members of its topics. Absent
+     * only from a coordinator that ignores jitter, order and limits.
+     */
+    conflicts: optional(policyConflictsSchema),
   }),
   errors: [
     ...COORDINATOR_ERRORS,

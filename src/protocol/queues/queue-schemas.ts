@@ -1,17 +1,31 @@
 import { offsetSchema } from '../../model/id-schemas.ts'
 import {
+  GROUP_NAME_MAX_CHARACTERS,
   SHARE_BACKOFF_MAX_MS,
   SHARE_BACKOFF_RECORDS_MAX,
   SHARE_DELIVERY_COUNT_MAX,
+  SHARE_LIMIT_MAX,
   SHARE_LOCK_MAX_MS,
   SHARE_LOCK_MIN_MS,
   SHARE_LOCKS_MAX,
+  SHARE_POLICY_CONFLICTS_MAX,
+  SHARE_RATE_PERIOD_MAX_MS,
   SHARE_STATE_RANGES_MAX,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
-import { SHARE_PAUSE_REASONS } from '../../model/queues/share-state.ts'
+import { SHARE_HOLD_REASONS, SHARE_PAUSE_REASONS } from '../../model/queues/share-state.ts'
 import { ISOLATION_LEVELS } from '../../model/transactions/transaction.ts'
-import { boolean, integer, nullable, oneOf, struct, text, union } from '../../schema/schema.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+  union,
+} from '../../schema/schema.ts'
 import { DETAIL_MAX_CHARACTERS } from '../error-schema.ts'
 
 export const countSchema = integer(0, Number.MAX_SAFE_INTEGER)
@@ -19,6 +33,12 @@ export const deliveryCountSchema = integer(1, SHARE_DELIVERY_COUNT_MAX)
 export const lockDurationSchema = integer(SHARE_LOCK_MIN_MS, SHARE_LOCK_MAX_MS)
 export const queueTopicSchema = text(TOPIC_NAME_MAX_CHARACTERS)
 const backoffSchema = integer(0, SHARE_BACKOFF_MAX_MS)
+const rateLimitSchema = struct({
+  /** The deliveries in each period. */
+  max: integer(0, SHARE_LIMIT_MAX),
+  /** The length of the period. */
+  perMs: integer(1, SHARE_RATE_PERIOD_MAX_MS),
+})
 
 export const queueStartSchema = union({
   /** At the log start. */
@@ -45,6 +65,14 @@ export const queueOptionsSchema = struct({
   deadLetterTopic: nullable(queueTopicSchema),
   /** Whether records of aborted and open transactions are delivered. */
   isolation: nullable(oneOf(ISOLATION_LEVELS)),
+  /** Each backoff is shortened by a random part of up to this percentage. */
+  backoffJitterPercent: optional(integer(0, 100)),
+  /** Whether the records of a key are delivered one after another. If absent, the stored value stays. */
+  ordersByKey: optional(boolean()),
+  /** The most acquired records of the whole group; 0 removes the limit. If absent, the stored value stays. */
+  concurrencyLimit: optional(integer(0, SHARE_LIMIT_MAX)),
+  /** The most deliveries of the whole group; a `max` of 0 removes the limit. If absent, the stored value stays. */
+  rateLimit: optional(rateLimitSchema),
 })
 
 export const queuePolicySchema = struct({
@@ -70,7 +98,37 @@ export const queuePolicySchema = struct({
   isolation: oneOf(ISOLATION_LEVELS),
   /** Whether members may renew their locks. */
   allowsRenewal: boolean(),
+  /** Each backoff is shortened by a random part of up to this percentage. */
+  backoffJitterPercent: optional(integer(0, 100)),
+  /** Whether the records of a key are delivered one after another. */
+  ordersByKey: optional(boolean()),
+  /** The most acquired records of the whole group. */
+  concurrencyLimit: optional(integer(1, SHARE_LIMIT_MAX)),
+  /** The most deliveries of the whole group. */
+  rateLimit: optional(rateLimitSchema),
+  /** Whether the group delivers nothing. */
+  isPaused: optional(boolean()),
+  /** Whether joining members leave the policy as it is. */
+  isPinned: optional(boolean()),
 })
+
+export const policyConflictsSchema = list(
+  struct({
+    /** The topic whose policy differs. */
+    topic: queueTopicSchema,
+    /** The name of the option in the client. */
+    option: text(100),
+    /** The value that the members have requested. */
+    requested: text(500),
+    /** The value that the group uses. */
+    effective: text(500),
+    /** The number of those members. */
+    workerCount: countSchema,
+    /** The client id of one of them. */
+    clientId: text(GROUP_NAME_MAX_CHARACTERS),
+  }),
+  SHARE_POLICY_CONFLICTS_MAX,
+)
 
 export const shareSummaryFields = {
   /** Every record below this offset is finished. */
@@ -93,6 +151,21 @@ export const shareStatusSchema = struct({
   pauseReason: nullable(oneOf(SHARE_PAUSE_REASONS)),
   /** Why the dead letters cannot be written; null while they can. */
   deadLetterError: nullable(text(DETAIL_MAX_CHARACTERS)),
+  /** Whether the leader has stopped delivering because the group is paused. Absent in a stored status. */
+  isPaused: optional(boolean()),
+  /** The policy that holds back the waiting records. */
+  hold: optional(
+    struct({
+      /** The policy. */
+      reason: oneOf(SHARE_HOLD_REASONS),
+      /** With `key-order`: the unfinished record that the most others wait for. */
+      blockingOffset: optional(offsetSchema),
+      /** With `key-order`: how many records are known to wait for it. */
+      blockedCount: optional(countSchema),
+      /** With `key-order`: whether the leader looks no further ahead. */
+      isLookaheadFull: optional(boolean()),
+    }),
+  ),
 })
 
 export const blockageFields = {

@@ -5,6 +5,8 @@ import {
   BATCH_ABSOLUTE_MAX_BYTES,
   FETCH_RESPONSE_MAX_BYTES,
   PARTITIONS_PER_REQUEST_MAX,
+  SHARE_BACKOFF_MAX_MS,
+  SHARE_DELAY_MIN_MS,
   SHARE_FETCH_EXTRA_WAIT_MAX_MS,
   SHARE_FETCH_WAIT_MAX_MS,
   SHARE_LOCK_MAX_MS,
@@ -99,6 +101,8 @@ export const shareFetch = defineApi({
     blockage: optional(
       struct({ topicId: topicIdSchema, partition: partitionIndexSchema, ...blockageFields }),
     ),
+    /** Whether this broker honors the `delayMs` of a release. Sent with records. */
+    supportsDelays: optional(boolean()),
   }),
   payload: {
     response: 'uncompressed record batches that hold exactly the acquired records, partition by partition',
@@ -146,6 +150,8 @@ export const shareAcknowledge = defineApi({
         error: nullable(text(SHARE_REASON_MAX_CHARACTERS)),
         /** Likewise the header `vltava-dead-letter-cause`. */
         cause: nullable(text(SHARE_REASON_MAX_CHARACTERS)),
+        /** With `release`: the records wait this long instead of their backoff, and the attempt does not count. */
+        delayMs: optional(integer(SHARE_DELAY_MIN_MS, SHARE_BACKOFF_MAX_MS)),
       }),
       SHARE_LOCKS_MAX,
     ),

@@ -18,6 +18,20 @@ export const enableShareGroups = defineApi({
   errors: ['UNSUPPORTED_VERSION', 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
 })
 
+export const enableJobControls = defineApi({
+  key: 156,
+  name: 'enable-job-controls',
+  effect: 'change',
+  version: 0,
+  caller: 'peer',
+  servedBy: 'controller',
+  oneWay: false,
+  doc: 'Locks out the releases that know neither schedules nor the order and limits of queues, before the first is stored.',
+  request: struct({ timeoutMs: integer(0, 300_000) }),
+  response: struct({ metadataOffset: metadataOffsetSchema }),
+  errors: ['UNSUPPORTED_VERSION', 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
+})
+
 export const listShareTopics = defineApi({
   key: 154,
   name: 'list-share-topics',

@@ -22,7 +22,7 @@ import { allocateProducerIds, initProducerId, produce } from '../produce.ts'
 import { deleteQueue, describeQueue, listQueues, resetQueue } from '../queues/queue-admin.ts'
 import { leaveQueue, queueHeartbeat } from '../queues/queue-membership.ts'
 import { closeShareSession, shareAcknowledge, shareFetch } from '../queues/share-fetch.ts'
-import { enableShareGroups, listShareTopics } from '../queues/share-group-peer-apis.ts'
+import { enableJobControls, enableShareGroups, listShareTopics } from '../queues/share-group-peer-apis.ts'
 import {
   describeSharePartitions,
   loadShareState,
@@ -181,6 +181,7 @@ export const APIS: readonly AnyApi[] = [
   describeSharePartitions,
   resumeDeadLetters,
   enableShareGroups,
+  enableJobControls,
   listShareTopics,
   describeLogEnds,
   planUncleanElections,

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { ShareGroupGate, type ShareGroupGateOptions } from '../../../src/broker/groups/share-group-gate.ts'
+import { VersionGate, type VersionGateOptions } from '../../../src/broker/cluster/version-gate.ts'
+import { SHARE_GROUPS } from '../../../src/broker/groups/share-group-coordinator.ts'
 import { decideEnableShareGroups } from '../../../src/metadata/decisions/decide-coordinator-topic.ts'
 import { downgradeRecords } from '../../../src/metadata/readable-records.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -17,14 +18,17 @@ it('an older node, then no controller, then neither -> the gate opens only at la
       downgradeRecords(records, () => outdated!),
     )
   }
-  const options = { registry, controllerChannel: { request } } as unknown as ShareGroupGateOptions
-  const gate = new ShareGroupGate(options)
+  const options = {
+    image: () => registry.appliedImage,
+    controllerChannel: { request },
+  } as unknown as VersionGateOptions
+  const gate = new VersionGate(options, SHARE_GROUPS)
   await expectRefusal(gate.open(), 'UNSUPPORTED_VERSION', 'on all nodes. Node 2 cannot read')
   outdated = null
   await expectRefusal(gate.open(), 'COORDINATOR_NOT_AVAILABLE', 'needs the controller')
   expect(gate.isOpen).toBe(false)
   outdated = []
   await gate.open()
-  expect([gate.isOpen, new ShareGroupGate(options).isOpen]).toEqual([true, true])
+  expect([gate.isOpen, new VersionGate(options, SHARE_GROUPS).isOpen]).toEqual([true, true])
   expect(decideEnableShareGroups(contextOf(registry.appliedImage)).records).toEqual([])
 })

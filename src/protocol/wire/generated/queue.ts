@@ -219,6 +219,7 @@ function writeShareFetchResponse(writer: MsgpackWriter, value: ShareFetchRespons
   let length = 2
   if (value.hasLastAttempts !== undefined) length = 3
   if (value.blockage !== undefined) length = 4
+  if (value.supportsDelays !== undefined) length = 5
   writer.arrayLength(length)
   writeShareFetchResponsePartitions(writer, value.partitions)
   writer.boolean(value.hasMore)
@@ -228,6 +229,9 @@ function writeShareFetchResponse(writer: MsgpackWriter, value: ShareFetchRespons
   if (length === 3) return
   if (value.blockage === undefined) writer.nil()
   else writeShareFetchResponseBlockage(writer, value.blockage)
+  if (length === 4) return
+  if (value.supportsDelays === undefined) writer.nil()
+  else writer.boolean(value.supportsDelays)
 }
 function readShareFetchResponse(reader: MsgpackReader): ShareFetchResponse {
   const length = reader.arrayLength(2, Infinity)
@@ -236,14 +240,17 @@ function readShareFetchResponse(reader: MsgpackReader): ShareFetchResponse {
     hasMore: reader.boolean(),
     hasLastAttempts: length <= 2 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
     blockage: length <= 3 ? undefined : reader.takeNil() ? undefined : readShareFetchResponseBlockage(reader),
+    supportsDelays: length <= 4 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 4) reader.skip(length - 4)
+  if (length > 5) reader.skip(length - 5)
   return value
 }
 
 type ShareAcknowledgeRequestAcknowledgementsItem = NonNullable<ShareAcknowledgeRequestAcknowledgements[number]>
 function writeShareAcknowledgeRequestAcknowledgementsItem(writer: MsgpackWriter, value: ShareAcknowledgeRequestAcknowledgementsItem): void {
-  writer.arrayLength(8)
+  let length = 8
+  if (value.delayMs !== undefined) length = 9
+  writer.arrayLength(length)
   writer.text(value.topicId)
   writer.integer(value.partition)
   writer.integer(value.lockId)
@@ -254,6 +261,9 @@ function writeShareAcknowledgeRequestAcknowledgementsItem(writer: MsgpackWriter,
   else writer.text(value.error)
   if (value.cause === null) writer.nil()
   else writer.text(value.cause)
+  if (length === 8) return
+  if (value.delayMs === undefined) writer.nil()
+  else writer.integer(value.delayMs)
 }
 function readShareAcknowledgeRequestAcknowledgementsItem(reader: MsgpackReader): ShareAcknowledgeRequestAcknowledgementsItem {
   const length = reader.arrayLength(8, Infinity)
@@ -266,8 +276,9 @@ function readShareAcknowledgeRequestAcknowledgementsItem(reader: MsgpackReader):
     type: NAMES_2[reader.integer<number>(0, 5)]!,
     error: reader.takeNil() ? null : reader.text(1000),
     cause: reader.takeNil() ? null : reader.text(1000),
+    delayMs: length <= 8 ? undefined : reader.takeNil() ? undefined : reader.integer(1000, 86400000),
   }
-  if (length > 8) reader.skip(length - 8)
+  if (length > 9) reader.skip(length - 9)
   return value
 }
 
@@ -429,9 +440,32 @@ function readWriteShareStateRequest(reader: MsgpackReader): WriteShareStateReque
   return value
 }
 
+type WriteShareStateResponseResultsItemPolicyRateLimit = NonNullable<WriteShareStateResponseResultsItemPolicy['rateLimit']>
+function writeWriteShareStateResponseResultsItemPolicyRateLimit(writer: MsgpackWriter, value: WriteShareStateResponseResultsItemPolicyRateLimit): void {
+  writer.arrayLength(2)
+  writer.integer(value.max)
+  writer.integer(value.perMs)
+}
+function readWriteShareStateResponseResultsItemPolicyRateLimit(reader: MsgpackReader): WriteShareStateResponseResultsItemPolicyRateLimit {
+  const length = reader.arrayLength(2, Infinity)
+  const value: WriteShareStateResponseResultsItemPolicyRateLimit = {
+    max: reader.integer(0, 1000000),
+    perMs: reader.integer(1, 86400000),
+  }
+  if (length > 2) reader.skip(length - 2)
+  return value
+}
+
 type WriteShareStateResponseResultsItemPolicy = NonNullable<WriteShareStateResponseResultsItem['policy']>
 function writeWriteShareStateResponseResultsItemPolicy(writer: MsgpackWriter, value: WriteShareStateResponseResultsItemPolicy): void {
-  writer.arrayLength(11)
+  let length = 11
+  if (value.backoffJitterPercent !== undefined) length = 12
+  if (value.ordersByKey !== undefined) length = 13
+  if (value.concurrencyLimit !== undefined) length = 14
+  if (value.rateLimit !== undefined) length = 15
+  if (value.isPaused !== undefined) length = 16
+  if (value.isPinned !== undefined) length = 17
+  writer.arrayLength(length)
   writer.integer(value.deliveryCountLimit)
   writer.integer(value.lockDurationMs)
   writer.integer(value.backoffMs)
@@ -444,6 +478,24 @@ function writeWriteShareStateResponseResultsItemPolicy(writer: MsgpackWriter, va
   writer.boolean(value.copiesRecord)
   writer.integer(NAMES_3.indexOf(value.isolation))
   writer.boolean(value.allowsRenewal)
+  if (length === 11) return
+  if (value.backoffJitterPercent === undefined) writer.nil()
+  else writer.integer(value.backoffJitterPercent)
+  if (length === 12) return
+  if (value.ordersByKey === undefined) writer.nil()
+  else writer.boolean(value.ordersByKey)
+  if (length === 13) return
+  if (value.concurrencyLimit === undefined) writer.nil()
+  else writer.integer(value.concurrencyLimit)
+  if (length === 14) return
+  if (value.rateLimit === undefined) writer.nil()
+  else writeWriteShareStateResponseResultsItemPolicyRateLimit(writer, value.rateLimit)
+  if (length === 15) return
+  if (value.isPaused === undefined) writer.nil()
+  else writer.boolean(value.isPaused)
+  if (length === 16) return
+  if (value.isPinned === undefined) writer.nil()
+  else writer.boolean(value.isPinned)
 }
 function readWriteShareStateResponseResultsItemPolicy(reader: MsgpackReader): WriteShareStateResponseResultsItemPolicy {
   const length = reader.arrayLength(11, Infinity)
@@ -459,8 +511,14 @@ function readWriteShareStateResponseResultsItemPolicy(reader: MsgpackReader): Wr
     copiesRecord: reader.boolean(),
     isolation: NAMES_3[reader.integer<number>(0, 1)]!,
     allowsRenewal: reader.boolean(),
+    backoffJitterPercent: length <= 11 ? undefined : reader.takeNil() ? undefined : reader.integer(0, 100),
+    ordersByKey: length <= 12 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
+    concurrencyLimit: length <= 13 ? undefined : reader.takeNil() ? undefined : reader.integer(1, 1000000),
+    rateLimit: length <= 14 ? undefined : reader.takeNil() ? undefined : readWriteShareStateResponseResultsItemPolicyRateLimit(reader),
+    isPaused: length <= 15 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
+    isPinned: length <= 16 ? undefined : reader.takeNil() ? undefined : reader.boolean(),
   }
-  if (length > 11) reader.skip(length - 11)
+  if (length > 17) reader.skip(length - 17)
   return value
 }
 

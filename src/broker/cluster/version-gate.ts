@@ -1,0 +1,68 @@
+// A broker of an older release would skip or misread the records that a newer feature stores in an internal topic. So the first
+// such record waits until the controller has locked those releases out.
+
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { enableShareGroups } from '../../protocol/queues/share-group-peer-apis.ts'
+import type { ControllerChannel } from './controller-channel.ts'
+
+const ENABLE_TIMEOUT_MS = 2_000
+
+export interface VersionGateOptions {
+  readonly controllerChannel: Pick<ControllerChannel, 'request'>
+  readonly image: () => ClusterImage
+}
+
+export interface GatedFeature {
+  /** A plural noun, which begins the error messages. */
+  readonly name: string
+  readonly metadataVersion: number
+  readonly lastReleaseWithout: string
+  readonly api: typeof enableShareGroups
+}
+
+export class VersionGate {
+  readonly #options: VersionGateOptions
+  readonly #feature: GatedFeature
+  #isConfirmed = false
+  #opening: Promise<void> | null = null
+
+  constructor(options: VersionGateOptions, feature: GatedFeature) {
+    this.#feature = feature
+    this.#options = options
+  }
+
+  get isOpen(): boolean {
+    const { metadataVersion } = this.#options.image()
+    return this.#isConfirmed || metadataVersion >= this.#feature.metadataVersion
+  }
+
+  /** @throws VltavaError UNSUPPORTED_VERSION, COORDINATOR_NOT_AVAILABLE */
+  open(): Promise<void> {
+    this.#opening ??= this.#enable().finally(() => {
+      this.#opening = null
+    })
+    return this.#opening
+  }
+
+  async #enable(): Promise<void> {
+    const { name, lastReleaseWithout, api } = this.#feature
+    const timeout = { timeoutMs: ENABLE_TIMEOUT_MS }
+    try {
+      await this.#options.controllerChannel.request(api, timeout, timeout)
+      this.#isConfirmed = true
+    } catch (error) {
+      if (!(error instanceof VltavaError)) throw error
+      const { code, message } = error
+      if (code === 'UNSUPPORTED_VERSION')
+        throw new VltavaError(
+          code,
+          `${name} need a release newer than ${lastReleaseWithout} on all nodes. ${message}`,
+        )
+      throw new VltavaError(
+        'COORDINATOR_NOT_AVAILABLE',
+        `${name} are not enabled yet, and that needs the controller: ${message}`,
+      )
+    }
+  }
+}
